@@ -40,6 +40,10 @@ groups:
         expr: tidings_records_writable == 0 or tidings_kept_writable == 0
         annotations:
           summary: Make room in the data folder. A restart would forget the latest revocations.
+      - alert: TidingsDiskFailsReads
+        expr: increase(tidings_kept_failed_reads_total[5m]) > 0
+        annotations:
+          summary: Readers of a kept realm wait. Check the disk of the data folder.
       - alert: TidingsRequestsRefused
         expr: >-
           rate(tidings_publications_refused_total[5m])

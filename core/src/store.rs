@@ -8,6 +8,7 @@
 //! an answer.
 //!
 //! A store must detect damage. It never returns a changed entry, and it never omits one silently.
+//! A disk that fails is no damage: the store then removes nothing, and answers that it has failed.
 
 mod memory;
 
@@ -118,9 +119,9 @@ pub struct Contents {
 pub enum Request {
     /// Answer with [`Event::Committed`].
     Commit(Commit),
-    /// Answer with [`Event::Located`].
+    /// Answer with [`Event::Located`] or [`Event::ReadFailed`].
     Locate(Locate),
-    /// Answer with [`Event::Read`].
+    /// Answer with [`Event::Read`] or [`Event::ReadFailed`].
     Read(Read),
 }
 
@@ -189,7 +190,7 @@ pub struct Page {
     /// The number up to which the store has searched. It is above [`Read::after`] and at most
     /// [`Read::until`]. The store may stop early, to bound its work.
     pub through: u64,
-    /// Whether the store could not read something that may match. The damage lies before the first
+    /// Whether something that may match is damaged. The damage lies before the first
     /// of `entries`, so a page ends before later damage.
     pub is_damaged: bool,
 }
@@ -210,6 +211,9 @@ pub enum Event {
     Located(Located),
     /// The result of a [`Read`].
     Read(Page),
+    /// The disk has failed a [`Locate`] or a [`Read`]. The station repeats the request each second.
+    /// After a minute it ends the subscription, which the subscriber can resume.
+    ReadFailed,
 }
 
 /// The state of a kept realm, for operators.
@@ -232,4 +236,6 @@ pub struct KeptRealm {
     pub failed_commits: u64,
     /// The number of reads that met damage.
     pub damaged_reads: u64,
+    /// The number of reads that the disk failed.
+    pub failed_reads: u64,
 }

@@ -177,10 +177,25 @@ impl Station {
                 Effect::Withdraw(realm) => {
                     self.withdraw(now, SubscribeRefusal::Draining, |_, other| other == realm);
                 }
+                Effect::Interrupt(cursor) => self.interrupt(now, cursor),
                 Effect::Wake(cursor) => self.wake(cursor),
                 Effect::Report(code, reason) => self.reports.record(now, code, reason),
             }
         }
+    }
+
+    fn interrupt(&mut self, now: Now, cursor: CursorId) {
+        let Some(cursor) = self.subscriptions.get(cursor) else {
+            return;
+        };
+        let (link, id) = (cursor.link, cursor.id);
+        // A peer asks for a log again only on a new link.
+        if cursor.support.is_peer {
+            return self.end_link(now, link, Ending::Local(CloseReason::Draining));
+        }
+        self.handle_unsubscribe(now, link, id);
+        self.links
+            .refuse(link, id, SubscribeRefusal::Draining.into());
     }
 
     /// Answers a `publish` that a log or the relay has decided, unless its link has ended.

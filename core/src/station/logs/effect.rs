@@ -30,6 +30,8 @@ pub(in crate::station) enum Effect {
     Attached(CursorId, Attached),
     /// End all subscriptions of a realm.
     Withdraw(RealmId),
+    /// End a subscription for a passing reason, so that its subscriber resumes it.
+    Interrupt(CursorId),
     /// Give a subscription a turn on its link.
     Wake(CursorId),
     Report(DiagnosticCode, &'static str),

@@ -118,6 +118,7 @@ impl KeptLog {
                 commit_time: Duration::ZERO,
                 failed_commits: 0,
                 damaged_reads: 0,
+                failed_reads: 0,
             },
             run_ids: RunIds::new(&state.run_ids, *id, extent.last, new_run_id(entropy)),
             appends: Appends::new(extent.last, extent.last_at),
@@ -262,6 +263,12 @@ impl KeptLog {
                 }
                 self.readers.handle_page(id, &read, page, &mut effects);
             }
+            (Some(Outstanding::Locate(id) | Outstanding::Read(id, _)), Event::ReadFailed) => {
+                self.status.failed_reads += 1;
+                effects.push(Effect::Report(DeliveryInterrupted, "log_not_readable"));
+                let retry_at = now.mono.saturating_add(RETRY_AFTER);
+                effects.extend(self.readers.handle_failure(now.mono, id, retry_at));
+            }
             (outstanding, _) => self.outstanding = outstanding,
         }
         effects
@@ -376,11 +383,13 @@ impl KeptLog {
 
     #[inline]
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        soonest(self.check_at, self.sources.poll_timeout())
+        let parts = soonest(self.sources.poll_timeout(), self.readers.poll_timeout());
+        soonest(self.check_at, parts)
     }
 
     pub(super) fn handle_timeout(&mut self, now: Now) {
         self.sources.handle_timeout(now);
+        self.readers.handle_timeout(now.mono);
         if self.check_at.take_if(|at| *at <= now.mono).is_some() {
             match !self.is_writable() || self.exceeds_retention(now.wall) {
                 true => self.is_commit_due = true,

@@ -1,6 +1,6 @@
 //! The store of a kept realm, with faults that a test sets by hand.
 
-use tidings::store::{MemoryStore, Request, Retention};
+use tidings::store::{Event, MemoryStore, Request, Retention};
 use tidings::{Now, Station, StationConfig};
 
 use crate::common::realm;
@@ -14,6 +14,8 @@ pub(crate) struct Store {
     pub(crate) retention: Retention,
     /// Whether requests wait.
     pub(crate) is_stalled: bool,
+    /// Whether the disk fails every read.
+    pub(crate) is_unreadable: bool,
     pub(crate) commits: usize,
 }
 
@@ -23,6 +25,7 @@ impl Default for Store {
             log: MemoryStore::new(7),
             retention: Retention::default(),
             is_stalled: false,
+            is_unreadable: false,
             commits: 0,
         }
     }
@@ -50,7 +53,11 @@ impl Store {
             Request::Read(read) => read.max_bytes = PAGE_BYTES,
             _ => {}
         }
-        station.handle_store(now, realm(), self.log.serve(request));
+        let event = match request {
+            Request::Read(_) | Request::Locate(_) if self.is_unreadable => Event::ReadFailed,
+            request => self.log.serve(request),
+        };
+        station.handle_store(now, realm(), event);
         true
     }
 }

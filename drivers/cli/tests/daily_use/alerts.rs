@@ -39,6 +39,11 @@ const FAULTS: &[(&str, &str, &str)] = &[
     ("TidingsStorageFailing", "tidings_records_writable", "0x20"),
     ("TidingsStorageFailing", "tidings_kept_writable", "0x20"),
     (
+        "TidingsDiskFailsReads",
+        "tidings_kept_failed_reads_total",
+        RISING,
+    ),
+    (
         "TidingsRequestsRefused",
         "tidings_publications_refused_total",
         RISING,

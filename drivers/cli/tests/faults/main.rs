@@ -11,6 +11,7 @@ mod backbone;
 mod checks;
 #[path = "../common/mod.rs"]
 mod common;
+mod failing_disk;
 mod history;
 mod kept;
 mod library;

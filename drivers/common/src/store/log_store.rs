@@ -34,11 +34,14 @@
 //! SQLite notices neither a changed value nor a row that a damaged page hides. So the store never
 //! concludes anything from a missing row. The metadata says which entries, marks and buckets must
 //! exist, and a missing one counts as damaged.
+//!
+//! A read that the disk fails is no damage. The request fails, and the station repeats it.
 
 mod buckets;
 mod commit;
 mod entries;
 mod error;
+mod failure;
 mod file;
 mod last_values;
 mod locate;
@@ -82,6 +85,7 @@ pub struct LogStore {
     /// Whether damage has stopped an append. Commits then fail until the store is opened again.
     is_broken: bool,
     failures: Throttle,
+    failed_reads: Throttle,
     /// The last field, so that the database closes first.
     _lock: StateFileLock,
 }
@@ -113,6 +117,7 @@ impl LogStore {
             spare,
             is_broken: false,
             failures: Throttle::default(),
+            failed_reads: Throttle::default(),
             _lock: opened.lock,
         })
     }
@@ -135,10 +140,10 @@ impl LogStore {
     /// damage, each at most once a minute.
     pub fn handle(&mut self, request: Request) -> Event {
         match request {
-            Request::Read(read) => Event::Read(read::page(&self.rows, &self.meta, &read)),
-            Request::Locate(locate) => {
-                Event::Located(locate::start(&self.rows, &self.meta, &locate))
-            }
+            Request::Read(read) => read::page(&self.rows, &self.meta, &read)
+                .map_or_else(|error| self.read_failed(&error), Event::Read),
+            Request::Locate(locate) => locate::start(&self.rows, &self.meta, &locate)
+                .map_or_else(|error| self.read_failed(&error), Event::Located),
             Request::Commit(commit) => Event::Committed {
                 is_stored: self.commit(&commit),
                 extent: self.extent(),
@@ -149,6 +154,14 @@ impl LogStore {
                 extent: self.extent(),
             },
         }
+    }
+
+    fn read_failed(&self, error: &rusqlite::Error) -> Event {
+        if self.failed_reads.allows() {
+            let path = self.rows.path().display();
+            tracing::warn!(target: "tidings", "cannot read {path}: {error}. check the disk");
+        }
+        Event::ReadFailed
     }
 
     fn extent(&self) -> Extent {
@@ -174,7 +187,7 @@ impl LogStore {
         let Err(error) = self.apply(commit) else {
             return true;
         };
-        if rows::is_damage(&error) {
+        if failure::is_damage(&error) {
             self.is_broken = true;
             self.warn(&format!("{error}. {}", error::DAMAGE_REMEDY));
         } else {
@@ -200,7 +213,8 @@ impl LogStore {
 
     fn apply(&mut self, commit: &Commit) -> rusqlite::Result<()> {
         let state = commit.state.as_ref().filter(|state| **state != self.state);
-        let Some(plan) = commit::Plan::new(&self.rows, self.meta, self.bytes, commit, state) else {
+        let Some(plan) = commit::Plan::new(&self.rows, self.meta, self.bytes, commit, state)?
+        else {
             return Ok(());
         };
         (self.meta, self.bytes) = plan.write(&self.rows)?;

@@ -14,9 +14,12 @@ use crate::station::logs::output::Output;
 use crate::station::status::TopicInfo;
 use crate::station::types::{Attached, CursorId};
 use crate::store::{Located, Page, Read, Request};
+use crate::time::{Duration, Instant};
 
 /// The most bytes that one read fetches. A commit waits for at most one read.
 const MAX_PAGE: usize = 512 * 1024;
+/// The longest time for which a cursor waits for a disk that fails its reads.
+const MAX_FAILING: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 pub(super) struct Readers {
@@ -27,6 +30,10 @@ pub(super) struct Readers {
     /// The cursors that wait for the store. They take turns.
     waiting: BTreeSet<CursorId>,
     last_served: Option<CursorId>,
+    /// The cursors whose last request has failed, with the time of their first failure.
+    failing: BTreeMap<CursorId, Instant>,
+    /// When they ask again.
+    retry_at: Option<Instant>,
     /// The cursors that may have pages.
     paged: BTreeSet<CursorId>,
     /// The bytes that all pages may use.
@@ -86,6 +93,7 @@ impl Readers {
     pub(super) fn remove(&mut self, id: CursorId) {
         self.starting.remove(&id);
         self.reading.remove(&id);
+        self.failing.remove(&id);
         for set in [&mut self.peers, &mut self.waiting, &mut self.paged] {
             set.remove(&id);
         }
@@ -130,8 +138,37 @@ impl Readers {
             .then(|| reader.poll_read(log.extent, page_bytes));
         Some(match read.flatten() {
             Some(read) => Turn::Request(id, Request::Read(read)),
-            None => Turn::Done(Effect::Wake(id)),
+            None => {
+                self.failing.remove(&id);
+                Turn::Done(Effect::Wake(id))
+            }
         })
+    }
+
+    /// Leaves a cursor where it is after a failed request, and lets it ask again at `retry_at`.
+    pub(super) fn handle_failure(
+        &mut self,
+        now: Instant,
+        id: CursorId,
+        retry_at: Instant,
+    ) -> Option<Effect> {
+        if !self.starting.contains_key(&id) && !self.reading.contains_key(&id) {
+            return None;
+        }
+        self.retry_at.get_or_insert(retry_at);
+        let since = *self.failing.entry(id).or_insert(now);
+        (now.saturating_since(since) >= MAX_FAILING).then_some(Effect::Interrupt(id))
+    }
+
+    #[inline]
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.retry_at
+    }
+
+    pub(super) fn handle_timeout(&mut self, now: Instant) {
+        if self.retry_at.take_if(|at| *at <= now).is_some() {
+            self.waiting.extend(self.failing.keys());
+        }
     }
 
     pub(super) fn handle_located(
@@ -142,6 +179,7 @@ impl Readers {
         located: Option<Located>,
     ) -> Option<Effect> {
         let start = self.starting.remove(&id)?;
+        self.failing.remove(&id);
         Some(Effect::Attached(
             id,
             self.accept(now, id, &start, log, located),
@@ -160,6 +198,7 @@ impl Readers {
             return;
         };
         reader.handle_page(read, page);
+        self.failing.remove(&id);
         effects.push(Effect::Wake(id));
         self.paged.insert(id);
         let mut bytes = 0;

@@ -128,7 +128,7 @@ const STATION: &[Row] = &[
     [
         "log_not_writable",
         "a commit to a kept realm failed, so its publications are refused",
-        "make room in the --data folder, or lower --keep-bytes",
+        "check the disk of the --data folder. make room there, or lower --keep-bytes",
     ],
     [
         "log_writable",
@@ -136,8 +136,13 @@ const STATION: &[Row] = &[
         "nothing",
     ],
     [
+        "log_not_readable",
+        "the disk fails reads of a kept realm, so its readers wait",
+        "check the disk of the --data folder",
+    ],
+    [
         "log_damaged",
-        "a part of a kept realm cannot be read, so its readers get a gap",
+        "a part of a kept realm is damaged, so its readers get a gap",
         "check the disk of the --data folder",
     ],
     [

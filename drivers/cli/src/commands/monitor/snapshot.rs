@@ -102,6 +102,8 @@ pub(crate) struct Kept {
     pub(crate) commit_time_us: u64,
     pub(crate) failed_commits: u64,
     pub(crate) damaged_reads: u64,
+    #[serde(default)]
+    pub(crate) failed_reads: u64,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -247,6 +249,7 @@ impl From<&KeptRealm> for Kept {
             commit_time_us: kept.commit_time.as_micros() as u64,
             failed_commits: kept.failed_commits,
             damaged_reads: kept.damaged_reads,
+            failed_reads: kept.failed_reads,
         }
     }
 }

@@ -3,9 +3,10 @@
 //! An SQLite index cannot tell an absent key from one that damage hides. Here each key has exactly
 //! one bucket, which must exist.
 
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
 
 use bytes::{Buf, BufMut};
+use rusqlite::Result;
 use sha2::{Digest, Sha256};
 use tidings::NodeId;
 
@@ -54,13 +55,13 @@ impl<'a> Buckets<'a> {
         topic: &str,
         publisher: Option<NodeId>,
         change: impl FnOnce(&mut Record),
-    ) -> Record {
+    ) -> Result<Record> {
         let hash = self.hash(topic, publisher);
-        let bucket = self.load(bucket_of(hash, self.count));
+        let bucket = self.load(bucket_of(hash, self.count))?;
         if let Some(record) = bucket.iter_mut().find(|record| record.hash == hash) {
             let old = *record;
             change(record);
-            return old;
+            return Ok(old);
         }
         let old = Record {
             hash,
@@ -71,29 +72,30 @@ impl<'a> Buckets<'a> {
         change(&mut record);
         bucket.push(record);
         if bucket.len() > SPLIT_ABOVE {
-            self.split();
+            self.split()?;
         }
-        old
+        Ok(old)
     }
 
     /// Merges up to `limit` buckets that are nearly empty without the entries up to `removed`.
-    pub(super) fn shrink(&mut self, removed: u64, limit: u64) {
+    pub(super) fn shrink(&mut self, removed: u64, limit: u64) -> Result<()> {
         let least = self.count.saturating_sub(limit).max(1);
         while self.count > least {
             let last = self.count - 1;
             let mut length = 0;
             for key in [last, origin_of(last)] {
-                let bucket = self.load(key);
+                let bucket = self.load(key)?;
                 bucket.retain(|record| record.number > removed);
                 length += bucket.len();
             }
             if length >= MERGE_BELOW {
-                return;
+                break;
             }
             let records = self.loaded.remove(&last).unwrap_or_default();
-            self.load(origin_of(last)).extend(records);
+            self.load(origin_of(last))?.extend(records);
             self.count = last;
         }
+        Ok(())
     }
 
     /// Returns the changes, and records them in `meta`.
@@ -117,24 +119,28 @@ impl<'a> Buckets<'a> {
         merged.into_iter().chain(rows).collect()
     }
 
-    fn split(&mut self) {
+    fn split(&mut self) -> Result<()> {
         let new = self.count;
         let moved = self
-            .load(origin_of(new))
+            .load(origin_of(new))?
             .extract_if(.., |record| bucket_of(record.hash, new + 1) == new)
             .collect();
         self.loaded.insert(new, moved);
         self.count += 1;
+        Ok(())
     }
 
     /// A damaged bucket starts again empty.
-    fn load(&mut self, key: u64) -> &mut Vec<Record> {
-        self.loaded.entry(key).or_insert_with(|| {
-            let stored = self.rows.get(Table::Buckets, key, decode);
-            self.is_damaged |= stored.is_none();
-            let mut records = stored.unwrap_or_default();
-            records.retain(|record| record.number > self.meta.removed);
-            records
+    fn load(&mut self, key: u64) -> Result<&mut Vec<Record>> {
+        Ok(match self.loaded.entry(key) {
+            Entry::Occupied(loaded) => loaded.into_mut(),
+            Entry::Vacant(place) => {
+                let stored = self.rows.get(Table::Buckets, key, decode)?;
+                self.is_damaged |= stored.is_none();
+                let mut records = stored.unwrap_or_default();
+                records.retain(|record| record.number > self.meta.removed);
+                place.insert(records)
+            }
         })
     }
 

@@ -8,8 +8,9 @@ use tidings::store::Commit;
 
 use super::buckets::Buckets;
 use super::entries::Stored;
+use super::failure::{diagnose, is_damage};
 use super::meta::{self, Meta};
-use super::rows::{PAGE_BYTES, Rows, Write, is_damage};
+use super::rows::{PAGE_BYTES, Rows, Write};
 use super::{last_values, retention, spans};
 
 /// A commit that appends leaves this many free pages for the next one.
@@ -56,24 +57,26 @@ pub(super) struct Plan {
 
 impl Plan {
     /// Returns `None` if there is nothing to write. `state` is the state, if it has changed.
+    ///
+    /// Fails if the disk fails a read, because the plan would then rest on a guess.
     pub(super) fn new(
         rows: &Rows,
         old: Meta,
         used: u64,
         commit: &Commit,
         state: Option<&Bytes>,
-    ) -> Option<Self> {
+    ) -> rusqlite::Result<Option<Self>> {
         let mut meta = old;
-        let freed = retention::advance(rows, &mut meta, commit, used, size(commit));
+        let freed = retention::advance(rows, &mut meta, commit, used, size(commit))?;
         let removed = meta.removed - old.removed;
         let is_appending = !commit.entries.is_empty();
         if !is_appending && state.is_none() && meta == old {
-            return None;
+            return Ok(None);
         }
 
-        let spans = spans::append(rows, &mut meta, commit);
+        let spans = spans::append(rows, &mut meta, commit)?;
         let mut buckets = Buckets::new(rows, old);
-        let mut last_values = last_values::append(rows, &old, &mut buckets, commit);
+        let mut last_values = last_values::append(rows, &old, &mut buckets, commit)?;
         // A mark of an entry that this commit removes must not bring its row back.
         let first_block = (meta.removed + 1) / last_values::BLOCK;
         last_values.retain(|write| !matches!(write, Write::Put(_, key, _) if *key < first_block));
@@ -87,7 +90,7 @@ impl Plan {
         buckets.shrink(
             meta.removed,
             if meta.is_empty() { u64::MAX } else { removed },
-        );
+        )?;
         last_values.extend(buckets.finish(&mut meta));
         if is_appending && meta.lost > old.removed {
             meta.doubtful = meta.last;
@@ -116,11 +119,11 @@ impl Plan {
                 .chain(vacuum)
                 .map(|write| (Need::Optional, write)),
         );
-        Some(Self {
+        Ok(Some(Self {
             writes,
             meta,
             old_buckets: old.buckets,
-        })
+        }))
     }
 
     /// Returns the new metadata and the size of the pages in use.
@@ -128,7 +131,7 @@ impl Plan {
         let mut omissions = 0;
         loop {
             let mut position = 0;
-            let error = match self.attempt(rows, &mut position) {
+            let error = match diagnose(|| self.attempt(rows, &mut position)) {
                 Ok(used) => return Ok((self.meta, used)),
                 Err(error) if is_damage(&error) => error,
                 Err(error) => return Err(error),

@@ -70,26 +70,25 @@ pub(super) fn work(entry: Option<Stored<'_>>) -> u64 {
 }
 
 /// Visits every number in order, until `visit` breaks. A damaged entry is `None`.
+///
+/// If the disk fails, the walk ends before the entry that it could not read.
 pub(super) fn walk(
     rows: &Rows,
     numbers: RangeInclusive<u64>,
     mut visit: impl FnMut(u64, Option<Stored<'_>>) -> ControlFlow<()>,
-) {
+) -> rusqlite::Result<()> {
     let (mut next, last) = numbers.into_inner();
     let mut is_done = next > last;
     while !is_done {
         let start = next;
-        let scanned = rows.scan(Table::Entries, start, |key, body| {
+        rows.scan(Table::Entries, start, |key, body| {
             let Some(entry) = Stored::decode(body).filter(|_| key == next) else {
                 return ControlFlow::Break(());
             };
             is_done = visit(key, Some(entry)).is_break() || key == last;
             next += 1;
             break_if(is_done)
-        });
-        if let Err(error) = scanned {
-            rows.warn(&error);
-        }
+        })?;
         // A search from the root may find an entry that the scan could not step to.
         if next == start {
             rows.warn(&format_args!("entry {next} is unreadable"));
@@ -97,6 +96,7 @@ pub(super) fn walk(
             next = next.saturating_add(1);
         }
     }
+    Ok(())
 }
 
 pub(super) fn break_if(condition: bool) -> ControlFlow<()> {

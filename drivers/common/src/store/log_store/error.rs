@@ -5,7 +5,7 @@ use std::{fmt, io};
 
 use tidings::RealmId;
 
-use super::rows::is_damage;
+use super::failure::is_damage;
 use crate::StateFileError;
 
 pub(super) const DAMAGE_REMEDY: &str = "restore a backup, or move the file and its -wal file away \
@@ -57,7 +57,8 @@ impl fmt::Display for LogStoreError {
             ),
             Cause::Io(cause) => write!(
                 f,
-                "cannot open {path}: {cause}. check the path, its permissions and the free space"
+                "cannot open {path}: {cause}. check the path, its permissions, the disk and its \
+                 free space"
             ),
         }
     }

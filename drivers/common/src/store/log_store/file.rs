@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,6 +11,7 @@ use rusqlite::{Connection, OpenFlags};
 use tidings::RealmId;
 
 use super::error::Cause;
+use super::failure::diagnose;
 use super::meta::{self, Meta};
 use super::rows::{PAGE_BYTES, Rows, Table, Write};
 use crate::{StateFile, StateFileLock};
@@ -46,7 +47,10 @@ pub(super) fn open(path: &Path, realm: RealmId) -> Result<Opened, Cause> {
     fs::create_dir_all(path.parent().unwrap_or(path))?;
     // SQLite's own lock covers neither the creation nor the check of the header.
     let lock = StateFile::new(path)?.try_lock()?;
-    let wal_bytes = wal_bytes(path)?;
+    let wal_bytes = match wal_path(path).metadata() {
+        Err(error) if error.kind() == ErrorKind::NotFound => 0,
+        found => found?.len(),
+    };
     let is_new = !path.try_exists()?;
     if is_new && wal_bytes > 0 {
         return Err(Cause::Damaged("only its -wal file exists".into()));
@@ -54,12 +58,15 @@ pub(super) fn open(path: &Path, realm: RealmId) -> Result<Opened, Cause> {
         create(path, realm)?;
     }
     check_header(path)?;
+    if !is_new {
+        sync_existing(path)?;
+    }
 
     let connection = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
     // Closing must not write to a file that turns out to be unusable.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
     connection.busy_timeout(Duration::ZERO)?;
-    connection.execute_batch(SETTINGS)?;
+    diagnose(|| connection.execute_batch(SETTINGS))?;
     let rows = Rows::new(connection, path);
     // The write-ahead log may have a newer header than the file.
     check_format(rows.pragma("PRAGMA user_version")?)?;
@@ -87,16 +94,27 @@ pub(super) fn open(path: &Path, realm: RealmId) -> Result<Opened, Cause> {
     })
 }
 
-fn wal_bytes(path: &Path) -> io::Result<u64> {
+fn wal_path(path: &Path) -> PathBuf {
     // SQLite keeps the write-ahead log beside the target of a symbolic link.
     let mut wal = fs::canonicalize(path)
         .unwrap_or_else(|_| path.to_owned())
         .into_os_string();
     wal.push("-wal");
-    match fs::metadata(wal) {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(0),
-        found => Ok(found?.len()),
+    wal.into()
+}
+
+/// Syncs what a crash or a restore has left in the system's cache, before anyone reads it.
+///
+/// This runs before SQLite opens the files, because closing a file drops the process's locks on it.
+fn sync_existing(path: &Path) -> io::Result<()> {
+    for file in [path, &wal_path(path)] {
+        // Windows syncs only a file that is open for writing.
+        match File::options().write(true).open(file) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            file => file?.sync_all()?,
+        }
     }
+    sync_folder(path)
 }
 
 /// Creates the file under a temporary name, so that a crash leaves no incomplete store.
@@ -130,12 +148,17 @@ fn create(path: &Path, realm: RealmId) -> Result<(), Cause> {
     file.sync_all()?;
     drop(file);
     fs::rename(&temporary, path)?;
-    // The folder itself may be new, so its parent is synced too.
-    #[cfg(unix)]
-    for (depth, folder) in path.ancestors().skip(1).take(2).enumerate() {
-        match File::open(folder).and_then(|folder| folder.sync_all()) {
-            Err(error) if depth == 0 => return Err(error.into()),
-            _ => {}
+    Ok(sync_folder(path)?)
+}
+
+/// Syncs the folder of a file. The folder itself may be new, so its parent is synced too.
+fn sync_folder(path: &Path) -> io::Result<()> {
+    if cfg!(unix) {
+        for (depth, folder) in path.ancestors().skip(1).take(2).enumerate() {
+            match File::open(folder).and_then(|folder| folder.sync_all()) {
+                Err(error) if depth == 0 => return Err(error),
+                _ => {}
+            }
         }
     }
     Ok(())
@@ -175,7 +198,8 @@ fn check_format(format: u32) -> Result<(), Cause> {
 
 fn check_schema(connection: &Connection) -> Result<(), Cause> {
     let sql = "SELECT count(DISTINCT rootpage) FROM sqlite_schema WHERE sql IN (?, ?, ?, ?, ?)";
-    let tables: u8 = connection.query_row(sql, Table::ALL.map(Table::schema), |row| row.get(0))?;
+    let tables: u8 =
+        diagnose(|| connection.query_row(sql, Table::ALL.map(Table::schema), |row| row.get(0)))?;
     if usize::from(tables) != Table::ALL.len() {
         return Err(Cause::Damaged("a table is missing".into()));
     }

@@ -1,8 +1,9 @@
 //! The marks that say which entries are last values.
 
-use std::collections::BTreeMap;
+use std::collections::btree_map::{BTreeMap, Entry};
 
 use bytes::BufMut;
+use rusqlite::Result;
 use tidings::store::{Commit, Rank};
 
 use super::buckets::Buckets;
@@ -28,15 +29,15 @@ impl Marks {
         }
     }
 
-    pub(super) fn load(rows: &Rows, block: u64) -> Self {
+    pub(super) fn load(rows: &Rows, block: u64) -> Result<Self> {
         let stored = rows.get(Table::Marks, block, |body| {
             let (flag, bits) = body.split_first()?;
             Some(Self {
                 is_damaged: *flag != 0,
                 bits: bits.try_into().ok()?,
             })
-        });
-        stored.unwrap_or_else(|| Self::empty(true))
+        })?;
+        Ok(stored.unwrap_or_else(|| Self::empty(true)))
     }
 
     /// Returns the marked numbers in order.
@@ -60,28 +61,32 @@ pub(super) fn append(
     meta: &Meta,
     buckets: &mut Buckets<'_>,
     commit: &Commit,
-) -> Vec<Write> {
+) -> Result<Vec<Write>> {
     let mut blocks = BTreeMap::new();
-    let mut mark = |number: u64, is_marked| {
+    let mut mark = |number: u64, is_marked| -> Result<()> {
         let block = number / BLOCK;
-        let marks = blocks.entry(block).or_insert_with(|| {
-            if meta.is_empty() || block > meta.last / BLOCK {
-                Marks::empty(false)
-            } else {
-                Marks::load(rows, block)
+        let marks = match blocks.entry(block) {
+            Entry::Occupied(loaded) => loaded.into_mut(),
+            Entry::Vacant(place) if meta.is_empty() || block > meta.last / BLOCK => {
+                place.insert(Marks::empty(false))
             }
-        });
+            Entry::Vacant(place) => place.insert(Marks::load(rows, block)?),
+        };
         marks.set(number, is_marked);
+        Ok(())
     };
     for (entry, rank) in &commit.entries {
         let (topic, number) = (&*entry.topic, entry.number);
-        let is_last =
-            !topic.is_empty() && rank.is_none_or(|rank| raise(buckets, topic, number, rank));
-        mark(number, is_last);
+        let is_last = match rank {
+            _ if topic.is_empty() => false,
+            Some(rank) => raise(buckets, topic, number, *rank)?,
+            None => true,
+        };
+        mark(number, is_last)?;
         if is_last {
-            let old = buckets.update(topic, None, |record| record.number = number);
+            let old = buckets.update(topic, None, |record| record.number = number)?;
             if old.number != 0 {
-                mark(old.number, false);
+                mark(old.number, false)?;
             }
         }
     }
@@ -91,15 +96,15 @@ pub(super) fn append(
             body.put_slice(&marks.bits);
         })
     };
-    blocks.into_iter().map(row).collect()
+    Ok(blocks.into_iter().map(row).collect())
 }
 
 /// Records an entry, and returns whether it outranks the others of its topic and publisher.
-fn raise(buckets: &mut Buckets<'_>, topic: &str, number: u64, rank: Rank) -> bool {
+fn raise(buckets: &mut Buckets<'_>, topic: &str, number: u64, rank: Rank) -> Result<bool> {
     let new = (rank.epoch, rank.seq);
     let old = buckets.update(topic, Some(rank.publisher), |record| {
         record.number = number;
         record.rank = record.rank.max(new);
-    });
-    old.number == 0 || old.rank < new
+    })?;
+    Ok(old.number == 0 || old.rank < new)
 }

@@ -15,26 +15,27 @@ const MAX_WORK: u64 = 8 << 20;
 /// A step of the search looks past this many damaged entries.
 const MAX_DAMAGED: u64 = 256;
 
-pub(super) fn start(rows: &Rows, meta: &Meta, locate: &Locate) -> Located {
-    let after = search(rows, meta, locate.after, locate.since);
+pub(super) fn start(rows: &Rows, meta: &Meta, locate: &Locate) -> rusqlite::Result<Located> {
+    let after = search(rows, meta, locate.after, locate.since)?;
     let mut located = Located {
         after,
         count: 0,
         until: after,
     };
     if let Some(filter) = &locate.filter {
-        count(rows, meta, Filter::new(filter), &mut located);
+        // A count may stop early. The reader meets the failure again, and waits.
+        count(rows, meta, Filter::new(filter), &mut located).ok();
     }
-    located
+    Ok(located)
 }
 
 /// Returns the greatest number that is known to be stored before `since`, but at least `after`.
-fn search(rows: &Rows, meta: &Meta, after: u64, since: WallMs) -> u64 {
+fn search(rows: &Rows, meta: &Meta, after: u64, since: WallMs) -> rusqlite::Result<u64> {
     if since > meta.last_at {
-        return after.max(meta.last);
+        return Ok(after.max(meta.last));
     }
     if since <= meta.oldest_at {
-        return after;
+        return Ok(after);
     }
     let (mut low, mut high) = (after, meta.last);
     while low < high {
@@ -47,19 +48,24 @@ fn search(rows: &Rows, meta: &Meta, after: u64, since: WallMs) -> u64 {
                 older = entry.filter(|entry| entry.at < since).map(|_| number);
                 break_if(entry.is_some())
             },
-        );
+        )?;
         match older {
             Some(number) => low = number,
             None => high = middle - 1,
         }
     }
-    low
+    Ok(low)
 }
 
-fn count(rows: &Rows, meta: &Meta, filter: Filter<'_>, located: &mut Located) {
+fn count(
+    rows: &Rows,
+    meta: &Meta,
+    filter: Filter<'_>,
+    located: &mut Located,
+) -> rusqlite::Result<()> {
     let (mut through, mut work) = (located.after, 0);
     while through < meta.last && work < MAX_WORK {
-        let Some(span) = spans::select(rows, meta, through + 1, filter, false) else {
+        let Some(span) = spans::select(rows, meta, through + 1, filter, false)? else {
             return entries::walk(rows, through + 1..=meta.last, |number, entry| {
                 // The count must be exact, so it ends before damage.
                 let Some(stored) = entry else {
@@ -78,4 +84,5 @@ fn count(rows: &Rows, meta: &Meta, filter: Filter<'_>, located: &mut Located) {
         through = span.through;
         work += span.work;
     }
+    Ok(())
 }

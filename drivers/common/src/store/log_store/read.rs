@@ -2,6 +2,7 @@
 
 use std::ops::{ControlFlow, RangeInclusive};
 
+use rusqlite::Result;
 use tidings::store::{Page, Read};
 
 use super::entries::{self, SEEK_WORK, Stored, break_if};
@@ -15,7 +16,8 @@ const MAX_WORK: u64 = 2 << 20;
 /// Fewer last values than this are cheaper to read than their span's row.
 const FEW_MARKS: usize = 16;
 
-pub(super) fn page(rows: &Rows, meta: &Meta, read: &Read) -> Page {
+/// If the disk fails, the page ends early. The call fails if the page has not advanced by then.
+pub(super) fn page(rows: &Rows, meta: &Meta, read: &Read) -> Result<Page> {
     let mut reader = Reader {
         rows,
         meta,
@@ -31,12 +33,14 @@ pub(super) fn page(rows: &Rows, meta: &Meta, read: &Read) -> Page {
         work: 0,
         is_ended: false,
     };
-    if read.last_values {
-        reader.read_last_values();
-    } else {
-        reader.read_entries();
+    let result = match read.last_values {
+        true => reader.read_last_values(),
+        false => reader.read_entries(),
+    };
+    match result {
+        Err(error) if reader.page.through == read.after => Err(error),
+        _ => Ok(reader.page),
     }
-    reader.page
 }
 
 struct Reader<'a> {
@@ -53,25 +57,28 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    fn read_entries(&mut self) {
-        let Some(first) = self.next() else { return };
+    fn read_entries(&mut self) -> Result<()> {
+        let Some(first) = self.next() else {
+            return Ok(());
+        };
         // While every entry matches, a span has nothing to add.
         entries::walk(self.rows, first..=self.until, |number, entry| {
             self.visit(number, entry)?;
             break_if(entry.is_some_and(|entry| !self.is_wanted(entry.topic.as_bytes())))
-        });
+        })?;
         while let Some(next) = self.next() {
-            match self.select(next) {
+            match self.select(next)? {
                 Some(span) => {
-                    self.fetch(&span.numbers, span.through);
+                    self.fetch(&span.numbers, span.through)?;
                     self.work += span.work;
                 }
-                None => self.walk(next..=self.until),
+                None => self.walk(next..=self.until)?,
             }
         }
+        Ok(())
     }
 
-    fn read_last_values(&mut self) {
+    fn read_last_values(&mut self) -> Result<()> {
         // Doubtful marks count as damage just before the newest of them, so one page reports them.
         if self.meta.doubtful > self.read.after {
             let doubtful = self.meta.doubtful.min(self.until);
@@ -83,23 +90,24 @@ impl Reader<'_> {
         }
         while let Some(next) = self.next() {
             let block = next / BLOCK;
-            let marks = Marks::load(self.rows, block);
+            let marks = Marks::load(self.rows, block)?;
             if marks.is_damaged && self.report_damage().is_break() {
-                return;
+                break;
             }
             let mut through = block * BLOCK + (BLOCK - 1);
             let mut numbers: Vec<_> = marks.numbers(block).filter(|n| *n >= next).collect();
             let mut work = SEEK_WORK;
             if numbers.len() >= FEW_MARKS
-                && let Some(span) = self.select(next)
+                && let Some(span) = self.select(next)?
             {
                 numbers.retain(|number| span.numbers.binary_search(number).is_ok());
                 through = through.min(span.through);
                 work += span.work;
             }
-            self.fetch(&numbers, through);
+            self.fetch(&numbers, through)?;
             self.work += work;
         }
+        Ok(())
     }
 
     /// Returns the next number to search, unless the page is complete.
@@ -109,30 +117,36 @@ impl Reader<'_> {
     }
 
     /// Returns the wanted numbers of a span in order, if there is a filter and a span.
-    fn select(&self, from: u64) -> Option<Selection> {
-        let mut span = spans::select(self.rows, self.meta, from, self.filter?, true)?;
-        span.numbers.sort_unstable();
-        Some(span)
+    fn select(&self, from: u64) -> Result<Option<Selection>> {
+        let Some(filter) = self.filter else {
+            return Ok(None);
+        };
+        let mut span = spans::select(self.rows, self.meta, from, filter, true)?;
+        if let Some(span) = &mut span {
+            span.numbers.sort_unstable();
+        }
+        Ok(span)
     }
 
     /// Reads the ascending `numbers`, which are the only candidates up to `through`.
-    fn fetch(&mut self, numbers: &[u64], through: u64) {
+    fn fetch(&mut self, numbers: &[u64], through: u64) -> Result<()> {
         let through = through.min(self.until);
         let numbers = &numbers[..numbers.partition_point(|number| *number <= through)];
         for run in numbers.chunk_by(|a, b| a + 1 == *b) {
-            self.walk(run[0]..=run[run.len() - 1]);
+            self.walk(run[0]..=run[run.len() - 1])?;
             self.work += SEEK_WORK;
             if self.next().is_none() {
-                return;
+                return Ok(());
             }
         }
         self.page.through = through;
+        Ok(())
     }
 
-    fn walk(&mut self, numbers: RangeInclusive<u64>) {
+    fn walk(&mut self, numbers: RangeInclusive<u64>) -> Result<()> {
         entries::walk(self.rows, numbers, |number, entry| {
             self.visit(number, entry)
-        });
+        })
     }
 
     fn visit(&mut self, number: u64, entry: Option<Stored<'_>>) -> ControlFlow<()> {

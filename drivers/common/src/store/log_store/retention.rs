@@ -18,41 +18,40 @@ const DELETE_STEP: u64 = 64;
 
 /// Advances `meta.removed`, and returns the size of the removed entries. `meta.last` does not
 /// include the commit yet. The store has `used` bytes, and the commit adds `appended`.
+///
+/// A damaged entry has no known time. It goes by age only when a later time is too old as well.
 pub(super) fn advance(
     rows: &Rows,
     meta: &mut Meta,
     commit: &Commit,
     used: u64,
     appended: u64,
-) -> u64 {
+) -> rusqlite::Result<u64> {
     let excess = excess(used, appended, commit.max_bytes);
     if excess == 0 && meta.oldest_at >= commit.remove_before {
-        return 0;
+        return Ok(0);
     }
     let (mut freed, mut work) = (0, 0);
-    // Whether the newest removed entry is damaged, so that its time is unknown.
-    let mut is_undated = false;
     entries::walk(rows, meta.removed + 1..=meta.last, |number, entry| {
-        if let Some(entry) = entry {
-            meta.oldest_at = entry.at;
-            if is_undated {
-                meta.removed_at = entry.at;
-            }
+        let at = entry.map(|entry| entry.at);
+        let at = at.or_else(|| (number == meta.last).then_some(meta.last_at));
+        if let Some(at) = at {
+            (meta.oldest_at, meta.removed_at) = (at, meta.removed_at.min(at));
         }
-        // A damaged entry goes with the entry before it.
-        let is_due = entry.is_none() || freed < excess || meta.oldest_at < commit.remove_before;
+        let is_due = freed < excess || meta.oldest_at < commit.remove_before;
         if !is_due || (work >= MAX_WORK && freed >= 2 * appended) {
             return ControlFlow::Break(());
         }
-        meta.removed = number;
-        // Too late a time can only cause a needless gap. Too early a time would hide a loss.
-        meta.removed_at = entry.map_or(meta.last_at, |entry| entry.at);
-        is_undated = entry.is_none();
-        freed += entry.map_or_else(|| entries::work(None), Stored::size);
-        work += entries::work(entry);
+        if at.is_some() || freed < excess {
+            meta.removed = number;
+            // Too late a time can only cause a needless gap. Too early a time would hide a loss.
+            meta.removed_at = at.unwrap_or(meta.last_at);
+            freed += entry.map_or_else(|| entries::work(None), Stored::size);
+            work += entries::work(entry);
+        }
         ControlFlow::Continue(())
-    });
-    freed
+    })?;
+    Ok(freed)
 }
 
 /// Returns the size of the entries that must go.

@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, BufMut};
-use rusqlite::{Connection, ErrorCode};
+use rusqlite::Connection;
+
+use super::failure::{diagnose, is_damage};
 
 pub(super) const PAGE_BYTES: u64 = 4096;
 const CHECKSUM_BYTES: usize = 4;
@@ -89,6 +91,8 @@ impl Write {
 }
 
 /// The connection to the database. It returns only rows whose checksum is right.
+///
+/// A read fails only if the disk does. Its caller then knows nothing about the remaining rows.
 #[derive(Debug)]
 pub(super) struct Rows {
     connection: Connection,
@@ -114,21 +118,20 @@ impl Rows {
         &self.path
     }
 
-    /// Decodes a row that must exist. Logs damage and returns `None` if that fails.
+    /// Decodes a row that must exist. Logs damage and returns `None` if it does not.
     pub(super) fn get<T>(
         &self,
         table: Table,
         key: u64,
         decode: impl FnOnce(&[u8]) -> Option<T>,
-    ) -> Option<T> {
+    ) -> rusqlite::Result<Option<T>> {
         let found = self.first(table, key, |found, body| {
             decode(body).filter(|_| found == key)
-        });
-        let found = found.map_err(|error| self.warn(&error)).ok().flatten();
+        })?;
         if found.is_none() {
             self.warn(&format_args!("row {key} of {table:?} is unreadable"));
         }
-        found
+        Ok(found)
     }
 
     /// Decodes the first valid row at or above the key `from`.
@@ -148,6 +151,19 @@ impl Rows {
 
     /// Visits valid rows from the key `from` on. Damage can hide rows or end the scan early.
     pub(super) fn scan(
+        &self,
+        table: Table,
+        from: u64,
+        visit: impl FnMut(u64, &[u8]) -> ControlFlow<()>,
+    ) -> rusqlite::Result<()> {
+        match diagnose(|| self.query(table, from, visit)) {
+            Err(error) if is_damage(&error) => self.warn(&error),
+            result => result?,
+        }
+        Ok(())
+    }
+
+    fn query(
         &self,
         table: Table,
         from: u64,
@@ -213,8 +229,10 @@ impl Rows {
     }
 
     pub(super) fn pragma(&self, sql: &str) -> rusqlite::Result<u32> {
-        let mut statement = self.connection.prepare_cached(sql)?;
-        statement.query_row([], |row| row.get(0))
+        diagnose(|| {
+            let mut statement = self.connection.prepare_cached(sql)?;
+            statement.query_row([], |row| row.get(0))
+        })
     }
 
     /// Moves the write-ahead log into the file, and empties it. A failure loses nothing.
@@ -232,16 +250,6 @@ impl Rows {
             tracing::warn!(target: "tidings", "{path} is damaged: {cause}. check the disk");
         }
     }
-}
-
-/// Whether the contents of the file caused the error, and not the disk or the system.
-pub(super) fn is_damage(error: &rusqlite::Error) -> bool {
-    use ErrorCode::{DatabaseCorrupt, NotADatabase, TooBig, Unknown};
-    let code = error.sqlite_error_code();
-    matches!(
-        code,
-        None | Some(DatabaseCorrupt | NotADatabase | TooBig | Unknown)
-    )
 }
 
 /// Appends a topic, whose length the commit has checked.

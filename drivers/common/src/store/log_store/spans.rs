@@ -65,18 +65,18 @@ pub(super) struct Selection {
     pub(super) work: u64,
 }
 
-/// Selects entries by their topic. Returns `None` if no readable span contains `from`.
+/// Selects entries by their topic. Returns `None` if no undamaged span contains `from`.
 pub(super) fn select(
     rows: &Rows,
     meta: &Meta,
     from: u64,
     filter: Filter<'_>,
     with_markers: bool,
-) -> Option<Selection> {
+) -> rusqlite::Result<Option<Selection>> {
     if from > meta.spanned {
-        return None;
+        return Ok(None);
     }
-    let found = rows.first(Table::Spans, from, |through, mut body| {
+    rows.first(Table::Spans, from, |through, mut body| {
         let mut work = body.len() as u64 + entries::SEEK_WORK;
         let first = body.try_get_u64().ok().filter(|first| *first <= from)?;
         let mut numbers = Vec::new();
@@ -95,18 +95,21 @@ pub(super) fn select(
             through,
             work,
         })
-    });
-    found.map_err(|error| rows.warn(&error)).ok().flatten()
+    })
 }
 
 /// Returns the rows of the spans that a commit ends. `meta.last` does not include the commit yet.
-pub(super) fn append(rows: &Rows, meta: &mut Meta, commit: &Commit) -> Vec<Write> {
+pub(super) fn append(
+    rows: &Rows,
+    meta: &mut Meta,
+    commit: &Commit,
+) -> rusqlite::Result<Vec<Write>> {
     let appended = commit.entries.iter().map(|(entry, _)| Stored::of(entry));
     let before = meta.spanned.max(meta.removed);
     meta.unspanned_bytes += appended.clone().map(Stored::size).sum::<u64>();
     let count = meta.last - before + appended.len() as u64;
     if count < MAX_ENTRIES && meta.unspanned_bytes < MAX_BYTES {
-        return Vec::new();
+        return Ok(Vec::new());
     }
     let mut builder = Builder {
         before,
@@ -115,11 +118,11 @@ pub(super) fn append(rows: &Rows, meta: &mut Meta, commit: &Commit) -> Vec<Write
     entries::walk(rows, before + 1..=meta.last, |_, entry| {
         builder.push(entry);
         ControlFlow::Continue(())
-    });
+    })?;
     appended.for_each(|entry| builder.push(Some(entry)));
     meta.spanned = builder.before;
     meta.unspanned_bytes = builder.bytes;
-    builder.finished
+    Ok(builder.finished)
 }
 
 #[derive(Debug, Default)]

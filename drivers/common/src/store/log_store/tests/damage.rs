@@ -83,7 +83,9 @@ fn sweep(step: usize, is_dense: impl Fn(usize) -> bool) {
             ..idle()
         };
         if try_commit(&mut store, request) {
-            assert!(store.extent().removed >= 4090);
+            // Damaged entries wait for the first intact one behind them.
+            let Extent { removed, .. } = store.extent();
+            assert!(removed == 4090 || (is_damaged && removed < 4090));
             let read = whole(&store, None, true);
             let kept = expected[2]
                 .1
@@ -145,9 +147,15 @@ fn damaged_entries_cost_only_themselves() {
     assert_eq!(locate(&mut store, 0, 510, None).after, 49);
     assert_eq!(locate(&mut store, 0, 530, None).after, 52);
 
-    settle(&mut store, 500, u64::MAX);
-    let extent = store.extent();
-    assert_eq!((extent.removed, extent.removed_at), (51, WallMs::new(520)));
+    // The damaged entries may be as young as the one behind them.
+    for (remove_before, removed) in [(500, 49), (520, 49), (521, 52)] {
+        settle(&mut store, remove_before, u64::MAX);
+        let extent = store.extent();
+        assert_eq!(
+            (extent.removed, extent.removed_at),
+            (removed, WallMs::new(10 * removed))
+        );
+    }
     settle(&mut store, 2000, u64::MAX);
     assert_eq!(numbers(&mut store, None, false).len(), 4001);
 }
