@@ -99,6 +99,7 @@ pub(crate) struct Distributor {
     profile: Profile,
     realm_key: KeyId,
     keys: GroupKeys,
+    are_keys_held: bool,
     /// `None` if the keys exist only in memory.
     storage: Option<Storage>,
     pulls: BTreeMap<&'static str, u64>,
@@ -118,7 +119,8 @@ impl Distributor {
             authority: Authority::new(now.mono),
             profile,
             realm_key,
-            keys: GroupKeys::new(config.rotation.as_millis() as u64, config.max_groups),
+            keys: GroupKeys::new(now, config.rotation.as_millis() as u64, config.max_groups),
+            are_keys_held: false,
             storage: None,
             pulls: BTreeMap::new(),
             restricted_pulls: restricted
@@ -279,6 +281,12 @@ impl Distributor {
             self.config.org.clone(),
             node,
         ))
+    }
+
+    /// Whether to warn that the keys now remain only because the wall clock has not settled.
+    pub(crate) fn warns_of_clock(&mut self, now: Now) -> bool {
+        let were_held = core::mem::replace(&mut self.are_keys_held, self.keys.are_all_held(now));
+        self.are_keys_held && !were_held
     }
 
     pub(crate) fn status(&self) -> DistributorStatus {

@@ -252,6 +252,8 @@ mod resend;
 mod rng;
 #[cfg(feature = "alloc")]
 mod sequences;
+#[cfg(feature = "alloc")]
+mod settled_clock;
 #[cfg(feature = "sim")]
 pub mod sim;
 #[cfg(feature = "alloc")]

@@ -12,6 +12,7 @@ use zeroize::Zeroizing;
 use crate::call::draw;
 use crate::code::UnopenedReason;
 use crate::keyring::{ACCEPT_MS, KeyPeriod, MOST_PERIODS};
+use crate::settled_clock::SettledClock;
 use crate::wire::SKEW_MS;
 use crate::{Entropy, NodeId, Now, WallMs};
 
@@ -106,15 +107,18 @@ pub(super) struct GroupKeys {
     max_groups: usize,
     /// Grows whenever a key is created or wiped.
     revision: u64,
+    /// Decides when a key is wiped. An expired key is not handed out meanwhile.
+    clock: SettledClock,
 }
 
 impl GroupKeys {
-    pub(super) fn new(rotation_ms: u64, max_groups: usize) -> Self {
+    pub(super) fn new(now: Now, rotation_ms: u64, max_groups: usize) -> Self {
         Self {
             groups: BTreeMap::new(),
             rotation_ms,
             max_groups,
             revision: 0,
+            clock: SettledClock::new(now, now.wall),
         }
     }
 
@@ -178,6 +182,8 @@ impl GroupKeys {
     /// Wipes expired keys. Their ids stay for one more rotation.
     pub(super) fn sweep(&mut self, now: Now) {
         let before = self.keys();
+        self.clock.advance(now);
+        let now = Now::new(now.mono, self.clock.passed());
         self.groups.retain(|_, group| {
             group.periods.retain_mut(|period| {
                 let expired_for = period.since_end(now).saturating_sub(OPENS_MS);
@@ -187,6 +193,12 @@ impl GroupKeys {
             !group.periods.is_empty()
         });
         self.revision += u64::from(self.keys() < before);
+    }
+
+    /// Whether there are keys, and the wall clock alone would have wiped them all.
+    pub(super) fn are_all_held(&self, now: Now) -> bool {
+        let mut periods = self.groups.values().flat_map(|group| &group.periods);
+        self.keys() > 0 && periods.all(|period| period.since_end(now) > OPENS_MS)
     }
 
     pub(super) fn len(&self) -> usize {
@@ -203,5 +215,40 @@ impl GroupKeys {
 impl core::fmt::Debug for GroupKeys {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         f.write_str("GroupKeys")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Instant, RealmId};
+
+    const MINUTE: u64 = 60_000;
+    const DAY: u64 = 24 * 60 * MINUTE;
+    const GROUP: &str = "demo/acme/a";
+
+    fn at(minutes: u64, days_ahead: u64) -> Now {
+        let wall = WallMs::new((1000 + days_ahead) * DAY + minutes * MINUTE);
+        Now::new(Instant::from_millis(minutes * MINUTE), wall)
+    }
+
+    #[test]
+    fn a_wrong_clock_withholds_a_key_but_does_not_wipe_it() {
+        let mut keys = GroupKeys::new(at(0, 0), 15 * MINUTE, 4);
+        let (member, entropy) = (NodeId::new([1; 32]), &mut Entropy::from_os([1; 32]));
+        let current = keys.current(at(0, 0), GROUP, member, entropy).unwrap();
+        let (id, realm) = (*current[0].key().id(), RealmId::of_name("demo"));
+        let mut restarted = GroupKeys::new(at(1, 40), 15 * MINUTE, 4);
+        restarted
+            .restore(at(1, 40), &keys.encode(realm), realm, |_| true)
+            .unwrap();
+        for mut keys in [keys, restarted] {
+            keys.sweep(at(2, 40));
+            assert!(keys.by_id(at(2, 40), GROUP, id).is_err() && keys.are_all_held(at(2, 40)));
+            keys.sweep(at(3, 0));
+            assert!(keys.by_id(at(3, 0), GROUP, id).is_ok() && !keys.are_all_held(at(3, 0)));
+            keys.sweep(at(81, 0));
+            assert_eq!(keys.keys(), 0);
+        }
     }
 }

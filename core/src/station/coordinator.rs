@@ -203,8 +203,9 @@ impl Station {
             self.now = now.after(before);
             if slept(before, self.now, || self.poll_timeout()) {
                 self.links.probe_all(self.now);
+                let reason = self.logs.handle_jump(self.now);
                 self.reports
-                    .record(self.now, DiagnosticCode::ClockJumped, "");
+                    .record(self.now, DiagnosticCode::ClockJumped, reason);
             }
         }
         self.now

@@ -25,6 +25,7 @@ use crate::RealmId;
 use crate::backbone::Request;
 use crate::limits::{MemoryReport, StationLimits};
 use crate::rng::Entropy;
+use crate::settled_clock::EXPIRY_HELD;
 use crate::time::{Duration, Instant, Now, soonest};
 
 /// Which realm has which log.
@@ -185,9 +186,18 @@ impl Logs {
             log.handle_timeout(now.mono, &mut effects);
         }
         for log in &mut self.kept {
-            log.handle_timeout(now);
+            log.handle_timeout(now, &mut effects);
         }
         effects
+    }
+
+    /// Shows the kept logs a clock that has jumped. Returns the reason for its diagnostic.
+    pub(super) fn handle_jump(&mut self, now: Now) -> &'static str {
+        let mut is_held = false;
+        for log in &mut self.kept {
+            is_held |= log.check_clock(now);
+        }
+        if is_held { EXPIRY_HELD } else { "" }
     }
 
     /// The counters of the external logs, if there are any.

@@ -21,7 +21,7 @@ use self::sharing::Sharing;
 pub use self::storage::RecordWrites;
 use self::storage::Storage;
 pub(super) use self::storage::Submission;
-use self::table::{Priority, Table};
+use self::table::{Expiry, Priority, Table};
 use super::types::FilterKey;
 use crate::code::{PublishRefusal, RecordRefusal, SubscribeRefusal};
 use crate::crypto::Profile;
@@ -34,8 +34,6 @@ use crate::{LinkId, NodeId, RealmId};
 /// The number of records that a node's link may submit per window.
 const RATE_LIMIT: u32 = 64;
 const RATE_WINDOW_MS: u64 = 60_000;
-/// The minimum retention of an initial record. A clock that is wrong at boot then deletes nothing.
-const RESTORED_RETENTION_MS: u64 = 3_600_000;
 
 #[derive(Debug, Default)]
 struct Counts {
@@ -72,7 +70,7 @@ impl Records {
         let mut records = Self {
             access: Access::new(core::mem::take(&mut config.rules)),
             profile,
-            table: Table::new(capacity),
+            table: Table::new(now, capacity),
             storage: Storage::new(config.durable),
             sharing: Sharing::default(),
             rates: BTreeMap::new(),
@@ -138,7 +136,7 @@ impl Records {
             Err(_) if from_peer || self.table.get(&slot).is_some() => Priority::Other,
             Err(reason) => return Err(reason),
         };
-        self.insert(now, record, priority, 0)?;
+        self.insert(now, record, priority)?;
         self.storage.mark_changed(slot);
         self.counts.accepted += 1;
         if priority >= Priority::OrgKey {
@@ -186,10 +184,9 @@ impl Records {
         now: Now,
         record: Record,
         priority: Priority,
-        min_retention_ms: u64,
     ) -> Result<(), RecordRefusal> {
         let (realm, subject) = (record.realm(), record.statement().subject());
-        self.table.insert(now, record, priority, min_retention_ms)?;
+        self.table.insert(now, record, priority)?;
         self.access.members.recheck(now.mono, realm, &subject);
         Ok(())
     }
@@ -220,11 +217,7 @@ impl Records {
             }
             return Ok(());
         }
-        let min_retention_ms = match priority {
-            Priority::Acknowledged => RESTORED_RETENTION_MS,
-            _ => 0,
-        };
-        match self.insert(now, record, priority, min_retention_ms) {
+        match self.insert(now, record, priority) {
             Err(RecordRefusal::Superseded) => Ok(()),
             result => result,
         }
@@ -360,12 +353,16 @@ impl Records {
     }
 
     /// Handles due timers. The caller must then collect the ended memberships.
-    pub(super) fn handle_timeout(&mut self, now: Now) {
-        if let Some(removed) = self.table.handle_timeout(now) {
+    ///
+    /// Returns whether a tombstone stays only because the wall clock has not settled.
+    pub(super) fn handle_timeout(&mut self, now: Now) -> bool {
+        let expiry = self.table.handle_timeout(now);
+        if let Some(Expiry::Removed(removed)) = expiry {
             self.storage.mark_changed(removed);
         }
         self.storage.handle_timeout(now.mono);
         self.sharing.handle_timeout(now.mono);
+        matches!(expiry, Some(Expiry::Held))
     }
 
     pub(super) fn is_nearly_full(&self) -> bool {

@@ -9,12 +9,13 @@ use super::Client;
 use super::purpose::{Purpose, Waiter};
 use crate::call::{Call, CallError, CallId, Response, ServiceId};
 use crate::client::groups::KeyPull;
-use crate::code::{PublishRefusal, SubscribeRefusal, UnopenedReason};
+use crate::code::{DiagnosticCode, PublishRefusal, SubscribeRefusal, UnopenedReason};
 use crate::distributor::{
     self, Distributor, DistributorConfig, DistributorStatus, KeySnapshot, NotReady,
 };
 use crate::keyring::AnswerReader;
 use crate::record::{Found, Query, RecordError, Stored};
+use crate::settled_clock::EXPIRY_HELD;
 use crate::{Answer, ConfigError, KeyPeriods, NodeId, Now};
 
 impl Client {
@@ -130,6 +131,9 @@ impl Client {
             && let Some(query) = distributor.handle_timeout(self.now, self.id)
         {
             let waiter = Waiter::Renewal(*service);
+            if distributor.warns_of_clock(self.now) {
+                self.report(DiagnosticCode::ClockJumped, None, EXPIRY_HELD);
+            }
             self.look_up(query, waiter);
         }
     }

@@ -12,6 +12,7 @@ use zeroize::Zeroizing;
 
 use super::{Group, GroupKeys, MAX_PERIODS, Period};
 use crate::keyring::{MAX_ROTATION_MS, MIN_ROTATION_MS};
+use crate::settled_clock::SettledClock;
 use crate::wire::NUMBER_LIMIT;
 use crate::wire::cbor::{Reader, Writer};
 use crate::{NodeId, Now, RealmId, WallMs};
@@ -65,6 +66,10 @@ impl GroupKeys {
             self.groups
                 .insert(prefix.into(), Group { creator, periods });
         }
+        // A newer period may have been created under a wrong clock.
+        let periods = self.groups.values().flat_map(|group| &group.periods);
+        let known = periods.map(|period| period.start).min();
+        self.clock = SettledClock::new(now, known.unwrap_or(now.wall));
         (self.len() as u64 == groups).then_some(())
     }
 }
@@ -80,7 +85,8 @@ fn period(now: Now, r: &mut Reader<'_>) -> Option<Period> {
         secret: Some(secret),
         start: WallMs::new(start),
         end: WallMs::new(end),
-        created: now,
+        // The wall clock may be wrong, so the monotonic age counts from the period's own start.
+        created: Now::new(now.mono, now.wall.min(WallMs::new(start))),
         revision: 0,
     })
 }

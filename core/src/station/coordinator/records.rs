@@ -6,6 +6,7 @@ use super::Station;
 use crate::LinkId;
 use crate::code::{DiagnosticCode, RecordRefusal};
 use crate::record::Record;
+use crate::settled_clock::EXPIRY_HELD;
 use crate::station::records::{RecordWrites, Submission};
 use crate::time::Now;
 use crate::wire::{FindRecords, Frame, PutRecord, RecordStored, Records, capability};
@@ -122,7 +123,10 @@ impl Station {
     }
 
     pub(super) fn records_timeout(&mut self, now: Now) {
-        self.records.handle_timeout(now);
+        if self.records.handle_timeout(now) {
+            self.reports
+                .record(now, DiagnosticCode::ClockJumped, EXPIRY_HELD);
+        }
         self.apply_records(now);
     }
 

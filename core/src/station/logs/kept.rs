@@ -7,27 +7,32 @@ mod appends;
 mod format;
 mod log;
 mod pages;
+mod pruning;
 mod reader;
 mod readers;
 mod run_ids;
 mod sources;
 mod start;
 mod tail;
+mod timeline;
 
 use alloc::vec::Vec;
 
 use self::appends::{Appends, Staged};
-use self::format::{Content, Kind, State};
+use self::format::{Content, Kind, Notes, State};
+use self::pruning::Pruning;
 use self::reader::View;
 use self::readers::{Readers, Turn};
 use self::run_ids::RunIds;
 pub(in crate::station) use self::sources::FrameResult;
 use self::sources::Sources;
 use self::tail::Tail;
+use self::timeline::Timeline;
 use super::effect::Effect;
-use crate::code::DiagnosticCode::{DeliveryGap, DeliveryInterrupted, DeliveryResumed};
+use crate::code::DiagnosticCode::{ClockJumped, DeliveryGap, DeliveryInterrupted, DeliveryResumed};
 use crate::error::ConfigError;
 use crate::rng::Entropy;
+use crate::settled_clock::EXPIRY_HELD;
 use crate::station::types::{CursorId, new_run_id};
 use crate::store::{Commit, Contents, Event, Extent, KeptRealm, Read, Request, Retention};
 use crate::time::{Duration, Instant, Now, soonest};
@@ -72,14 +77,28 @@ impl Stored {
 /// The request that the store has not answered.
 #[derive(Debug)]
 enum Outstanding {
-    Commit(Instant),
+    Commit(Committing),
     Locate(CursorId),
     Read(CursorId, Read),
 }
 
 #[derive(Debug)]
+struct Committing {
+    began: Instant,
+    /// The notes in the commit's state, if it has one.
+    notes: Option<Notes>,
+}
+
+#[derive(Debug)]
 pub(in crate::station) struct KeptLog {
+    /// Its extent has wall times.
     status: KeptRealm,
+    /// The same extent with stored times.
+    extent: Extent,
+    /// The notes that the store has.
+    notes: Notes,
+    timeline: Timeline,
+    pruning: Pruning,
     run_ids: RunIds,
     appends: Appends,
     tail: Tail,
@@ -112,7 +131,7 @@ impl KeptLog {
             status: KeptRealm {
                 realm,
                 retention: stored.retention,
-                extent: *extent,
+                extent: state.notes.times.in_wall_time(*extent),
                 is_writable: true,
                 commits: 0,
                 commit_time: Duration::ZERO,
@@ -120,6 +139,10 @@ impl KeptLog {
                 damaged_reads: 0,
                 failed_reads: 0,
             },
+            extent: *extent,
+            timeline: Timeline::new(now, state.notes.times.clone(), extent),
+            notes: state.notes,
+            pruning: Pruning::new(stored.retention),
             run_ids: RunIds::new(&state.run_ids, *id, extent.last, new_run_id(entropy)),
             appends: Appends::new(extent.last, extent.last_at),
             tail: Tail::new(budget),
@@ -158,6 +181,7 @@ impl KeptLog {
             extent: &self.status.extent,
             run_ids: &self.run_ids,
             tail: &self.tail,
+            times: &self.timeline.times,
             horizon: self
                 .sources
                 .horizon()
@@ -175,9 +199,28 @@ impl KeptLog {
     }
 
     /// The stored time before which entries are too old.
-    fn age_limit(&self, wall: WallMs) -> WallMs {
-        let age = u64::try_from(self.status.retention.age.as_millis()).unwrap_or(u64::MAX);
-        self.appends.stored_time(wall).saturating_sub(age)
+    fn remove_before(&self) -> WallMs {
+        let limit = self.pruning.age_limit(&self.timeline.clock);
+        self.timeline.times.stored_of(limit)
+    }
+
+    #[inline]
+    fn advance_clock(&mut self, now: Now) {
+        if self.timeline.advance(now, self.appends.last_at()) {
+            self.set_extent(self.extent);
+            self.is_commit_due = true;
+        }
+    }
+
+    /// Reads the clocks, and returns whether to warn that they hold entries back.
+    pub(super) fn check_clock(&mut self, now: Now) -> bool {
+        self.advance_clock(now);
+        self.pruning
+            .warns_of_clock(now.wall, &self.timeline.clock, &self.status.extent)
+    }
+
+    fn set_extent(&mut self, extent: Extent) {
+        (self.extent, self.status.extent) = (extent, self.timeline.times.in_wall_time(extent));
     }
 
     pub(in crate::station) fn poll_request(
@@ -208,26 +251,38 @@ impl KeptLog {
     }
 
     fn begin_commit(&mut self, now: Now) -> Request {
+        self.advance_clock(now);
         (self.is_commit_due, self.committed_last) = (false, true);
-        self.outstanding = Some(Outstanding::Commit(now.mono));
         let mut commit = Commit {
             entries: Vec::new(),
             state: None,
-            remove_before: self.age_limit(now.wall),
+            remove_before: self.remove_before(),
             max_bytes: self.status.retention.bytes,
         };
+        let mut new_notes = None;
         if self.is_writable() {
-            let horizon = self.horizon(now.wall);
+            let (stamp, horizon) = (self.timeline.stamp(now.wall), self.horizon(now.wall));
             let holes = core::mem::take(&mut self.sources.holes.0);
-            commit.entries = self.appends.close(now.wall, horizon, holes);
-            let adds_run_id = !self.has_run_id && !commit.entries.is_empty();
+            commit.entries = self.appends.close(stamp, horizon, holes);
+            let notes = Notes {
+                times: self.timeline.to_store(self.appends.last_at()),
+            };
+            let is_changed = notes != self.notes || !self.has_run_id && !commit.entries.is_empty();
             let sources = self.sources.begin_commit().cloned();
-            let sources = sources.or_else(|| adds_run_id.then(|| self.sources.committed().clone()));
-            commit.state = sources.map(|sources| {
-                let run_ids = self.run_ids.retain(self.status.extent.removed);
-                State { run_ids, sources }.encode()
-            });
+            let sources = sources.or_else(|| is_changed.then(|| self.sources.committed().clone()));
+            if let Some(sources) = sources {
+                let state = State {
+                    run_ids: self.run_ids.retain(self.status.extent.removed),
+                    sources,
+                    notes,
+                };
+                (commit.state, new_notes) = (Some(state.encode()), Some(state.notes));
+            }
         }
+        self.outstanding = Some(Outstanding::Commit(Committing {
+            began: now.mono,
+            notes: new_notes,
+        }));
         Request::Commit(commit)
     }
 
@@ -242,15 +297,21 @@ impl KeptLog {
     ) -> Vec<Effect> {
         let mut effects = Vec::new();
         match (self.outstanding.take(), event) {
-            (Some(Outstanding::Commit(began)), Event::Committed { is_stored, extent }) => {
-                let before = core::mem::replace(&mut self.status.extent, extent);
+            (Some(Outstanding::Commit(commit)), Event::Committed { is_stored, extent }) => {
+                let has_removed = extent.removed > self.extent.removed;
+                self.set_extent(extent);
                 if is_stored {
-                    let staged = self.finish_commit(now.mono.saturating_since(began), &mut effects);
+                    let staged = self.finish_commit(now.mono, commit, &mut effects);
                     self.announce(staged, subscribers, &mut effects);
                 } else {
                     self.abandon(now.mono, &mut effects);
                 }
-                self.schedule_retention(now, &before);
+                if self.check_clock(now) {
+                    effects.push(Effect::Report(ClockJumped, EXPIRY_HELD));
+                }
+                // A removal that is under way continues at once.
+                self.is_commit_due |= has_removed && self.time_left() == Some(Duration::ZERO);
+                self.schedule_check(now.mono);
             }
             (Some(Outstanding::Locate(id)), Event::Located(located)) => {
                 let (readers, log) = self.readers();
@@ -274,13 +335,21 @@ impl KeptLog {
         effects
     }
 
-    fn finish_commit(&mut self, took: Duration, effects: &mut Vec<Effect>) -> Staged {
+    fn finish_commit(
+        &mut self,
+        now: Instant,
+        commit: Committing,
+        effects: &mut Vec<Effect>,
+    ) -> Staged {
+        if let Some(notes) = commit.notes {
+            self.notes = notes;
+        }
         let staged = self.appends.finish();
         self.sources.finish_commit();
         if !staged.entries.is_empty() {
             self.has_run_id = true;
             self.status.commits += 1;
-            self.status.commit_time += took;
+            self.status.commit_time += now.saturating_since(commit.began);
         }
         if !core::mem::replace(&mut self.status.is_writable, true) {
             effects.push(Effect::Report(DeliveryResumed, "log_writable"));
@@ -360,25 +429,21 @@ impl KeptLog {
         }
     }
 
-    /// Whether the store has entries that the retention does not allow.
-    fn exceeds_retention(&self, wall: WallMs) -> bool {
-        let Extent {
-            oldest_at, bytes, ..
-        } = self.status.extent;
-        oldest_at.is_some_and(|at| at < self.age_limit(wall) || bytes > self.status.retention.bytes)
+    /// The time until the retention must remove the oldest entry. `None` if there is none.
+    fn time_left(&self) -> Option<Duration> {
+        self.pruning
+            .time_left(&self.timeline.clock, &self.status.extent)
     }
 
-    /// Continues a removal that is under way, and otherwise waits for the next one.
-    fn schedule_retention(&mut self, now: Now, before: &Extent) {
-        let (extent, limit) = (self.status.extent, self.age_limit(now.wall));
-        self.tail.remove_before(limit);
-        self.is_commit_due = extent.removed > before.removed && self.exceeds_retention(now.wall);
-        let wait = match extent.oldest_at {
-            _ if !self.is_writable() || self.exceeds_retention(now.wall) => Some(RETRY_AFTER),
-            oldest => oldest.map(|at| Duration::from_millis(at.since(limit).unsigned_abs() + 1)),
+    /// Sets the time at which to check the retention, or a store that has failed.
+    fn schedule_check(&mut self, now: Instant) {
+        self.tail.remove_before(self.remove_before());
+        let wait = match self.is_writable() {
+            true => self.time_left(),
+            false => Some(RETRY_AFTER),
         };
         let wait = wait.map(|wait| wait.clamp(RETRY_AFTER, CHECK_AGE_EVERY));
-        self.check_at = wait.map(|wait| now.mono.saturating_add(wait));
+        self.check_at = wait.map(|wait| now.saturating_add(wait));
     }
 
     #[inline]
@@ -387,13 +452,16 @@ impl KeptLog {
         soonest(self.check_at, parts)
     }
 
-    pub(super) fn handle_timeout(&mut self, now: Now) {
+    pub(super) fn handle_timeout(&mut self, now: Now, effects: &mut Vec<Effect>) {
         self.sources.handle_timeout(now);
         self.readers.handle_timeout(now.mono);
         if self.check_at.take_if(|at| *at <= now.mono).is_some() {
-            match !self.is_writable() || self.exceeds_retention(now.wall) {
+            if self.check_clock(now) {
+                effects.push(Effect::Report(ClockJumped, EXPIRY_HELD));
+            }
+            match !self.is_writable() || self.time_left() == Some(Duration::ZERO) {
                 true => self.is_commit_due = true,
-                false => self.schedule_retention(now, &{ self.status.extent }),
+                false => self.schedule_check(now.mono),
             }
         }
     }

@@ -9,6 +9,7 @@ use crate::code::RecordRefusal;
 use crate::deadlines::Deadlines;
 use crate::limits::MemoryReport;
 use crate::record::{self, MAX_PER_KEY, MAX_RECORD, Record, RecordKey, RecordSlot, Subject};
+use crate::settled_clock::SettledClock;
 use crate::time::{Instant, Now, WallMs};
 
 /// The estimated memory for a record with its index entries, in bytes.
@@ -41,23 +42,38 @@ struct Entry {
     removal: Option<Instant>,
 }
 
+/// What has become of a record whose retention was due to end.
+pub(super) enum Expiry {
+    Removed(RecordSlot),
+    /// A tombstone stays only because the wall clock has not settled.
+    Held,
+}
+
 /// Each inserted record gets the next *serial* number, starting at 1.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct Table {
     entries: BTreeMap<u64, Entry>,
     slots: BTreeMap<RecordSlot, u64>,
     fingerprints: BTreeMap<Fingerprint, u64>,
     removals: Deadlines<u64>,
+    clock: SettledClock,
     last_serial: u64,
     bytes: usize,
     max_bytes: usize,
 }
 
 impl Table {
-    pub(super) fn new(max_bytes: usize) -> Self {
+    pub(super) fn new(now: Now, max_bytes: usize) -> Self {
         Self {
+            entries: BTreeMap::new(),
+            slots: BTreeMap::new(),
+            fingerprints: BTreeMap::new(),
+            removals: Deadlines::default(),
+            // Storage does not say when the station stopped.
+            clock: SettledClock::new(now, WallMs::new(0)),
+            last_serial: 0,
+            bytes: 0,
             max_bytes,
-            ..Self::default()
         }
     }
 
@@ -67,7 +83,6 @@ impl Table {
         now: Now,
         record: Record,
         priority: Priority,
-        min_retention_ms: u64,
     ) -> Result<(), RecordRefusal> {
         let slot = record.slot();
         match self.get(&slot) {
@@ -77,8 +92,7 @@ impl Table {
         }
         self.last_serial += 1;
         let serial = self.last_serial;
-        let earliest = now.mono.saturating_add_millis(min_retention_ms);
-        let removal = instant_of(now, record.retain_until()).max(earliest);
+        let removal = instant_of(now, record.retain_until());
         self.bytes += cost(&record);
         self.slots.insert(slot, serial);
         self.fingerprints
@@ -166,20 +180,18 @@ impl Table {
         self.removals.next()
     }
 
-    /// Removes one record if both clocks say that its retention has ended. Returns its slot.
-    pub(super) fn handle_timeout(&mut self, now: Now) -> Option<RecordSlot> {
+    /// Removes one record if both clocks say that its retention has ended.
+    pub(super) fn handle_timeout(&mut self, now: Now) -> Option<Expiry> {
         let serial = self.removals.pop_due(now.mono)?;
         let entry = self.entries.get_mut(&serial)?;
-        let (slot, removal) = (
-            entry.record.slot(),
-            instant_of(now, entry.record.retain_until()),
-        );
-        if removal > now.mono {
-            self.removals.set(serial, &mut entry.removal, Some(removal));
-            return None;
+        let (slot, until) = (entry.record.slot(), entry.record.retain_until());
+        self.clock.advance(now);
+        if let Some(at) = self.clock.wait_for(until) {
+            self.removals.set(serial, &mut entry.removal, Some(at));
+            return (entry.record.is_tombstone() && until <= now.wall).then_some(Expiry::Held);
         }
         self.remove(&slot);
-        Some(slot)
+        Some(Expiry::Removed(slot))
     }
 
     pub(super) fn report_memory(&self, report: &mut MemoryReport) {

@@ -76,6 +76,9 @@ fn a_key_leaves_the_store_when_it_ends() {
     site.run_ms(79 * MINUTE);
     restart(site, Some(&first));
     assert_eq!((status(site).keys, unstored(site).is_some()), (1, false));
+    // The distributor cannot tell that stop from a wrong clock, so it waits for an hour.
+    site.run_ms(59 * MINUTE);
+    assert_eq!((status(site).keys, unstored(site).is_some()), (1, false));
     site.run_ms(2 * MINUTE);
     let last = unstored(site).unwrap();
     // The 32 bytes of the key precede two times of 9 bytes each.

@@ -1,5 +1,6 @@
 //! Kept realms: commits, restarts, damage, history and the exchange of logs between peers.
 
+mod clocks;
 mod failed_reads;
 mod history;
 mod peers;

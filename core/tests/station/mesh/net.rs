@@ -48,6 +48,8 @@ struct Pipe {
 #[derive(Default)]
 pub(crate) struct MeshNet {
     pub(crate) ms: u64,
+    /// The error of every wall clock, in milliseconds.
+    pub(crate) wall_ahead: i64,
     pub(crate) stations: Vec<Station>,
     pub(crate) nodes: BTreeMap<usize, (Client, Vec<usize>)>,
     pipes: BTreeMap<End, Pipe>,
@@ -111,7 +113,9 @@ impl MeshNet {
     }
 
     pub(crate) fn now(&self) -> Now {
-        at(self.ms)
+        let Now { mono, wall } = at(self.ms);
+        let wall = wall.as_millis().strict_add_signed(self.wall_ahead);
+        Now::new(mono, tidings::WallMs::new(wall))
     }
 
     pub(crate) fn node(&mut self, stations: &[usize]) -> usize {

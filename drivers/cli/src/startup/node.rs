@@ -3,7 +3,7 @@
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use tidings::code::HandshakeRefusal;
+use tidings::code::{DiagnosticCode, HandshakeRefusal};
 use tidings::{LinkError, LinkState};
 use tidings_common::NodeSettings;
 use tidings_common::files::NodeConfig;
@@ -45,6 +45,16 @@ pub(crate) fn start(
         }
     }));
     let builder = NodeBuilder::from(settings).resolver(resolver);
+    // Only a distributor gives that diagnostic a reason.
+    let builder = builder.on_report(|report| {
+        if report.code == DiagnosticCode::ClockJumped && !report.reason.is_empty() {
+            log(format_args!(
+                "warning: check the clock. no group key is erased by it until it has held for an \
+                 hour: {}",
+                report.reason
+            ));
+        }
+    });
     builder.start().map_err(|error| start_failure(&error))
 }
 

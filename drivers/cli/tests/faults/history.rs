@@ -1,6 +1,7 @@
 //! Old history, and history from many publishers.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 
 use futures_util::{StreamExt, stream};
 use tidings::{Outcome, Publish, RealmId};
@@ -10,29 +11,21 @@ use crate::backbone::OnBackbone;
 use crate::checks::{
     assert_complete, assert_no_loss_reported, kept, losses, publish, replay, start,
 };
-use crate::commands::Commands;
+use crate::commands::{Commands, Tidings};
 use crate::common::{folder, wait_until};
 use crate::nats::Nats;
 use crate::party::Signal;
 use crate::pipeline::{Layout, Pipeline, Tally};
 
-/// The library that shifts a process's clock, where Debian installs it.
-fn libfaketime() -> Option<String> {
+/// Shifts the wall clock of every process by the offset in the returned file, such as `+1d`.
+pub(crate) fn shift_clocks(commands: &mut Tidings, folder: &Path) -> Option<PathBuf> {
     let arch = std::env::consts::ARCH;
-    let path = format!("/usr/lib/{arch}-linux-gnu/faketime/libfaketimeMT.so.1");
-    fs::exists(&path).unwrap().then_some(path)
-}
-
-/// The subscriber reads 100 lines, and then misses 100 on each of three days.
-///
-/// With `nats`, the station is on that backbone. Its clock cannot be shifted, so it takes all
-/// entries for those of the first day.
-fn resume_after_three_days(is_sealed: bool, nats: Option<&Nats>) -> Option<Tally> {
-    let Some(library) = libfaketime() else {
+    // Debian installs the library there.
+    let library = format!("/usr/lib/{arch}-linux-gnu/faketime/libfaketimeMT.so.1");
+    if !fs::exists(&library).unwrap() {
         eprintln!("not run: install libfaketime");
         return None;
-    };
-    let (mut commands, folder) = (kept(), folder("faults"));
+    }
     let clock = folder.join("clock");
     fs::write(&clock, "+0").unwrap();
     commands.environment = vec![
@@ -40,6 +33,16 @@ fn resume_after_three_days(is_sealed: bool, nats: Option<&Nats>) -> Option<Tally
         ("FAKETIME_TIMESTAMP_FILE", clock.display().to_string()),
         ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
     ];
+    Some(clock)
+}
+
+/// The subscriber reads 100 lines, and then misses 100 on each of three days.
+///
+/// With `nats`, the station is on that backbone. Its clock cannot be shifted, so it takes all
+/// entries for those of the first day.
+fn resume_after_three_days(is_sealed: bool, nats: Option<&Nats>) -> Option<Tally> {
+    let (mut commands, folder) = (kept(), folder("faults"));
+    let clock = shift_clocks(&mut commands, &folder)?;
     if is_sealed {
         let created = commands
             .command(&folder, "group keygen demo/lines keys")

@@ -7,6 +7,7 @@
 //! Mark a test that takes longer than 20 s as ignored, with a reason. `.ci/run deep` runs those.
 #![cfg(target_os = "linux")]
 
+mod accidents;
 mod backbone;
 mod checks;
 #[path = "../common/mod.rs"]

@@ -49,9 +49,9 @@ impl Appends {
         self.last.0
     }
 
-    /// The stored time of an entry that is appended at `wall`.
-    pub(super) fn stored_time(&self, wall: WallMs) -> WallMs {
-        self.last.1.max(wall)
+    /// The stored time of that entry.
+    pub(super) fn last_at(&self) -> WallMs {
+        self.last.1
     }
 
     /// The bytes that wait for the next commit.
@@ -74,7 +74,7 @@ impl Appends {
 
     pub(super) fn push(
         &mut self,
-        wall: WallMs,
+        stamp: WallMs,
         horizon: WallMs,
         (publication, via): (&Publication<'_>, Via),
         origin: Option<Origin>,
@@ -85,12 +85,12 @@ impl Appends {
         };
         let rank = Rank::of(publication);
         let bytes = format::publication(horizon, publication, via);
-        let entry = self.number(wall, horizon, topic, bytes);
+        let entry = self.number(stamp, horizon, topic, bytes);
         self.open.entries.push((entry, rank, origin));
     }
 
-    fn number(&mut self, wall: WallMs, horizon: WallMs, topic: Arc<str>, bytes: Bytes) -> Entry {
-        self.last = (self.last.0 + 1, self.stored_time(wall));
+    fn number(&mut self, stamp: WallMs, horizon: WallMs, topic: Arc<str>, bytes: Bytes) -> Entry {
+        self.last = (self.last.0 + 1, self.last.1.max(stamp));
         let entry = Entry {
             number: self.last.0,
             stored_at: self.last.1,
@@ -112,12 +112,12 @@ impl Appends {
     /// Starts a commit, and returns its entries. The `holes` follow the publications.
     pub(super) fn close(
         &mut self,
-        wall: WallMs,
+        stamp: WallMs,
         horizon: WallMs,
         holes: BTreeMap<NodeId, WallMs>,
     ) -> Vec<(Entry, Option<Rank>)> {
         for (peer, from) in holes {
-            let entry = self.number(wall, horizon, "".into(), format::hole(horizon, peer, from));
+            let entry = self.number(stamp, horizon, "".into(), format::hole(horizon, peer, from));
             self.open.entries.push((entry, None, None));
         }
         self.in_flight = core::mem::take(&mut self.open);

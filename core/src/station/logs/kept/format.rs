@@ -5,19 +5,31 @@
 //! ```text
 //! publication = kind (1) ‖ horizon (8) ‖ expires_at (8) ‖ object
 //! hole        = 04       ‖ horizon (8) ‖ from (8) ‖ peer (32)
-//! state       = count (4) ‖ { first number (8) ‖ run (8) } ‖ { source }
+//! state       = count (4) ‖ { first number (8) ‖ run (8) } ‖ { source | note }
 //! source      = peer (32) ‖ horizon (8) ‖ way (1) ‖ run (8) ‖ offset (8) ‖ floor (8)
+//! note        = 0 (31) ‖ tag (1) ‖ first (8) ‖ need (1) ‖ 0 (16) ‖ second (8)
 //! ```
 //!
 //! Bit 0 of `kind` marks a publication from a peer, and bit 1 a batch signature. `way` is 0 while
 //! it is unknown, 1 for the peer's feed and 2 for its log. The fields after it are zero except for
 //! 2.
+//!
+//! A note has the layout of a source. `need` is 0 if a station may ignore the note, and 3 if it
+//! must refuse a log with a tag that it does not know. Release 0.1.2 takes the former for a past
+//! peer, and drops it with its first commit. It refuses the latter as an invalid `way`.
+//!
+//! | Tag | Need | First | Second |
+//! |---|---|---|---|
+//! | 1 | 0 | The latest time that has counted | 0 |
+//! | 2 | 0 | The entry of a setback | Its earliest time |
+//! | 3 | 3 | The time of a fold | Its shift |
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::{Buf, BufMut, Bytes};
 
+use super::timeline::{Fold, Times};
 use crate::wire::{NUMBER_LIMIT, Position, Publication, Via};
 use crate::{NodeId, RunId, WallMs};
 
@@ -25,6 +37,11 @@ const FROM_PEER: u8 = 1;
 const BATCH_SIGNED: u8 = 2;
 const HOLE: u8 = 4;
 const HEADER_BYTES: usize = 17;
+
+/// The tag and the need of each note.
+const KNOWN_TIME: (u8, u8) = (1, 0);
+const SETBACK: (u8, u8) = (2, 0);
+const FOLD: (u8, u8) = (3, 3);
 
 /// The contents of an entry.
 #[derive(Clone, Copy, Debug)]
@@ -109,12 +126,55 @@ pub(super) enum Way {
     Log(Position, WallMs),
 }
 
+/// What a log remembers besides its runs and its peers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct Notes {
+    pub(super) times: Times,
+}
+
+impl Notes {
+    fn encode(&self, bytes: &mut Vec<u8>) {
+        let mut put = |(tag, need), first: u64, second: u64| {
+            bytes.put_bytes(0, 31);
+            bytes.put_u8(tag);
+            bytes.put_u64(first);
+            bytes.put_u8(need);
+            bytes.put_bytes(0, 16);
+            bytes.put_u64(second);
+        };
+        if let Some(known) = self.times.known {
+            put(KNOWN_TIME, known.as_millis(), 0);
+        }
+        if let Some((number, earliest)) = self.times.setback {
+            put(SETBACK, number, earliest.as_millis());
+        }
+        for fold in &self.times.folds {
+            put(FOLD, fold.at.as_millis(), fold.shift);
+        }
+    }
+
+    fn add(&mut self, kind: (u8, u8), first: u64, second: u64) -> Option<()> {
+        match kind {
+            KNOWN_TIME => self.times.known = Some(WallMs::new(first)),
+            SETBACK => self.times.setback = Some((first, WallMs::new(second))),
+            FOLD => self.times.folds.push(Fold {
+                at: WallMs::new(first),
+                shift: second,
+            }),
+            (_, 0) => {}
+            _ => return None,
+        }
+        Some(())
+    }
+}
+
 /// What a station must know about its log before it reads an entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct State {
     /// The runs in order, each with the number of its first entry.
     pub(super) run_ids: Vec<(u64, RunId)>,
     pub(super) sources: BTreeMap<NodeId, Source>,
+    pub(super) notes: Notes,
 }
 
 impl State {
@@ -138,6 +198,7 @@ impl State {
             bytes.put_u64(offset);
             bytes.put_u64(floor);
         }
+        self.notes.encode(&mut bytes);
         bytes.into()
     }
 
@@ -155,6 +216,12 @@ impl State {
             let (peer, horizon) = (NodeId::new(array(bytes)?), wall(bytes)?);
             let (way, run) = (bytes.try_get_u8().ok()?, RunId::new(array(bytes)?));
             let (offset, floor) = (number(bytes)?, wall(bytes)?);
+            if let Some(&[tag]) = peer.as_bytes().strip_prefix(&[0; 31]) {
+                state
+                    .notes
+                    .add((tag, way), horizon.as_millis(), floor.as_millis())?;
+                continue;
+            }
             let way = match way {
                 0 => Way::Unknown,
                 1 => Way::Feed,

@@ -38,8 +38,13 @@ impl DurableLog for KeptLog {
         origin: Option<Origin>,
     ) {
         let horizon = self.horizon(now.wall);
+        self.advance_clock(now);
+        let stamp = self.timeline.stamp(now.wall);
         self.appends
-            .push(now.wall, horizon, (publication, via), origin);
+            .push(stamp, horizon, (publication, via), origin);
+        let entry = (self.appends.last(), self.appends.last_at());
+        self.timeline
+            .record(now.wall, entry, self.status.extent.removed);
     }
 
     fn delay_copy(&mut self, origin: Origin) -> bool {

@@ -6,6 +6,7 @@ use super::format::{Content, Kind, StoredPublication};
 use super::pages::{Fetched, Pages};
 use super::run_ids::RunIds;
 use super::tail::Tail;
+use super::timeline::Times;
 use crate::code::SkipReason;
 use crate::station::cursor::Cursor;
 use crate::station::logs::interface::Written;
@@ -20,7 +21,9 @@ use crate::{RunId, WallMs, topic};
 /// The parts of a log that its readers see.
 #[derive(Clone, Copy)]
 pub(super) struct View<'a> {
+    /// With wall times. The entries have stored times.
     pub(super) extent: &'a Extent,
+    pub(super) times: &'a Times,
     pub(super) run_ids: &'a RunIds,
     pub(super) tail: &'a Tail,
     /// The time up to which the log has the publications of all peers. `None` without peers.
@@ -270,17 +273,35 @@ impl Reader {
             return self.losses.add(to, OpenLoss::unknown(self.since), out);
         };
         if self.last_values.is_none() {
-            self.since = self.time_of(entry, &content);
+            self.since = self.time_of(entry, &content, log);
         }
         match content.kind {
             Kind::Publication(publication) if self.wants(to, entry, &publication) => {
-                self.write_publication(to, entry, &publication, log, out);
+                match self.floor_above(to, &publication, out.now.wall) {
+                    None => self.write_publication(to, entry, &publication, log, out),
+                    Some(floor) => {
+                        // A node's publication was valid when it was stored. If that was after the
+                        // floor, it is dated by a clock that was behind, and the reader wants it.
+                        let stored = log.times.wall_of(entry.stored_at);
+                        if publication.via == Via::Direct
+                            && (floor..=out.now.wall).contains(&stored)
+                        {
+                            self.losses
+                                .add(to, OpenLoss::one(stored, SkipReason::Expired), out);
+                        }
+                    }
+                }
             }
             Kind::Hole(peer, from) if !self.is_peer() => {
                 let now = out.now.wall;
                 self.losses.write(to, out);
                 let from = age(now, from.max(self.began));
-                out.hole(to, peer, from, elapsed(now, entry.stored_at));
+                out.hole(
+                    to,
+                    peer,
+                    from,
+                    elapsed(now, log.times.wall_of(entry.stored_at)),
+                );
                 to.progress_due = true;
             }
             _ => {}
@@ -288,21 +309,32 @@ impl Reader {
     }
 
     /// A peer has its own links to the other stations, so their horizons do not concern it.
-    fn time_of(&self, entry: &Entry, content: &Content<'_>) -> WallMs {
+    fn time_of(&self, entry: &Entry, content: &Content<'_>, log: View<'_>) -> WallMs {
+        let earliest = log.times.earliest_from(entry.number, entry.stored_at);
         if self.is_peer() {
-            entry.stored_at
+            earliest
         } else {
-            content.horizon
+            content.horizon.min(earliest)
         }
     }
 
-    fn wants(&self, to: &Cursor, entry: &Entry, publication: &StoredPublication<'_>) -> bool {
-        let is_too_old = to
+    /// The subscriber's floor, if the publication had expired by then. A floor in the future comes
+    /// from a wrong clock, and hides nothing.
+    fn floor_above(
+        &self,
+        to: &Cursor,
+        publication: &StoredPublication<'_>,
+        now: WallMs,
+    ) -> Option<WallMs> {
+        let floor = to
             .floor()
-            .is_some_and(|floor| Freshness::at(floor).is_expired(publication.expires_at));
+            .filter(|floor| self.last_values.is_none() && !Freshness::at(now).is_early(*floor));
+        floor.filter(|floor| Freshness::at(*floor).is_expired(publication.expires_at))
+    }
+
+    fn wants(&self, to: &Cursor, entry: &Entry, publication: &StoredPublication<'_>) -> bool {
         let is_unreadable = to.support.needs_single && publication.is_batch_signed;
         !(self.is_peer() && publication.via == Via::Mesh
-            || is_too_old && self.last_values.is_none()
             || is_unreadable && entry.number <= self.joined)
     }
 
@@ -341,7 +373,7 @@ impl Reader {
         };
         self.losses.add(
             to,
-            OpenLoss::one(self.since.min(entry.stored_at), reason),
+            OpenLoss::one(self.since.min(log.times.wall_of(entry.stored_at)), reason),
             out,
         );
     }
@@ -364,8 +396,8 @@ impl Reader {
                     Some(_) => None,
                     None => log.tail.get(self.after + 1),
                 };
-                let time =
-                    next.and_then(|next| Some(self.time_of(next, &Content::parse(&next.bytes)?)));
+                let time = next
+                    .and_then(|next| Some(self.time_of(next, &Content::parse(&next.bytes)?, log)));
                 self.since = time.unwrap_or(self.since);
                 (self.after, false)
             }

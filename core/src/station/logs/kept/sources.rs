@@ -11,7 +11,7 @@ use crate::code::SubscribeRefusal;
 use crate::error::LinkError;
 use crate::station::types::Hole;
 use crate::time::{Duration, Instant, Now};
-use crate::wire::{Frame, Position, ResumeOutcome};
+use crate::wire::{Frame, Freshness, Position, ResumeOutcome};
 use crate::{LinkId, NodeId, WallMs};
 
 /// The shortest outage of a peer that gives a hole, however short the retention is.
@@ -214,8 +214,13 @@ impl Sources {
             (Frame::Progress(progress), None, Way::Log(position, floor)) => {
                 self.is_dirty |= progress.offset > position.offset;
                 position.offset = position.offset.max(progress.offset);
-                *floor = sent_after.saturating_sub(progress.behind_ms).max(*floor);
-                *horizon = (*floor).max(*horizon);
+                // A time in the future comes from a clock that was wrong.
+                let raise = |old: WallMs, new: WallMs| match Freshness::at(now.wall).is_early(old) {
+                    true => new,
+                    false => new.max(old),
+                };
+                *floor = raise(*floor, sent_after.saturating_sub(progress.behind_ms));
+                *horizon = raise(*horizon, *floor);
             }
             (Frame::Checkpoint(checkpoint), None, Way::Log(position, _)) => {
                 (*position, self.is_dirty) = (checkpoint.position, true);

@@ -69,7 +69,7 @@ impl Start {
         let is_needed = filter.is_some() || since > WallMs::new(0);
         (is_needed && after < log.extent.last).then_some(Locate {
             after,
-            since,
+            since: log.times.stored_of(since),
             filter,
         })
     }

@@ -210,6 +210,24 @@ fn a_tombstone_is_forgotten_only_when_both_clocks_agree() {
     );
 }
 
+#[test]
+fn a_tombstone_that_is_overdue_at_the_start_stays_until_that_time_has_held_for_an_hour() {
+    const HOUR: u64 = 3_600_000;
+    let issued_at = at(0).wall.saturating_sub(40 * 24 * HOUR);
+    let draft = RecordDraft::new(realm(), withdrawn(membership(9)), issued_at);
+    let tombstone = draft.sign(&signer(REALM_KEY)).unwrap();
+    let config = member(0, 1).store_records(true);
+    let mut mesh = MeshNet::of([config.stored_records([tombstone.clone()])]);
+    assert!(mesh.reports.contains(&(0, "expiry_held")));
+    mesh.run(HOUR - 10_000);
+    mesh.wall_ahead = 24 * HOUR as i64;
+    mesh.run(HOUR);
+    assert!(mesh.stations[0].poll_record_writes().is_none());
+    mesh.run(10_000);
+    let writes = mesh.stations[0].poll_record_writes().unwrap();
+    assert_eq!(writes.remove, [tombstone.slot()]);
+}
+
 /// A station with a store, and a node that submits records to it.
 fn with_storage() -> (MeshNet, usize) {
     let mut mesh = MeshNet::of([trusting(0, 1).store_records(true)]);

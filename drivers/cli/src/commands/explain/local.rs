@@ -136,6 +136,12 @@ const STATION: &[Row] = &[
         "nothing",
     ],
     [
+        "expiry_held",
+        "the clock has jumped, or the process was stopped for long, so entries, keys and \
+         tombstones do not expire by the new time until it has held for an hour",
+        "check this host's clock. if it is right, do nothing",
+    ],
+    [
         "log_not_readable",
         "the disk fails reads of a kept realm, so its readers wait",
         "check the disk of the --data folder",

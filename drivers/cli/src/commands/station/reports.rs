@@ -12,6 +12,8 @@ use tracing::Level;
 use crate::terminal::format::count;
 use crate::terminal::stderr::log_event;
 
+const CLOCK_WARNING: &str = "check the clock. nothing expires by it until it has held for an hour";
+
 /// Logs the core's diagnostics: the first of a kind at once, and then a count every 10 s.
 #[derive(Clone, Default)]
 pub(super) struct ReportLog(Arc<OnceLock<Weak<StationServer>>>);
@@ -32,6 +34,7 @@ impl ReportLog {
             DiagnosticCode::FactsDropped => "publication not admitted",
             DiagnosticCode::RecordRefused => "record refused or not stored",
             DiagnosticCode::NearLimit => "limit nearly reached",
+            DiagnosticCode::ClockJumped if !report.reason.is_empty() => CLOCK_WARNING,
             _ => return,
         };
         let station = self.0.get().and_then(Weak::upgrade);

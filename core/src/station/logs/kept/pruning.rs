@@ -1,0 +1,54 @@
+//! Decides when a log removes entries, and when that deserves a warning.
+
+use crate::WallMs;
+use crate::settled_clock::SettledClock;
+use crate::store::{Extent, Retention};
+use crate::time::Duration;
+
+/// All times are wall times.
+#[derive(Debug)]
+pub(super) struct Pruning {
+    age_ms: u64,
+    max_bytes: u64,
+    /// Whether the operator has been told that the current clock holds entries back.
+    has_warned_of_clock: bool,
+}
+
+impl Pruning {
+    pub(super) fn new(retention: Retention) -> Self {
+        Self {
+            age_ms: u64::try_from(retention.age.as_millis()).unwrap_or(u64::MAX),
+            max_bytes: retention.bytes,
+            has_warned_of_clock: false,
+        }
+    }
+
+    /// The time before which entries are too old.
+    pub(super) fn age_limit(&self, clock: &SettledClock) -> WallMs {
+        clock.passed().saturating_sub(self.age_ms)
+    }
+
+    /// The time until the oldest entry must go. `None` if the log is empty.
+    pub(super) fn time_left(&self, clock: &SettledClock, extent: &Extent) -> Option<Duration> {
+        let left = extent.oldest_at?.since(self.age_limit(clock));
+        Some(match u64::try_from(left) {
+            Ok(left) if extent.bytes <= self.max_bytes => Duration::from_millis(left + 1),
+            _ => Duration::ZERO,
+        })
+    }
+
+    /// Whether to warn that `wall` would remove entries. That happens once until the clock settles.
+    pub(super) fn warns_of_clock(
+        &mut self,
+        wall: WallMs,
+        clock: &SettledClock,
+        extent: &Extent,
+    ) -> bool {
+        let limit = wall.saturating_sub(self.age_ms);
+        let is_held =
+            limit > self.age_limit(clock) && extent.oldest_at.is_some_and(|at| at < limit);
+        let is_due = is_held && !self.has_warned_of_clock;
+        self.has_warned_of_clock = !clock.is_settled() && (is_held || self.has_warned_of_clock);
+        is_due
+    }
+}

@@ -1,0 +1,139 @@
+//! Wrong clocks and forgotten flags delete nothing, and hide nothing from a reader.
+
+use std::fs;
+use std::path::PathBuf;
+
+use crate::checks::in_memory;
+use crate::commands::Tidings;
+use crate::common::{folder, stdout};
+use crate::history::shift_clocks;
+use crate::party::{Ended, Party, Signal};
+
+/// A station on one data folder, whose flags change from run to run.
+struct Site {
+    commands: Tidings,
+    folder: PathBuf,
+    station: Party,
+    /// The flag that names the running station.
+    at: Option<String>,
+}
+
+impl Site {
+    fn new() -> Self {
+        let folder = folder("faults");
+        println!("the logs are in {}", folder.display());
+        Self {
+            commands: in_memory(),
+            station: Party::new(folder.join("station.log")),
+            folder,
+            at: None,
+        }
+    }
+
+    /// Returns the site, and a function that sets the offset of all its wall clocks.
+    fn with_clock() -> Option<(Self, impl Fn(&str))> {
+        let mut site = Self::new();
+        let clock = shift_clocks(&mut site.commands, &site.folder)?;
+        let environment = &mut site.commands.environment;
+        environment.push(("FAKETIME_NO_CACHE", "1".into()));
+        Some((site, move |offset: &str| {
+            // A process must never find the file empty.
+            let next = clock.with_extension("next");
+            fs::write(&next, offset).unwrap();
+            fs::rename(next, &clock).unwrap();
+        }))
+    }
+
+    /// Starts the station again with these flags, and returns its log.
+    fn restart(&mut self, flags: &str) -> String {
+        if self.at.is_some() {
+            self.station.stop(Signal::TERM);
+        }
+        let key = self.commands.key(&self.folder, 0);
+        let line = format!("station --listen tcp://127.0.0.1:0 --key {key} --data data {flags}");
+        self.station
+            .start(self.commands.command(&self.folder, &line));
+        self.station.wait_for_log("Ctrl-C");
+        let log = self.station.log();
+        let address = log
+            .split("listening on ")
+            .nth(1)
+            .unwrap()
+            .split_whitespace()
+            .next();
+        self.at = Some(format!("--station {}", address.unwrap()));
+        log
+    }
+
+    fn run(&self, line: &str) -> (String, Ended) {
+        let line = format!("{line} {}", self.at.as_ref().unwrap());
+        let output = self.commands.command(&self.folder, &line).output().unwrap();
+        let ended = Ended {
+            code: output.status.code(),
+            log: crate::common::stderr(&output),
+        };
+        (stdout(&output).replace('\n', " "), ended)
+    }
+
+    #[track_caller]
+    fn publish(&self, topic: &str, message: &str) {
+        let (_, Ended { code, log }) = self.run(&format!("pub demo/{topic} -m {message}"));
+        assert_eq!(code, Some(0), "{log}");
+    }
+
+    /// Checks the lines and the exit code of a reader of `demo/a` that starts with these flags.
+    #[track_caller]
+    fn assert_reads(&self, flags: &str, lines: &str, code: i32) -> String {
+        let (read, ended) = self.run(&format!("sub demo/a --from open --until-now {flags}"));
+        assert_eq!(
+            (read.trim(), ended.code),
+            (lines, Some(code)),
+            "{}",
+            ended.log
+        );
+        ended.log
+    }
+}
+
+#[test]
+fn a_clock_that_is_40_days_ahead_deletes_nothing() {
+    let Some((mut site, set_clock)) = Site::with_clock() else {
+        return;
+    };
+    site.restart("--keep demo=7d");
+    site.publish("a", "1");
+    set_clock("+40d");
+    site.publish("b", "wrong");
+    site.station.wait_for_log("expiry_held");
+    site.assert_reads("--since start --resume position", "1", 0);
+    set_clock("+0");
+    site.publish("a", "2");
+    site.assert_reads("--resume position", "2", 0);
+    site.restart("--keep demo=7d");
+    site.assert_reads("--since start", "1 2", 0);
+
+    set_clock("+40d");
+    for _ in 0..2 {
+        site.restart("--keep demo=7d");
+        site.publish("b", "wrong");
+        site.station.wait_for_log("expiry_held");
+    }
+    set_clock("+0");
+    site.restart("--keep demo=7d");
+    site.assert_reads("--since start", "1 2", 0);
+}
+
+#[test]
+fn lines_of_a_clock_that_was_behind_are_never_missing_in_silence() {
+    let Some((mut site, set_clock)) = Site::with_clock() else {
+        return;
+    };
+    site.restart("--keep demo=7d");
+    for (offset, line) in [("+0", "1"), ("-1h", "2"), ("+0", "3")] {
+        set_clock(offset);
+        site.publish("a", line);
+    }
+    let log = site.assert_reads("--since 30m", "1 3", 1);
+    assert!(log.contains("gaps 1"), "{log}");
+    site.assert_reads("--since 2h", "1 2 3", 0);
+}
