@@ -24,13 +24,23 @@ use crate::{Duration, NodeId, RealmId, RunId, WallMs};
 use crate::{Station, StationConfig};
 
 /// How much of a realm a station keeps. The oldest entries go first.
+///
+/// A station applies the values that it is given. Start from [`Contents::default_retention`], so
+/// that a value which nobody has stated removes nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Retention {
     /// The longest time since an entry was stored. Default 24 hours, at least 1 s.
+    /// [`Duration::MAX`] keeps entries forever.
     pub age: Duration,
     /// The size of the store, in bytes. Default 4 GiB, at least 1 MiB.
     pub bytes: u64,
+}
+
+impl Retention {
+    pub(crate) fn age_ms(self) -> u64 {
+        u64::try_from(self.age.as_millis()).unwrap_or(u64::MAX)
+    }
 }
 
 impl Default for Retention {

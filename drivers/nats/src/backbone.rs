@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use crate::api::Api;
 use crate::connection::{Connection, parse_server};
 use crate::demand::Demand;
-use crate::layout::Layout;
+use crate::layout::{Age, Layout};
 use crate::link::Link;
 use crate::login::Login;
 use crate::others::Others;
@@ -27,6 +27,8 @@ use crate::{BackboneError, Credentials, Health};
 const RECORDS_TIMEOUT: Duration = Duration::from_secs(8);
 /// A log must hold at least the longest publication.
 const MIN_KEEP_BYTES: u64 = 1 << 20;
+/// A longer age counts as this one, because JetStream has 63 bits for its nanoseconds.
+const MAX_AGE: Duration = Duration::from_hours(100 * 365 * 24);
 
 /// The settings with which a station joins a backbone.
 #[derive(Clone, Debug)]
@@ -38,7 +40,7 @@ pub struct Backbone {
     replicas: Option<usize>,
     batch_signatures: bool,
     domain: Option<String>,
-    ages: BTreeMap<RealmId, Duration>,
+    ages: BTreeMap<RealmId, Age>,
     keep_bytes: Option<u64>,
     waits: bool,
     health: Health,
@@ -76,9 +78,16 @@ impl Backbone {
 
     /// Adds a realm whose stream keeps its entries for `age`, and serves its history.
     ///
-    /// The station also sets this age on an existing stream. It must be at least 1 s.
+    /// The station also sets this age on an existing stream. It must be at least 1 s. An age above
+    /// 100 years counts as 100 years.
     pub fn keep(mut self, realm: RealmId, age: Duration) -> Self {
-        self.ages.insert(realm, age);
+        self.ages.insert(realm, Age::Exactly(age.min(MAX_AGE)));
+        self.realm(realm)
+    }
+
+    /// Like [`keep`](Self::keep), but an existing stream with a longer age keeps its own.
+    pub fn keep_at_least(mut self, realm: RealmId, age: Duration) -> Self {
+        self.ages.insert(realm, Age::AtLeast(age.min(MAX_AGE)));
         self.realm(realm)
     }
 
@@ -184,7 +193,11 @@ impl Backbone {
             "a backbone's name must have 1 to 64 characters from a-z, 0-9 and -"
         } else if self.replicas.is_some_and(|count| !(1..=5).contains(&count)) {
             "a backbone must have 1 to 5 replicas"
-        } else if self.ages.values().any(|age| *age < Duration::from_secs(1)) {
+        } else if self
+            .ages
+            .values()
+            .any(|age| age.least() < Duration::from_secs(1))
+        {
             "a backbone must keep a realm for at least 1 s"
         } else if self.keep_bytes.is_some_and(|bytes| bytes < MIN_KEEP_BYTES) {
             "a backbone must keep at least 1 MiB of each realm"
@@ -222,9 +235,11 @@ impl Backbone {
         let api = Api::new(Arc::clone(&link), self.domain.as_deref());
         let open = |wanted| Stream::open(&api, wanted, self.waits);
         let (mut logs, mut max_entry) = (BTreeMap::new(), usize::MAX);
+        let mut ages = Vec::new();
         for realm in &self.realms {
-            let (stream, max_message) =
-                open(layout.log(*realm, self.ages.get(realm).copied())).await?;
+            let age = self.ages.get(realm).copied();
+            let (stream, max_message, found_age) = open(layout.log(*realm, age)).await?;
+            ages.extend(age.map(|age| (*realm, age.given(found_age))));
             max_entry = max_entry.min(max_message);
             logs.insert(*realm, stream);
         }
@@ -234,7 +249,7 @@ impl Backbone {
         ];
 
         let station = station.configure(|config| {
-            let ages = self.ages.iter();
+            let ages = ages.iter();
             ages.fold(config, |config, (realm, age)| {
                 config.keep_on_backbone(*realm, *age)
             })

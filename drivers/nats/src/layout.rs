@@ -26,25 +26,52 @@ pub(crate) struct Layout {
     pub(crate) keep_bytes: Option<i64>,
 }
 
+/// The age that the settings name for a log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Age {
+    Exactly(Duration),
+    AtLeast(Duration),
+}
+
+impl Age {
+    pub(crate) fn least(self) -> Duration {
+        let (Self::Exactly(age) | Self::AtLeast(age)) = self;
+        age
+    }
+
+    /// The age that a stream gets if its `max_age` is `found`. `Duration::MAX` means no limit.
+    pub(crate) fn given(self, found: Duration) -> Duration {
+        match self {
+            Self::Exactly(age) => age,
+            Self::AtLeast(_) if found.is_zero() => Duration::MAX,
+            Self::AtLeast(age) => age.max(found),
+        }
+    }
+}
+
 /// A stream as this station would create it.
 #[derive(Debug)]
 pub(crate) struct Wanted {
     pub(crate) config: Config,
     /// The age that an existing stream must get too.
-    pub(crate) age: Option<Duration>,
+    pub(crate) age: Option<Age>,
     layout: Layout,
     holds_records: bool,
 }
 
 impl Layout {
     /// `age` is the one that the settings name.
-    pub(crate) fn log(&self, realm: RealmId, age: Option<Duration>) -> Wanted {
+    pub(crate) fn log(&self, realm: RealmId, age: Option<Age>) -> Wanted {
         let suffix = if self.batch_signatures {
             BATCH_SUFFIX
         } else {
             ""
         };
-        let mut log = self.stream(&format!("log.{realm}"), age.unwrap_or(LOG_AGE), suffix);
+        let mut log = self.stream(
+            &format!("log.{realm}"),
+            age.map_or(LOG_AGE, Age::least),
+            suffix,
+        );
         log.age = age;
         log.config.max_bytes = self.keep_bytes.unwrap_or_default();
         log.holds_records = false;

@@ -71,7 +71,8 @@ pub(crate) async fn apply_limits(api: &Api, wanted: &Wanted, found: Info) -> Att
         name, max_bytes, ..
     } = &wanted.config;
     let max_bytes = Some(*max_bytes).filter(|bytes| *bytes > 0 && *bytes != found.config.max_bytes);
-    let age = wanted.age.filter(|age| *age != found.config.max_age);
+    let age = wanted.age.map(|age| age.given(found.config.max_age));
+    let age = age.filter(|age| ![found.config.max_age, Duration::MAX].contains(age));
     if max_bytes.is_none() && age.is_none() {
         return Ok(found);
     }
@@ -81,6 +82,11 @@ pub(crate) async fn apply_limits(api: &Api, wanted: &Wanted, found: Info) -> Att
     if let Some(fields) = config.as_object_mut() {
         fields.extend(max_bytes.map(|bytes| ("max_bytes".into(), json!(bytes))));
         if let Some(age) = age {
+            let before = found.config.max_age;
+            if before.is_zero() || age < before {
+                let (stream, seconds) = (name, age.as_secs());
+                tracing::warn!(stream, seconds, "the shorter age removes all older entries");
+            }
             let nanos = |time: Duration| json!(i64::try_from(time.as_nanos()).unwrap_or(i64::MAX));
             // JetStream refuses a duplicate window that is longer than the age.
             let window = found.config.duplicate_window.min(age);

@@ -56,12 +56,13 @@ pub(crate) struct Stream {
 impl Stream {
     /// Finds or creates a stream. With `waits`, only a lasting fault ends the attempts.
     ///
-    /// Also returns the longest message that NATS accepts for the stream, in bytes.
+    /// Also returns the longest message that NATS accepts for the stream, in bytes, and the
+    /// `max_age` with which the stream was found.
     pub(crate) async fn open(
         api: &Api,
         wanted: Wanted,
         waits: bool,
-    ) -> Result<(Self, usize), BackboneError> {
+    ) -> Result<(Self, usize, Duration), BackboneError> {
         let stream = Self {
             api: api.clone(),
             name: wanted.config.name.as_str().into(),
@@ -76,8 +77,9 @@ impl Stream {
                     if let Some(conflict) = stream.wanted.conflict(&info.config) {
                         return Err(BackboneError::Incompatible { name, conflict });
                     }
+                    let age = info.config.max_age;
                     match stream.prepare(info).await {
-                        Ok(max_message) => return Ok((stream, max_message)),
+                        Ok(max_message) => return Ok((stream, max_message, age)),
                         Err(fault) => fault,
                     }
                 }

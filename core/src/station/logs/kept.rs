@@ -4,6 +4,7 @@
 //! memory or fetches pages, so a slow subscriber never slows down a publisher.
 
 mod appends;
+mod contents;
 mod format;
 mod log;
 mod pages;
@@ -19,7 +20,7 @@ mod timeline;
 use alloc::vec::Vec;
 
 use self::appends::{Appends, Staged};
-use self::format::{Content, Kind, Notes, State};
+use self::format::{Content, Kind, Notes, OWN, State};
 use self::pruning::Pruning;
 use self::reader::View;
 use self::readers::{Readers, Turn};
@@ -109,7 +110,7 @@ pub(in crate::station) struct KeptLog {
     committed_last: bool,
     /// Whether the store has the current run id.
     has_run_id: bool,
-    /// Whether to commit even without entries, for the retention or to test the disk.
+    /// Whether to commit even without entries, for the retention, the notes or to test the disk.
     is_commit_due: bool,
     /// When to check for that next.
     check_at: Option<Instant>,
@@ -127,6 +128,12 @@ impl KeptLog {
     ) -> Self {
         let Contents { id, extent, state } = &stored.contents;
         let state = State::parse(state).unwrap_or_default();
+        let is_commit_due = state.notes.retention.unwrap_or_default() != stored.retention;
+        let mut sources = Sources::new(state.sources, stored.retention.age);
+        let newest = state.notes.times.wall_of(extent.last_at);
+        sources
+            .holes
+            .add(OWN, state.notes.was_unkept.then_some(newest.min(now.wall)));
         Self {
             status: KeptRealm {
                 realm,
@@ -147,11 +154,11 @@ impl KeptLog {
             appends: Appends::new(extent.last, extent.last_at),
             tail: Tail::new(budget),
             readers: Readers::new(budget),
-            sources: Sources::new(state.sources, stored.retention.age),
+            sources,
             outstanding: None,
             committed_last: false,
             has_run_id: false,
-            is_commit_due: false,
+            is_commit_due,
             check_at: extent.oldest_at.map(|_| now.mono),
             max_commit: (budget / 2).min(MAX_COMMIT),
         }
@@ -266,6 +273,8 @@ impl KeptLog {
             commit.entries = self.appends.close(stamp, horizon, holes);
             let notes = Notes {
                 times: self.timeline.to_store(self.appends.last_at()),
+                retention: Some(self.status.retention),
+                was_unkept: false,
             };
             let is_changed = notes != self.notes || !self.has_run_id && !commit.entries.is_empty();
             let sources = self.sources.begin_commit().cloned();

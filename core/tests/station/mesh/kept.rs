@@ -4,6 +4,7 @@ mod clocks;
 mod failed_reads;
 mod history;
 mod peers;
+mod settings;
 
 use tidings::code::{ObjectFault, PublishRefusal};
 use tidings::{Batches, Outcome, Start, Subscribe};

@@ -18,8 +18,8 @@ peers = []                             # all stations of the mesh, as "tls://NOD
 #mesh_name = "example"                 # peers with different names refuse each other
 interest_interval = "50ms"             # how long subscription changes are gathered for peers; at most 500ms
 #data = "data"                         # the folder for kept realms and records; without it a restart forgets records
-keep = []                              # realms to store in that folder, as "REALM" for 24h or "REALM=7d"
-keep_bytes = "4GiB"                    # the size at which a kept realm or a backbone's stream removes its oldest entries
+keep = []                              # realms to store in that folder, as "REALM=7d", "REALM=forever", or "REALM" for at least 24h
+#keep_bytes = "4GiB"                   # the size at which a kept realm or a backbone's stream removes its oldest entries
 slow_subscribers = "wait"              # in other realms, publishers wait for them; "skip" gives them a gap
 trust = []                             # realm keys, as "REALM=KEYID" from tidings realm create
 admit = []                             # "[REALM=]WHO" with open, members, none, node:ID or org:NAME; default: open

@@ -11,19 +11,19 @@ use crate::files::tomlfile::{Context, Section};
 use crate::terminal::exit::Failure;
 use crate::values::{parse, realm};
 
-/// A realm's name and the age of its oldest entries.
-type Kept = (String, Duration);
+/// A realm's name and the age of its oldest entries, if one is stated.
+type Kept = (String, Option<Duration>);
 
 const MIN_BYTES: u64 = 1 << 20;
 
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct KeepSettings {
-    /// Store a realm's publications in the --data folder or on the backbone, such as demo or
-    /// demo=7d; repeatable [default age: 24h]
+    /// Store a realm's publications in the --data folder or on the backbone, such as demo,
+    /// demo=7d or demo=forever; repeatable [default age: 24h, or the log's longer one]
     #[arg(long, value_name = "REALM[=AGE]", value_parser = parse_kept)]
     pub(crate) keep: Vec<Kept>,
-    /// The size at which a kept realm removes its oldest entries [default: 4GiB, and no limit on
-    /// a backbone]
+    /// The size at which a kept realm removes its oldest entries [default: 4GiB or the log's
+    /// larger one, and no limit on a backbone]
     #[arg(long, value_name = "SIZE", value_parser = |text: &str| check_bytes(parse::size(text)?))]
     keep_bytes: Option<u64>,
 }
@@ -62,14 +62,9 @@ impl KeepSettings {
         self.keep_bytes
     }
 
-    /// The retention of each kept realm, by name.
-    pub(crate) fn realms(&self) -> BTreeMap<&str, Retention> {
-        let realms = self.keep.iter().map(|(name, age)| {
-            let mut retention = Retention::default();
-            retention.age = *age;
-            retention.bytes = self.keep_bytes.unwrap_or(retention.bytes);
-            (name.as_str(), retention)
-        });
+    /// The age of each kept realm, if the settings state one.
+    pub(crate) fn realms(&self) -> BTreeMap<&str, Option<Duration>> {
+        let realms = self.keep.iter().map(|(name, age)| (name.as_str(), *age));
         realms.collect()
     }
 }
@@ -80,11 +75,14 @@ fn parse_kept(text: &str) -> Result<Kept, String> {
         Some((_, age)) if age.trim().parse::<f64>().is_ok() => {
             return Err("add a unit to the age, as in demo=7d".into());
         }
-        Some((name, age)) => (name.trim(), parse::duration(age)?),
-        None => (text.trim(), Retention::default().age),
+        Some((name, age)) if age.trim().eq_ignore_ascii_case("forever") => {
+            (name.trim(), Some(Duration::MAX))
+        }
+        Some((name, age)) => (name.trim(), Some(parse::long_duration(age)?)),
+        None => (text.trim(), None),
     };
     realm::parse(name)?;
-    if age < Duration::from_secs(1) {
+    if age.is_some_and(|age| age < Duration::from_secs(1)) {
         return Err("the age is at least 1s".into());
     }
     Ok((name.to_owned(), age))
@@ -98,6 +96,7 @@ fn check_bytes(bytes: u64) -> Result<u64, String> {
 fn check_ages(keep: &[Kept]) -> Result<(), String> {
     let mut ages = BTreeMap::new();
     for (name, age) in keep {
+        let age = age.unwrap_or(Retention::default().age);
         if ages.insert(name, age).is_some_and(|other| other != age) {
             return Err(format!("realm {name:?} has two ages. give only one"));
         }

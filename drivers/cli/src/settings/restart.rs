@@ -10,7 +10,7 @@ pub(crate) fn changed_keys(old: &StationPart, new: &StationPart) -> Vec<String> 
     let listen = |part: &StationPart| part.listen.clone().unwrap_or_else(|| DEFAULT_LISTEN.into());
     let ages = |part: &StationPart| {
         let realms = part.keep.realms().into_iter();
-        Vec::from_iter(realms.map(|(name, retention)| (name.to_owned(), retention.age)))
+        Vec::from_iter(realms.map(|(name, age)| (name.to_owned(), age)))
     };
     let backbone = |part: &StationPart| format!("{:?}", part.backbone);
     let connections = [old.connection_limits, new.connection_limits];

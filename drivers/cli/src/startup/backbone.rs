@@ -1,6 +1,7 @@
 //! Starts a station on its backbone.
 
 use tidings::RealmId;
+use tidings::store::Retention;
 use tidings_nats::BackboneError;
 pub(crate) use tidings_nats::Health;
 use tidings_tokio::{StationServer, StationServerBuilder};
@@ -32,8 +33,12 @@ pub(super) async fn start(
         if let Some(bytes) = station.keep.bytes() {
             backbone = backbone.keep_bytes(bytes);
         }
-        for (name, retention) in station.keep.realms() {
-            backbone = backbone.keep(RealmId::of_name(name), retention.age);
+        for (name, age) in station.keep.realms() {
+            let realm = RealmId::of_name(name);
+            backbone = match age {
+                Some(age) => backbone.keep(realm, age),
+                None => backbone.keep_at_least(realm, Retention::default().age),
+            };
         }
         backbone.start(builder).await
     };

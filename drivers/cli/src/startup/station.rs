@@ -1,19 +1,16 @@
 //! Starts a station on its backbone, on its data folder, or in memory.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use bytesize::ByteSize;
-use tidings::RealmId;
 use tidings_common::RecordStoreHealth;
-use tidings_tokio::{LogStore, RecordStore, Retention, StationServer, StationServerBuilder};
+use tidings_tokio::{RecordStore, StationServer, StationServerBuilder};
 
 use super::backbone::{self, Health};
 use super::failure::start_failure;
+use super::logs;
 use crate::files::keyfile;
 use crate::settings::station::StationPart;
 use crate::terminal::exit::Failure;
-use crate::terminal::format::count;
 use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
 
@@ -89,8 +86,8 @@ async fn start_locally(
         Some(folder) => {
             let records =
                 RecordStore::open(folder).map_err(|error| folder_failure(folder, error))?;
-            for (name, retention) in settings.keep.realms() {
-                builder = builder.keep(open_log(folder, name, retention)?, retention);
+            for (store, retention) in logs::open(folder, &settings.keep)? {
+                builder = builder.keep(store, retention);
             }
             *health = Some(records.health());
             builder.start_with_store(records).await
@@ -100,31 +97,9 @@ async fn start_locally(
     started.map_err(|error| start_failure(&error))
 }
 
-fn open_log(folder: &Path, name: &str, retention: Retention) -> Result<LogStore, Failure> {
-    let store = LogStore::open(folder, RealmId::of_name(name))
-        .map_err(|error| Failure::usage(format!("cannot keep realm {name:?}: {error}")))?;
-    let extent = store.contents().extent;
-    log(format_args!(
-        "keeping realm {name:?} for {}, up to {}. its log has {} entries",
-        in_days(retention.age),
-        ByteSize(retention.bytes),
-        count(extent.last.saturating_sub(extent.removed)),
-    ));
-    Ok(store)
-}
-
 fn folder_failure(folder: &Path, why: impl std::fmt::Display) -> Failure {
     Failure::usage(format!(
         "cannot use data folder {}: {why}",
         folder.display()
     ))
-}
-
-/// `humantime` would turn a number of days into months and their odd remainder.
-fn in_days(age: Duration) -> String {
-    const DAY: u128 = 86_400_000;
-    match age.as_millis() {
-        millis if millis % DAY == 0 => format!("{}d", millis / DAY),
-        _ => humantime::format_duration(age).to_string(),
-    }
 }

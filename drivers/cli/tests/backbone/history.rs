@@ -55,6 +55,23 @@ async fn a_station_without_keep_leaves_the_age_of_the_stream() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn only_a_stated_age_shortens_that_of_the_stream() {
+    let Some(nats) = Nats::start("") else { return };
+    for (keep, hours) in [
+        ("demo=forever", 876_000),
+        ("demo", 876_000),
+        ("demo=1h", 1),
+        ("demo", 24),
+    ] {
+        let station = nats.station(&["--keep", keep]);
+        let age = nats.config(&log_stream()).await.max_age;
+        assert_eq!(age, Duration::from_hours(hours), "{keep}");
+        publish(&station, "demo/a", "1\n");
+        assert_eq!(read(&station, &["--last"]).0, "1\n");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn keep_opens_a_stream_of_layout_1_and_changes_only_its_age() {
     let Some(nats) = Nats::start("") else { return };
     // The stream and its entries are built from the documented layout, as 0.1.1 wrote them.

@@ -137,3 +137,50 @@ fn lines_of_a_clock_that_was_behind_are_never_missing_in_silence() {
     assert!(log.contains("gaps 1"), "{log}");
     site.assert_reads("--since 2h", "1 2 3", 0);
 }
+
+#[test]
+fn only_a_stated_value_shortens_the_retention() {
+    let mut site = Site::new();
+    let expect = |log: String, part: &str| assert!(log.contains(part), "{log}");
+    expect(
+        site.restart("--keep demo=forever"),
+        "forever, up to 4.0 GiB",
+    );
+    site.publish("a", "1");
+    expect(site.restart("--keep demo"), "forever, up to 4.0 GiB");
+    expect(
+        site.restart("--keep demo=1y --keep-bytes 9GiB"),
+        "was kept forever",
+    );
+    site.publish("a", "2");
+    expect(site.restart("--keep demo"), "for 1year, up to 9.0 GiB");
+    site.assert_reads("--since 2y", "1 2", 0);
+    expect(
+        site.restart("--keep demo --keep-bytes 5GiB"),
+        "was kept up to 9.0 GiB",
+    );
+}
+
+#[test]
+fn a_run_without_keep_warns_and_gives_readers_a_gap() {
+    let mut site = Site::new();
+    site.restart("--keep demo=7d");
+    site.publish("a", "1");
+    site.assert_reads("--since start --resume position", "1", 0);
+    let log = site.restart("--keep other");
+    assert!(
+        log.contains("does not keep") && log.contains("will get a gap"),
+        "{log}"
+    );
+    site.run("pub demo/a -m lost");
+    let log = site.restart("--keep demo --keep other");
+    assert!(
+        log.contains("for 7d") && !log.contains("does not keep"),
+        "{log}"
+    );
+    site.publish("a", "2");
+    let log = site.assert_reads("--resume position", "2", 1);
+    assert!(log.contains("gaps 1"), "{log}");
+    site.assert_reads("--resume position", "", 0);
+    site.assert_reads("--since start", "1 2", 1);
+}

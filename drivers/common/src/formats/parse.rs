@@ -10,6 +10,12 @@ const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
 /// A duration such as `500ms`, `1.5s`, `10 min` or `1h30m`. A bare number means seconds.
 pub fn duration(text: &str) -> Result<Duration, String> {
+    let duration = Some(long_duration(text)?).filter(|duration| *duration <= YEAR);
+    duration.ok_or_else(|| "at most a year".to_owned())
+}
+
+/// A [`duration`] that may exceed a year, such as `7y`.
+pub fn long_duration(text: &str) -> Result<Duration, String> {
     // In upper case, `humantime` would read `5M` as months.
     let mut text = ungrouped(text).to_lowercase();
     if !text.contains(char::is_alphabetic) {
@@ -22,13 +28,9 @@ pub fn duration(text: &str) -> Result<Duration, String> {
         .count()
         > 16
     {
-        return Err("too many digits; the limit is a year".to_owned());
+        return Err("too many digits; use a larger unit".to_owned());
     }
-    match humantime::parse_duration(&text) {
-        Ok(duration) if duration <= YEAR => Ok(duration),
-        Ok(_) => Err("at most a year".to_owned()),
-        Err(_) => Err("write it as 500ms, 30s, 10m or 1h".to_owned()),
-    }
+    humantime::parse_duration(&text).map_err(|_| "write it as 500ms, 30s, 10m or 1h".to_owned())
 }
 
 /// Formats a duration with a single unit, which every release can read.

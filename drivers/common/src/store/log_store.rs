@@ -53,6 +53,7 @@ mod spans;
 mod spare;
 #[cfg(test)]
 mod tests;
+mod unkept;
 
 use std::path::Path;
 

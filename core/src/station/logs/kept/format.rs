@@ -23,6 +23,10 @@
 //! | 1 | 0 | The latest time that has counted | 0 |
 //! | 2 | 0 | The entry of a setback | Its earliest time |
 //! | 3 | 3 | The time of a fold | Its shift |
+//! | 4 | 0 | The retention's age in ms, or 2^64−1 | Its size |
+//! | 5 | 3 | 0: a station has run on the folder without keeping the realm | 0 |
+//!
+//! The next station that keeps the realm replaces the last of these by a hole whose peer is zero.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -30,8 +34,9 @@ use alloc::vec::Vec;
 use bytes::{Buf, BufMut, Bytes};
 
 use super::timeline::{Fold, Times};
+use crate::store::Retention;
 use crate::wire::{NUMBER_LIMIT, Position, Publication, Via};
-use crate::{NodeId, RunId, WallMs};
+use crate::{Duration, NodeId, RunId, WallMs};
 
 const FROM_PEER: u8 = 1;
 const BATCH_SIGNED: u8 = 2;
@@ -42,6 +47,11 @@ const HEADER_BYTES: usize = 17;
 const KNOWN_TIME: (u8, u8) = (1, 0);
 const SETBACK: (u8, u8) = (2, 0);
 const FOLD: (u8, u8) = (3, 3);
+const RETENTION: (u8, u8) = (4, 0);
+const UNKEPT: (u8, u8) = (5, 3);
+
+/// The peer of a hole in the station's own publications.
+pub(super) const OWN: NodeId = NodeId::new([0; 32]);
 
 /// The contents of an entry.
 #[derive(Clone, Copy, Debug)]
@@ -130,6 +140,8 @@ pub(super) enum Way {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Notes {
     pub(super) times: Times,
+    pub(super) retention: Option<Retention>,
+    pub(super) was_unkept: bool,
 }
 
 impl Notes {
@@ -151,6 +163,12 @@ impl Notes {
         for fold in &self.times.folds {
             put(FOLD, fold.at.as_millis(), fold.shift);
         }
+        if let Some(retention) = self.retention {
+            put(RETENTION, retention.age_ms(), retention.bytes);
+        }
+        if self.was_unkept {
+            put(UNKEPT, 0, 0);
+        }
     }
 
     fn add(&mut self, kind: (u8, u8), first: u64, second: u64) -> Option<()> {
@@ -161,6 +179,14 @@ impl Notes {
                 at: WallMs::new(first),
                 shift: second,
             }),
+            RETENTION => {
+                let age = match first {
+                    u64::MAX => Duration::MAX,
+                    millis => Duration::from_millis(millis),
+                };
+                self.retention = Some(Retention { age, bytes: second });
+            }
+            UNKEPT => self.was_unkept = true,
             (_, 0) => {}
             _ => return None,
         }

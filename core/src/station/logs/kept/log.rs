@@ -61,8 +61,10 @@ impl Log for KeptLog {
         resume: Option<Position>,
         _: &dyn RealmIndex,
     ) -> Option<Attached> {
+        // Nobody may catch up before the first commit has stored the hole.
+        let must_wait = self.notes.was_unkept;
         let (readers, log) = self.readers();
-        readers.insert(now.wall, id, Start::new(cursor, resume), log)
+        readers.insert(now.wall, id, Start::new(cursor, resume), log, must_wait)
     }
 
     fn start(&mut self, id: CursorId, cursor: &mut Cursor, _: &Attached) -> bool {

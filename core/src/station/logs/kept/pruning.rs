@@ -17,7 +17,7 @@ pub(super) struct Pruning {
 impl Pruning {
     pub(super) fn new(retention: Retention) -> Self {
         Self {
-            age_ms: u64::try_from(retention.age.as_millis()).unwrap_or(u64::MAX),
+            age_ms: retention.age_ms(),
             max_bytes: retention.bytes,
             has_warned_of_clock: false,
         }

@@ -2,7 +2,7 @@
 
 use alloc::sync::Arc;
 
-use super::format::{Content, Kind, StoredPublication};
+use super::format::{Content, Kind, OWN, StoredPublication};
 use super::pages::{Fetched, Pages};
 use super::run_ids::RunIds;
 use super::tail::Tail;
@@ -291,6 +291,14 @@ impl Reader {
                         }
                     }
                 }
+            }
+            // The feed has carried those publications to the peers, or told them of a hole.
+            Kind::Hole(OWN, from) if !self.is_peer() => {
+                let loss = OpenLoss {
+                    until: Some(log.times.wall_of(entry.stored_at)),
+                    ..OpenLoss::unknown(from)
+                };
+                self.losses.add(to, loss, out);
             }
             Kind::Hole(peer, from) if !self.is_peer() => {
                 let now = out.now.wall;

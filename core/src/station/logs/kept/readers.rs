@@ -59,15 +59,16 @@ impl Readers {
         (self.budget / 4).clamp(2, MAX_PAGE)
     }
 
-    /// Adds a cursor. Returns its answer unless the store must be asked first.
+    /// Adds a cursor. Returns its answer unless it must wait for its turn at the store.
     pub(super) fn insert(
         &mut self,
         now: WallMs,
         id: CursorId,
         start: Start,
         log: View<'_>,
+        must_wait: bool,
     ) -> Option<Attached> {
-        if start.locate(log).is_none() {
+        if !must_wait && start.locate(log).is_none() {
             return Some(self.accept(now, id, &start, log, None));
         }
         self.starting.insert(id, start);

@@ -50,14 +50,17 @@ fn parse_since(text: &str, now: u64) -> Result<Start, String> {
     if text == "START" {
         return Ok(Start::Oldest);
     }
-    let age = parse::duration(&text).map(|age| now.saturating_sub(age.as_millis() as u64));
+    let age = parse::long_duration(&text).map(|age| {
+        // A start at 0 would not report what the retention has removed.
+        now.saturating_sub(age.as_millis().try_into().unwrap_or(u64::MAX))
+            .max(1)
+    });
     match age.ok().or_else(|| parse_time(&text)) {
         Some(time) if time <= now => Ok(Start::Time(WallMs::new(time))),
         Some(_) => Err("that is in the future. a time without an offset is in UTC".into()),
-        None => Err(
-            "write start, an age of up to a year such as 2h, or a time such as 2026-12-01T08:00:00Z"
-                .into(),
-        ),
+        None => {
+            Err("write start, an age such as 2h, or a time such as 2026-12-01T08:00:00Z".into())
+        }
     }
 }
 
@@ -131,6 +134,7 @@ mod tests {
         for (text, minutes_ago) in [
             ("2h", 120),
             ("90 min", 90),
+            ("2y", 1_051_920),
             ("2026-11-30", 720),
             ("2026-11-30T11:00:00Z", 60),
             ("2026-11-30t11:00:00.000z", 60),

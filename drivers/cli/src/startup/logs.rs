@@ -1,0 +1,89 @@
+//! Opens the logs of a data folder, and tells the operator what each will keep.
+
+use std::path::Path;
+use std::time::Duration;
+
+use bytesize::ByteSize;
+use tidings::store::{Event, Locate, Request};
+use tidings::{RealmId, WallMs};
+use tidings_tokio::{LogStore, Retention};
+
+use crate::settings::keep::KeepSettings;
+use crate::terminal::exit::Failure;
+use crate::terminal::format::{self, count};
+use crate::terminal::stderr::log;
+
+/// Returns the log and the retention of each kept realm, and marks the folder's other logs.
+pub(super) fn open(
+    folder: &Path,
+    keep: &KeepSettings,
+) -> Result<Vec<(LogStore, Retention)>, Failure> {
+    let realms = keep.realms().into_iter();
+    let logs = realms.map(|(name, age)| open_one(folder, name, age, keep.bytes()));
+    let logs = logs.collect::<Result<Vec<_>, _>>()?;
+    let kept: Vec<_> = logs.iter().map(|(store, _)| store.realm()).collect();
+    LogStore::mark_unkept(folder, &kept);
+    Ok(logs)
+}
+
+fn open_one(
+    folder: &Path,
+    name: &str,
+    age: Option<Duration>,
+    bytes: Option<u64>,
+) -> Result<(LogStore, Retention), Failure> {
+    let mut store = LogStore::open(folder, RealmId::of_name(name))
+        .map_err(|error| Failure::usage(format!("cannot keep realm {name:?}: {error}")))?;
+    let contents = store.contents();
+    let mut retention = contents.default_retention();
+    retention.age = age.unwrap_or(retention.age);
+    retention.bytes = bytes.unwrap_or(retention.bytes);
+    let extent = contents.extent;
+    log(format_args!(
+        "keeping realm {name:?} {}, up to {}. its log has {} entries",
+        how_long(retention.age),
+        ByteSize(retention.bytes),
+        count(extent.last.saturating_sub(extent.removed)),
+    ));
+    let before = contents.retention().unwrap_or(retention);
+    if retention.age < before.age {
+        log(format_args!(
+            "warning: realm {name:?} was kept {}. the shorter age removes at least {} entries",
+            how_long(before.age),
+            count(older_than(&mut store, retention.age)),
+        ));
+    }
+    if retention.bytes < before.bytes {
+        log(format_args!(
+            "warning: realm {name:?} was kept up to {}. the smaller size removes its oldest {}",
+            ByteSize(before.bytes),
+            ByteSize(extent.bytes.saturating_sub(retention.bytes)),
+        ));
+    }
+    Ok((store, retention))
+}
+
+/// Returns a lower bound on the number of such entries.
+fn older_than(store: &mut LogStore, age: Duration) -> u64 {
+    let after = store.contents().extent.removed;
+    let age = u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
+    let locate = Locate {
+        after,
+        since: WallMs::new(format::now()).saturating_sub(age),
+        filter: None,
+    };
+    match store.handle(Request::Locate(locate)) {
+        Event::Located(located) => located.after - after,
+        _ => 0,
+    }
+}
+
+/// `humantime` would turn a number of days into months and their odd remainder.
+fn how_long(age: Duration) -> String {
+    const DAY: u128 = 86_400_000;
+    match age.as_millis() {
+        _ if age == Duration::MAX => "forever".into(),
+        millis if millis % DAY == 0 => format!("for {}d", millis / DAY),
+        _ => format!("for {}", humantime::format_duration(age)),
+    }
+}
