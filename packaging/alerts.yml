@@ -44,6 +44,10 @@ groups:
         expr: increase(tidings_kept_failed_reads_total[5m]) > 0
         annotations:
           summary: Readers of a kept realm wait. Check the disk of the data folder.
+      - alert: TidingsHistoryCutShort
+        expr: increase(tidings_kept_evicted_total[5m]) > 0
+        annotations:
+          summary: A kept realm removes entries before their age. Raise keep_bytes, or lower the age.
       - alert: TidingsRequestsRefused
         expr: >-
           rate(tidings_publications_refused_total[5m])

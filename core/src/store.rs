@@ -33,7 +33,8 @@ pub struct Retention {
     /// The longest time since an entry was stored. Default 24 hours, at least 1 s.
     /// [`Duration::MAX`] keeps entries forever.
     pub age: Duration,
-    /// The size of the store, in bytes. Default 4 GiB, at least 1 MiB.
+    /// The size of the store, in bytes. Default 4 GiB, at least 1 MiB. The station refuses a
+    /// publication above seven eighths of it.
     pub bytes: u64,
 }
 
@@ -248,4 +249,7 @@ pub struct KeptRealm {
     pub damaged_reads: u64,
     /// The number of reads that the disk failed.
     pub failed_reads: u64,
+    /// The number of entries that went in commits which removed some before their age, because of
+    /// the size limit.
+    pub evicted: u64,
 }

@@ -30,7 +30,9 @@ use self::sources::Sources;
 use self::tail::Tail;
 use self::timeline::Timeline;
 use super::effect::Effect;
-use crate::code::DiagnosticCode::{ClockJumped, DeliveryGap, DeliveryInterrupted, DeliveryResumed};
+use crate::code::DiagnosticCode::{
+    ClockJumped, DeliveryGap, DeliveryInterrupted, DeliveryResumed, NearLimit,
+};
 use crate::error::ConfigError;
 use crate::rng::Entropy;
 use crate::settled_clock::EXPIRY_HELD;
@@ -86,6 +88,7 @@ enum Outstanding {
 #[derive(Debug)]
 struct Committing {
     began: Instant,
+    remove_before: WallMs,
     /// The notes in the commit's state, if it has one.
     notes: Option<Notes>,
 }
@@ -145,6 +148,7 @@ impl KeptLog {
                 failed_commits: 0,
                 damaged_reads: 0,
                 failed_reads: 0,
+                evicted: 0,
             },
             extent: *extent,
             timeline: Timeline::new(now, state.notes.times.clone(), extent),
@@ -290,6 +294,7 @@ impl KeptLog {
         }
         self.outstanding = Some(Outstanding::Commit(Committing {
             began: now.mono,
+            remove_before: commit.remove_before,
             notes: new_notes,
         }));
         Request::Commit(commit)
@@ -307,7 +312,13 @@ impl KeptLog {
         let mut effects = Vec::new();
         match (self.outstanding.take(), event) {
             (Some(Outstanding::Commit(commit)), Event::Committed { is_stored, extent }) => {
-                let has_removed = extent.removed > self.extent.removed;
+                let removed = extent.removed.saturating_sub(self.extent.removed);
+                if removed > 0 && extent.removed_at >= commit.remove_before {
+                    self.status.evicted += removed;
+                    if self.pruning.warns_of_size(now.mono) {
+                        effects.push(Effect::Report(NearLimit, "log_evicting"));
+                    }
+                }
                 self.set_extent(extent);
                 if is_stored {
                     let staged = self.finish_commit(now.mono, commit, &mut effects);
@@ -319,7 +330,7 @@ impl KeptLog {
                     effects.push(Effect::Report(ClockJumped, EXPIRY_HELD));
                 }
                 // A removal that is under way continues at once.
-                self.is_commit_due |= has_removed && self.time_left() == Some(Duration::ZERO);
+                self.is_commit_due |= removed > 0 && self.time_left() == Some(Duration::ZERO);
                 self.schedule_check(now.mono);
             }
             (Some(Outstanding::Locate(id)), Event::Located(located)) => {

@@ -39,6 +39,11 @@ const FAULTS: &[(&str, &str, &str)] = &[
     ("TidingsStorageFailing", "tidings_records_writable", "0x20"),
     ("TidingsStorageFailing", "tidings_kept_writable", "0x20"),
     (
+        "TidingsHistoryCutShort",
+        "tidings_kept_evicted_total",
+        RISING,
+    ),
+    (
         "TidingsDiskFailsReads",
         "tidings_kept_failed_reads_total",
         RISING,

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use crate::checks::in_memory;
 use crate::commands::Tidings;
-use crate::common::{folder, stdout};
+use crate::common::{folder, publish_to, stdout};
 use crate::history::shift_clocks;
 use crate::party::{Ended, Party, Signal};
 
@@ -183,4 +183,28 @@ fn a_run_without_keep_warns_and_gives_readers_a_gap() {
     assert!(log.contains("gaps 1"), "{log}");
     site.assert_reads("--resume position", "", 0);
     site.assert_reads("--since start", "1 2", 1);
+}
+
+#[test]
+fn the_size_limit_refuses_what_cannot_fit_and_warns_of_what_it_removes() {
+    let mut site = Site::new();
+    site.restart("--keep demo=7d --keep-bytes 1MiB");
+    let publish = |site: &Site, kib: usize| {
+        let at: Vec<_> = site.at.as_ref().unwrap().split(' ').collect();
+        publish_to("demo/large", &at, &vec![b'x'; kib << 10])
+    };
+    site.publish("a", "1");
+    let (code, log) = publish(&site, 1000);
+    assert!(code != 0 && log.contains("too_large"), "{log}");
+    site.assert_reads("--since start", "1", 0);
+    assert!(!site.station.log().contains("log_evicting"));
+
+    for _ in 0..2 {
+        assert_eq!(publish(&site, 895).0, 0);
+    }
+    site.station.wait_for_log("log_evicting");
+    // After a restart, the publication must come from the disk.
+    site.restart("--keep demo=7d --keep-bytes 1MiB");
+    let (read, _) = site.run("sub demo/large --from open --since start --until-now");
+    assert_eq!(read.trim().len(), 895 << 10);
 }

@@ -19,7 +19,14 @@ impl DurableLog for KeptLog {
     }
 
     fn refusal(&self, publication: &Publication<'_>) -> Option<Rejection<PublishRefusal>> {
-        (!self.is_writable() && !publication.one).then(|| PublishRefusal::NotStored.into())
+        let limit = self.pruning.max_publication();
+        if publication.one {
+            None
+        } else if publication.bytes.len() > limit {
+            Some(Rejection::at_limit(PublishRefusal::TooLarge, limit))
+        } else {
+            (!self.is_writable()).then(|| PublishRefusal::NotStored.into())
+        }
     }
 
     fn has_history(&self) -> bool {

@@ -3,7 +3,10 @@
 use crate::WallMs;
 use crate::settled_clock::SettledClock;
 use crate::store::{Extent, Retention};
-use crate::time::Duration;
+use crate::time::{Duration, Instant};
+
+/// A log at its size limit evicts with most commits, so it warns only this often.
+const WARN_OF_SIZE_EVERY: Duration = Duration::from_secs(3600);
 
 /// All times are wall times.
 #[derive(Debug)]
@@ -12,6 +15,8 @@ pub(super) struct Pruning {
     max_bytes: u64,
     /// Whether the operator has been told that the current clock holds entries back.
     has_warned_of_clock: bool,
+    /// When to warn again of the size limit.
+    warn_of_size_at: Instant,
 }
 
 impl Pruning {
@@ -20,7 +25,13 @@ impl Pruning {
             age_ms: retention.age_ms(),
             max_bytes: retention.bytes,
             has_warned_of_clock: false,
+            warn_of_size_at: Instant::ORIGIN,
         }
+    }
+
+    /// The size of the largest publication. The store needs the rest for itself.
+    pub(super) fn max_publication(&self) -> usize {
+        usize::try_from(self.max_bytes / 8 * 7).unwrap_or(usize::MAX)
     }
 
     /// The time before which entries are too old.
@@ -35,6 +46,15 @@ impl Pruning {
             Ok(left) if extent.bytes <= self.max_bytes => Duration::from_millis(left + 1),
             _ => Duration::ZERO,
         })
+    }
+
+    /// Whether to warn that the size limit has removed entries before their age.
+    pub(super) fn warns_of_size(&mut self, now: Instant) -> bool {
+        let is_due = self.warn_of_size_at <= now;
+        if is_due {
+            self.warn_of_size_at = now.saturating_add(WARN_OF_SIZE_EVERY);
+        }
+        is_due
     }
 
     /// Whether to warn that `wall` would remove entries. That happens once until the clock settles.

@@ -1,9 +1,10 @@
-//! A log remembers how it was kept, and that a run has not kept it.
+//! A log remembers how it was kept, and reports what its size limit removes.
 
-use tidings::Duration;
 use tidings::store::{Request, Retention};
+use tidings::{Duration, Publish};
 
 use super::*;
+use crate::common::realm;
 
 #[test]
 fn the_default_retention_is_never_shorter_than_the_last_one() {
@@ -48,4 +49,28 @@ fn no_reader_catches_up_without_the_gap_of_an_unkept_run() {
     mesh.restart(0);
     mesh.run(5000);
     assert_eq!(mesh.words(resuming), ["interrupted", "resumed"]);
+}
+
+#[test]
+fn only_entries_that_go_before_their_age_count_as_evicted() {
+    let mut mesh = keeping_for(1, 60);
+    store(&mut mesh, 0).retention.bytes = 1 << 20;
+    mesh.restart(0);
+    let publisher = mesh.node(&[0]);
+    // A CBOR string of 320 KiB.
+    let payload = [&[0x5a, 0, 5, 0, 0][..], &vec![0; 5 << 16]].concat();
+    for _ in 0..5 {
+        let (now, large) = (mesh.now(), Publish::raw(realm(), TOPIC, payload.clone()));
+        mesh.client(publisher).publish(now, large).unwrap();
+        mesh.run(11_000);
+    }
+    assert_eq!(store(&mut mesh, 0).len(), 3);
+    mesh.run(2 * MINUTE);
+    assert_eq!(store(&mut mesh, 0).len(), 0);
+    assert_eq!(mesh.stations[0].status().kept[0].evicted, 2);
+    let warnings = mesh
+        .reports
+        .iter()
+        .filter(|report| **report == (0, "log_evicting"));
+    assert_eq!(warnings.count(), 1);
 }

@@ -142,6 +142,11 @@ const STATION: &[Row] = &[
         "check this host's clock. if it is right, do nothing",
     ],
     [
+        "log_evicting",
+        "a kept realm has reached its size limit, and removes entries before their age",
+        "raise --keep-bytes, or state the age that fits",
+    ],
+    [
         "log_not_readable",
         "the disk fails reads of a kept realm, so its readers wait",
         "check the disk of the --data folder",

@@ -33,6 +33,7 @@ pub(crate) fn meaning(name: &str) -> Option<&'static str> {
         "kept_commit_seconds" => "Time that the commits to the realm's store took",
         "kept_commits" => "Commits that stored entries",
         "kept_damaged_reads" => "Reads of the realm's store that met damage",
+        "kept_evicted" => "Entries that the size limit removed before their age",
         "kept_failed_reads" => "Reads of the realm's store that the disk failed",
         "kept_oldest_seconds" => "The age of the realm's oldest entry",
         "kept_writable" => "1 unless the last commit to the realm's store failed",

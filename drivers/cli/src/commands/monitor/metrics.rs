@@ -105,6 +105,7 @@ impl Metrics {
                 "kept_damaged_reads",
                 totals(|kept| kept.damaged_reads as f64),
             ),
+            ("kept_evicted", totals(|kept| kept.evicted as f64)),
             ("kept_failed_reads", totals(|kept| kept.failed_reads as f64)),
         ] {
             self.0.register(name, help(name), family);

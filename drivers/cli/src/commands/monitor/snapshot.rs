@@ -104,6 +104,9 @@ pub(crate) struct Kept {
     pub(crate) damaged_reads: u64,
     #[serde(default)]
     pub(crate) failed_reads: u64,
+    /// The entries that the size limit removed before their age.
+    #[serde(default)]
+    pub(crate) evicted: u64,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -250,6 +253,7 @@ impl From<&KeptRealm> for Kept {
             failed_commits: kept.failed_commits,
             damaged_reads: kept.damaged_reads,
             failed_reads: kept.failed_reads,
+            evicted: kept.evicted,
         }
     }
 }
