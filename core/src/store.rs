@@ -70,6 +70,9 @@ pub struct Entry {
 ///
 /// The newest entry of a topic is its *last value*. An entry does not become the last value if the
 /// store has one of the same topic and publisher whose `(epoch, seq)` is at least as great.
+///
+/// Two runs of one key can overlap, so there is one exception. An entry of an older epoch becomes
+/// the last value if it [follows](Entry::follows) the newest one of its publisher that did.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rank {
     /// The publisher.
@@ -93,6 +96,32 @@ impl Rank {
     /// Whether `other` is no later publication of the same publisher.
     pub(crate) fn outranks(&self, other: &Self) -> bool {
         self.publisher == other.publisher && (self.epoch, self.seq) >= (other.epoch, other.seq)
+    }
+}
+
+/// A publication's rank, and its date by its publisher's clock.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DatedRank {
+    pub(crate) rank: Rank,
+    published_at: WallMs,
+}
+
+impl DatedRank {
+    pub(crate) fn of(publication: &Publication<'_>) -> Option<Self> {
+        Some(Self {
+            rank: Rank::of(publication)?,
+            published_at: publication.published_at,
+        })
+    }
+
+    /// Whether one publisher has published `earlier` before this. Numbers order the publications of
+    /// one epoch, and dates those of two.
+    pub(crate) fn follows(&self, earlier: &Self) -> bool {
+        self.rank.publisher == earlier.rank.publisher
+            && match self.rank.epoch == earlier.rank.epoch {
+                true => self.rank.seq > earlier.rank.seq,
+                false => self.published_at > earlier.published_at,
+            }
     }
 }
 

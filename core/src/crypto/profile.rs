@@ -22,6 +22,13 @@ impl Profile {
     #[cfg(feature = "sim")]
     pub(crate) const FAKE: Self = Self(Kind::Fake);
 
+    #[cfg(feature = "alloc")]
+    pub(crate) const ALL: &[Self] = &[
+        Self::ED25519,
+        #[cfg(feature = "sim")]
+        Self::FAKE,
+    ];
+
     /// Returns the name used in the handshake and in id derivation.
     pub const fn name(self) -> &'static str {
         match self.0 {

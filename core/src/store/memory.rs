@@ -125,14 +125,8 @@ impl MemoryStore {
     }
 
     fn append(&mut self, entry: Entry, rank: Option<Rank>) {
-        let outranks = |row: &Row| {
-            row.entry.topic == entry.topic
-                && row
-                    .rank
-                    .zip(rank)
-                    .is_some_and(|(old, new)| old.outranks(&new))
-        };
-        let was_last = !entry.topic.is_empty() && !self.rows.iter().any(outranks);
+        let was_last =
+            !entry.topic.is_empty() && rank.is_none_or(|rank| self.is_newest(&entry, rank));
         (self.extent.last, self.extent.last_at) = (entry.number, entry.stored_at);
         self.extent.bytes += entry.bytes.len() as u64;
         self.rows.push_back(Row {
@@ -141,6 +135,20 @@ impl MemoryStore {
             was_last,
             is_damaged: false,
         });
+    }
+
+    /// Whether an entry becomes the last value. See [`Rank`].
+    fn is_newest(&self, entry: &Entry, rank: Rank) -> bool {
+        let is_own = |row: &&Row| {
+            row.entry.topic == entry.topic
+                && row.rank.is_some_and(|old| old.publisher == rank.publisher)
+        };
+        let own = || self.rows.iter().rev().filter(is_own);
+        let ranks = || own().filter_map(|row| row.rank);
+        let latest = || own().find(|row| row.was_last);
+        !ranks().any(|old| old.outranks(&rank))
+            || ranks().any(|old| old.epoch > rank.epoch)
+                && latest().is_some_and(|row| entry.follows(&row.entry))
     }
 
     /// The rows above `after` and up to `until`.

@@ -27,7 +27,8 @@
 //! The buckets form a linear hash table. A hash is the start of the SHA-256 of the salt, the topic
 //! and an optional publisher. The low bits of its first 8 bytes select the bucket. A record without
 //! a publisher has the number of the topic's last value. A record with one has that publisher's
-//! newest entry and greatest rank on the topic. A record or a mark is void once its entry is gone.
+//! newest entry that became the last value, and its greatest rank on the topic. A record or a mark
+//! is void once its entry is gone.
 //!
 //! # Damage
 //!

@@ -19,7 +19,7 @@ use crate::backbone::Entry;
 use crate::code::ObjectFault;
 use crate::crypto::Profile;
 use crate::diagnostic::FaultCounts;
-use crate::store::Rank;
+use crate::store::DatedRank;
 use crate::verifier::Verifier;
 use crate::wire::Publication;
 use crate::{RealmId, RunId, WallMs};
@@ -85,7 +85,7 @@ pub(super) struct Item {
     pub(super) digest: u128,
     /// Whether the same object is known to stand earlier in the log.
     pub(super) is_copy: bool,
-    pub(super) rank: Option<Rank>,
+    pub(super) rank: Option<DatedRank>,
     is_verified: AtomicBool,
 }
 
@@ -166,7 +166,7 @@ impl Decoder<'_> {
                 expires_at: publication.expires_at(),
                 digest,
                 is_copy: !recent.insert(digest),
-                rank: Rank::of(&publication),
+                rank: DatedRank::of(&publication),
                 is_verified: is_own.into(),
             });
         }

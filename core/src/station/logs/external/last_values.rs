@@ -9,13 +9,36 @@ use core::ops::Bound::{Excluded, Unbounded};
 
 use super::cache::{Cache, Place};
 use super::entry::{Item, ParsedEntry};
-use crate::store::Rank;
+use crate::store::{DatedRank, Rank};
 use crate::time::{Duration, WallMs};
 
 /// The most publishers of one topic whose highest numbers are remembered.
 const MAX_RANKS: usize = 8;
 /// What a topic costs besides its publication.
-const OVERHEAD: usize = 2 * size_of::<LastValue>() + MAX_RANKS * size_of::<Rank>();
+const OVERHEAD: usize = 2 * size_of::<LastValue>() + MAX_RANKS * size_of::<Standing>();
+
+/// Decides whether a publisher's next publication on a topic is a last value. See [`Rank`].
+#[derive(Clone, Copy, Debug)]
+struct Standing {
+    greatest: Rank,
+    /// Its newest publication that became the last value.
+    latest: DatedRank,
+}
+
+impl Standing {
+    /// The standing after `new`. `None` if that is a late copy.
+    fn raise(self, new: DatedRank) -> Option<Self> {
+        let greatest = match self.greatest {
+            old if !old.outranks(&new.rank) => new.rank,
+            old if old.epoch > new.rank.epoch && new.follows(&self.latest) => old,
+            _ => return None,
+        };
+        Some(Self {
+            greatest,
+            latest: new,
+        })
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct LastValue {
@@ -23,7 +46,7 @@ pub(super) struct LastValue {
     /// The place after the publication.
     pub(super) place: Place,
     /// The latest publisher comes last.
-    ranks: Vec<Rank>,
+    ranks: Vec<Standing>,
 }
 
 fn weight(item: &Item) -> usize {
@@ -109,11 +132,21 @@ impl LastValues {
     }
 
     fn add(&mut self, item: &Item, place: Place) {
-        let is_outranked = |value: &LastValue| {
-            item.rank
-                .is_some_and(|new| value.ranks.iter().any(|old| old.outranks(&new)))
-        };
-        if self.table.get(&item.topic).is_some_and(is_outranked) {
+        let standing = item.rank.map(|new| {
+            let mut ranks = self
+                .table
+                .get(&item.topic)
+                .into_iter()
+                .flat_map(|value| &value.ranks);
+            match ranks.find(|old| old.greatest.publisher == new.rank.publisher) {
+                Some(old) => old.raise(new),
+                None => Some(Standing {
+                    greatest: new.rank,
+                    latest: new,
+                }),
+            }
+        });
+        if matches!(standing, Some(None)) {
             return;
         }
         let old = self.table.remove(&item.topic);
@@ -123,8 +156,8 @@ impl LastValues {
             return;
         }
         let mut ranks = old.map(|old| old.ranks).unwrap_or_default();
-        if let Some(new) = item.rank {
-            ranks.retain(|old| old.publisher != new.publisher);
+        if let Some(new) = standing.flatten() {
+            ranks.retain(|old| old.greatest.publisher != new.greatest.publisher);
             ranks.drain(..(ranks.len() + 1).saturating_sub(MAX_RANKS));
             ranks.push(new);
         }

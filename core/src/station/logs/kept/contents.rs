@@ -2,9 +2,11 @@
 
 use alloc::vec::Vec;
 
-use super::format::State;
+use super::format::{Content, Kind, State};
 use crate::WallMs;
-use crate::store::{Commit, Contents, Retention};
+use crate::crypto::Profile;
+use crate::store::{Commit, Contents, DatedRank, Entry, Retention};
+use crate::wire::Publication;
 
 impl Contents {
     /// The retention with which the log was last kept. `None` if the log does not say, as after
@@ -35,5 +37,22 @@ impl Contents {
             remove_before: WallMs::new(0),
             max_bytes: u64::MAX,
         })
+    }
+}
+
+impl Entry {
+    /// Whether one publisher has published `earlier` before this entry: with a lower number in the
+    /// same epoch, or with an earlier date in another. See [`Rank`](crate::store::Rank).
+    pub fn follows(&self, earlier: &Self) -> bool {
+        let both = || Some((self.dated_rank()?, earlier.dated_rank()?));
+        both().is_some_and(|(own, earlier)| own.follows(&earlier))
+    }
+
+    fn dated_rank(&self) -> Option<DatedRank> {
+        let Kind::Publication(stored) = Content::parse(&self.bytes)?.kind else {
+            return None;
+        };
+        let parse = |profile: &Profile| Publication::parse(stored.object, *profile).ok();
+        DatedRank::of(&Profile::ALL.iter().find_map(parse)?)
     }
 }

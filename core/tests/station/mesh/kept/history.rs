@@ -273,3 +273,25 @@ fn a_station_cannot_pass_off_an_old_publication_as_new() {
         "{items:?}"
     );
 }
+
+#[test]
+fn the_later_of_two_overlapping_runs_of_a_key_has_the_last_value() {
+    let mut mesh = kept();
+    let run = |mesh: &mut MeshNet| {
+        let node = mesh.configured_node(&[0], |_| tidings::ClientConfig::new(signer(99)));
+        mesh.publish(node, 1);
+        mesh.run(1000);
+        node
+    };
+    let (service, _) = (run(&mut mesh), run(&mut mesh));
+    mesh.publish(service, 29);
+    assert_eq!(replay(&mut mesh, &[0], Start::Last), ["30", "caught_up"]);
+    // What the service has published before the next run arrives after it.
+    mesh.stalled.insert((service, 0));
+    mesh.publish(service, 2);
+    mesh.run(1000);
+    run(&mut mesh);
+    mesh.heal();
+    assert_eq!(store(&mut mesh, 0).len(), 34);
+    assert_eq!(replay(&mut mesh, &[0], Start::Last), ["1", "caught_up"]);
+}

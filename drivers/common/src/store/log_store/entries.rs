@@ -69,6 +69,13 @@ pub(super) fn work(entry: Option<Stored<'_>>) -> u64 {
     entry.map_or(SEEK_WORK, |entry| entry.size() + ROW_WORK)
 }
 
+/// Returns an entry that must exist, or `None` if it is damaged.
+pub(super) fn get(rows: &Rows, number: u64) -> rusqlite::Result<Option<Entry>> {
+    rows.get(Table::Entries, number, |body| {
+        Some(Stored::decode(body)?.to_entry(number))
+    })
+}
+
 /// Visits every number in order, until `visit` breaks. A damaged entry is `None`.
 ///
 /// If the disk fails, the walk ends before the entry that it could not read.

@@ -1,12 +1,16 @@
 //! The marks that say which entries are last values.
 
-use std::collections::btree_map::{BTreeMap, Entry};
+use std::collections::btree_map::{
+    BTreeMap,
+    Entry::{Occupied, Vacant},
+};
 
 use bytes::BufMut;
 use rusqlite::Result;
-use tidings::store::{Commit, Rank};
+use tidings::store::{Commit, Entry, Rank};
 
-use super::buckets::Buckets;
+use super::buckets::{Buckets, Record};
+use super::entries;
 use super::meta::Meta;
 use super::rows::{Rows, Table, Write};
 
@@ -66,11 +70,11 @@ pub(super) fn append(
     let mut mark = |number: u64, is_marked| -> Result<()> {
         let block = number / BLOCK;
         let marks = match blocks.entry(block) {
-            Entry::Occupied(loaded) => loaded.into_mut(),
-            Entry::Vacant(place) if meta.is_empty() || block > meta.last / BLOCK => {
+            Occupied(loaded) => loaded.into_mut(),
+            Vacant(place) if meta.is_empty() || block > meta.last / BLOCK => {
                 place.insert(Marks::empty(false))
             }
-            Entry::Vacant(place) => place.insert(Marks::load(rows, block)?),
+            Vacant(place) => place.insert(Marks::load(rows, block)?),
         };
         marks.set(number, is_marked);
         Ok(())
@@ -79,7 +83,7 @@ pub(super) fn append(
         let (topic, number) = (&*entry.topic, entry.number);
         let is_last = match rank {
             _ if topic.is_empty() => false,
-            Some(rank) => raise(buckets, topic, number, *rank)?,
+            Some(rank) => raise(rows, buckets, commit, (entry, *rank))?,
             None => true,
         };
         mark(number, is_last)?;
@@ -99,12 +103,35 @@ pub(super) fn append(
     Ok(blocks.into_iter().map(row).collect())
 }
 
-/// Records an entry, and returns whether it outranks the others of its topic and publisher.
-fn raise(buckets: &mut Buckets<'_>, topic: &str, number: u64, rank: Rank) -> Result<bool> {
-    let new = (rank.epoch, rank.seq);
-    let old = buckets.update(topic, Some(rank.publisher), |record| {
-        record.number = number;
-        record.rank = record.rank.max(new);
+/// Returns whether an entry becomes the last value, and records it if it does. See [`Rank`].
+fn raise(
+    rows: &Rows,
+    buckets: &mut Buckets<'_>,
+    commit: &Commit,
+    (entry, rank): (&Entry, Rank),
+) -> Result<bool> {
+    let (new, publisher) = ((rank.epoch, rank.seq), Some(rank.publisher));
+    let outranks = |old: &Record| old.number == 0 || old.rank < new;
+    let old = buckets.update(&entry.topic, publisher, |record| {
+        if outranks(record) {
+            (record.number, record.rank) = (entry.number, new);
+        }
     })?;
-    Ok(old.number == 0 || old.rank < new)
+    if outranks(&old) || old.rank.0 == rank.epoch {
+        return Ok(outranks(&old));
+    }
+    let follows = match commit
+        .entries
+        .binary_search_by_key(&old.number, |(entry, _)| entry.number)
+    {
+        Ok(index) => entry.follows(&commit.entries[index].0),
+        // A damaged entry stays the last value, so that its readers get a notice.
+        Err(_) => entries::get(rows, old.number)?.is_some_and(|latest| entry.follows(&latest)),
+    };
+    if follows {
+        buckets.update(&entry.topic, publisher, |record| {
+            record.number = entry.number
+        })?;
+    }
+    Ok(follows)
 }

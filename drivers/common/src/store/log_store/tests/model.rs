@@ -20,7 +20,7 @@ const FILTERS: [Option<&str>; 8] = [
     Some("demo/none"),
 ];
 
-/// The number of a publisher's newest entry on a topic, and its greatest rank.
+/// The number of a publisher's newest last value on a topic, and its greatest rank.
 type Newest = (u64, (u64, u64));
 
 #[derive(Default)]
@@ -44,8 +44,9 @@ impl Model {
             let kept = self.ranks.get(&key).filter(|old| old.0 > self.removed);
             let old = kept.map(|old| old.1);
             is_last = old < Some(new);
-            let greatest = old.unwrap_or(new).max(new);
-            self.ranks.insert(key, (entry.number, greatest));
+            if is_last {
+                self.ranks.insert(key, (entry.number, new));
+            }
         }
         if is_last {
             self.last_values.insert(entry.topic.clone(), entry.number);
