@@ -4,6 +4,7 @@
 //! memory or fetches pages, so a slow subscriber never slows down a publisher.
 
 mod appends;
+mod commit;
 mod contents;
 mod format;
 mod log;
@@ -19,8 +20,9 @@ mod timeline;
 
 use alloc::vec::Vec;
 
-use self::appends::{Appends, Staged};
-use self::format::{Content, Kind, Notes, OWN, State};
+use self::appends::Appends;
+use self::commit::Committing;
+use self::format::{Notes, OWN, State};
 use self::pruning::Pruning;
 use self::reader::View;
 use self::readers::{Readers, Turn};
@@ -30,16 +32,14 @@ use self::sources::Sources;
 use self::tail::Tail;
 use self::timeline::Timeline;
 use super::effect::Effect;
-use crate::code::DiagnosticCode::{
-    ClockJumped, DeliveryGap, DeliveryInterrupted, DeliveryResumed, NearLimit,
-};
+use crate::code::DiagnosticCode::{ClockJumped, DeliveryGap, DeliveryInterrupted};
 use crate::error::ConfigError;
 use crate::rng::Entropy;
 use crate::settled_clock::EXPIRY_HELD;
 use crate::station::types::{CursorId, new_run_id};
-use crate::store::{Commit, Contents, Event, Extent, KeptRealm, Read, Request, Retention};
+use crate::store::{Contents, Event, Extent, KeptRealm, Read, Request, Retention};
 use crate::time::{Duration, Instant, Now, soonest};
-use crate::wire::{NUMBER_LIMIT, Via};
+use crate::wire::NUMBER_LIMIT;
 use crate::{RealmId, WallMs};
 
 /// Publishers wait while this many bytes wait for the next commit.
@@ -83,14 +83,6 @@ enum Outstanding {
     Commit(Committing),
     Locate(CursorId),
     Read(CursorId, Read),
-}
-
-#[derive(Debug)]
-struct Committing {
-    began: Instant,
-    remove_before: WallMs,
-    /// The notes in the commit's state, if it has one.
-    notes: Option<Notes>,
 }
 
 #[derive(Debug)]
@@ -261,45 +253,6 @@ impl KeptLog {
         None
     }
 
-    fn begin_commit(&mut self, now: Now) -> Request {
-        self.advance_clock(now);
-        (self.is_commit_due, self.committed_last) = (false, true);
-        let mut commit = Commit {
-            entries: Vec::new(),
-            state: None,
-            remove_before: self.remove_before(),
-            max_bytes: self.status.retention.bytes,
-        };
-        let mut new_notes = None;
-        if self.is_writable() {
-            let (stamp, horizon) = (self.timeline.stamp(now.wall), self.horizon(now.wall));
-            let holes = core::mem::take(&mut self.sources.holes.0);
-            commit.entries = self.appends.close(stamp, horizon, holes);
-            let notes = Notes {
-                times: self.timeline.to_store(self.appends.last_at()),
-                retention: Some(self.status.retention),
-                was_unkept: false,
-            };
-            let is_changed = notes != self.notes || !self.has_run_id && !commit.entries.is_empty();
-            let sources = self.sources.begin_commit().cloned();
-            let sources = sources.or_else(|| is_changed.then(|| self.sources.committed().clone()));
-            if let Some(sources) = sources {
-                let state = State {
-                    run_ids: self.run_ids.retain(self.status.extent.removed),
-                    sources,
-                    notes,
-                };
-                (commit.state, new_notes) = (Some(state.encode()), Some(state.notes));
-            }
-        }
-        self.outstanding = Some(Outstanding::Commit(Committing {
-            began: now.mono,
-            remove_before: commit.remove_before,
-            notes: new_notes,
-        }));
-        Request::Commit(commit)
-    }
-
     /// Handles the store's answer. `subscribers` returns the subscriptions that match a topic.
     ///
     /// An answer of the wrong kind is ignored.
@@ -312,26 +265,7 @@ impl KeptLog {
         let mut effects = Vec::new();
         match (self.outstanding.take(), event) {
             (Some(Outstanding::Commit(commit)), Event::Committed { is_stored, extent }) => {
-                let removed = extent.removed.saturating_sub(self.extent.removed);
-                if removed > 0 && extent.removed_at >= commit.remove_before {
-                    self.status.evicted += removed;
-                    if self.pruning.warns_of_size(now.mono) {
-                        effects.push(Effect::Report(NearLimit, "log_evicting"));
-                    }
-                }
-                self.set_extent(extent);
-                if is_stored {
-                    let staged = self.finish_commit(now.mono, commit, &mut effects);
-                    self.announce(staged, subscribers, &mut effects);
-                } else {
-                    self.abandon(now.mono, &mut effects);
-                }
-                if self.check_clock(now) {
-                    effects.push(Effect::Report(ClockJumped, EXPIRY_HELD));
-                }
-                // A removal that is under way continues at once.
-                self.is_commit_due |= removed > 0 && self.time_left() == Some(Duration::ZERO);
-                self.schedule_check(now.mono);
+                self.end_commit(now, commit, (is_stored, extent), subscribers, &mut effects);
             }
             (Some(Outstanding::Locate(id)), Event::Located(located)) => {
                 let (readers, log) = self.readers();
@@ -353,100 +287,6 @@ impl KeptLog {
             (outstanding, _) => self.outstanding = outstanding,
         }
         effects
-    }
-
-    fn finish_commit(
-        &mut self,
-        now: Instant,
-        commit: Committing,
-        effects: &mut Vec<Effect>,
-    ) -> Staged {
-        if let Some(notes) = commit.notes {
-            self.notes = notes;
-        }
-        let staged = self.appends.finish();
-        self.sources.finish_commit();
-        if !staged.entries.is_empty() {
-            self.has_run_id = true;
-            self.status.commits += 1;
-            self.status.commit_time += now.saturating_since(commit.began);
-        }
-        if !core::mem::replace(&mut self.status.is_writable, true) {
-            effects.push(Effect::Report(DeliveryResumed, "log_writable"));
-            effects.push(Effect::Recovered(self.status.realm));
-        }
-        staged
-    }
-
-    /// Wakes the readers of committed entries, and answers their publishers.
-    fn announce(
-        &mut self,
-        staged: Staged,
-        subscribers: impl Fn(&str) -> Vec<CursorId>,
-        effects: &mut Vec<Effect>,
-    ) {
-        let is_own = |bytes: &[u8]| {
-            let kind = Content::parse(bytes).map(|content| content.kind);
-            matches!(kind, Some(Kind::Publication(publication)) if publication.via == Via::Direct)
-        };
-        for chunk in staged.entries.chunk_by(|a, b| a.0.topic == b.0.topic) {
-            let (first, topic) = (chunk[0].0.number, &*chunk[0].0.topic);
-            let mut cursors = if topic.is_empty() {
-                self.readers.nodes()
-            } else {
-                subscribers(topic)
-            };
-            // The log is a subscriber too, so the outcome is always `routed`.
-            let subscribers = cursors.len().max(1) as u64;
-            let origins = chunk.iter().filter_map(|(.., origin)| *origin);
-            effects.extend(origins.map(|origin| Effect::Stored {
-                origin,
-                subscribers,
-            }));
-            if chunk.iter().any(|(entry, ..)| is_own(&entry.bytes)) {
-                cursors.extend(self.readers.peers());
-            }
-            for id in cursors {
-                if let Some(reader) = self.readers.get_mut(id) {
-                    reader.add_unread(first, first + chunk.len() as u64 - 1);
-                    effects.push(Effect::Wake(id));
-                }
-            }
-        }
-        effects.extend(staged.copies.into_iter().map(Effect::Copy));
-        for (entry, ..) in staged.entries {
-            self.tail.push(entry);
-        }
-    }
-
-    /// Forgets everything that is not stored, and stops taking publications.
-    fn abandon(&mut self, now: Instant, effects: &mut Vec<Effect>) {
-        self.status.failed_commits += 1;
-        let both = self.appends.abandon(self.status.extent.last);
-        let lost_since = both.iter().filter_map(|staged| staged.horizon).min();
-        for staged in both {
-            for (entry, _, origin) in staged.entries {
-                effects.extend(origin.map(|(link, _)| Effect::Undecided(link)));
-                match Content::parse(&entry.bytes).map(|content| content.kind) {
-                    Some(Kind::Hole(peer, from)) => self.sources.holes.add(peer, Some(from)),
-                    Some(Kind::Publication(lost)) => {
-                        effects.push(Effect::Forget(entry.bytes.slice_ref(lost.object)));
-                    }
-                    None => {}
-                }
-            }
-            effects.extend(
-                staged
-                    .copies
-                    .into_iter()
-                    .map(|(link, _)| Effect::Undecided(link)),
-            );
-        }
-        let requests = self.sources.abandon(now, lost_since).into_iter();
-        effects.extend(requests.map(|(link, id)| Effect::Unsubscribe(link, id)));
-        if core::mem::take(&mut self.status.is_writable) {
-            effects.push(Effect::Report(DeliveryInterrupted, "log_not_writable"));
-        }
     }
 
     /// The time until the retention must remove the oldest entry. `None` if there is none.
