@@ -36,7 +36,13 @@ pub(crate) fn run(command: ConfigCommand) -> Result<Exit, Failure> {
 }
 
 fn check(file: &Path, json: bool) -> Result<Exit, Failure> {
-    let faults = Config::load(file).err().unwrap_or_default();
+    let checked = Config::check(file);
+    if let Ok(config) = &checked {
+        for (key, why) in config.station.admission.idle_permissions() {
+            log(format_args!("warning: station.{key}: {why}"));
+        }
+    }
+    let faults = checked.err().unwrap_or_default();
     if json {
         print(&as_json(file, &faults))?;
     } else {

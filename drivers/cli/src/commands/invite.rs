@@ -1,16 +1,19 @@
 //! `tidings invite`: admits, renews and revokes the members of a folder from `tidings up` by name.
 
+mod grant_file;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
 use tidings::NodeId;
-use tidings::grant::{Capability, MAX_LIFE_MS};
-use tidings::record::{Statement, Subject};
+use tidings::record::{Record, Statement, Subject};
 use tidings_common::files::NodeConfig;
 use tidings_common::{StateFile, StationAddress};
 use tokio::time::{Instant, sleep};
+use unicode_normalization::UnicodeNormalization;
+use unicode_normalization::char::is_combining_mark;
 
 use super::membership;
 use super::up::folder::{Folder, Realm, unwritable, write};
@@ -52,10 +55,16 @@ pub(crate) struct InviteArgs {
 pub(crate) async fn run(args: InviteArgs) -> Result<Exit, Failure> {
     let folder = Folder::new(args.dir);
     let operator = await_address(&folder).await?;
+    let id_file = |name: &str| folder.members().join(format!("{name}.id"));
+    // Keyboards and file systems differ in how they compose accents. An existing name stays.
+    let name = match id_file(&args.name).exists() {
+        true => args.name,
+        false => args.name.nfc().collect(),
+    };
     let member = Member {
         realm: folder.realm(&operator)?,
-        id_file: folder.members().join(format!("{}.id", args.name)),
-        name: args.name,
+        id_file: id_file(&name),
+        name,
         folder,
     };
     let members = member.folder.members();
@@ -162,7 +171,7 @@ impl Member {
             Some(node) => node,
             None => keyfile::generate(draft.path().join(KEY))?.node_id(),
         };
-        self.write_grant(draft.path(), node)?;
+        grant_file::write(&self.realm, &draft.path().join(GRANT), node)?;
         let table = self.realm.node_table(stations);
         let text = format!("{table}key = \"{KEY}\"\ngrant = \"{GRANT}\"\n");
         write(&draft.path().join(CONFIG), &text)?;
@@ -184,15 +193,22 @@ impl Member {
         .map(|_| exit)
     }
 
-    /// Also admits the member again, because its record lapses if `up` is stopped for long.
+    /// Also extends the membership, because its record lapses if `up` is stopped for long.
     async fn renew(&self) -> Result<Exit, Failure> {
         let (node, home) = (self.known_id("renew")?, Path::new(&self.name));
-        if !self.is_admitted(Some(node))? {
-            return Err(self.refuse("renew", "it is no member. invite it again, without --renew"));
-        }
+        let no_member =
+            || self.refuse("renew", "it is no member. invite it again, without --renew");
+        let listed = self.membership(node)?.ok_or_else(no_member)?;
+        let config = self.folder.operator_file();
+        let extended = membership::extend(&self.realm.issuer, &listed, config).await;
+        // A station or another command may have brought a revocation meanwhile.
+        self.membership(node)?.ok_or_else(no_member)?;
+        let exit = match extended {
+            Err(failure) if failure.exit == Exit::NoStation => self.postpone("the admission"),
+            other => other?,
+        };
         fs::create_dir_all(home).map_err(|error| unwritable(home, error))?;
-        self.write_grant(home, node)?;
-        let exit = self.admit(node).await?;
+        grant_file::write(&self.realm, &home.join(GRANT), node)?;
         let name = &self.name;
         print(&format!(
             "wrote {name}/{GRANT}. replace the member's file with it\n"
@@ -202,11 +218,19 @@ impl Member {
 
     async fn revoke(&self) -> Result<Exit, Failure> {
         let node = self.known_id("revoke")?;
-        match self.send(Statement::Tombstone(Subject::Member(node))).await {
-            Err(failure) if failure.exit == Exit::NoStation && !self.is_admitted(Some(node))? => {
-                let line = format!("no station answers. {}", self.postponed("the revocation"));
-                Err(Failure::new(Exit::NoStation, line))
-            }
+        let sent = self.send(Statement::Tombstone(Subject::Member(node))).await;
+        let is_listed = matches!(self.membership(node), Ok(None));
+        if is_listed {
+            let (program, folder) = (format::program(), &self.folder);
+            log(format_args!(
+                "an older backup lets this member back in. make a new one with {program} data backup {folder} DEST"
+            ));
+        }
+        match sent {
+            Err(failure) if failure.exit == Exit::NoStation && is_listed => Err(Failure::new(
+                Exit::NoStation,
+                self.postponed("the revocation"),
+            )),
             other => other,
         }
     }
@@ -215,11 +239,7 @@ impl Member {
         match self.send(Statement::Member { node }).await {
             Err(failure) if failure.exit == Exit::NoStation => {
                 membership::save(&self.realm.issuer, Statement::Member { node })?;
-                log(format_args!(
-                    "no station answers. {}",
-                    self.postponed("the admission")
-                ));
-                Ok(Exit::Done)
+                Ok(self.postpone("the admission"))
             }
             other => other,
         }
@@ -229,31 +249,27 @@ impl Member {
         membership::send(&self.realm.issuer, statement, self.folder.operator_file()).await
     }
 
+    fn postpone(&self, what: &str) -> Exit {
+        log(self.postponed(what));
+        Exit::Done
+    }
+
     fn postponed(&self, what: &str) -> String {
         format!(
-            "{what} takes effect when you start {} up {}",
+            "no station answers. {what} takes effect when you start {} up {}",
             format::program(),
             self.folder
         )
     }
 
-    fn write_grant(&self, home: &Path, node: NodeId) -> Result<(), Failure> {
-        let (org, life) = (self.realm.org(), Duration::from_millis(MAX_LIFE_MS));
-        let grant = membership::grant(
-            &self.realm.org_issuer,
-            Capability::GroupKeys { org },
-            node,
-            life,
-        )?;
-        write(&home.join(GRANT), &grant)
+    /// The listed record of a node, unless that is a tombstone.
+    fn membership(&self, node: NodeId) -> Result<Option<Record>, Failure> {
+        let listed = self.realm.issuer.listed(&Subject::Member(node))?;
+        Ok(listed.filter(|record| !record.is_tombstone()))
     }
 
     fn is_admitted(&self, node: Option<NodeId>) -> Result<bool, Failure> {
-        let listed = node.map(|node| self.realm.issuer.listed(&Subject::Member(node)));
-        Ok(listed
-            .transpose()?
-            .flatten()
-            .is_some_and(|record| !record.is_tombstone()))
+        node.map_or(Ok(false), |node| Ok(self.membership(node)?.is_some()))
     }
 
     /// The node that last had this name.
@@ -287,7 +303,7 @@ fn parse_name(text: &str) -> Result<String, String> {
     let name = text.strip_suffix('/').unwrap_or(text);
     let is_plain = name
         .chars()
-        .all(|c| c.is_alphanumeric() || "-_.@".contains(c));
+        .all(|c| c.is_alphanumeric() || is_combining_mark(c) || "-_.@".contains(c));
     match is_plain && name.starts_with(char::is_alphanumeric) && name.len() <= 128 {
         true => Ok(name.to_owned()),
         false => Err("a name is no path. start with a letter or a digit, add those and - _ . @, and stay within 128 bytes".into()),

@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use tidings::grant::{Capability, Grant};
-use tidings::record::{Statement, Subject};
+use tidings::record::{Record, Statement, Subject};
 use tidings::{NodeId, WallMs};
 
 use self::args::{DeliveryArgs, GrantArgs};
@@ -113,6 +113,15 @@ pub(crate) async fn send(
     config: PathBuf,
 ) -> Result<Exit, Failure> {
     issue::run(issuer, vec![statement], None, DeliveryArgs::to(config)).await
+}
+
+/// Extends a listed record at the stations of a configuration file. A tombstone stays in force.
+pub(crate) async fn extend(
+    issuer: &Issuer,
+    listed: &Record,
+    config: PathBuf,
+) -> Result<Exit, Failure> {
+    issue::extend(issuer, listed, DeliveryArgs::to(config).to).await
 }
 
 fn print_id(issuer: &Issuer) -> Result<Exit, Failure> {

@@ -52,6 +52,11 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
     keyfile::log_identity(node.id(), args.node.key.as_deref());
     if let Some(prefix) = &sealing.prefix {
         log(format_args!("sealed for group {prefix}"));
+    } else if let Some(group) = &args.node.file.group {
+        log(format_args!(
+            "warning: not sealed, because {:?} is outside the group {group:?}. stations can read it",
+            args.topic
+        ));
     }
 
     let ledger = Ledger::new();

@@ -2,9 +2,11 @@
 
 pub(super) mod folder;
 mod setup;
+mod station_file;
 
+use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
@@ -62,15 +64,22 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     if let (Some(listen), Some(saved)) = (&mut flags.listen, saved) {
         keep_port(listen, saved.socket.port());
     }
-    store_revocations(&realm, &flags)?;
+    flags.private_realm = Some(realm::name(None, &realm.group).to_owned());
+    if let Some(data) = flags.clone().into_settings()?.admission.data {
+        warn_if_records_are_lost(&folder, &data);
+        store_revocations(&realm, &data)?;
+    }
 
-    let Some(station) = RunningStation::start(flags).await? else {
+    let Some(station) = RunningStation::start(flags.clone()).await? else {
         return Ok(Exit::Done);
     };
     let server = station.server();
     let listen = server.address().replace(&format!("{}@", server.id()), "");
     if ListenAddress::parse(&listen).ok() != saved {
-        setup::save_listen(&folder, &listen)?;
+        station_file::save_listen(&folder, &listen)?;
+    }
+    if let Err(failure) = station_file::save_flags(&folder, &flags) {
+        log(format_args!("warning: {failure}"));
     }
     setup::save_address(&folder, &realm, &local_address(server))?;
     let mut result = Ok(());
@@ -122,16 +131,26 @@ fn keep_port(listen: &mut String, port: u16) {
     }
 }
 
+/// A folder with members and without records comes from a copy that left the data folder out.
+fn warn_if_records_are_lost(folder: &Folder, data: &Path) {
+    let mut members = fs::read_dir(folder.members()).into_iter().flatten();
+    if members.next().is_some() && !data.join("records.redb").exists() {
+        log(format_args!(
+            "warning: {folder} has members, but {} has no records. if this is a restored copy, later revocations are lost. revoke those members again",
+            data.display(),
+        ));
+    }
+}
+
 /// Stores the tombstones that were issued while the station was stopped. It would otherwise serve
 /// those members until the first renewal.
-fn store_revocations(realm: &Realm, flags: &StationArgs) -> Result<(), Failure> {
+fn store_revocations(realm: &Realm, data: &Path) -> Result<(), Failure> {
     let mut writes = RecordWrites::default();
     writes.put = realm.issuer.tombstones()?;
     writes.put.extend(realm.org_issuer.tombstones()?);
-    let data = flags.clone().into_settings()?.admission.data;
     // The station's start explains a store that does not open.
-    if let Some(data) = data.filter(|_| !writes.put.is_empty())
-        && let Ok(mut store) = RecordStore::open(&data)
+    if !writes.put.is_empty()
+        && let Ok(mut store) = RecordStore::open(data)
         && store.write(&writes).is_err()
     {
         log("warning: revocations take effect only with the first renewal");

@@ -96,6 +96,46 @@ impl AdmissionSettings {
         self.permissions.mistake(&rules)
     }
 
+    /// Refuses the settings that would open a private realm by accident.
+    pub(crate) fn check_private(&self, realm: &str) -> Result<(), String> {
+        if self.admission(realm).is_none() {
+            return Err(format!(
+                "no setting says who it admits. restore station.toml, or set admit = [\"{realm}=members\", \"none\"] in its [station]"
+            ));
+        }
+        let is_open = |key| key != "sealed" && !self.permissions.covers(key, realm);
+        match self.idle_permissions().find(|(key, _)| is_open(key)) {
+            Some((key, why)) => Err(format!(
+                "{key}: {why}. the topics of {realm:?} would stay open to all its members"
+            )),
+            None => Ok(()),
+        }
+    }
+
+    /// The permissions for realms that admit nobody, each as its key and a description.
+    pub(crate) fn idle_permissions(&self) -> impl Iterator<Item = Mistake> {
+        let nobody = Admission::Nodes([].into());
+        self.permissions.filters().filter_map(move |(key, filter)| {
+            let name = realm::name(None, filter);
+            (self.admission(name) == Some(&nobody)).then(|| {
+                let why = format!(
+                    "{filter:?} is a rule for the realm {name:?}, which admits nobody. start the filter with the name of your realm"
+                );
+                (key, why)
+            })
+        })
+    }
+
+    /// Who a realm admits, if a rule says so. A later rule replaces an earlier one.
+    fn admission(&self, realm: &str) -> Option<&Admission> {
+        let last = |name| {
+            self.admit
+                .iter()
+                .rfind(|(other, _)| other.as_deref() == name)
+        };
+        last(Some(realm)).or_else(|| last(None)).map(|(_, who)| who)
+    }
+
     /// Whether any rule refuses anything.
     pub(crate) fn is_restrictive(&self) -> bool {
         !self.permissions.is_empty() || self.admit.iter().any(|(_, who)| *who != Admission::Open)

@@ -7,8 +7,9 @@ use std::path::Path;
 
 use tidings_common::files::NodeConfig;
 
+use super::readers::report_error;
 use super::station::StationPart;
-use crate::files::tomlfile::{self, Fault};
+use crate::files::tomlfile::{self, Context, Fault, Section};
 use crate::terminal::exit::Failure;
 
 /// A validated configuration.
@@ -32,18 +33,31 @@ impl Config {
         Self::parse(file, &tomlfile::read_config(file)?)
     }
 
-    fn parse(file: &Path, text: &str) -> Result<Self, Vec<Fault>> {
-        let folder = file.parent().unwrap_or_else(|| Path::new(""));
-        tomlfile::parse(file, text, |top, context| {
-            let mut config = Self::default();
-            if let Some(section) = top.section("station", context) {
-                config.station = StationPart::read(section, folder, context);
-            }
-            if let Some(section) = top.section("node", context) {
-                config.node = NodeConfig::read(section, folder, context);
+    /// Like `load`, for a file that must suffice without flags.
+    pub(crate) fn check(file: &Path) -> Result<Self, Vec<Fault>> {
+        tomlfile::parse(file, &tomlfile::read_config(file)?, |top, context| {
+            let config = Self::read(file, top, context);
+            if context.faults.is_empty() {
+                report_error(context, "station.peers", config.station.start_conflict());
             }
             config
         })
+    }
+
+    pub(crate) fn parse(file: &Path, text: &str) -> Result<Self, Vec<Fault>> {
+        tomlfile::parse(file, text, |top, context| Self::read(file, top, context))
+    }
+
+    fn read(file: &Path, top: &mut Section<'_>, context: &mut Context<'_>) -> Self {
+        let folder = file.parent().unwrap_or_else(|| Path::new(""));
+        let mut config = Self::default();
+        if let Some(section) = top.section("station", context) {
+            config.station = StationPart::read(section, folder, context);
+        }
+        if let Some(section) = top.section("node", context) {
+            config.node = NodeConfig::read(section, folder, context);
+        }
+        config
     }
 }
 

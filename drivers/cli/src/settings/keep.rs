@@ -57,6 +57,22 @@ impl KeepSettings {
         self.keep.is_empty()
     }
 
+    /// The realms that these flags keep for longer than `file` does, as entries of its `keep`.
+    pub(crate) fn longer_than(&self, file: &Self) -> Vec<String> {
+        let saved = file.realms();
+        let or_default = |age: Option<Duration>| age.unwrap_or(Retention::default().age);
+        let mut realms = self.realms();
+        realms.retain(|name, age| {
+            let old = saved.get(name);
+            old.is_none_or(|old| or_default(*old) < or_default(*age))
+        });
+        let entries = realms.into_iter().map(|(name, age)| match age {
+            Some(age) => format!("{name}={}", age_text(age)),
+            None => name.to_owned(),
+        });
+        entries.collect()
+    }
+
     /// The size limit, if the settings name one.
     pub(crate) fn bytes(&self) -> Option<u64> {
         self.keep_bytes
@@ -66,6 +82,16 @@ impl KeepSettings {
     pub(crate) fn realms(&self) -> BTreeMap<&str, Option<Duration>> {
         let realms = self.keep.iter().map(|(name, age)| (name.as_str(), *age));
         realms.collect()
+    }
+}
+
+/// `humantime` would turn a number of days into months and their odd remainder.
+pub(crate) fn age_text(age: Duration) -> String {
+    const DAY: u128 = 86_400_000;
+    match age.as_millis() {
+        _ if age == Duration::MAX => "forever".into(),
+        millis if millis % DAY == 0 => format!("{}d", millis / DAY),
+        _ => humantime::format_duration(age).to_string(),
     }
 }
 

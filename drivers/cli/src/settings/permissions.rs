@@ -25,7 +25,7 @@ pub(crate) struct PermissionSettings {
 }
 
 /// The key of a rule that cannot do what it says, and the reason.
-pub(super) type Mistake = (&'static str, String);
+pub(crate) type Mistake = (&'static str, String);
 
 impl PermissionSettings {
     pub(super) fn read(section: &mut Section<'_>, context: &mut Context<'_>) -> Self {
@@ -53,12 +53,33 @@ impl PermissionSettings {
     }
 
     /// The filter of each rule with its key, in the order in which [`Self::add`] adds them.
-    fn filters(&self) -> impl Iterator<Item = (&'static str, &String)> {
+    pub(super) fn filters(&self) -> impl Iterator<Item = (&'static str, &String)> {
         let publish = self.may_publish.iter().map(|rule| ("may_publish", &rule.0));
         let subscribe = self.may_subscribe.iter();
         let subscribe = subscribe.map(|rule| ("may_subscribe", &rule.0));
         let sealed = self.sealed.iter().map(|filter| ("sealed", filter));
         publish.chain(subscribe).chain(sealed)
+    }
+
+    /// Whether a realm has a rule under this key.
+    pub(super) fn covers(&self, key: &str, realm: &str) -> bool {
+        let mut filters = self.filters();
+        filters.any(|(other, filter)| other == key && realm::name(None, filter) == realm)
+    }
+
+    /// The permissions for each realm and direction that `file` leaves open, as its keys and their
+    /// entries.
+    pub(crate) fn missing_from(&self, file: &Self) -> Vec<(&'static str, String)> {
+        let publish = self.may_publish.iter().map(|rule| ("may_publish", rule));
+        let subscribe = self
+            .may_subscribe
+            .iter()
+            .map(|rule| ("may_subscribe", rule));
+        publish
+            .chain(subscribe)
+            .filter(|(key, (filter, _))| !file.covers(key, realm::name(None, filter)))
+            .map(|(key, (filter, who))| (key, format!("{filter}={}", who_text(who))))
+            .collect()
     }
 
     pub(super) fn apply(&self, rules: AccessRules) -> AccessRules {
@@ -133,6 +154,17 @@ pub(super) fn parse_who(text: &str) -> Result<Admission, String> {
             }
         },
     })
+}
+
+/// The inverse of [`parse_who`].
+fn who_text(who: &Admission) -> String {
+    match who {
+        Admission::Open => "open".to_owned(),
+        Admission::Members => "members".to_owned(),
+        Admission::Org(org) => format!("org:{org}"),
+        Admission::Nodes(nodes) if let Some(node) = nodes.first() => format!("node:{node}"),
+        _ => "none".to_owned(),
+    }
 }
 
 fn parse_permission(text: &str) -> Result<Permission, String> {

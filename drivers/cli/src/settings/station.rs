@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use tidings::{RealmId, StationConfig, StationLimits};
-use tidings_common::{ListenAddress, PeerAddress};
+use tidings::{AccessRules, RealmId, StationConfig, StationLimits};
+use tidings_common::{ListenAddress, PeerAddress, StationSettings};
 use tidings_tokio::{ConnectionLimits, StationServer, StationServerBuilder};
 
 use super::admission::AdmissionSettings;
@@ -197,6 +197,31 @@ impl StationPart {
         config
             .rules(self.admission.rules())
             .limits(self.limits.clone())
+    }
+
+    /// Runs the checks of a start with this address, these peers and these rules.
+    pub(crate) fn try_start<'a>(
+        &self,
+        listen: &str,
+        mut peers: impl Iterator<Item = &'a str>,
+        rules: AccessRules,
+    ) -> Result<(), String> {
+        let trial = StationSettings::new(placeholder_key()).listen(listen);
+        let trial = trial.and_then(|trial| peers.try_fold(trial, StationSettings::peer));
+        let trial = trial.map_err(|error| error.to_string())?;
+        let trial = trial.configure(|config| self.core(config).rules(rules));
+        trial.build().map(drop).map_err(|error| error.to_string())
+    }
+
+    /// Why a station cannot start with the address and the peers of its file. Flags can replace
+    /// either, so this is no fault of a file that is being loaded.
+    pub(crate) fn start_conflict(&self) -> Option<String> {
+        let listen = self.listen.as_deref()?;
+        // One address may be the station's own, so the peers are tried one by one.
+        self.peers.iter().find_map(|peer| {
+            self.try_start(listen, [peer.as_str()].into_iter(), self.admission.rules())
+                .err()
+        })
     }
 
     /// Applies these settings to a station builder.

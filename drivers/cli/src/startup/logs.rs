@@ -8,7 +8,7 @@ use tidings::store::{Event, Locate, Request};
 use tidings::{RealmId, WallMs};
 use tidings_tokio::{LogStore, Retention};
 
-use crate::settings::keep::KeepSettings;
+use crate::settings::keep::{KeepSettings, age_text};
 use crate::terminal::exit::Failure;
 use crate::terminal::format::{self, count};
 use crate::terminal::stderr::log;
@@ -78,12 +78,9 @@ fn older_than(store: &mut LogStore, age: Duration) -> u64 {
     }
 }
 
-/// `humantime` would turn a number of days into months and their odd remainder.
 fn how_long(age: Duration) -> String {
-    const DAY: u128 = 86_400_000;
-    match age.as_millis() {
-        _ if age == Duration::MAX => "forever".into(),
-        millis if millis % DAY == 0 => format!("for {}d", millis / DAY),
-        _ => format!("for {}", humantime::format_duration(age)),
+    match age {
+        Duration::MAX => age_text(age),
+        _ => format!("for {}", age_text(age)),
     }
 }

@@ -58,12 +58,15 @@ pub(crate) async fn start(
     };
     let station = started.transpose()?;
     if let Some(station) = &station {
-        warn_if_exposed(settings, station);
+        warn_of_rules(settings, station);
     }
     Ok(station.map(|station| (station, records)))
 }
 
-pub(crate) fn warn_if_exposed(settings: &StationPart, station: &StationServer) {
+pub(crate) fn warn_of_rules(settings: &StationPart, station: &StationServer) {
+    for (key, why) in settings.admission.idle_permissions() {
+        log(format_args!("warning: {key}: {why}"));
+    }
     let address = station.local_addr();
     if settings.admission.is_exposed(address) {
         log(format_args!(

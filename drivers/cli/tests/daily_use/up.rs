@@ -1,5 +1,7 @@
 //! A realm in one folder: `tidings up` and `tidings invite`.
 
+mod accidents;
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 

@@ -67,6 +67,45 @@ pub(super) async fn run(
     Ok(exit.max(check_saved(saved)))
 }
 
+/// Extends a listed record, and returns the exit code.
+///
+/// The extension keeps the record's version, so it overrides no tombstone. If a station has one,
+/// that enters the key's list instead. Without a station, the next renewal sends the extension.
+pub(super) async fn extend(
+    issuer: &Issuer,
+    listed: &Record,
+    to: StationsArgs,
+) -> Result<Exit, Failure> {
+    let extend = |record: &Record| {
+        let record = issuer.sign(&record.renewal(WallMs::new(format::now())))?;
+        let issued = [Issued {
+            record,
+            renew: true,
+        }];
+        issuer.remember(&issued)?;
+        let [Issued { record, .. }] = issued;
+        Ok::<_, Failure>(record)
+    };
+    let mut record = extend(listed)?;
+    let stations = Stations::connect(to.load()?).await?;
+    let mut answers = stations.put(&record).await;
+    match stations.successor(&record, &answers).await {
+        Some(record) if record.is_tombstone() => {
+            node::close(&stations.node).await;
+            let renew = false;
+            return issuer
+                .remember(&[Issued { record, renew }])
+                .map(|()| Exit::Done);
+        }
+        Some(newer) => {
+            record = extend(&newer)?;
+            answers = stations.put(&record).await;
+        }
+        None => {}
+    }
+    finish(&stations, [&record].into_iter(), &[answers]).await
+}
+
 /// Lists a renewable statement, and leaves it to the renewal to send it.
 pub(crate) fn save(issuer: &Issuer, statement: Statement) -> Result<(), Failure> {
     issuer.remember(&sign_all(issuer, vec![statement], None)?)

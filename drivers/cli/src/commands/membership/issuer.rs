@@ -204,7 +204,7 @@ impl Issuer {
     }
 
     /// Reads the listed grants. They only inform, so a damaged one must not block a revocation.
-    pub(super) fn grants(&self) -> Result<Vec<Vec<u8>>, Failure> {
+    pub(crate) fn grants(&self) -> Result<Vec<Vec<u8>>, Failure> {
         let listed = read(&self.list)?.grants.into_iter();
         Ok(listed
             .filter_map(|hex| base16ct::mixed::decode_vec(hex).ok())

@@ -58,6 +58,9 @@ pub(crate) struct StationArgs {
     pub(crate) keep: KeepSettings,
     #[command(flatten)]
     backbone: BackboneSettings,
+    /// The realm of `tidings up`, which no accident may open.
+    #[arg(skip)]
+    pub(crate) private_realm: Option<String>,
 }
 
 impl StationArgs {
@@ -91,12 +94,14 @@ impl StationArgs {
         settings.backbone.override_with(self.backbone);
         let has_backbone = settings.backbone.is_requested();
         settings.keep.override_with(self.keep, has_backbone)?;
-        match settings.mistaken_rules().first() {
-            Some((key, why)) => {
-                let flag = key.replace('_', "-");
-                Err(Failure::usage(format!("cannot use --{flag}: {why}")))
-            }
-            None => Ok(settings),
+        if let Some((key, why)) = settings.mistaken_rules().first() {
+            let flag = key.replace('_', "-");
+            return Err(Failure::usage(format!("cannot use --{flag}: {why}")));
         }
+        if let Some(name) = &self.private_realm {
+            let checked = settings.admission.check_private(name);
+            checked.map_err(|why| Failure::usage(format!("cannot serve realm {name:?}: {why}")))?;
+        }
+        Ok(settings)
     }
 }

@@ -2,15 +2,14 @@
 
 use serde_json::json;
 use tidings::{AccessRules, NodeId};
-use tidings_common::formats::readers::placeholder_key;
-use tidings_common::{PeerAddress, StationSettings};
+use tidings_common::PeerAddress;
 use tidings_tokio::StationServer;
 use tracing::Level;
 
 use super::StationArgs;
 use crate::settings::restart;
 use crate::settings::station::StationPart;
-use crate::startup::station::{NO_MESH_KEY, warn_if_exposed};
+use crate::startup::station::{NO_MESH_KEY, warn_of_rules};
 use crate::terminal::exit::Failure;
 use crate::terminal::signals::Hangups;
 use crate::terminal::stderr::log_event;
@@ -46,7 +45,7 @@ impl Reloader {
             .with(|station, now| station.set_rules(now, rules))
             .map_err(|error| Failure::usage(error.to_string()))?;
         let (added, removed) = replace_peers(station, &peers);
-        warn_if_exposed(settings, station);
+        warn_of_rules(settings, station);
         let keys = restart::changed_keys(&self.initial, settings);
         if !keys.is_empty() {
             let message = format!("restart the station to apply {}", keys.join(", "));
@@ -78,22 +77,17 @@ impl Reloader {
         if !addresses.is_empty() && !self.has_key_file {
             return Err(refuse(&NO_MESH_KEY));
         }
-        let listen = station.address().replace(&format!("{}@", station.id()), "");
-        let trial = StationSettings::new(placeholder_key()).listen(&listen);
-        let mut trial = trial
-            .map_err(|error| refuse(&error))?
-            .configure(|config| self.initial.core(config).rules(rules.clone()));
         let mut peers = Vec::new();
         for address in addresses {
-            let id = PeerAddress::parse(address)
-                .map_err(|error| refuse(&error))?
-                .id();
-            if id != station.id() {
-                trial = trial.peer(address).map_err(|error| refuse(&error))?;
-                peers.push((id, address.as_str()));
+            let peer = PeerAddress::parse(address).map_err(|error| refuse(&error))?;
+            if peer.id() != station.id() {
+                peers.push((peer.id(), address.as_str()));
             }
         }
-        trial.build().map(|_| peers).map_err(|error| refuse(&error))
+        let listen = station.address().replace(&format!("{}@", station.id()), "");
+        let others = peers.iter().map(|(_, address)| *address);
+        let tried = self.initial.try_start(&listen, others, rules.clone());
+        tried.map(|()| peers).map_err(Failure::usage)
     }
 }
 

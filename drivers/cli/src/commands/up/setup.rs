@@ -7,9 +7,10 @@ use tidings::record::Statement;
 use tidings_common::{StateFile, StateFileError, StateFileLock};
 
 use super::folder::{Folder, Realm, unwritable, write};
+use super::station_file;
 use crate::commands::membership::{self, Issuer};
+use crate::files::keyfile;
 use crate::files::tomlfile::quoted;
-use crate::files::{keyfile, textfile};
 use crate::terminal::exit::Failure;
 use crate::terminal::stderr::log;
 use crate::values::realm;
@@ -18,7 +19,6 @@ const OPERATOR_HEAD: &str = "\
 # For the --config of tidings realm, org, record and distributor. Invitations copy its keys.
 # tidings up rewrites this file when the station's address changes.
 ";
-const MAX_CONFIG_BYTES: u64 = 1 << 20;
 
 /// Locks the folder for this run, and completes it.
 pub(super) fn prepare(
@@ -49,7 +49,12 @@ pub(super) fn prepare(
     };
     folder.require(&[folder.station_key(), folder.distributor_key()])?;
     if !folder.station_file().exists() {
-        write(&folder.station_file(), &station_table(&realm))?;
+        // After the first run, the file may have had permissions that a new one would lack.
+        if !operator.stations.is_empty() {
+            let why = "station.toml is missing. restore it. a new folder has one to start from, without your permissions";
+            return Err(refuse(folder, why));
+        }
+        station_file::create(folder, &realm)?;
     }
     endorse_services(folder, &realm)?;
     Ok((realm, lock))
@@ -127,21 +132,6 @@ fn create_key(file: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-fn station_table(realm: &Realm) -> String {
-    let (group, name) = (&realm.group, realm::name(None, &realm.group));
-    format!(
-        "# The station of tidings up. You may edit it; tidings config example lists all keys.\n\
-         [station]\nkey = \"station.key\"\ndata = \"data\"\ntrust = [{}]\nadmit = [{}, \"none\"]\n\
-         # A sealed fact stays readable for about this long, because its key then ends.\n\
-         keep = [{}]\nsealed = [{}, {}]\n",
-        quoted(&realm.issuer.public_name()),
-        quoted(&format!("{name}=members")),
-        quoted(&format!("{name}=1h")),
-        quoted(group),
-        quoted(&format!("{group}/**")),
-    )
-}
-
 /// Lists the records of the organisation and its distributor, for the renewal to send.
 fn endorse_services(folder: &Folder, realm: &Realm) -> Result<(), Failure> {
     let node = keyfile::load(folder.distributor_key())?.node_id();
@@ -166,33 +156,6 @@ fn endorse_services(folder: &Folder, realm: &Realm) -> Result<(), Failure> {
         }
     }
     Ok(())
-}
-
-/// Sets `listen` in the station's file, and keeps its other lines.
-pub(super) fn save_listen(folder: &Folder, listen: &str) -> Result<(), Failure> {
-    let file = folder.station_file();
-    let text = textfile::read(&file, MAX_CONFIG_BYTES).map_err(|error| unwritable(&file, error))?;
-    let setting = format!("listen = {}", quoted(listen));
-    let mut lines: Vec<_> = text.lines().collect();
-    let is_setting = |line: &&str| {
-        line.split_once('=')
-            .is_some_and(|(key, _)| key.trim() == "listen")
-    };
-    let header = lines
-        .iter()
-        .position(|line| line.trim_start().starts_with("[station]"));
-    match (lines.iter().position(is_setting), header) {
-        (Some(at), _) => lines[at] = &setting,
-        (None, Some(at)) => lines.insert(at + 1, &setting),
-        (None, None) => {
-            log(format_args!(
-                "warning: set station.{setting} in {}",
-                file.display()
-            ));
-            return Ok(());
-        }
-    }
-    write(&file, &(lines.join("\n") + "\n"))
 }
 
 /// Puts the station's address into the operator's file, unless it is there.

@@ -1,0 +1,96 @@
+//! What `up` writes into `station.toml`. Every change keeps the operator's other lines.
+
+use toml_edit::{Array, DocumentMut, Item, Value, value};
+
+use super::folder::{Folder, Realm, write};
+use crate::commands::station::StationArgs;
+use crate::files::tomlfile::{self, quoted};
+use crate::settings::config::Config;
+use crate::terminal::exit::Failure;
+use crate::terminal::stderr::log;
+use crate::values::realm;
+
+pub(super) fn create(folder: &Folder, realm: &Realm) -> Result<(), Failure> {
+    let (group, name) = (&realm.group, realm::name(None, &realm.group));
+    let text = format!(
+        "# The station of tidings up. You may edit it; tidings config example lists all keys.\n\
+         [station]\nkey = \"station.key\"\ndata = \"data\"\ntrust = [{}]\nadmit = [{}, \"none\"]\n\
+         # A sealed fact stays readable for about this long, because its key then ends.\n\
+         keep = [{}]\nsealed = [{}, {}]\n",
+        quoted(&realm.issuer.public_name()),
+        quoted(&format!("{name}=members")),
+        quoted(&format!("{name}=1h")),
+        quoted(group),
+        quoted(&format!("{group}/**")),
+    );
+    write(&folder.station_file(), &text)
+}
+
+pub(super) fn save_listen(folder: &Folder, listen: &str) -> Result<(), Failure> {
+    edit(folder, |station| station["listen"] = value(listen))
+}
+
+/// Saves the flags without which a later run would open topics or erase history.
+pub(super) fn save_flags(folder: &Folder, flags: &StationArgs) -> Result<(), Failure> {
+    let file = folder.station_file();
+    let saved = Config::load_or_default(Some(&file))?.station;
+    let permissions = &flags.admission.permissions;
+    let mut lasting = permissions.missing_from(&saved.admission.permissions);
+    let longer = flags.keep.longer_than(&saved.keep);
+    lasting.extend(longer.into_iter().map(|entry| ("keep", entry)));
+    if lasting.is_empty() {
+        return Ok(());
+    }
+    edit(folder, |station| {
+        for (key, entry) in &lasting {
+            let mut list = list_of(station.get(key));
+            if *key == "keep" {
+                list.retain(|old| old.as_str().map(kept_realm) != Some(kept_realm(entry)));
+            }
+            list.push(entry);
+            list.fmt();
+            station[key] = value(list);
+        }
+    })?;
+    for (key, entry) in lasting {
+        log(format_args!(
+            "saved {key} = {entry:?} in {} for later runs",
+            file.display()
+        ));
+    }
+    Ok(())
+}
+
+/// A file may have a single string in place of a list.
+fn list_of(item: Option<&Item>) -> Array {
+    match item.and_then(Item::as_value) {
+        Some(Value::Array(list)) => list.clone(),
+        other => Array::from_iter(other.cloned()),
+    }
+}
+
+fn kept_realm(entry: &str) -> &str {
+    entry
+        .rsplit_once('=')
+        .map_or(entry, |(name, _)| name)
+        .trim()
+}
+
+/// Changes the table `[station]`. Writes nothing if the file would then prevent a start.
+fn edit(folder: &Folder, change: impl FnOnce(&mut Item)) -> Result<(), Failure> {
+    let file = folder.station_file();
+    let refuse = |why: String| {
+        Failure::usage(format!(
+            "cannot save the flags of this run: {why}. put them into {}",
+            file.display()
+        ))
+    };
+    let text = tomlfile::read_config(&file).map_err(|faults| refuse(tomlfile::first(&faults)))?;
+    let mut document = text
+        .parse::<DocumentMut>()
+        .map_err(|error| refuse(error.message().to_owned()))?;
+    change(document.entry("station").or_insert_with(toml_edit::table));
+    let text = document.to_string();
+    Config::parse(&file, &text).map_err(|faults| refuse(tomlfile::first(&faults)))?;
+    write(&file, &text)
+}
