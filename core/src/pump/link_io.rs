@@ -287,3 +287,31 @@ impl LinkIo {
         input + self.gathered.capacity() + self.pieces.capacity() * size_of::<Piece>()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn link_io() -> LinkIo {
+        let (index, generation) = (0, 0);
+        LinkIo::new(LinkId { index, generation })
+    }
+
+    #[test]
+    fn reserving_leaves_room_for_one_read_behind_the_unread_input() {
+        let mut io = link_io();
+        for _ in 0..3 {
+            io.reserve();
+            let input = io.input();
+            assert!(input.capacity() - input.len() >= READ_ROOM);
+            input.resize(input.capacity() - 1, 0);
+        }
+    }
+
+    #[test]
+    fn the_reported_memory_includes_the_read_buffer() {
+        let mut io = link_io();
+        io.input().reserve(100_000);
+        assert_eq!(io.memory(), io.input().capacity());
+    }
+}

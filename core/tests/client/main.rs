@@ -10,6 +10,7 @@ mod clocks;
 #[path = "../common/mod.rs"]
 mod common;
 mod continuity;
+mod credit;
 mod delivery;
 mod endings;
 mod error_messages;

@@ -18,3 +18,4 @@ mod scripted_nodes;
 mod shares;
 mod subscribers;
 mod timers;
+mod waiting;

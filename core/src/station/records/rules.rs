@@ -236,3 +236,32 @@ fn check_overrides(
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn trusting() -> AccessRules {
+        AccessRules::default().trust(RealmId::of_name("demo"), KeyId::new([1; 32]))
+    }
+
+    fn refused_setting(rules: &AccessRules) -> Option<&'static str> {
+        rules.check().err().map(|error| error.setting)
+    }
+
+    #[test]
+    fn admitting_members_by_default_needs_a_realm_key() {
+        for (rules, expected) in [(AccessRules::default(), Some("trust")), (trusting(), None)] {
+            let rules = rules.admit_by_default(Admission::Members);
+            assert_eq!(refused_setting(&rules), expected);
+        }
+    }
+
+    #[test]
+    fn the_name_of_an_organisation_has_at_most_255_bytes() {
+        for (length, expected) in [(255, None), (256, Some("admit"))] {
+            let rules = trusting().admit_by_default(Admission::Org("a".repeat(length)));
+            assert_eq!(refused_setting(&rules), expected);
+        }
+    }
+}

@@ -145,3 +145,30 @@ fn no_changed_byte_yields_a_valid_publication_that_was_not_signed() {
         }
     }
 }
+
+#[test]
+fn earlier_output_does_not_shorten_a_run() {
+    let objects = batch(1, &[(0, 1000); 64]);
+    let members_after = |earlier: usize| {
+        let (mut out, mut events) = (vec![0; earlier], (1..).zip(&objects));
+        let (offset, first) = events.next().unwrap();
+        let head = (7, Via::Mesh, offset);
+        let mut run = RunWriter::events(&mut out, head, first, LIMIT as usize).unwrap();
+        let taken = events.take_while(|(offset, next)| run.push(&mut out, *offset, next));
+        1 + taken.count()
+    };
+    // A run ends with the member that takes it to 48 KiB.
+    assert_eq!([0, 100_000].map(members_after), [49; 2]);
+}
+
+#[test]
+fn the_reported_memory_of_a_run_is_close_to_the_size_of_its_objects() {
+    let events = numbered(batch(1, &[(0, 1000); 32]));
+    let total: usize = events.iter().map(|(_, object)| object.len()).sum();
+    let bytes = write(&events, LIMIT as usize);
+    let body = bytes.get(crate::wire::PREFIX..).unwrap();
+    let frame = Frame::decode_with(body, capability::RUNS).unwrap();
+    let mut run = Run::default();
+    assert_eq!(run.expand(&frame, LIMIT), Ok(true));
+    assert!((total..3 * total).contains(&run.memory()));
+}

@@ -13,6 +13,7 @@ mod leaves;
 mod limits;
 mod nats;
 mod nodes;
+mod reload;
 mod revocations;
 mod routing;
 mod settings;

@@ -1,0 +1,160 @@
+//! The credit that a client grants, as its station sees it.
+
+use tidings::wire::{CreditLimits, Frame, capability};
+use tidings::{
+    Answer, Client, ClientConfig, ClientLimits, Intake, OnFull, StationRef, Subscribe,
+    SubscriptionId, Verification,
+};
+
+use crate::common::{self, Fact, Far, asked, at, items, move_to, open, signer, words};
+
+/// A client, and a station that keeps to the credit of each subscription.
+struct Paced {
+    client: Client,
+    station: Far,
+    millis: u64,
+    /// One for each request, in the order of their ids.
+    accounts: Vec<Account>,
+}
+
+struct Account {
+    granted: CreditLimits,
+    used: CreditLimits,
+}
+
+impl Paced {
+    fn new(config: ClientConfig) -> Self {
+        let mut client = common::client(config.station(None));
+        let station = Far::answer_as(&mut client, at(0), signer(100), StationRef(0), |settings| {
+            settings.capabilities = capability::CREDIT;
+        });
+        Self {
+            client,
+            station,
+            millis: 0,
+            accounts: Vec::new(),
+        }
+    }
+
+    fn subscribe(&mut self, request: Subscribe) -> SubscriptionId {
+        let reader = self.client.subscribe(at(self.millis), request).unwrap();
+        self.read_credit();
+        reader
+    }
+
+    /// Accepts new requests, and returns the number of `credit` frames since the last call.
+    fn read_credit(&mut self) -> usize {
+        let (now, mut count) = (at(self.millis), 0);
+        for body in self.station.read(&mut self.client, now) {
+            match Frame::decode_with(&body, capability::CREDIT).unwrap() {
+                Frame::SubscribePaced(request) => {
+                    let (granted, used) = (request.limits, CreditLimits { items: 0, bytes: 0 });
+                    self.accounts.push(Account { granted, used });
+                    self.station
+                        .accept(&mut self.client, now, request.subscribe.id);
+                }
+                Frame::Credit(credit) => {
+                    self.accounts[credit.id as usize - 1].granted = credit.limits;
+                    count += 1;
+                }
+                other => panic!("{other:?}"),
+            }
+        }
+        count
+    }
+
+    /// Sends facts for the request `id` until its credit is used up. Returns their number.
+    fn send(&mut self, id: u64, seqs: impl IntoIterator<Item = u64>) -> usize {
+        let sent = seqs.into_iter().take_while(|seq| {
+            self.read_credit();
+            let Account { granted, used } = &mut self.accounts[id as usize - 1];
+            if used.items >= granted.items || used.bytes >= granted.bytes {
+                return false;
+            }
+            let object = Fact::numbered(*seq).sign(&signer(id + 10));
+            used.items += 1;
+            used.bytes += object.len() as u64;
+            let (client, now) = (&mut self.client, at(self.millis));
+            let intake = self.station.event(client, now, id, used.items, &object);
+            assert_eq!(intake, Ok(Intake::Open));
+            true
+        });
+        sent.count()
+    }
+
+    fn wait(&mut self, millis: u64) {
+        self.millis += millis;
+        move_to(&mut self.client, at(self.millis));
+    }
+
+    /// Asserts that the reader finds exactly the facts from 1 to `last`.
+    #[track_caller]
+    fn assert_reads(&mut self, reader: SubscriptionId, last: usize) {
+        let expected = Vec::from_iter((1..=last).map(|seq| seq.to_string()));
+        assert_eq!(words(&items(&mut self.client, reader)), expected);
+    }
+}
+
+fn config() -> ClientConfig {
+    ClientConfig::new(signer(1))
+}
+
+fn pausing(capacity: usize) -> Subscribe {
+    open().on_full(OnFull::Pause).queue_capacity(capacity)
+}
+
+#[test]
+fn credit_is_renewed_only_after_half_a_window() {
+    let mut paced = Paced::new(config());
+    let reader = paced.subscribe(pausing(100));
+    for seq in 1..=50 {
+        assert_eq!(paced.send(1, [seq]), 1);
+        assert_eq!(items(&mut paced.client, reader).len(), 1);
+        assert_eq!(paced.read_credit(), usize::from(seq == 50), "fact {seq}");
+    }
+    assert_eq!(paced.accounts[0].granted.items, 150);
+}
+
+#[test]
+fn a_fact_uses_credit_while_the_driver_checks_its_signature() {
+    let mut paced = Paced::new(config().verification(Verification::Asked));
+    let reader = paced.subscribe(pausing(8));
+    assert_eq!(paced.send(1, 1..100), 8);
+    paced.wait(500);
+    assert_eq!(paced.read_credit(), 0);
+    for (ask, job) in asked(&mut paced.client) {
+        let verdict = Answer::Verified(job.run());
+        paced.client.answer(at(500), ask, verdict).unwrap();
+    }
+    paced.assert_reads(reader, 8);
+    assert_eq!(paced.send(1, 9..100), 8);
+}
+
+#[test]
+fn idle_readers_share_three_quarters_of_the_held_bytes() {
+    const HELD_BYTES: u64 = 64 * 1024;
+    let mut limits = ClientLimits::default();
+    limits.held_bytes = HELD_BYTES as usize;
+    let mut paced = Paced::new(config().max_frame(4096).limits(limits));
+    let readers = [1, 2, 3, 4].map(|id| (id, paced.subscribe(pausing(1000))));
+    let counts = readers.map(|(id, _)| paced.send(id, 1..1000));
+    // The last event of each subscription may exceed its credit.
+    let most = HELD_BYTES / 4 * 3 / 4 + Fact::numbered(999).sign(&signer(11)).len() as u64;
+    for Account { used, .. } in &paced.accounts {
+        assert!((most / 2..most).contains(&used.bytes), "{used:?}");
+    }
+    for ((_, reader), count) in readers.into_iter().zip(counts) {
+        paced.assert_reads(reader, count);
+    }
+}
+
+#[test]
+fn a_reader_that_holds_back_loses_nothing_when_a_long_gap_closes() {
+    let mut paced = Paced::new(config());
+    let reader = paced.subscribe(open().holding_back().queue_capacity(8));
+    assert_eq!(paced.send(1, [1]), 1);
+    // Facts behind a missing number return their credit. These exceed the queue and its reserve.
+    assert_eq!(paced.send(1, 3..=500), 498);
+    assert_eq!(paced.send(1, [2]), 1);
+    paced.assert_reads(reader, 500);
+}
