@@ -21,6 +21,14 @@ const FACT_FIELDS: [&str; 5] = [
     "published_at",
     "signed",
 ];
+/// The first bytes of compressed files, each with the program that unpacks it.
+const COMPRESSED: [(&[u8], &str); 5] = [
+    (b"\x1f\x8b", "gzip"),
+    (b"\x28\xb5\x2f\xfd", "zstd"),
+    (b"\xfd7zXZ", "xz"),
+    (b"BZh", "bzip2"),
+    (b"\x04\x22\x4d\x18", "lz4"),
+];
 /// In a reduced value, these bytes enclose a text. UTF-8 contains neither.
 const TEXT_START: u8 = 0xfe;
 const TEXT_END: u8 = 0xff;
@@ -30,6 +38,11 @@ pub(super) struct Line(Vec<(String, Vec<u8>)>);
 
 impl Line {
     pub(super) fn parse(text: &[u8]) -> Result<Self, String> {
+        if let Some((_, program)) = COMPRESSED.iter().find(|(start, _)| text.starts_with(start)) {
+            return Err(format!(
+                "it is compressed with {program}. unpack it first, as in {program} -dc FILE | tidings verify -"
+            ));
+        }
         if text.contains(&0) || str::from_utf8(text).is_err() {
             return Err("it is not UTF-8 text. convert the file if it was saved as UTF-16 or in another encoding".into());
         }
@@ -83,6 +96,13 @@ impl Line {
         for (name, value) in &signed.0 {
             match self.get(name) {
                 Some(printed) if printed == value => {}
+                Some(printed)
+                    if without_zero_fractions(printed) == without_zero_fractions(value) =>
+                {
+                    return Err(format!(
+                        "its {name:?} differs from the signed one only in the type of a number, as 20 does from 20.0. tools such as jq rewrite numbers, so verify the file that sub wrote"
+                    ));
+                }
                 Some(_) => return Err(format!("its {name:?} differs from the signed one")),
                 None => return Err(format!("its {name:?} is missing")),
             }
@@ -107,6 +127,20 @@ impl Line {
 /// The content of a reduced text.
 fn text(value: &[u8]) -> Option<&[u8]> {
     value.strip_prefix(&[TEXT_START])?.strip_suffix(&[TEXT_END])
+}
+
+/// A reduced value in which whole floats look like integers.
+fn without_zero_fractions(value: &[u8]) -> Vec<u8> {
+    let (mut plain, mut is_text) = (Vec::with_capacity(value.len()), false);
+    for &byte in value {
+        match byte {
+            TEXT_START | TEXT_END => is_text = byte == TEXT_START,
+            b';' if !is_text && plain.ends_with(b".0") => plain.truncate(plain.len() - 2),
+            _ => {}
+        }
+        plain.push(byte);
+    }
+    plain
 }
 
 /// The start of a name from the file, quoted and escaped.

@@ -196,3 +196,26 @@ fn a_file_without_facts_or_in_utf16_fails() {
     let utf16: String = line(1).chars().flat_map(|c| [c, '\0']).collect();
     fails(&utf16, "line 1: it is not UTF-8 text");
 }
+
+#[test]
+fn a_compressed_file_is_named_as_such() {
+    let gzip = b"\x1f\x8b\x08\x00\x00\x00\x00\x00\x00\x03\xab\xae\xe5\x02\x00";
+    let message = Verifier::new().verify(&gzip[..]).unwrap_err().to_string();
+    assert!(message.contains("gzip -dc FILE"), "{message}");
+}
+
+#[test]
+fn a_float_that_became_an_integer_is_told_from_a_changed_value() {
+    let payload: &[u8] = to_payload(&("1.0;", 20.0)).unwrap().leak();
+    let line = line_with(1, 1, "1.0;", |draft| draft.body = Body::Payload(payload));
+    let with = |payload| verify(&line.replace(r#"["1.0;",1.5]"#, payload));
+    assert_eq!(with(r#"["1.0;",20.0]"#).unwrap().facts, 1);
+    assert!(with(r#"["1.0;",20]"#).unwrap_err().contains("jq"));
+    for changed in [r#"["1.0;",21]"#, r#"["1;",20]"#] {
+        let message = with(changed).unwrap_err();
+        assert!(
+            message.ends_with("differs from the signed one"),
+            "{message}"
+        );
+    }
+}
