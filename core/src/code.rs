@@ -371,6 +371,9 @@ closed_set! {
         PeerInterrupted = 4, "peer_interrupted",
             "the station lost its link to another station",
             "resync";
+        Damaged = 5, "damaged",
+            "a part of the station's log is damaged",
+            "resync, and restore the log from a backup";
     }
 }
 

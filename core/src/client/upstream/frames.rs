@@ -7,6 +7,7 @@ use crate::inbound::continuity::{Accepted, Advance, ContinuityEvent, Resume, Ski
 use crate::link::answer_timer::{AnswerTimer, ReadClock};
 use crate::link::backoff::Backoff;
 use crate::time::{Duration, Now, WallMs};
+use crate::wire::capability::HISTORY;
 use crate::wire::{self, Frame, History};
 use crate::{LinkId, StationRef};
 
@@ -194,15 +195,15 @@ impl Upstream {
         request.timer = AnswerTimer::start(from.clock);
         // A loss of unknown size explains any shortfall of a paced replay.
         request.is_counted &= request.credit.is_none() || frame.count > 0 || frame.peer.is_some();
-        let is_retention = request.history.is_some() && frame.reason == SkipReason::Expired;
+        let may_keep = from.peer.capabilities & HISTORY != 0 && request.backbone.is_none();
+        let cause = match frame.reason {
+            SkipReason::Expired if request.history.is_some() => Some(GapReason::Expired),
+            // A ring counts what it overwrites.
+            SkipReason::Overrun if may_keep && frame.count == 0 => Some(GapReason::Damaged),
+            _ => None,
+        };
         let skip = Skip::from_frame(now, from.sent_after, frame);
-        self.skip(
-            now,
-            id,
-            from.link,
-            &skip,
-            is_retention.then_some(GapReason::Expired),
-        );
+        self.skip(now, id, from.link, &skip, cause);
         Some(())
     }
 

@@ -296,6 +296,8 @@ impl Reader {
             Kind::Hole(OWN, from) if !self.is_peer() => {
                 let loss = OpenLoss {
                     until: Some(log.times.wall_of(entry.stored_at)),
+                    // Readers take an overrun of unknown size for damage.
+                    reason: SkipReason::Expired,
                     ..OpenLoss::unknown(from)
                 };
                 self.losses.add(to, loss, out);
