@@ -5,6 +5,7 @@ pub(crate) mod bench;
 pub(crate) mod cli;
 pub(crate) mod config;
 pub(crate) mod conformance;
+pub(crate) mod data;
 pub(crate) mod demo;
 pub(crate) mod distributor;
 pub(crate) mod explain;

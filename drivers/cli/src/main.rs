@@ -15,9 +15,10 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use commands::cli::{self, Command};
+use commands::data::DataCommand;
 use commands::{
-    bench, config, conformance, demo, distributor, explain, group, invite, manual, membership,
-    publish, station, subscribe, up, verify,
+    bench, config, conformance, data, demo, distributor, explain, group, invite, manual,
+    membership, publish, station, subscribe, up, verify,
 };
 use files::keyfile;
 use terminal::exit::{self, Exit, Failure};
@@ -46,6 +47,8 @@ fn run(command: Command) -> Result<Exit, Failure> {
         Command::Completions { shell } => manual::print_completions(shell),
         Command::Config(command) => config::run(command),
         Command::Conformance(args) => block_on(conformance::run(args)),
+        Command::Data(DataCommand::Backup { dir, dest }) => block_on(data::backup(&dir, &dest)),
+        Command::Data(DataCommand::Check { dir, json }) => data::check(&dir, json),
         Command::Demo(args) => block_on(demo::run(args)),
         Command::Distributor(command) => block_on(distributor::run(command)),
         Command::Explain { code } => explain::run(code.as_deref()),

@@ -52,6 +52,8 @@ pub use node::static_resolver::StaticResolver;
 pub use node::{Read, Since, Target};
 pub use random::{generate_key, generate_seeds};
 pub use settings::{NodeSettings, StationSettings};
+#[cfg(feature = "data")]
+pub use store::data;
 #[cfg(feature = "log-store")]
 pub use store::log_store::{LogStore, LogStoreError};
 #[cfg(feature = "store")]

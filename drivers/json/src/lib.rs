@@ -17,4 +17,6 @@ pub use notice::station_name;
 pub use notice::write_notice;
 #[doc(hidden)]
 pub use payload::write_payload;
+#[doc(hidden)]
+pub use verify::Signatures;
 pub use verify::{GroupKeys, Report, SequenceRange, Verifier, VerifyError};

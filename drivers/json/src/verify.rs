@@ -21,7 +21,7 @@ pub use self::opener::GroupKeys;
 use self::opener::Opener;
 pub use self::sequences::SequenceRange;
 use self::sequences::{Arrival, Sequences};
-use self::signatures::Signatures;
+pub use self::signatures::Signatures;
 use crate::fact::SignedFields;
 use crate::object::Object;
 

@@ -8,6 +8,7 @@ use clap::{CommandFactory, Parser, Subcommand};
 use super::bench::args::BenchCommand;
 use super::config::ConfigCommand;
 use super::conformance::ConformanceArgs;
+use super::data::DataCommand;
 use super::demo::args::DemoArgs;
 use super::distributor::DistributorCommand;
 use super::group::GroupCommand;
@@ -56,6 +57,9 @@ pub(crate) enum Command {
     Config(ConfigCommand),
     /// Run the test vectors, or test another subscriber or station
     Conformance(ConformanceArgs),
+    /// Back up a station's folder, or check it for damage
+    #[command(subcommand)]
+    Data(DataCommand),
     /// Run stations, publishers and subscribers through a series of outages
     Demo(DemoArgs),
     /// Run an organisation's key distributor, or remove nodes from its groups

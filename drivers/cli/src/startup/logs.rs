@@ -79,7 +79,7 @@ fn older_than(store: &mut LogStore, age: Duration) -> u64 {
 }
 
 /// `humantime` would turn a number of days into months and their odd remainder.
-fn how_long(age: Duration) -> String {
+pub(crate) fn how_long(age: Duration) -> String {
     const DAY: u128 = 86_400_000;
     match age.as_millis() {
         _ if age == Duration::MAX => "forever".into(),

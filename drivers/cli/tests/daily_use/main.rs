@@ -6,6 +6,7 @@ mod common;
 
 mod alerts;
 mod clocks;
+mod data;
 mod distributor;
 mod end_to_end;
 mod explain;

@@ -121,7 +121,7 @@ impl StateFile {
     /// # Errors
     /// [`StateFileError::InUse`] if the lock is held, or an error from creating the lock file.
     pub fn try_lock(&self) -> Result<StateFileLock, StateFileError> {
-        let path = self.path.with_added_extension("lock");
+        let path = self.lock_path();
         loop {
             let created = File::options()
                 .write(true)
@@ -152,6 +152,30 @@ impl StateFile {
                 result => return result,
             }
         }
+    }
+
+    /// Whether a process holds the lock. It creates nothing, so it works in a read-only folder.
+    #[cfg(feature = "data")]
+    pub(crate) fn is_locked(&self) -> io::Result<bool> {
+        let file = match File::open(self.lock_path()) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(false),
+            opened => opened?,
+        };
+        match file.try_lock_shared() {
+            Ok(()) => file.unlock().map(|()| false),
+            Err(TryLockError::WouldBlock) => Ok(true),
+            Err(TryLockError::Error(error)) => Err(error),
+        }
+    }
+
+    /// The path that the symbolic links lead to.
+    #[cfg(any(feature = "log-store", feature = "store"))]
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    fn lock_path(&self) -> PathBuf {
+        self.path.with_added_extension("lock")
     }
 
     fn folder(&self) -> &Path {

@@ -39,6 +39,8 @@
 //! A read that the disk fails is no damage. The request fails, and the station repeats it.
 
 mod buckets;
+#[cfg(feature = "data")]
+pub(super) mod check;
 mod commit;
 mod entries;
 mod error;
@@ -50,6 +52,7 @@ mod meta;
 mod read;
 mod retention;
 mod rows;
+mod serve;
 mod spans;
 mod spare;
 #[cfg(test)]
@@ -79,6 +82,14 @@ use crate::StateFileLock;
 #[derive(Debug)]
 pub struct LogStore {
     rows: Rows,
+    log: Log,
+    /// The last field, so that the database closes first.
+    _lock: StateFileLock,
+}
+
+/// The state that requests change. It stands apart from the rows, which a backup borrows meanwhile.
+#[derive(Debug)]
+struct Log {
     meta: Meta,
     state: Bytes,
     /// The size of the pages in use.
@@ -88,8 +99,6 @@ pub struct LogStore {
     is_broken: bool,
     failures: Throttle,
     failed_reads: Throttle,
-    /// The last field, so that the database closes first.
-    _lock: StateFileLock,
 }
 
 impl LogStore {
@@ -113,41 +122,56 @@ impl LogStore {
         }
         Ok(Self {
             rows: opened.rows,
-            meta: opened.meta,
-            state: opened.state,
-            bytes: opened.bytes,
-            spare,
-            is_broken: false,
-            failures: Throttle::default(),
-            failed_reads: Throttle::default(),
+            log: Log {
+                meta: opened.meta,
+                state: opened.state,
+                bytes: opened.bytes,
+                spare,
+                is_broken: false,
+                failures: Throttle::default(),
+                failed_reads: Throttle::default(),
+            },
             _lock: opened.lock,
         })
     }
 
     /// Returns the realm.
     pub fn realm(&self) -> RealmId {
-        self.meta.realm
+        self.log.meta.realm
     }
 
     /// Returns what the store contains now.
     pub fn contents(&self) -> Contents {
         Contents {
-            id: self.meta.id,
-            extent: self.extent(),
-            state: self.state.clone(),
+            id: self.log.meta.id,
+            extent: self.log.extent(),
+            state: self.log.state.clone(),
         }
     }
 
     /// Carries out a request, and blocks until it is done. Logs the cause of a failure or of
     /// damage, each at most once a minute.
     pub fn handle(&mut self, request: Request) -> Event {
+        self.log.handle(&self.rows, request)
+    }
+}
+
+/// Returns the realm whose files have this name before their extension.
+pub(super) fn realm_of(stem: &str) -> Option<RealmId> {
+    stem.parse()
+        .ok()
+        .filter(|realm: &RealmId| realm.to_string() == stem)
+}
+
+impl Log {
+    fn handle(&mut self, rows: &Rows, request: Request) -> Event {
         match request {
-            Request::Read(read) => read::page(&self.rows, &self.meta, &read)
-                .map_or_else(|error| self.read_failed(&error), Event::Read),
-            Request::Locate(locate) => locate::start(&self.rows, &self.meta, &locate)
-                .map_or_else(|error| self.read_failed(&error), Event::Located),
+            Request::Read(read) => read::page(rows, &self.meta, &read)
+                .map_or_else(|error| self.read_failed(rows, &error), Event::Read),
+            Request::Locate(locate) => locate::start(rows, &self.meta, &locate)
+                .map_or_else(|error| self.read_failed(rows, &error), Event::Located),
             Request::Commit(commit) => Event::Committed {
-                is_stored: self.commit(&commit),
+                is_stored: self.commit(rows, &commit),
                 extent: self.extent(),
             },
             // A request of a newer core.
@@ -158,9 +182,9 @@ impl LogStore {
         }
     }
 
-    fn read_failed(&self, error: &rusqlite::Error) -> Event {
+    fn read_failed(&self, rows: &Rows, error: &rusqlite::Error) -> Event {
         if self.failed_reads.allows() {
-            let path = self.rows.path().display();
+            let path = rows.path().display();
             tracing::warn!(target: "tidings", "cannot read {path}: {error}. check the disk");
         }
         Event::ReadFailed
@@ -170,68 +194,70 @@ impl LogStore {
         self.meta.extent(self.bytes)
     }
 
-    fn commit(&mut self, commit: &Commit) -> bool {
+    fn commit(&mut self, rows: &Rows, commit: &Commit) -> bool {
         if !commit::is_valid(commit, self.meta.last) {
-            self.warn("its entries do not continue the log. report this as a bug");
+            self.warn(
+                rows,
+                "its entries do not continue the log. report this as a bug",
+            );
             return false;
         }
         if self.is_broken || !self.spare.is_present() {
-            self.make_room(commit);
+            self.make_room(rows, commit);
             if self.is_broken {
-                self.warn(error::DAMAGE_REMEDY);
+                self.warn(rows, error::DAMAGE_REMEDY);
                 return false;
             }
             if let Err(error) = self.spare.restore() {
-                self.warn(&format!("{error}. free some space, or keep less"));
+                self.warn(rows, &format!("{error}. free some space, or keep less"));
                 return false;
             }
         }
-        let Err(error) = self.apply(commit) else {
+        let Err(error) = self.apply(rows, commit) else {
             return true;
         };
         if failure::is_damage(&error) {
             self.is_broken = true;
-            self.warn(&format!("{error}. {}", error::DAMAGE_REMEDY));
+            self.warn(rows, &format!("{error}. {}", error::DAMAGE_REMEDY));
         } else {
             self.spare.release(commit::size(commit));
-            self.warn(&format!("{error}. check the disk and its free space"));
+            self.warn(rows, &format!("{error}. check the disk and its free space"));
         }
-        self.make_room(commit);
+        self.make_room(rows, commit);
         false
     }
 
     /// Applies only the retention of a commit that cannot be stored.
-    fn make_room(&mut self, commit: &Commit) {
+    fn make_room(&mut self, rows: &Rows, commit: &Commit) {
         let retention = Commit {
             entries: Vec::new(),
             state: None,
             ..*commit
         };
         // This also discards what a failed commit has left in the write-ahead log.
-        self.rows.checkpoint();
+        rows.checkpoint();
         // The caller reports the first failure, which says more than this one.
-        self.apply(&retention).ok();
+        self.apply(rows, &retention).ok();
     }
 
-    fn apply(&mut self, commit: &Commit) -> rusqlite::Result<()> {
+    fn apply(&mut self, rows: &Rows, commit: &Commit) -> rusqlite::Result<()> {
         let state = commit.state.as_ref().filter(|state| **state != self.state);
-        let Some(plan) = commit::Plan::new(&self.rows, self.meta, self.bytes, commit, state)?
-        else {
+        let Some(plan) = commit::Plan::new(rows, self.meta, self.bytes, commit, state)? else {
             return Ok(());
         };
-        (self.meta, self.bytes) = plan.write(&self.rows)?;
+        (self.meta, self.bytes) = plan.write(rows)?;
         if let Some(state) = state {
             self.state = state.clone();
         } else if commit.entries.is_empty() {
             // The file shrinks only at a checkpoint, and an idle realm would never reach one.
-            self.rows.checkpoint();
+            rows.checkpoint();
         }
         Ok(())
     }
 
-    fn warn(&self, cause: &str) {
+    fn warn(&self, rows: &Rows, cause: &str) {
         if self.failures.allows() {
-            let path = self.rows.path().display();
+            let path = rows.path().display();
             tracing::warn!(target: "tidings", "cannot commit to {path}: {cause}");
         }
     }

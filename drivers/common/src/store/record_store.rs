@@ -1,8 +1,12 @@
 //! Keeps a station's records in a redb database.
 
+#[cfg(feature = "data")]
+pub(super) mod check;
+mod copy;
+
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::{fmt, fs, io};
 
 use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
@@ -10,9 +14,10 @@ use tidings::crypto::Profile;
 use tidings::record::{Record, RecordSlot};
 use tidings::{RecordWrites, StationConfig};
 
+use super::handover::Responder;
 use crate::{StateFile, StateFileError, StateFileLock};
 
-const FILE_NAME: &str = "records.redb";
+pub(super) const FILE_NAME: &str = "records.redb";
 const FORMAT: u64 = 1;
 const FORMAT_KEY: &str = "format";
 const META: TableDefinition<&str, u64> = TableDefinition::new("meta");
@@ -27,8 +32,10 @@ const CACHE_BYTES: usize = 4 << 20;
 #[derive(Debug)]
 pub struct RecordStore {
     path: PathBuf,
+    /// It comes before `database`, so that its thread ends first.
+    responder: Option<Responder>,
     /// `None` after a failed write, because redb must then be opened again.
-    database: Option<Database>,
+    database: Arc<Mutex<Option<Database>>>,
     loaded: Vec<Record>,
     health: RecordStoreHealth,
     /// Keeps other stations out while `database` and its own lock are gone.
@@ -71,14 +78,10 @@ impl RecordStore {
         if !database.check_integrity().map_err(RecordStoreError::of)? {
             tracing::warn!(target: "tidings", "repaired {}. it may lack recent records", path.display());
         }
-        match read_format(&database).map_err(RecordStoreError::of)? {
-            Some(FORMAT) => {}
-            Some(other) => return Err(RecordStoreError::Format(other)),
-            None => return Err(RecordStoreError::Damaged("it has no format version".into())),
-        }
         Ok(Self {
-            loaded: read_records(&database).map_err(RecordStoreError::of)?,
-            database: Some(database),
+            loaded: read(&database)?,
+            responder: None,
+            database: Arc::new(Mutex::new(Some(database))),
             path,
             health: RecordStoreHealth(Arc::new(AtomicBool::new(true))),
             _lock: lock,
@@ -91,7 +94,13 @@ impl RecordStore {
     }
 
     /// Hands the loaded records to a station, and makes its acknowledgements wait for storage.
+    ///
+    /// From now on, a thread copies the store whenever a backup asks for it.
     pub fn configure(&mut self, config: StationConfig) -> StationConfig {
+        if self.responder.is_none() {
+            let database = Arc::clone(&self.database);
+            self.responder = Responder::start(&self.path, move |job| copy::write(&database, job));
+        }
         config
             .store_records(true)
             .stored_records(std::mem::take(&mut self.loaded))
@@ -102,13 +111,14 @@ impl RecordStore {
     /// # Errors
     /// [`RecordStoreError`]. A later call can succeed.
     pub fn write(&mut self, writes: &RecordWrites) -> Result<(), RecordStoreError> {
-        let database = self.database.take().map_or_else(|| open(&self.path), Ok);
+        let mut held = self.database.lock().unwrap_or_else(PoisonError::into_inner);
+        let database = held.take().map_or_else(|| open(&self.path), Ok);
         let written = database.and_then(|database| commit(&database, writes).map(|()| database));
         let written = written.map_err(RecordStoreError::of).inspect_err(|error| {
             tracing::warn!(target: "tidings", "cannot write {}: {error}", self.path.display());
         });
         let was_writable = self.health.0.swap(written.is_ok(), Ordering::Relaxed);
-        self.database = Some(written?);
+        *held = Some(written?);
         if !was_writable {
             tracing::warn!(target: "tidings", "{} is writable again", self.path.display());
         }
@@ -129,6 +139,15 @@ fn create(folder: &Path, path: &Path) -> Result<(), redb::Error> {
 
 fn open(path: &Path) -> Result<Database, redb::Error> {
     Ok(Database::builder().set_cache_size(CACHE_BYTES).open(path)?)
+}
+
+/// Checks the format, and returns the verified records.
+fn read(database: &Database) -> Result<Vec<Record>, RecordStoreError> {
+    match read_format(database).map_err(RecordStoreError::of)? {
+        Some(FORMAT) => read_records(database).map_err(RecordStoreError::of),
+        Some(other) => Err(RecordStoreError::Format(other)),
+        None => Err(RecordStoreError::Damaged("it has no format version".into())),
+    }
 }
 
 fn read_format(database: &Database) -> Result<Option<u64>, redb::Error> {
@@ -251,7 +270,7 @@ mod tests {
         let (health, mut writes) = (store.health(), RecordWrites::default());
         writes.put = vec![member(1)];
         let (file, away) = (store.path.clone(), folder.path().join("away"));
-        store.database = None;
+        *store.database.lock().unwrap() = None;
         fs::rename(&file, &away).unwrap();
         store.write(&writes).unwrap_err();
         fs::rename(&away, &file).unwrap();

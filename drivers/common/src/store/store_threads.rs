@@ -1,8 +1,8 @@
 //! Runs the store of each kept realm on a thread of its own, outside the station's lock.
 
 use std::collections::BTreeMap;
-use std::sync::mpsc::{self, Sender};
-use std::sync::{Mutex, PoisonError};
+use std::sync::mpsc::{self, Receiver, Sender};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::{fmt, thread};
 
 use tidings::store::{Event, Request};
@@ -10,7 +10,29 @@ use tidings::{Now, RealmId, Station};
 
 use crate::StartError;
 
-type Store = Box<dyn FnMut(Request) -> Event + Send>;
+/// Works until its queue closes, and passes each answer to the function.
+type Store = Box<dyn FnOnce(Queue, &dyn Fn(Event)) + Send>;
+
+/// The work for a store's thread. It closes when the station drops its sender.
+#[cfg_attr(
+    not(feature = "log-store"),
+    expect(dead_code, reason = "no store reads it")
+)]
+pub(super) struct Queue {
+    pub(super) receiver: Receiver<Work>,
+    pub(super) sender: Weak<Sender<Work>>,
+}
+
+#[cfg_attr(
+    not(feature = "log-store"),
+    expect(dead_code, reason = "no store reads it")
+)]
+pub(super) enum Work {
+    Request(Request),
+    /// Copies the store for a backup, and sends the result.
+    #[cfg(feature = "log-store")]
+    Copy(super::handover::Job, Sender<Result<(), String>>),
+}
 
 /// The stores of a station that has not started. The mutex keeps the settings `Sync`.
 #[derive(Default)]
@@ -18,10 +40,10 @@ pub struct Stores(BTreeMap<RealmId, Mutex<Store>>);
 
 impl Stores {
     #[cfg(feature = "log-store")]
-    pub(crate) fn insert(&mut self, mut store: crate::LogStore) {
+    pub(crate) fn insert(&mut self, store: crate::LogStore) {
         let realm = store.realm();
-        let handle: Store = Box::new(move |request| store.handle(request));
-        self.0.insert(realm, Mutex::new(handle));
+        let serve: Store = Box::new(move |queue, answer| store.serve(queue, answer));
+        self.0.insert(realm, Mutex::new(serve));
     }
 
     /// Whether the station keeps no realm.
@@ -48,7 +70,7 @@ pub struct StoreMessage {
 #[derive(Debug, Default)]
 pub struct StoreThreads {
     /// A channel holds at most one request, because the station waits for each answer.
-    requests: Vec<(RealmId, Sender<Request>)>,
+    requests: Vec<(RealmId, Arc<Sender<Work>>)>,
     open: usize,
 }
 
@@ -63,15 +85,19 @@ impl StoreThreads {
         deliver: impl Fn(StoreMessage) + Clone + Send + 'static,
     ) -> Result<(), StartError> {
         for (realm, store) in stores.0 {
-            let mut store = store.into_inner().unwrap_or_else(PoisonError::into_inner);
-            let (sender, requests) = mpsc::channel();
+            let store = store.into_inner().unwrap_or_else(PoisonError::into_inner);
+            let (sender, receiver) = mpsc::channel();
+            let sender = Arc::new(sender);
+            let queue = Queue {
+                receiver,
+                sender: Arc::downgrade(&sender),
+            };
             let deliver = deliver.clone();
             let run = move || {
-                for request in requests {
-                    let event = Some(store(request));
+                store(queue, &|event| {
+                    let event = Some(event);
                     deliver(StoreMessage { realm, event });
-                }
-                drop(store);
+                });
                 deliver(StoreMessage { realm, event: None });
             };
             let started = thread::Builder::new().name("tidings-store".into());
@@ -89,7 +115,7 @@ impl StoreThreads {
         for (realm, thread) in &self.requests {
             if let Some(request) = station.poll_store(*realm) {
                 // This fails only after the thread has panicked, which the panic hook reports.
-                thread.send(request).ok();
+                thread.send(Work::Request(request)).ok();
             }
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::fmt;
 
 use tidings::PublicationHash;
 use tidings::code::ObjectFault;
@@ -12,7 +13,8 @@ use tidings::wire::{Publication, RootCache, RootSlot};
 const MAX_KEYS: usize = 4096;
 const ROOTS: usize = 1024;
 
-pub(super) struct Signatures {
+/// Verifies publications. The check of a station's log shares it.
+pub struct Signatures {
     keys: BTreeMap<[u8; 32], PublicKey>,
     roots: RootCache<Vec<RootSlot>>,
 }
@@ -26,9 +28,15 @@ impl Default for Signatures {
     }
 }
 
+impl fmt::Debug for Signatures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Signatures").finish_non_exhaustive()
+    }
+}
+
 impl Signatures {
     /// Runs every check of WIRE.md section 6 except freshness.
-    pub(super) fn check<'a>(
+    pub fn check<'a>(
         &mut self,
         bytes: &'a [u8],
     ) -> Result<(Publication<'a>, PublicationHash), String> {

@@ -24,6 +24,12 @@ impl Contents {
         }
     }
 
+    /// Returns the wall time that a stored time means. They differ after a clock was far ahead.
+    #[doc(hidden)]
+    pub fn wall_time(&self, stored: WallMs) -> WallMs {
+        State::parse(&self.state).map_or(stored, |state| state.notes.times.wall_of(stored))
+    }
+
     /// Returns the commit which records that the station is about to run without keeping this
     /// realm. When it keeps the realm again, readers get a gap. The commit removes nothing.
     ///
@@ -48,11 +54,18 @@ impl Entry {
         both().is_some_and(|(own, earlier)| own.follows(&earlier))
     }
 
+    /// Returns the signed object, unless the entry is a marker or is invalid.
+    #[doc(hidden)]
+    pub fn signed_object(&self) -> Option<&[u8]> {
+        match Content::parse(&self.bytes)?.kind {
+            Kind::Publication(stored) => Some(stored.object),
+            Kind::Hole(..) => None,
+        }
+    }
+
     fn dated_rank(&self) -> Option<DatedRank> {
-        let Kind::Publication(stored) = Content::parse(&self.bytes)?.kind else {
-            return None;
-        };
-        let parse = |profile: &Profile| Publication::parse(stored.object, *profile).ok();
+        let object = self.signed_object()?;
+        let parse = |profile: &Profile| Publication::parse(object, *profile).ok();
         DatedRank::of(&Profile::ALL.iter().find_map(parse)?)
     }
 }

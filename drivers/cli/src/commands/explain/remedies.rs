@@ -62,6 +62,7 @@ pub(super) fn remedy(code: &CodeInfo) -> Option<&'static str> {
         ("GapReason", "lost") => "station --keep and sub --resume prevent most gaps",
         ("GapReason", "expired") => "store the realm for longer with station --keep REALM=AGE",
         ("GapReason", "station_skipped") => "raise station --ring, or store the realm with --keep",
+        ("GapReason", "damaged") => "tidings data check names the damaged entries",
         ("GapReason", "peer_interrupted") => {
             "give the stations the same --keep, or raise station.limits.peer_ring_items"
         }

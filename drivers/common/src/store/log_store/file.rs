@@ -22,7 +22,7 @@ const HEADER_BYTES: usize = 100;
 
 /// Exclusive locking needs no shared-memory file, which a full disk would have no room for. Secure
 /// deletion erases outdated rows within a page, so that a damaged pointer cannot revive them.
-const SETTINGS: &str = "
+pub(super) const SETTINGS: &str = "
     PRAGMA locking_mode = EXCLUSIVE;
     PRAGMA synchronous = FULL;
     PRAGMA fullfsync = ON;
@@ -47,10 +47,7 @@ pub(super) fn open(path: &Path, realm: RealmId) -> Result<Opened, Cause> {
     fs::create_dir_all(path.parent().unwrap_or(path))?;
     // SQLite's own lock covers neither the creation nor the check of the header.
     let lock = StateFile::new(path)?.try_lock()?;
-    let wal_bytes = match wal_path(path).metadata() {
-        Err(error) if error.kind() == ErrorKind::NotFound => 0,
-        found => found?.len(),
-    };
+    let wal_bytes = wal_bytes(path)?;
     let is_new = !path.try_exists()?;
     if is_new && wal_bytes > 0 {
         return Err(Cause::Damaged("only its -wal file exists".into()));
@@ -68,19 +65,7 @@ pub(super) fn open(path: &Path, realm: RealmId) -> Result<Opened, Cause> {
     connection.busy_timeout(Duration::ZERO)?;
     diagnose(|| connection.execute_batch(SETTINGS))?;
     let rows = Rows::new(connection, path);
-    // The write-ahead log may have a newer header than the file.
-    check_format(rows.pragma("PRAGMA user_version")?)?;
-    if u64::from(rows.pragma("PRAGMA page_count")?) * PAGE_BYTES
-        > path.metadata()?.len() + wal_bytes
-    {
-        return Err(Cause::Damaged("it is cut short".into()));
-    }
-    check_schema(rows.connection())?;
-    let (meta, state) =
-        meta::load(&rows)?.ok_or_else(|| Cause::Damaged("its metadata is invalid".into()))?;
-    if meta.realm != realm {
-        return Err(Cause::OtherRealm(meta.realm));
-    }
+    let (meta, state) = load(&rows, realm)?;
     let bytes = rows.used_bytes()?;
     rows.connection()
         .set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, false)?;
@@ -92,6 +77,32 @@ pub(super) fn open(path: &Path, realm: RealmId) -> Result<Opened, Cause> {
         is_new,
         lock,
     })
+}
+
+/// Checks what a start needs, and returns the metadata and the station's state.
+pub(super) fn load(rows: &Rows, realm: RealmId) -> Result<(Meta, Bytes), Cause> {
+    let path = rows.path();
+    // The write-ahead log may have a newer header than the file.
+    check_format(rows.pragma("PRAGMA user_version")?)?;
+    if u64::from(rows.pragma("PRAGMA page_count")?) * PAGE_BYTES
+        > path.metadata()?.len() + wal_bytes(path)?
+    {
+        return Err(Cause::Damaged("it is cut short".into()));
+    }
+    check_schema(rows.connection())?;
+    let (meta, state) =
+        meta::load(rows)?.ok_or_else(|| Cause::Damaged("its metadata is invalid".into()))?;
+    if meta.realm != realm {
+        return Err(Cause::OtherRealm(meta.realm));
+    }
+    Ok((meta, state))
+}
+
+pub(super) fn wal_bytes(path: &Path) -> io::Result<u64> {
+    match wal_path(path).metadata() {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(0),
+        found => Ok(found?.len()),
+    }
 }
 
 fn wal_path(path: &Path) -> PathBuf {
@@ -165,7 +176,7 @@ fn sync_folder(path: &Path) -> io::Result<()> {
 }
 
 /// Runs before SQLite sees the file, because SQLite takes an empty file for a new database.
-fn check_header(path: &Path) -> Result<(), Cause> {
+pub(super) fn check_header(path: &Path) -> Result<(), Cause> {
     let mut header = [0; HEADER_BYTES];
     match File::open(path)?.read_exact(&mut header) {
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => {

@@ -194,6 +194,17 @@ impl Rows {
         Ok(())
     }
 
+    /// Whether every row of a table has the right checksum.
+    #[cfg(feature = "data")]
+    pub(super) fn is_intact(&self, table: Table) -> rusqlite::Result<bool> {
+        let mut valid = 0;
+        self.scan(table, 0, |_, _| {
+            valid += 1;
+            ControlFlow::Continue(())
+        })?;
+        Ok(self.pragma(sql!(table, "SELECT count(*) FROM", ""))? == valid)
+    }
+
     pub(super) fn apply(&self, write: &Write) -> rusqlite::Result<()> {
         match write {
             Write::Put(table, key, value) => {

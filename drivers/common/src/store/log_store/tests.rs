@@ -1,5 +1,7 @@
 //! Helpers for the tests of the store.
 
+#[cfg(feature = "data")]
+mod backup;
 mod damage;
 mod files;
 mod limits;
@@ -16,6 +18,12 @@ use super::*;
 
 /// Small, because every new store writes its spare file.
 const SPARE_BYTES: u64 = 4096;
+
+impl LogStore {
+    fn extent(&self) -> Extent {
+        self.log.extent()
+    }
+}
 
 fn realm() -> RealmId {
     RealmId::of_name("demo")

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use tidings::RealmId;
 
-use super::LogStore;
+use super::{LogStore, realm_of};
 
 impl LogStore {
     /// Records in each log of `folder` whose realm is not among `kept` that it will miss
@@ -17,11 +17,7 @@ impl LogStore {
         for file in fs::read_dir(folder).into_iter().flatten().flatten() {
             let name = file.file_name();
             let id = name.to_str().and_then(|name| name.strip_suffix(".sqlite"));
-            let realm = id.and_then(|id| {
-                id.parse()
-                    .ok()
-                    .filter(|realm: &RealmId| realm.to_string() == id)
-            });
+            let realm = id.and_then(realm_of);
             let Some(realm) = realm.filter(|realm| !kept.contains(realm)) else {
                 continue;
             };
@@ -42,7 +38,7 @@ impl LogStore {
         let mut store = Self::open(folder, realm).map_err(|error| error.to_string())?;
         let commit = store.contents().mark_unkept();
         let commit = commit.ok_or("a newer release has written it")?;
-        match store.commit(&commit) {
+        match store.log.commit(&store.rows, &commit) {
             true => Ok(()),
             false => Err("it cannot be written".into()),
         }

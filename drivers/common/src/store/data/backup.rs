@@ -1,0 +1,117 @@
+//! Copies a folder, whether or not a station runs on it.
+
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+
+use super::DataError;
+use super::destination::{Destination, Progress};
+use super::listing::Listing;
+use super::request::Request;
+use super::store_file::{StoreFile, wal_of};
+
+/// How often the copy of a store begins, if its station keeps starting or stopping.
+const ATTEMPTS: usize = 3;
+
+/// Copies `folder` to the new folder `destination`. Returns the relative path and the size in bytes
+/// of each copied file.
+///
+/// `folder` is a station's data folder, or any folder that contains one. A station can start on the
+/// copy, and then has everything that it acknowledged before this call. The copy belongs to the
+/// caller, and nobody else can read it. Symbolic links are replaced by what they lead to.
+///
+/// A running station of the tokio or mio driver copies its stores itself, one at a time and within
+/// its own folder. Its disk therefore needs room for the largest store, and 32 MiB more.
+///
+/// # Errors
+/// [`DataError`]. Nothing is left at `destination`. A killed process leaves the folder
+/// `DESTINATION.incomplete`, which [`check`](super::check()) refuses.
+pub fn backup(
+    folder: &Path,
+    destination: &Path,
+    mut progress: impl FnMut(&Path, f64) -> ControlFlow<()>,
+) -> Result<Vec<(PathBuf, u64)>, DataError> {
+    let listing = Listing::of(folder)?;
+    let mut destination = Destination::create(destination, &listing.visited)?;
+    destination.add_folders(&listing.folders)?;
+    let mut report = |name: &Path, done| DataError::unless_continued(progress(name, done));
+    let mut copied = Vec::new();
+    // Records and keys come after the logs, so that they cover every entry.
+    let logs = listing.logs.into_iter().map(|(name, _)| name);
+    for name in logs.chain(listing.records) {
+        let store = StoreFile::new(&folder.join(&name))?;
+        let progress = &mut |done| report(&name, done);
+        copied.extend(copy_store(&store, &name, &destination, progress)?);
+    }
+    // Members may have been invited meanwhile.
+    let listing = Listing::of(folder)?;
+    destination.add_folders(&listing.folders)?;
+    for name in listing.files {
+        let progress = &mut |done| report(&name, done);
+        let bytes = destination.copy(&folder.join(&name), &name, progress)?;
+        copied.extend(bytes.map(|bytes| (name, bytes)));
+    }
+    destination.finish()?;
+    Ok(copied)
+}
+
+fn copy_store(
+    store: &StoreFile,
+    name: &Path,
+    destination: &Destination,
+    progress: Progress<'_>,
+) -> Result<Vec<(PathBuf, u64)>, DataError> {
+    for _ in 0..ATTEMPTS {
+        if store.is_in_use()? {
+            if let Some(bytes) = copy_running(store, name, destination, progress)? {
+                return Ok(vec![(name.to_owned(), bytes)]);
+            }
+            continue;
+        }
+        let copy = || copy_stopped(store, name, destination, progress);
+        if let Some(copied) = store.while_stopped(copy)? {
+            return copied;
+        }
+        destination.remove(name)?;
+        destination.remove(&wal_of(name))?;
+    }
+    Err(DataError(format!(
+        "{} changed during {ATTEMPTS} attempts. try again once its station stays up or stays stopped",
+        store.path().display()
+    )))
+}
+
+/// Returns `None` if the station has ended before it handed the copy over.
+fn copy_running(
+    store: &StoreFile,
+    name: &Path,
+    destination: &Destination,
+    progress: Progress<'_>,
+) -> Result<Option<u64>, DataError> {
+    // The way to another disk is the second half of the work.
+    let share = match destination.shares_disk_with(store.path()) {
+        true => 1.0,
+        false => 0.5,
+    };
+    let request = Request::send(store)?;
+    let Some(copy) = request.wait(&mut |done| progress(done * share))? else {
+        return Ok(None);
+    };
+    destination.take(&copy, name, &mut |done| {
+        progress(share + done * (1.0 - share))
+    })
+}
+
+/// After a crash, the write-ahead log has the newest commits.
+fn copy_stopped(
+    store: &StoreFile,
+    name: &Path,
+    destination: &Destination,
+    progress: Progress<'_>,
+) -> Result<Vec<(PathBuf, u64)>, DataError> {
+    let main = destination.copy(store.path(), name, progress)?;
+    let wal = destination.copy(&wal_of(store.path()), &wal_of(name), &mut |_| progress(1.0))?;
+    let copied = [(name.to_owned(), main), (wal_of(name), wal)].into_iter();
+    Ok(copied
+        .filter_map(|(name, bytes)| Some((name, bytes?)))
+        .collect())
+}

@@ -1,0 +1,45 @@
+//! Why a backup or a check did not finish.
+
+use std::ops::ControlFlow;
+use std::path::Path;
+use std::{fmt, io};
+
+/// Why a backup or a check did not finish. The message names the cause and the next step.
+#[derive(Debug)]
+pub struct DataError(pub(super) String);
+
+impl DataError {
+    pub(super) fn reading(path: &Path) -> impl Fn(io::Error) -> Self {
+        move |error| {
+            let path = path.display();
+            Self(format!(
+                "cannot read {path}: {error}. check the path, and run this as its owner or as root"
+            ))
+        }
+    }
+
+    pub(super) fn writing(path: &Path) -> impl Fn(io::Error) -> Self {
+        move |error| {
+            let path = path.display();
+            Self(format!(
+                "cannot write {path}: {error}. check its folder, the permissions and the free space"
+            ))
+        }
+    }
+
+    /// Turns the answer of the caller's progress function into a result.
+    pub(super) fn unless_continued(flow: ControlFlow<()>) -> Result<(), Self> {
+        match flow {
+            ControlFlow::Continue(()) => Ok(()),
+            ControlFlow::Break(()) => Err(Self("it was interrupted. run it again".into())),
+        }
+    }
+}
+
+impl fmt::Display for DataError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl core::error::Error for DataError {}
