@@ -78,7 +78,7 @@ fn older_than(store: &mut LogStore, age: Duration) -> u64 {
     }
 }
 
-fn how_long(age: Duration) -> String {
+pub(crate) fn how_long(age: Duration) -> String {
     match age {
         Duration::MAX => age_text(age),
         _ => format!("for {}", age_text(age)),
