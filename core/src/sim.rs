@@ -49,6 +49,7 @@ mod small_limits;
 mod spawn;
 mod timing_bounds;
 mod trace;
+mod world;
 
 use alloc::vec::Vec;
 

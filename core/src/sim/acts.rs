@@ -2,10 +2,10 @@
 
 use alloc::vec::Vec;
 
+use super::check::memory_violations;
 use super::frame_log::payload_of;
 use super::group_keys::GroupKeys;
 use super::keys::Keys;
-use super::net::Kind;
 use super::oracle::PublicationRecord;
 use super::plan::{Burst, Fault, Op};
 use super::run::{End, Job, Run, Sub};
@@ -534,14 +534,13 @@ impl Run {
 
     /// Checks the memory report of every running machine.
     pub(super) fn inspect(&mut self, at_rest: bool) {
-        for index in 0..self.net.hosts.len() {
-            let report = match &self.net.hosts[index].kind {
-                Some(Kind::Client(client)) => client.memory(),
-                Some(Kind::Station(station)) => station.memory(),
-                Some(Kind::Scripted(_)) | None => continue,
-            };
-            let report = self.net.saboteur.report(report);
-            self.check_memory(index, &report, at_rest);
+        let bound = |host: usize| match host.checked_sub(self.stations.len()) {
+            Some(node) => self.client_limits(node).worst_case_bytes(),
+            None => self.station_limits(host).worst_case_bytes(0),
+        };
+        let most: Vec<_> = (0..self.net.hosts.len()).map(bound).collect();
+        for how in memory_violations(&mut self.net, |host| most[host], at_rest) {
+            self.violation("memory", how);
         }
     }
 

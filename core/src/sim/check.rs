@@ -17,7 +17,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
-pub(super) use self::resources::{check_hosts_memory, check_wakeups};
+pub(super) use self::resources::{check_wakeups, memory_violations};
 use super::findings::Findings;
 use super::oracle::Upstream;
 use super::report::Broken;

@@ -5,30 +5,26 @@
 //! pause.
 
 mod check;
-mod disk;
-mod history;
-mod scenario;
-mod world;
+mod draw;
 
-use super::findings::Findings;
-use super::{Options, Outcomes};
+use self::check::{check, is_complete};
+use super::world::World;
+use super::world::scenario::Scenario;
+use super::{Options, Outcomes, Tally};
 
-/// Runs one seed.
+/// Runs one seed: executes the acts, and waits until the readers have everything.
 pub(super) fn run(seed: u64, options: &Options) -> Outcomes {
-    let scenario = match options.kept {
-        true => scenario::Scenario::draw_kept(seed),
-        false => scenario::Scenario::draw_in_memory(seed),
+    let scenario = &match options.kept {
+        true => Scenario::draw_kept(seed),
+        false => Scenario::draw_resending(seed),
     };
-    let mut found = Findings::default();
-    let mut history = world::World::new(&scenario, options, &mut found).run();
-    history.tally.owed = check::check(&scenario, &history, &mut found);
-    Outcomes {
-        seed,
-        trace: history.hash.value(),
-        streams: history.streams.iter().map(|of| of.hash.value()).collect(),
-        tally: history.tally,
-        broken: found.into_broken(),
-        lines: history.trace.lines,
-        acts: scenario.acts.len(),
-    }
+    let mut world = World::new(scenario, options, Tally::of_lossless_run(options.kept));
+    (0..scenario.host(scenario.publishers)).for_each(|host| world.restart(host));
+    world.play();
+    world.wait_for(|history| is_complete(scenario, history));
+    // A copy may still follow. A needless gap can take two minutes.
+    world.wait(if seed.is_multiple_of(16) { 130 } else { 2 });
+    world.wait_for(|history| is_complete(scenario, history));
+    // A slow reader may still be reading what it is not owed.
+    world.finish(false, |history, found| check(scenario, history, found))
 }

@@ -356,7 +356,7 @@ impl Net {
         self.end_host(self.clients[client]);
     }
 
-    fn end_host(&mut self, index: usize) {
+    pub(super) fn end_host(&mut self, index: usize) {
         let host = &mut self.hosts[index];
         host.kind = None;
         host.asks.clear();

@@ -8,7 +8,7 @@ use crate::sim::findings::Findings;
 use crate::sim::net::{Kind, Net};
 use crate::sim::plan::Op;
 use crate::sim::run::Run;
-use crate::{Duration, Instant, MemoryReport, Outcome};
+use crate::{Duration, Instant, Outcome};
 
 /// How long a publication may stay unsettled while no station answers anything.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -84,53 +84,6 @@ impl Run {
             .any(|(began, ended)| *began <= to && ended.saturating_add(margin) >= from)
             || from <= self.plan.calm && to >= self.plan.calm
     }
-
-    /// Checks a machine's memory against its limits.
-    pub(in crate::sim) fn check_memory(
-        &mut self,
-        host: usize,
-        report: &MemoryReport,
-        at_rest: bool,
-    ) {
-        let stations = self.stations.len();
-        let most = match host.checked_sub(stations) {
-            Some(node) => self.client_limits(node).worst_case_bytes(),
-            None => self.station_limits(host).worst_case_bytes(0),
-        };
-        for how in memory_violations(host, report, most, at_rest) {
-            self.violation("memory", how);
-        }
-    }
-}
-
-/// Describes each table that exceeds its limit. At rest, transient tables must be empty.
-fn memory_violations(
-    host: usize,
-    report: &MemoryReport,
-    most: usize,
-    at_rest: bool,
-) -> Vec<String> {
-    let mut violations = Vec::new();
-    let bytes = report.bytes();
-    if bytes > most {
-        violations.push(format!(
-            "host {host} keeps {bytes} bytes, at most {most} are allowed"
-        ));
-    }
-    for line in &report.lines {
-        let (name, used, capacity) = (line.name, line.used, line.capacity);
-        if used > capacity {
-            violations.push(format!("host {host}: {name} holds {used} of {capacity}"));
-        }
-        let transient = matches!(
-            name,
-            "tickets" | "verifications" | "held_bytes" | "read_bytes"
-        );
-        if at_rest && transient && used > 0 {
-            violations.push(format!("host {host} at rest: {name} holds {used}"));
-        }
-    }
-    violations
 }
 
 /// Checks that no machine wakes much more often than its inputs and the elapsed time explain.
@@ -150,21 +103,39 @@ pub(in crate::sim) fn check_wakeups(net: &Net, found: &mut Findings) {
     }
 }
 
-/// Checks the memory of every client and station. `station_bytes` gives the bound of a station.
-pub(in crate::sim) fn check_hosts_memory(
+/// Describes each table that exceeds its limit. `most` gives the bound of a host in bytes. At rest,
+/// transient tables must be empty.
+pub(in crate::sim) fn memory_violations(
     net: &mut Net,
-    (client_bytes, station_bytes): (usize, impl Fn(usize) -> usize),
+    most: impl Fn(usize) -> usize,
     at_rest: bool,
-    found: &mut Findings,
-) {
-    for (index, host) in net.hosts.iter().enumerate() {
-        let (report, most) = match &host.kind {
-            Some(Kind::Client(client)) => (client.memory(), client_bytes),
-            Some(Kind::Station(station)) => (station.memory(), station_bytes(index)),
-            _ => continue,
-        };
-        for how in memory_violations(index, &net.saboteur.report(report), most, at_rest) {
-            found.add("memory", || how);
+) -> Vec<String> {
+    let mut violations = Vec::new();
+    for (host, state) in net.hosts.iter().enumerate() {
+        let report = net.saboteur.report(match &state.kind {
+            Some(Kind::Client(client)) => client.memory(),
+            Some(Kind::Station(station)) => station.memory(),
+            Some(Kind::Scripted(_)) | None => continue,
+        });
+        let (bytes, most) = (report.bytes(), most(host));
+        if bytes > most {
+            violations.push(format!(
+                "host {host} keeps {bytes} bytes, at most {most} are allowed"
+            ));
+        }
+        for line in &report.lines {
+            let (name, used, capacity) = (line.name, line.used, line.capacity);
+            if used > capacity {
+                violations.push(format!("host {host}: {name} holds {used} of {capacity}"));
+            }
+            let transient = matches!(
+                name,
+                "tickets" | "verifications" | "held_bytes" | "read_bytes"
+            );
+            if at_rest && transient && used > 0 {
+                violations.push(format!("host {host} at rest: {name} holds {used}"));
+            }
         }
     }
+    violations
 }

@@ -7,13 +7,13 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
 
-use super::history::{Entry, History, Publication};
-use super::scenario::{ReaderPlan, Scenario, Wants};
 use crate::code::DropReason;
 use crate::notice::Notice;
 use crate::sim::clock::START;
 use crate::sim::findings::Findings;
 use crate::sim::trace::describe_notice;
+use crate::sim::world::history::{Entry, History, Publication};
+use crate::sim::world::scenario::{ReaderPlan, Scenario, Wants};
 use crate::wire::MAX_UNREPORTED;
 use crate::{Duration, Instant, Outcome, WallMs};
 
@@ -25,17 +25,16 @@ const LIFETIME: Duration = Duration::from_secs(600);
 /// Checks a finished run. Returns the number of publications that the readers were owed.
 pub(super) fn check(scenario: &Scenario, history: &History, found: &mut Findings) -> u64 {
     for (number, made) in history.publications.iter().enumerate() {
-        match made.outcome {
-            Some((at, Outcome::Routed { .. })) => {
-                if scenario.retention.is_some() && !made.stored.iter().any(|stored| stored.at <= at)
-                {
+        match made.outcomes[..] {
+            [(at, Outcome::Routed { .. })] => {
+                if scenario.is_kept() && !made.stored.iter().any(|stored| stored.at <= at) {
                     found.add("synced", || {
                         format!("#{number} was routed before it was stored")
                     });
                 }
             }
-            Some((_, Outcome::NoSubscriber)) if scenario.retention.is_none() => {}
-            other => found.add("tickets", || format!("#{number} was settled as {other:?}")),
+            [(_, Outcome::NoSubscriber)] if !scenario.is_kept() => {}
+            ref other => found.add("tickets", || format!("#{number} was settled as {other:?}")),
         }
     }
     let mut owed = 0;
@@ -88,17 +87,17 @@ struct Reader<'a> {
 impl<'a> Reader<'a> {
     /// The readers that have started.
     fn all(scenario: &'a Scenario, history: &'a History) -> impl Iterator<Item = Self> {
-        let readers = scenario.readers.iter().zip(&history.streams).enumerate();
-        let started = readers.filter(|(_, (_, stream))| stream.id.is_some());
-        started.map(move |(index, (plan, stream))| {
+        let readers = history.streams.iter().enumerate();
+        let started = readers.filter(|(_, stream)| stream.id.is_some());
+        started.map(move |(index, stream)| {
             let mut entries = stream.entries.iter();
             let accepted = entries.find(|(_, entry)| matches!(entry, Entry::Accepted));
             Self {
                 scenario,
                 history,
                 index,
-                plan,
-                stations: &scenario.nodes[plan.node].stations,
+                plan: &stream.plan,
+                stations: &scenario.nodes[stream.plan.node].stations,
                 entries: &stream.entries,
                 accepted: accepted.map(|(at, _)| *at),
             }
@@ -121,7 +120,7 @@ impl<'a> Reader<'a> {
         let facts = self.entries[..count]
             .iter()
             .filter_map(|(_, entry)| match entry {
-                Entry::Fact { number, .. } => Some(*number as usize),
+                Entry::Fact(number, _) => Some(*number),
                 _ => None,
             });
         facts.collect()
@@ -179,12 +178,11 @@ impl<'a> Reader<'a> {
     }
 
     fn is_owed(&self, made: &Publication) -> bool {
-        let is_routed = matches!(made.outcome, Some((_, Outcome::Routed { .. })));
         // A backup loses what only its station had. The reader cannot know unless it had read on.
         let is_erased = made
             .stored
             .iter()
-            .any(|stored| stored.is_erased && made.origins.contains(&stored.station));
+            .any(|stored| stored.is_erased && made.is_admitted_by(stored.station));
         let has_begun = match self.plan.wants {
             Wants::Oldest => made.stored.iter().all(|stored| {
                 stored
@@ -196,7 +194,7 @@ impl<'a> Reader<'a> {
                 self.accepted.is_some_and(|at| made.at > at)
             }
         };
-        let is_sent = is_routed || self.scenario.retention.is_none();
+        let is_sent = made.is_routed() || !self.scenario.is_kept();
         is_sent && has_begun && !is_erased && self.matches(made)
     }
 
@@ -245,10 +243,10 @@ impl<'a> Reader<'a> {
     fn check_facts(&self, found: &mut Findings) {
         let (index, mut seen, mut newest) = (self.index, BTreeSet::new(), BTreeMap::new());
         for (at, entry) in self.entries {
-            let Entry::Fact { number, late } = *entry else {
+            let Entry::Fact(number, ref fact) = *entry else {
                 continue;
             };
-            let made = self.history.publications.get(number as usize);
+            let (made, late) = (self.history.publications.get(number), fact.late());
             let Some(made) = made.filter(|made| self.matches(made) && !self.is_too_old(made))
             else {
                 found.add("unwanted", || {
@@ -260,9 +258,7 @@ impl<'a> Reader<'a> {
             if is_repeat && !self.may_repeat(made, *at, late) {
                 found.add("once", || format!("q{index} got #{number} twice"));
             }
-            if self.scenario.retention.is_some()
-                && !made.stored.iter().any(|stored| stored.at <= *at)
-            {
+            if self.scenario.is_kept() && !made.stored.iter().any(|stored| stored.at <= *at) {
                 found.add("synced", || {
                     format!("q{index} got #{number} before it was stored")
                 });
@@ -376,8 +372,7 @@ impl<'a> Reader<'a> {
                     true
                 }
                 Notice::SubscriptionRefused { reason, .. } => {
-                    self.scenario.retention.is_some()
-                        && *reason == crate::code::SubscribeRefusal::Draining
+                    self.scenario.is_kept() && *reason == crate::code::SubscribeRefusal::Draining
                 }
                 // Facts of an old epoch can follow those of a new one through another station.
                 Notice::TwoCounters { .. } => self.scenario.stations.len() > 1,

@@ -17,13 +17,12 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use super::disruptions::Disruptions;
-use super::history::{History, Publication, Sub};
-use super::scenario::Scenario;
-use crate::code::{GapReason, HandshakeRefusal};
+use crate::code::GapReason;
 use crate::sim::START;
 use crate::sim::findings::Findings;
-use crate::sim::frame_log::number_of;
-use crate::{Duration, Instant, Item, LinkError, Notice};
+use crate::sim::world::history::{Entry, History, Publication, Stream};
+use crate::sim::world::scenario::Scenario;
+use crate::{Duration, Instant, Notice};
 
 /// A connected subscriber gets a publication or its gap within two minutes, plus network delay.
 const DEADLINE: Duration = Duration::from_secs(122);
@@ -38,21 +37,17 @@ pub(super) struct Checker<'a> {
 }
 
 impl Checker<'_> {
-    /// Checks every rule, and returns the number of owed deliveries.
-    pub(super) fn check(&self, found: &mut Findings) -> u64 {
-        for (host, error) in &self.history.link_errors {
-            if !is_expected(error) {
-                found.add("wire", || format!("{host} closed a link: {error:?}"));
-            }
-        }
-        let Some(recovered) = self.history.recovered else {
+    /// Checks every rule, and returns the number of owed deliveries. `recovered` is when all links
+    /// were up again after the last fault.
+    pub(super) fn check(&self, recovered: Option<Instant>, found: &mut Findings) -> u64 {
+        let Some(recovered) = recovered else {
             found.add("liveness", || {
                 "not every link came back after the faults ended".into()
             });
             return 0;
         };
         let (mut owed, mut streams) = (0, Vec::new());
-        for index in 0..self.history.subs.len() {
+        for index in 0..self.history.streams.len() {
             let delivered = self.check_stream(index, found);
             self.check_order(index, found);
             owed += self.check_ledger(index, &delivered, found);
@@ -64,7 +59,7 @@ impl Checker<'_> {
                     format!("#{number} was settled {:?}", made.outcomes)
                 });
             }
-            if self.scenario.backbone && made.is_routed() && made.admitted.is_empty() {
+            if self.scenario.has_backbone() && made.is_routed() && made.admitted.is_empty() {
                 found.add("stored", || format!("#{number} was routed but not stored"));
             }
             check_hops(number, made, found);
@@ -74,24 +69,22 @@ impl Checker<'_> {
         owed
     }
 
-    fn wants(&self, sub: &Sub, made: &Publication) -> bool {
-        self.scenario.topics.matches(sub.filter, made.topic)
+    fn wants(&self, sub: &Stream, made: &Publication) -> bool {
+        self.scenario.topics.matches(sub.plan.filter, made.topic)
     }
 
     fn is_spared(&self, node: usize) -> bool {
-        let host = self.scenario.stations.len() + node;
-        self.disruptions
-            .spared(host, &self.scenario.nodes[node].stations)
+        let stations = &self.scenario.nodes[node].stations;
+        self.disruptions.spared(self.scenario.host(node), stations)
     }
 
     /// Checks that each item of a stream belongs there.
     fn check_stream(&self, index: usize, found: &mut Findings) -> Delivered {
-        let sub = &self.history.subs[index];
+        let sub = &self.history.streams[index];
         let mut delivered = Delivered::new();
-        for (at, item) in &sub.items {
-            match item {
-                Item::Fact(fact) => {
-                    let number = number_of(fact.payload()).unwrap_or(u32::MAX) as usize;
+        for (at, entry) in &sub.entries {
+            match entry {
+                &Entry::Fact(number, _) => {
                     let made = self.history.publications.get(number);
                     if !made.is_some_and(|made| self.wants(sub, made) && !made.admitted.is_empty())
                     {
@@ -101,32 +94,36 @@ impl Checker<'_> {
                         found.add("once", || format!("q{index} got #{number} twice"));
                     }
                 }
-                Item::Notice(notice) if !self.has_cause(sub, *at, notice) => {
+                Entry::Notice(notice) if !self.has_cause(sub, *at, notice) => {
                     found.add("cause", || format!("q{index} got {notice:?} at {at:?}"));
                 }
-                Item::Notice(_) => {}
+                _ => {}
             }
         }
         delivered
     }
 
-    fn has_cause(&self, sub: &Sub, at: Instant, notice: &Notice) -> bool {
+    fn has_cause(&self, sub: &Stream, at: Instant, notice: &Notice) -> bool {
         match notice {
             // A node cannot resume at a station that did not carry its subscription before.
             Notice::Gap {
                 reason: GapReason::Lost,
                 ..
-            } if self.scenario.nodes[sub.node].stations.len() > 1 => !self.is_spared(sub.node),
-            Notice::Gap { .. } if self.scenario.backbone => self.disruptions.has_log_changed(at),
+            } if self.scenario.nodes[sub.plan.node].stations.len() > 1 => {
+                !self.is_spared(sub.plan.node)
+            }
+            Notice::Gap { .. } if self.scenario.has_backbone() => {
+                self.disruptions.has_log_changed(at)
+            }
             Notice::Gap { .. } => {
-                let mut stations = self.scenario.nodes[sub.node].stations.iter();
-                self.scenario.has_small_limits()
+                let mut stations = self.scenario.nodes[sub.plan.node].stations.iter();
+                self.scenario.has_small_limits
                     || stations.any(|station| self.may_lose(sub, *station, at))
             }
             Notice::Interrupted { .. }
             | Notice::Resumed { .. }
-            | Notice::SubscriptionRefused { .. } => !self.is_spared(sub.node),
-            Notice::CaughtUp => self.scenario.has_history(),
+            | Notice::SubscriptionRefused { .. } => !self.is_spared(sub.plan.node),
+            Notice::CaughtUp => self.scenario.has_backbone_history(),
             Notice::Ended { .. } => sub.ended.is_some(),
             // A publisher's sequence may take several paths, or lose a number on the way in.
             Notice::Skipped { .. } | Notice::Resynced { .. } => true,
@@ -135,10 +132,10 @@ impl Checker<'_> {
     }
 
     /// Whether a subscription may have lost something through one of its stations by `at`.
-    fn may_lose(&self, sub: &Sub, station: usize, at: Instant) -> bool {
+    fn may_lose(&self, sub: &Stream, station: usize, at: Instant) -> bool {
         let stations = self.scenario.stations.len();
         let peers = || (0..stations).filter(move |peer| *peer != station);
-        let mut others = peers().chain([stations + sub.node]);
+        let mut others = peers().chain([stations + sub.plan.node]);
         if others.any(|other| self.disruptions.is_lossy([station, other], at)) {
             return true;
         }
@@ -147,7 +144,7 @@ impl Checker<'_> {
         self.history.answers.iter().any(|(by, filter, when)| {
             *by == station
                 && *when <= at
-                && (*filter == sub.filter || !self.is_spared(sub.node))
+                && (*filter == sub.plan.filter || !self.is_spared(sub.plan.node))
                 && peers().any(|peer| self.disruptions.is_down([station, peer], *when))
         })
     }
@@ -155,11 +152,12 @@ impl Checker<'_> {
     /// Checks that punctual facts and skipped ranges count each sequence up without a hole.
     fn check_order(&self, index: usize, found: &mut Findings) {
         let mut edges = BTreeMap::new();
-        for (_, item) in &self.history.subs[index].items {
-            let (sequence, first, last) = match item {
-                Item::Fact(fact) if fact.late() || fact.anycast() => continue,
-                Item::Fact(fact) => ((fact.publisher(), fact.topic()), fact.seq(), fact.seq()),
-                Item::Notice(notice) => match &**notice {
+        for (_, entry) in &self.history.streams[index].entries {
+            let (sequence, first, last) = match entry {
+                Entry::Fact(_, fact) if fact.late() || fact.anycast() => continue,
+                Entry::Fact(_, fact) => ((fact.publisher(), fact.topic()), fact.seq(), fact.seq()),
+                Entry::Start | Entry::Accepted => continue,
+                Entry::Notice(notice) => match notice {
                     Notice::Skipped { of, first, last } => {
                         ((of.publisher, &*of.topic), *first, *last)
                     }
@@ -180,7 +178,7 @@ impl Checker<'_> {
     }
 
     fn check_ledger(&self, index: usize, delivered: &Delivered, found: &mut Findings) -> u64 {
-        let sub = &self.history.subs[index];
+        let sub = &self.history.streams[index];
         let mut owed = 0;
         for (number, made) in self.history.publications.iter().enumerate() {
             let Some((_, last)) = made.admitted.last().filter(|_| self.is_owed(sub, made)) else {
@@ -188,7 +186,7 @@ impl Checker<'_> {
             };
             let due = sub.accepted.map_or(*last, |accepted| accepted.max(*last));
             let deadline = self
-                .is_spared(sub.node)
+                .is_spared(sub.plan.node)
                 .then(|| due.saturating_add(DEADLINE));
             if sub
                 .ended
@@ -212,16 +210,16 @@ impl Checker<'_> {
 
     /// Whether a station of the subscriber's mesh admitted a publication after `subscribed`, or
     /// the subscription's history has it.
-    fn is_owed(&self, sub: &Sub, made: &Publication) -> bool {
-        let stations = &self.scenario.nodes[sub.node].stations;
+    fn is_owed(&self, sub: &Stream, made: &Publication) -> bool {
+        let stations = &self.scenario.nodes[sub.plan.node].stations;
         let listed = |(origin, at): &(usize, Instant)| {
             !stations
                 .iter()
                 .any(|station| self.disruptions.is_removed([*station, *origin], *at))
         };
         let first = made.admitted.first().map(|(_, at)| *at);
-        let is_history =
-            self.scenario.has_history() && !made.entries.is_empty() && !made.is_aged_out;
+        let is_aged_out = made.stored.iter().any(|stored| stored.removed.is_some());
+        let is_history = self.scenario.has_backbone_history() && is_in_log(made) && !is_aged_out;
         !made.one
             && self.wants(sub, made)
             && sub
@@ -241,16 +239,13 @@ impl Checker<'_> {
             let mut witnesses = made.witnesses.iter();
             witnesses.any(|(by, at)| by == station && !self.disruptions.has_restarted(*by, *at))
         };
-        self.scenario.backbone && made.entries.is_empty() && !stations.iter().all(knows)
+        self.scenario.has_backbone() && !is_in_log(made) && !stations.iter().all(knows)
     }
 
     /// Returns the time of the first gap whose window contains an admission of the publication.
-    fn gap_for(&self, sub: &Sub, made: &Publication) -> Option<Instant> {
-        sub.items.iter().find_map(|(at, item)| {
-            let Item::Notice(notice) = item else {
-                return None;
-            };
-            let Notice::Gap { from, to, .. } = **notice else {
+    fn gap_for(&self, sub: &Stream, made: &Publication) -> Option<Instant> {
+        sub.entries.iter().find_map(|(at, entry)| {
+            let Entry::Notice(Notice::Gap { from, to, .. }) = entry else {
                 return None;
             };
             // Ages are rounded to milliseconds.
@@ -274,11 +269,15 @@ impl Checker<'_> {
         let Some(&(origin, at)) = made
             .admitted
             .first()
-            .filter(|_| !self.scenario.has_small_limits())
+            .filter(|_| !self.scenario.has_small_limits)
         else {
             return;
         };
-        let mut matching = self.history.subs.iter().filter(|sub| self.wants(sub, made));
+        let mut matching = self
+            .history
+            .streams
+            .iter()
+            .filter(|sub| self.wants(sub, made));
         if at > recovered {
             let open = matching.filter(|sub| sub.ended.is_none()).count();
             let expected = if made.one { open.min(1) } else { open };
@@ -289,7 +288,7 @@ impl Checker<'_> {
             }
         } else if made.one && got == 0 && made.is_routed() {
             let mut stations = 0..self.scenario.stations.len();
-            if matching.all(|sub| sub.ended.is_none() && self.is_spared(sub.node))
+            if matching.all(|sub| sub.ended.is_none() && self.is_spared(sub.plan.node))
                 && !stations.any(|peer| self.disruptions.is_lossy([origin, peer], recovered))
             {
                 found.add("anycast", || {
@@ -300,10 +299,15 @@ impl Checker<'_> {
     }
 }
 
+/// Whether the external log has stored a publication, and no rollback has removed it.
+fn is_in_log(made: &Publication) -> bool {
+    made.stored.iter().any(|stored| !stored.is_erased)
+}
+
 fn check_hops(number: usize, made: &Publication, found: &mut Findings) {
     let mut links = BTreeSet::new();
     for (conn, from) in &made.forwarded {
-        if !made.admitted.iter().any(|(station, _)| station == from) {
+        if !made.is_admitted_by(*from) {
             found.add("hop", || format!("s{from} forwarded #{number} from a peer"));
         }
         if !links.insert((conn, from)) {
@@ -311,18 +315,5 @@ fn check_hops(number: usize, made: &Publication, found: &mut Findings) {
                 format!("s{from} sent #{number} twice on link {conn}")
             });
         }
-    }
-}
-
-/// Whether a partition, a removed peer or a draining station explains the error.
-fn is_expected(error: &LinkError) -> bool {
-    match error {
-        LinkError::Refused(reason) | LinkError::RefusedByStation(reason) => {
-            matches!(
-                reason,
-                HandshakeRefusal::NotAccepted | HandshakeRefusal::Draining
-            )
-        }
-        other => *other == LinkError::HandshakeTimeout,
     }
 }

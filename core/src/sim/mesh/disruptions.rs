@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::scenario::{LogOp, Op, Pair};
+use crate::sim::world::scenario::{Condition, LogOp, Op, Pair};
 use crate::{Duration, Instant};
 
 /// The longest outage that must lose nothing. With [`RECOVERY`], it stays below two minutes.
@@ -52,21 +52,27 @@ pub(super) struct Disruptions {
 }
 
 impl Disruptions {
+    pub(super) fn of(ops: &[(Instant, Op)]) -> Self {
+        let mut all = Self::default();
+        ops.iter().for_each(|(at, op)| all.record(*at, *op));
+        all
+    }
+
     fn current(&mut self, now: Instant, hosts: Pair) -> Option<&mut Outage> {
         let mut all = self.outages.iter_mut();
         all.find(|outage| outage.is_between(hosts) && outage.affects(now))
     }
 
-    pub(super) fn record(&mut self, now: Instant, op: Op) {
+    fn record(&mut self, now: Instant, op: Op) {
         match op {
-            Op::Degrade(hosts, _) => self.degrade(now, hosts, None),
             Op::Cut(hosts, after) => self.degrade(now, hosts, Some(now.saturating_add(after))),
-            Op::Heal(hosts) => {
+            Op::Set(hosts, Condition::Normal) => {
                 if let Some(outage) = self.current(now, hosts) {
                     outage.to.get_or_insert(now);
                 }
             }
-            Op::Crash(station) | Op::Drain(station) | Op::Suspend(station, _) => {
+            Op::Set(hosts, _) => self.degrade(now, hosts, None),
+            Op::Crash(station, _) | Op::Drain(station) | Op::Suspend(station, _) => {
                 self.stops.push((station, now))
             }
             Op::Remove(hosts) => self.removals.push(Outage {

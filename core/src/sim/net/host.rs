@@ -68,6 +68,19 @@ impl Host {
         }
     }
 
+    /// Whether a machine runs here and is not suspended.
+    pub(in crate::sim) fn is_awake(&self) -> bool {
+        self.kind.is_some() && !self.clock.is_asleep()
+    }
+
+    /// Returns the station unless it has stopped or is suspended. This does not count as an input.
+    pub(in crate::sim) fn awake_station(&mut self) -> Option<&mut Station> {
+        match &mut self.kind {
+            Some(Kind::Station(station)) if !self.clock.is_asleep() => Some(station),
+            _ => None,
+        }
+    }
+
     pub(in crate::sim) fn due(&self) -> Option<Instant> {
         let mono = match self.kind.as_ref()? {
             Kind::Client(client) => client.poll_timeout(),

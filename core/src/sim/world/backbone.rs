@@ -9,8 +9,8 @@ use crate::sim::clock::Clock;
 use crate::sim::external_log::{ExternalLog, LogDriver};
 use crate::sim::generate::rng;
 use crate::sim::keys::Keys;
-use crate::sim::net::{Kind, Net};
-use crate::{Duration, Instant, Station, soonest};
+use crate::sim::net::Net;
+use crate::{Duration, Instant, soonest};
 
 /// The path between one station and the log.
 #[derive(Debug, Default)]
@@ -64,9 +64,11 @@ impl Backbone {
         first.map_or(self.log.last + 1, |first| *first)
     }
 
-    /// Discards the driver of a station that has stopped.
-    pub(super) fn stop(&mut self, station: usize) {
-        self.paths[station].driver = LogDriver::default();
+    /// Discards the driver of a host that has stopped, if it has one.
+    pub(super) fn stop(&mut self, host: usize) {
+        if let Some(path) = self.paths.get_mut(host) {
+            path.driver = LogDriver::default();
+        }
     }
 
     pub(super) fn apply(&mut self, op: LogOp) -> Option<Rollback> {
@@ -93,11 +95,11 @@ impl Backbone {
 
     /// Schedules a step for each driver that has work. Returns the time of the earliest.
     pub(super) fn schedule(&mut self, net: &mut Net) -> Option<Instant> {
-        // A station may request a read when it writes to a link.
-        net.flush_all();
         let now = net.true_time();
         for (index, path) in self.paths.iter_mut().enumerate() {
-            let station = awake(net, index).filter(|_| !path.is_stalled);
+            let station = net.hosts[index]
+                .awake_station()
+                .filter(|_| !path.is_stalled);
             let has_work = station.is_some_and(|station| {
                 path.driver.poll(station)
                     || !path.is_follower_stalled && path.driver.is_behind(&self.log)
@@ -143,7 +145,7 @@ impl Backbone {
         let mut result = Ok(false);
         for index in (first..count).chain(0..first) {
             let path = &self.paths[index];
-            if path.is_stalled || path.driver.interests.is_empty() || awake(net, index).is_none() {
+            if path.is_stalled || path.driver.interests.is_empty() || !net.hosts[index].is_awake() {
                 continue;
             }
             let now = net.now_of(index);
@@ -154,14 +156,5 @@ impl Backbone {
             }
         }
         result
-    }
-}
-
-/// Returns a station unless it has stopped or is suspended. This does not count as an input.
-fn awake(net: &mut Net, station: usize) -> Option<&mut Station> {
-    let host = &mut net.hosts[station];
-    match &mut host.kind {
-        Some(Kind::Station(station)) if !host.clock.is_asleep() => Some(station),
-        _ => None,
     }
 }

@@ -4,73 +4,11 @@ use alloc::vec::Vec;
 
 use crate::sim::generate::{Draw, ms, rng};
 use crate::sim::plan::Topics;
-use crate::sim::small_limits::{Chosen, MESH, apply, choose};
-use crate::{Batches, Duration, Instant, StationLimits};
-
-/// Two hosts. Stations have the first indices, and nodes follow.
-pub(super) type Pair = [usize; 2];
-
-/// An operation, the start of a fault, or its end.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Op {
-    Publish {
-        node: usize,
-        topic: u8,
-        one: bool,
-    },
-    Subscribe {
-        node: usize,
-        filter: u8,
-    },
-    Unsubscribe {
-        node: usize,
-        filter: u8,
-    },
-    Degrade(Pair, Condition),
-    Heal(Pair),
-    /// Cuts the link. One end notices after the given time.
-    Cut(Pair, Duration),
-    Crash(usize),
-    Drain(usize),
-    Restart(usize),
-    /// Suspends a station. The flag says whether its monotonic clock stops.
-    Suspend(usize, bool),
-    Wake(usize),
-    /// The first station removes the second from its peers.
-    Remove(Pair),
-    Add(Pair),
-    Log(LogOp),
-}
-
-/// A fault of the external log, or its end.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum LogOp {
-    /// The log neither answers a station nor sends it entries.
-    Stall(usize),
-    /// The log answers a station's requests, but sends it no entries.
-    StallFollower(usize),
-    Continue(usize),
-    /// Sets the chance of random faults, in percent.
-    Flaky(u64),
-    LoseFollower(usize),
-    /// Discards all but this many entries.
-    AgeOut(u64),
-    /// Loses this many of the latest entries, and reuses their numbers.
-    RollBack(u64),
-}
-
-/// A bad state of the network between two hosts.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Condition {
-    /// Bytes wait in both directions.
-    Partitioned,
-    /// Bytes to the second host wait.
-    OneWay,
-    /// The link is cut, and dials fail.
-    Unreachable,
-    /// The rate is low, and the socket buffer is small.
-    Slow,
-}
+use crate::sim::small_limits::{MESH, apply, choose};
+use crate::sim::world::scenario::{
+    Condition, LogOp, NodePlan, Op, Pair, Scenario, StationPlan, Storage,
+};
+use crate::{Batches, Duration, Instant};
 
 /// Where the faults of a run concentrate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,85 +19,30 @@ enum Focus {
     Mixed,
 }
 
-/// Timed operations that the shrinker keeps or omits together.
-pub(super) type Act = Vec<(Instant, Op)>;
-
-#[derive(Debug)]
-pub(super) struct StationPlan {
-    pub(super) small_limits: Chosen,
-    pub(super) interest_interval: Duration,
-    /// The offset of the wall clock, in milliseconds.
-    pub(super) skew: i64,
-    pub(super) batches: bool,
-    /// On a backbone, a small value makes the station read earlier entries from the log.
-    pub(super) ring_bytes: usize,
-}
-
-impl StationPlan {
-    pub(super) fn limits(&self) -> StationLimits {
-        let mut limits = StationLimits {
-            links: 32,
-            topics: 8,
-            ring_items: 1024,
-            ring_bytes: self.ring_bytes,
-            dedup_entries: 1 << 14,
-            publishers: 16,
-            publication_bytes: 900,
-            peers: 3,
-            ..StationLimits::default()
-        };
-        apply(MESH, &self.small_limits, &mut limits);
-        limits
-    }
-}
-
-#[derive(Debug)]
-pub(super) struct NodePlan {
-    pub(super) stations: Vec<usize>,
-    pub(super) replication: usize,
-    pub(super) batches: Batches,
-}
-
-#[derive(Debug)]
-pub(super) struct Scenario {
-    pub(super) seed: u64,
-    pub(super) topics: Topics,
-    /// Whether the stations share a mesh name.
-    pub(super) named: bool,
-    /// Whether the stations share an external log in place of peering.
-    pub(super) backbone: bool,
-    pub(super) stations: Vec<StationPlan>,
-    pub(super) nodes: Vec<NodePlan>,
-    /// Each host's part of the one-way delay.
-    pub(super) delays: Vec<Duration>,
-    pub(super) acts: Vec<Act>,
-}
+type Act = Vec<(Instant, Op)>;
 
 impl Scenario {
-    pub(super) fn draw(seed: u64) -> Self {
+    pub(super) fn draw_mesh(seed: u64) -> Self {
         let draw = &mut Draw(rng(seed, "mesh"));
         let (stations, nodes) = (draw.of(&[2, 2, 3, 3, 3, 4]), 2 + draw.below(3));
-        let small = draw.once_in(3);
+        let small = if draw.once_in(3) { MESH } else { &[] };
         let focus = draw.of(&[
             Focus::PeerLinks,
             Focus::Failover,
             Focus::Mixed,
             Focus::Mixed,
         ]);
-        let mut scenario = Self {
-            seed,
-            topics: Topics::new(1 + draw.below(3)),
-            named: !draw.once_in(4),
-            backbone: false,
-            stations: (0..stations).map(|_| station(draw, small)).collect(),
-            nodes: (0..nodes)
-                .map(|index| node(draw, index, stations, focus))
-                .collect(),
-            delays: (0..stations + nodes).map(|_| draw.time(1, 20)).collect(),
-            acts: Vec::new(),
-        };
-        scenario.draw_acts(draw, focus);
-        scenario
+        let mut this = Self::new(seed, Topics::new(1 + draw.below(3)), Storage::Memory);
+        this.named = !draw.once_in(4);
+        for _ in 0..stations {
+            let (chosen, mut plan) = (choose(small, &mut draw.0), station(draw));
+            apply(MESH, &chosen, &mut plan.limits);
+            this.has_small_limits |= !chosen.is_empty();
+            this.stations.push(plan);
+        }
+        this.draw_nodes(draw, nodes, focus);
+        this.draw_acts(draw, focus);
+        this
     }
 
     pub(super) fn draw_backbone(seed: u64) -> Self {
@@ -169,39 +52,43 @@ impl Scenario {
             1 => Focus::Mixed,
             _ => draw.of(&[Focus::Failover, Focus::Mixed, Focus::Mixed]),
         };
-        let station = |draw: &mut Draw| StationPlan {
+        let (topics, history) = (Topics::new(1 + draw.below(3)), seed % 4 == 1);
+        let mut this = Self::new(seed, topics, Storage::Backbone { history });
+        for _ in 0..stations {
             // A backbone requires clocks within a second of the log's.
-            skew: draw.of(&[0, 0, -900, 900]),
-            ring_bytes: draw.of(&[8000, 40_000, 4 << 20]),
-            ..station(draw, false)
-        };
-        let mut scenario = Self {
-            seed,
-            topics: Topics::new(1 + draw.below(3)),
-            named: true,
-            backbone: true,
-            stations: (0..stations).map(|_| station(draw)).collect(),
-            nodes: (0..nodes)
-                .map(|index| node(draw, index, stations, focus))
-                .collect(),
-            delays: (0..stations + nodes).map(|_| draw.time(1, 20)).collect(),
-            acts: Vec::new(),
-        };
-        scenario.draw_acts(draw, focus);
-        scenario
+            let skew = draw.of(&[0, 0, -900, 900]);
+            // A small ring makes the station read earlier entries from the log.
+            let (ring_bytes, mut plan) = (draw.of(&[8000, 40_000, 4 << 20]), station(draw));
+            (plan.skew, plan.limits.ring_bytes) = (skew, ring_bytes);
+            this.stations.push(plan);
+        }
+        this.draw_nodes(draw, nodes, focus);
+        this.draw_acts(draw, focus);
+        this
+    }
+
+    fn draw_nodes(&mut self, draw: &mut Draw, nodes: usize, focus: Focus) {
+        let stations = self.stations.len();
+        let node = |index| node(draw, index, stations, focus);
+        (self.nodes, self.publishers) = ((0..nodes).map(node).collect(), nodes);
+        self.delays = (0..stations + nodes).map(|_| draw.time(1, 20)).collect();
+        // No publication expires within a run.
+        self.ttl = Some(Duration::from_secs(3600));
     }
 
     /// Gives most hosts the capability `batch`, and starts each subscription amid batches. On a
     /// backbone, all hosts need the capability.
     pub(super) fn add_batches(&mut self) {
         let draw = &mut Draw(rng(self.seed, "mesh batches"));
+        let backbone = self.has_backbone();
+        self.joins_publications = true;
         for plan in &mut self.stations {
-            plan.batches = self.backbone || !draw.once_in(8);
+            plan.batches = backbone || !draw.once_in(8);
             // An eighth of this must hold one anycast of each node, and batches lengthen them.
-            plan.ring_bytes = plan.ring_bytes.max(16_000);
+            plan.limits.ring_bytes = plan.limits.ring_bytes.max(16_000);
         }
         for plan in &mut self.nodes {
-            let least = if self.backbone {
+            let least = if backbone {
                 Batches::Accept
             } else {
                 Batches::Off
@@ -210,31 +97,19 @@ impl Scenario {
         }
         let node = draw.below(self.nodes.len());
         self.nodes[node].batches = Batches::Sign;
-        for (at, op) in self.acts.concat() {
+        for (when, op) in self.acts.concat() {
             let Op::Subscribe { filter, .. } = op else {
                 continue;
             };
             let (topic, one) = (filter % self.topics.count(), draw.once_in(8));
             let every = draw.of(&[10, 30, 150]);
-            let start = (at.as_micros() / 1000).saturating_sub(2 * every);
+            let start = (when.after.as_millis() as u64).saturating_sub(2 * every);
             let bursts = (0..8).flat_map(|n| {
                 let at = Instant::from_millis(start + n * every);
                 core::iter::repeat_n((at, Op::Publish { node, topic, one }), 1 + draw.below(3))
             });
-            self.acts.push(bursts.collect());
+            self.add(bursts);
         }
-    }
-
-    /// Whether the stations keep the realm of their backbone, and subscriptions start at its oldest
-    /// entry.
-    pub(super) fn has_history(&self) -> bool {
-        self.backbone && self.seed % 4 == 1
-    }
-
-    pub(super) fn has_small_limits(&self) -> bool {
-        self.stations
-            .iter()
-            .any(|plan| !plan.small_limits.is_empty())
     }
 
     /// Places most acts close to the start or end of a fault, where races are likely.
@@ -248,12 +123,12 @@ impl Scenario {
             } else {
                 near(draw, &moments)
             };
-            let fault = match self.backbone {
+            let fault = match self.has_backbone() {
                 true => self.backbone_fault(draw, at, focus),
                 false => self.fault(draw, at, focus),
             };
             moments.extend(fault.iter().map(|(at, _)| *at));
-            self.acts.push(fault);
+            self.add(fault);
         }
         let stable = draw.once_in(3);
         for index in 0..2 + draw.below(4) {
@@ -274,7 +149,7 @@ impl Scenario {
                 }
             }
             moments.extend(act.iter().map(|(at, _)| *at));
-            self.acts.push(act);
+            self.add(act);
         }
         for _ in 0..3 + draw.below(6) {
             let publish = Op::Publish {
@@ -284,7 +159,7 @@ impl Scenario {
             };
             let (start, every) = (near(draw, &moments), ms(draw.of(&[0, 7, 60, 400, 3000])));
             let times = (0..draw.of(&[1, 1, 3, 6, 12])).map(|n| start.saturating_add(every * n));
-            self.acts.push(times.map(|at| (at, publish)).collect());
+            self.add(times.map(|at| (at, publish)));
         }
     }
 
@@ -309,10 +184,10 @@ impl Scenario {
         };
         let (start, end) = match kind {
             0 => return alloc::vec![(at, Op::Cut(peers, draw.time(0, 20_000)))],
-            1..=4 => (Op::Degrade(peers, condition), Op::Heal(peers)),
+            1..=4 => degrade(peers, condition),
             5 => return alloc::vec![(at, Op::Cut(access, draw.time(0, 5000)))],
-            6..=8 => (Op::Degrade(access, condition), Op::Heal(access)),
-            9 | 10 => (Op::Crash(station), Op::Restart(station)),
+            6..=8 => degrade(access, condition),
+            9 | 10 => (Op::Crash(station, false), Op::Restart(station)),
             11 => (Op::Drain(station), Op::Restart(station)),
             12 => (Op::Suspend(station, draw.once_in(2)), Op::Wake(station)),
             _ => (Op::Remove(peers), Op::Add(peers)),
@@ -340,8 +215,8 @@ impl Scenario {
             5 => log(LogOp::Stall(station), LogOp::Continue(station)),
             6 => log(LogOp::StallFollower(station), LogOp::Continue(station)),
             7 | 8 => log(LogOp::Flaky(draw.of(&[5, 20, 40])), LogOp::Flaky(0)),
-            9..=11 => (Op::Degrade(access, condition(draw)), Op::Heal(access)),
-            12 | 13 => (Op::Crash(station), Op::Restart(station)),
+            9..=11 => degrade(access, condition(draw)),
+            12 | 13 => (Op::Crash(station, false), Op::Restart(station)),
             14 => (Op::Drain(station), Op::Restart(station)),
             _ => (Op::Suspend(station, draw.once_in(2)), Op::Wake(station)),
         };
@@ -358,6 +233,10 @@ impl Scenario {
         }
         act
     }
+}
+
+fn degrade(hosts: Pair, condition: Condition) -> (Op, Op) {
+    (Op::Set(hosts, condition), Op::Set(hosts, Condition::Normal))
 }
 
 fn condition(draw: &mut Draw) -> Condition {
@@ -378,14 +257,16 @@ fn log_change(draw: &mut Draw) -> Op {
     })
 }
 
-fn station(draw: &mut Draw, small: bool) -> StationPlan {
-    StationPlan {
-        small_limits: choose(if small { MESH } else { &[] }, &mut draw.0),
+fn station(draw: &mut Draw) -> StationPlan {
+    let mut plan = StationPlan {
         interest_interval: ms(draw.of(&[0, 50, 50, 500])),
         skew: draw.of(&[0, 0, -20_000, 20_000]),
-        batches: false,
-        ring_bytes: 4 << 20,
-    }
+        ..StationPlan::default()
+    };
+    let limits = &mut plan.limits;
+    (limits.peers, limits.topics) = (3, 8);
+    (limits.ring_items, limits.publication_bytes) = (1024, 900);
+    plan
 }
 
 fn node(draw: &mut Draw, index: usize, stations: usize, focus: Focus) -> NodePlan {

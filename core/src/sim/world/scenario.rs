@@ -1,0 +1,327 @@
+//! What a world consists of, and what happens to it.
+
+use alloc::vec::Vec;
+
+use crate::sim::Fault;
+use crate::sim::plan::Topics;
+use crate::store::Retention;
+use crate::{Batches, Duration, Instant, OnFull, StationLimits};
+
+#[derive(Debug)]
+pub(in crate::sim) struct Scenario {
+    pub(in crate::sim) seed: u64,
+    pub(in crate::sim) topics: Topics,
+    pub(in crate::sim) storage: Storage,
+    /// Whether the stations share a mesh name.
+    pub(in crate::sim) named: bool,
+    pub(in crate::sim) stations: Vec<StationPlan>,
+    pub(in crate::sim) nodes: Vec<NodePlan>,
+    /// How many of the first nodes publish. Any other node starts with its reader.
+    pub(in crate::sim) publishers: usize,
+    /// The readers that [`Op::StartReader`] starts. [`Op::Subscribe`] adds further ones.
+    pub(in crate::sim) readers: Vec<ReaderPlan>,
+    /// Each host's part of the one-way delay.
+    pub(in crate::sim) delays: Vec<Duration>,
+    pub(in crate::sim) resend_for: Option<Duration>,
+    /// The life of a publication, if it is not the default.
+    pub(in crate::sim) ttl: Option<Duration>,
+    /// Whether the publications of one instant reach the client together, even from several acts.
+    pub(in crate::sim) joins_publications: bool,
+    /// Whether the stations have limits that lose publications.
+    pub(in crate::sim) has_small_limits: bool,
+    /// Whether entries of a kept realm can age out during the run.
+    pub(in crate::sim) forgets: bool,
+    /// The number of rounds that end with [`Op::Settle`].
+    pub(in crate::sim) rounds: usize,
+    /// The shrinker keeps or omits the operations of an act together.
+    pub(in crate::sim) acts: Vec<Vec<(When, Op)>>,
+}
+
+impl Scenario {
+    /// A scenario without hosts.
+    pub(in crate::sim) fn new(seed: u64, topics: Topics, storage: Storage) -> Self {
+        Self {
+            seed,
+            topics,
+            storage,
+            named: true,
+            stations: Vec::new(),
+            nodes: Vec::new(),
+            publishers: 0,
+            readers: Vec::new(),
+            delays: Vec::new(),
+            resend_for: None,
+            ttl: None,
+            joins_publications: false,
+            has_small_limits: false,
+            forgets: false,
+            rounds: 0,
+            acts: Vec::new(),
+        }
+    }
+
+    pub(in crate::sim) fn add<T: Into<When>>(&mut self, act: impl IntoIterator<Item = (T, Op)>) {
+        let act = act.into_iter().map(|(when, op)| (when.into(), op));
+        self.acts.push(act.collect());
+    }
+
+    /// The operations of the chosen acts and the ends of the rounds, in order of time.
+    pub(super) fn timeline(&self, is_chosen: impl Fn(usize) -> bool) -> Vec<(When, Op)> {
+        let ends = (0..self.rounds).map(|round| ((round, SETTLED).into(), Op::Settle));
+        let acts = (0..self.acts.len()).filter(|act| is_chosen(*act));
+        let mut ops: Vec<_> = ends
+            .chain(acts.flat_map(|act| self.acts[act].clone()))
+            .collect();
+        ops.sort_by_key(|(when, _)| *when);
+        ops
+    }
+
+    pub(in crate::sim) fn host(&self, node: usize) -> usize {
+        self.stations.len() + node
+    }
+
+    pub(in crate::sim) fn is_kept(&self) -> bool {
+        matches!(self.storage, Storage::Kept(_))
+    }
+
+    pub(in crate::sim) fn has_backbone(&self) -> bool {
+        matches!(self.storage, Storage::Backbone { .. })
+    }
+
+    pub(in crate::sim) fn has_backbone_history(&self) -> bool {
+        matches!(self.storage, Storage::Backbone { history: true })
+    }
+}
+
+/// Where the stations hold the realm.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::sim) enum Storage {
+    /// In memory. The stations are peers.
+    Memory,
+    /// Each on a disk of its own. The stations are peers.
+    Kept(Retention),
+    /// In one external log. With `history`, subscriptions start at its oldest entry.
+    Backbone { history: bool },
+}
+
+#[derive(Debug)]
+pub(in crate::sim) struct StationPlan {
+    pub(in crate::sim) interest_interval: Duration,
+    /// The offset of the wall clock, in milliseconds.
+    pub(in crate::sim) skew: i64,
+    pub(in crate::sim) batches: bool,
+    /// The longest time that a disk takes for a request.
+    pub(in crate::sim) store_ms: u64,
+    pub(in crate::sim) store_work: u64,
+    pub(in crate::sim) limits: StationLimits,
+}
+
+impl Default for StationPlan {
+    fn default() -> Self {
+        Self {
+            interest_interval: Duration::from_millis(50),
+            skew: 0,
+            batches: false,
+            store_ms: 0,
+            store_work: 1,
+            limits: StationLimits {
+                links: 32,
+                dedup_entries: 1 << 14,
+                publishers: 16,
+                ring_bytes: 4 << 20,
+                ..StationLimits::default()
+            },
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(in crate::sim) struct NodePlan {
+    pub(in crate::sim) stations: Vec<usize>,
+    pub(in crate::sim) replication: usize,
+    pub(in crate::sim) batches: Batches,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(in crate::sim) struct ReaderPlan {
+    pub(in crate::sim) node: usize,
+    pub(in crate::sim) filter: u8,
+    pub(in crate::sim) wants: Wants,
+    /// `None` for a reader that takes every item at once, and saves no checkpoints.
+    pub(in crate::sim) queue: Option<Queue>,
+}
+
+/// The history that a reader asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::sim) enum Wants {
+    Nothing,
+    Now,
+    Last,
+    Oldest,
+    /// Everything since this many milliseconds after the start of the run.
+    Since(u64),
+}
+
+/// The queue of a reader that works through its items.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::sim) struct Queue {
+    pub(in crate::sim) on_full: OnFull,
+    pub(in crate::sim) capacity: usize,
+    /// The time that the reader spends on each item.
+    pub(in crate::sim) item_time: Duration,
+}
+
+/// A moment in a round. The next round begins when the publishers have all their outcomes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(in crate::sim) struct When {
+    round: usize,
+    pub(in crate::sim) after: Duration,
+}
+
+/// The millisecond of a round at which the publishers have all their outcomes.
+pub(in crate::sim) const SETTLED: u64 = u64::MAX;
+
+impl When {
+    pub(super) fn is_settled(self) -> bool {
+        self == (self.round, SETTLED).into()
+    }
+}
+
+/// A round, and the milliseconds since its start.
+impl From<(usize, u64)> for When {
+    fn from((round, millis): (usize, u64)) -> Self {
+        let after = Duration::from_millis(millis);
+        Self { round, after }
+    }
+}
+
+/// A moment in the first round.
+impl From<Instant> for When {
+    fn from(at: Instant) -> Self {
+        let after = at.saturating_since(Instant::ORIGIN);
+        Self { round: 0, after }
+    }
+}
+
+/// Two hosts. Stations have the first indices, and nodes follow.
+pub(in crate::sim) type Pair = [usize; 2];
+
+/// An operation, the start of a fault, or its end.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::sim) enum Op {
+    Publish {
+        node: usize,
+        topic: u8,
+        one: bool,
+    },
+    Burst {
+        node: usize,
+        topic: u8,
+        count: u8,
+    },
+    Subscribe {
+        node: usize,
+        filter: u8,
+    },
+    Unsubscribe {
+        node: usize,
+        filter: u8,
+    },
+    /// Starts the node of a reader if it is down, and subscribes from the last checkpoint.
+    StartReader(usize),
+    Checkpoint(usize),
+    KillReader(usize),
+    /// Restarts a node that has nothing unsettled.
+    RestartPublisher(usize),
+    Set(Pair, Condition),
+    /// Cuts a link. The second host notices after the delay.
+    Cut(Pair, Duration),
+    /// Suspends a host. The flag stops its monotonic clock.
+    Suspend(usize, bool),
+    Wake(usize),
+    /// Lets time pass while every host is suspended. The flag stops their monotonic clocks.
+    Pass(Duration, bool),
+    /// Waits until the publishers have all their outcomes.
+    Settle,
+    /// Stops a station. The flag says whether the commit that is under way reaches its disk.
+    Crash(usize, bool),
+    Drain(usize),
+    Restart(usize),
+    /// The first station removes the second from its peers.
+    Remove(Pair),
+    Add(Pair),
+    Disk(usize, DiskOp),
+    Log(LogOp),
+}
+
+/// The state of the network between two hosts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::sim) enum Condition {
+    Normal,
+    /// Bytes wait in both directions.
+    Partitioned,
+    /// Bytes to the second host wait.
+    OneWay,
+    /// The link is cut, and dials fail.
+    Unreachable,
+    /// The rate is low, and the socket buffer is small.
+    Slow,
+}
+
+/// A fault of a station's disk, or its end.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::sim) enum DiskOp {
+    Full(bool),
+    BackUp,
+    /// Replaces the contents with the backup, and restarts the station.
+    Restore,
+}
+
+/// A fault of the external log, or its end.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::sim) enum LogOp {
+    /// The log neither answers a station nor sends it entries.
+    Stall(usize),
+    /// The log answers a station's requests, but sends it no entries.
+    StallFollower(usize),
+    Continue(usize),
+    /// Sets the chance of random faults, in percent.
+    Flaky(u64),
+    LoseFollower(usize),
+    /// Discards all but this many entries.
+    AgeOut(u64),
+    /// Loses this many of the latest entries, and reuses their numbers.
+    RollBack(u64),
+}
+
+impl Op {
+    /// The fault that begins with this operation, in a world with this many stations.
+    pub(super) fn fault(self, stations: usize) -> Option<Fault> {
+        Some(match self {
+            Self::Unsubscribe { .. } => Fault::Unsubscribe,
+            Self::Checkpoint(_) => Fault::Commit,
+            Self::KillReader(_) | Self::RestartPublisher(_) => Fault::CrashForgetful,
+            Self::Set(_, Condition::Normal) => return None,
+            Self::Set(_, Condition::Slow) => Fault::SlowLink,
+            Self::Set([_, host], Condition::Unreachable) if host >= stations => Fault::DialRefused,
+            Self::Set([_, host], _) if host >= stations => Fault::Partition,
+            Self::Set(_, Condition::OneWay) => Fault::PeerPartitionOneWay,
+            Self::Set(..) => Fault::PeerPartition,
+            Self::Cut(..) => Fault::CutHalf,
+            Self::Suspend(host, _) if host < stations => Fault::SleepStation,
+            Self::Suspend(_, true) => Fault::SleepNodeStands,
+            Self::Suspend(_, false) => Fault::SleepNodeRuns,
+            Self::Pass(..) => Fault::LongAbsence,
+            Self::Crash(..) => Fault::CrashStation,
+            Self::Drain(_) => Fault::Drain,
+            Self::Remove(_) => Fault::PeerRemoved,
+            Self::Disk(_, DiskOp::Restore) => Fault::BackupRestored,
+            Self::Log(LogOp::Stall(_) | LogOp::StallFollower(_)) => Fault::LogStalled,
+            Self::Log(LogOp::Flaky(1..)) => Fault::LogFlaky,
+            Self::Log(LogOp::LoseFollower(_)) => Fault::LogFollowerLost,
+            Self::Log(LogOp::AgeOut(_)) => Fault::LogAgedOut,
+            Self::Log(LogOp::RollBack(_)) => Fault::LogRolledBack,
+            _ => return None,
+        })
+    }
+}
