@@ -327,9 +327,9 @@ fn a_publication_is_not_handed_to_a_link_that_could_not_read_it() {
         }
     }
     let now = at(2000);
-    let narrow = signer(100);
-    let mut far = Far::answering_with(&mut node.client, now, narrow, StationRef(0), 1024);
-    far.shake_hands(&mut node.client, now);
+    let mut far = Far::answer_as(&mut node.client, now, signer(100), StationRef(0), |link| {
+        link.max_frame = 1024;
+    });
     let written = far.types(&mut node.client, now);
     assert_eq!(written, ["subscribe 1"], "it would have ended the link");
 }

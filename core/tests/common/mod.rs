@@ -1,4 +1,4 @@
-//! A test peer that completes a valid handshake and can then send arbitrary bytes.
+//! The scripted peer of all tests, which completes a valid handshake and can then send any bytes.
 
 #![allow(
     dead_code,
@@ -154,41 +154,80 @@ pub struct Far {
 }
 
 impl Far {
-    /// Dials a station; the handshake has not begun.
-    pub fn new(station: &mut Station, now: Now, signer: impl Signer + 'static) -> Self {
-        Self::new_with(station, now, signer, wire::DEFAULT_MAX_FRAME)
-    }
-
-    fn new_with(
-        station: &mut Station,
+    /// Brings a link up without beginning the handshake. With `dialled`, the peer is a station that
+    /// answers the machine's dial. Otherwise it is a node that dials the machine.
+    pub fn connect(
+        machine: &mut dyn Machine,
         now: Now,
         signer: impl Signer + 'static,
-        max_frame: u32,
+        dialled: Option<StationRef>,
+        adjust: impl FnOnce(&mut LinkSettings),
     ) -> Self {
-        let up = LinkEvent::Up {
-            dialled: None,
-            binding: Binding::Local,
+        let (binding, role) = (
+            Binding::Local,
+            dialled.map_or(Role::Node, |_| Role::Station),
+        );
+        let mut settings = LinkSettings::new(signer.profile(), signer.public_key(), role);
+        settings.allow_local = true;
+        adjust(&mut settings);
+        let link = match dialled {
+            Some(_) => Link::accept(now.mono, settings, binding, [8; 32]),
+            None => Link::dial(now.mono, settings, None, binding, [9; 32]),
         };
-        let id = station.handle_link(now, up).expect("room for a link");
-        let settings = LinkSettings {
-            allow_local: true,
-            max_frame,
-            ..LinkSettings::new(signer.profile(), signer.public_key(), Role::Node)
-        };
-        let link = Link::dial(now.mono, settings, None, Binding::Local, [9; 32]);
-        Self::over(id, link.expect("local links are allowed"), signer)
-    }
-
-    fn over(id: LinkId, link: Link, signer: impl Signer + 'static) -> Self {
+        let id = machine.handle_link(now, LinkEvent::Up { dialled, binding });
         Self {
-            id,
-            link,
+            id: id.expect("the machine takes the link"),
+            link: link.expect("local links are allowed"),
             signer: Box::new(signer),
             unread: Vec::new(),
             partial: BytesMut::new(),
             answers: true,
             accepted: Vec::new(),
         }
+    }
+
+    /// Dials a station; the handshake has not begun.
+    pub fn new(station: &mut Station, now: Now, signer: impl Signer + 'static) -> Self {
+        Self::connect(station, now, signer, None, |_| {})
+    }
+
+    /// Dials a station and completes the handshake.
+    pub fn dial(station: &mut Station, now: Now, signer: impl Signer + 'static) -> Self {
+        Self::dial_as(station, now, signer, |_| {})
+    }
+
+    /// Like `dial`, with adjusted settings.
+    pub fn dial_as(
+        station: &mut Station,
+        now: Now,
+        signer: impl Signer + 'static,
+        adjust: impl FnOnce(&mut LinkSettings),
+    ) -> Self {
+        let mut far = Self::connect(station, now, signer, None, adjust);
+        far.shake_hands(station, now);
+        far
+    }
+
+    /// Like `dial`, for a node with these capabilities.
+    pub fn dial_with(
+        station: &mut Station,
+        now: Now,
+        key: impl Signer + 'static,
+        bits: u64,
+    ) -> Self {
+        Self::dial_as(station, now, key, |link| link.capabilities = bits)
+    }
+
+    /// Like `dial`, with a custom `max_frame`.
+    pub fn reading(station: &mut Station, now: Now, key: impl Signer + 'static, max: u32) -> Self {
+        Self::dial_as(station, now, key, |link| link.max_frame = max)
+    }
+
+    /// Like `dial`, for one of the station's peers.
+    pub fn peer(station: &mut Station, now: Now, signer: impl Signer + 'static) -> Self {
+        Self::dial_as(station, now, signer, |link| {
+            (link.role, link.capabilities) = (Role::Station, 3);
+        })
     }
 
     /// Answers a client's dial; the handshake has not begun.
@@ -198,114 +237,7 @@ impl Far {
         signer: impl Signer + 'static,
         station: StationRef,
     ) -> Self {
-        Self::answering_with(client, now, signer, station, wire::DEFAULT_MAX_FRAME)
-    }
-
-    /// Like `answering`, with a custom `max_frame`.
-    pub fn answering_with(
-        client: &mut Client,
-        now: Now,
-        signer: impl Signer + 'static,
-        station: StationRef,
-        max_frame: u32,
-    ) -> Self {
-        let up = LinkEvent::Up {
-            dialled: Some(station),
-            binding: Binding::Local,
-        };
-        let id = client.handle_link(now, up).expect("it was dialled");
-        let settings = LinkSettings {
-            allow_local: true,
-            max_frame,
-            ..LinkSettings::new(signer.profile(), signer.public_key(), Role::Station)
-        };
-        let link = Link::accept(now.mono, settings, Binding::Local, [8; 32]);
-        Self::over(id, link.expect("local links are allowed"), signer)
-    }
-
-    /// Accepts a client's dial as a member of `mesh` and completes the handshake.
-    pub fn answer_in(
-        client: &mut Client,
-        now: Now,
-        signer: impl Signer + 'static,
-        station: StationRef,
-        mesh: [u8; 32],
-    ) -> Self {
-        Self::answer_as(client, now, signer, station, |settings| {
-            settings.mesh = Some(mesh)
-        })
-    }
-
-    /// Accepts a client's dial with adjusted settings and completes the handshake.
-    pub fn answer_as(
-        client: &mut Client,
-        now: Now,
-        signer: impl Signer + 'static,
-        station: StationRef,
-        adjust: impl FnOnce(&mut LinkSettings),
-    ) -> Self {
-        let mut far = Self::answering(client, now, signer, station);
-        let mut settings = LinkSettings {
-            allow_local: true,
-            ..LinkSettings::new(far.signer.profile(), far.signer.public_key(), Role::Station)
-        };
-        adjust(&mut settings);
-        let link = Link::accept(now.mono, settings, Binding::Local, [8; 32]);
-        far.link = link.expect("local links are allowed");
-        far.shake_hands(client, now);
-        far
-    }
-
-    /// Dials a station and completes the handshake.
-    pub fn dial(station: &mut Station, now: Now, signer: impl Signer + 'static) -> Self {
-        let mut far = Self::new(station, now, signer);
-        far.shake_hands(station, now);
-        far
-    }
-
-    /// Dials a station as one of its peers and completes the handshake.
-    pub fn peer(station: &mut Station, now: Now, signer: impl Signer + 'static) -> Self {
-        let settings = LinkSettings {
-            allow_local: true,
-            capabilities: 3,
-            ..LinkSettings::new(signer.profile(), signer.public_key(), Role::Station)
-        };
-        let mut far = Self::new(station, now, signer);
-        let link = Link::dial(now.mono, settings, None, Binding::Local, [9; 32]);
-        far.link = link.expect("local links are allowed");
-        far.shake_hands(station, now);
-        far
-    }
-
-    /// Like `dial`, for a node with these capabilities.
-    pub fn dial_with(
-        station: &mut Station,
-        now: Now,
-        signer: impl Signer + 'static,
-        capabilities: u64,
-    ) -> Self {
-        let mut far = Self::new(station, now, signer);
-        let settings = LinkSettings {
-            allow_local: true,
-            capabilities,
-            ..LinkSettings::new(far.signer.profile(), far.signer.public_key(), Role::Node)
-        };
-        let link = Link::dial(now.mono, settings, None, Binding::Local, [9; 32]);
-        far.link = link.expect("local links are allowed");
-        far.shake_hands(station, now);
-        far
-    }
-
-    /// Like `dial`, with a custom `max_frame`.
-    pub fn reading(
-        station: &mut Station,
-        now: Now,
-        signer: impl Signer + 'static,
-        max_frame: u32,
-    ) -> Self {
-        let mut far = Self::new_with(station, now, signer, max_frame);
-        far.shake_hands(station, now);
-        far
+        Self::connect(client, now, signer, Some(station), |_| {})
     }
 
     /// Accepts a client's dial and completes the handshake.
@@ -315,7 +247,18 @@ impl Far {
         signer: impl Signer + 'static,
         station: StationRef,
     ) -> Self {
-        let mut far = Self::answering(client, now, signer, station);
+        Self::answer_as(client, now, signer, station, |_| {})
+    }
+
+    /// Like `answer`, with adjusted settings.
+    pub fn answer_as(
+        client: &mut Client,
+        now: Now,
+        signer: impl Signer + 'static,
+        station: StationRef,
+        adjust: impl FnOnce(&mut LinkSettings),
+    ) -> Self {
+        let mut far = Self::connect(client, now, signer, Some(station), adjust);
         far.shake_hands(client, now);
         far
     }

@@ -1,64 +1,30 @@
 //! The client ends its link to a station that stalls in any state.
 
-use bytes::BytesMut;
 use tidings::code::CloseReason;
-use tidings::crypto::Signer;
-use tidings::link::{Link, LinkSettings, Step};
-use tidings::pump::LinkIo;
-use tidings::sim::{START, entropy, fake_signer};
-use tidings::wire::{Role, Split, next_frame};
 use tidings::{
-    Action, Binding, Client, ClientConfig, Duration, Instant, Intake, LinkEvent, LinkId, Now,
-    OnFull, RealmId, Seed, Sources, StationRef, Subscribe, Turn,
+    Action, Client, ClientConfig, Duration, Intake, LinkEvent, Now, OnFull, RealmId, Sources,
+    StationRef, Subscribe, Turn,
 };
 
-use crate::common;
+use crate::common::{self, Far};
 
-/// A scripted station.
+/// A client whose station answers nothing by itself.
 struct SilentStation {
     client: Client,
     now: Now,
-    io: LinkIo,
-    there: Link,
-    input: BytesMut,
+    far: Far,
 }
 
 impl SilentStation {
     fn new() -> Self {
-        let now = Now::new(Instant::ORIGIN, START);
-        let config = ClientConfig::new(fake_signer(1))
-            .allow_local(true)
-            .station(None);
-        let config = config.build().expect("valid");
-        let mut client = Client::new(config, Seed::new([1; 32]), entropy(1), now);
-        assert!(matches!(
-            client.poll_action(),
-            Some(Action::Dial {
-                station: StationRef(0)
-            })
-        ));
-        let up = LinkEvent::Up {
-            dialled: Some(StationRef(0)),
-            binding: Binding::Local,
-        };
-        let link = client.handle_link(now, up).expect("dialled");
-        let signer = fake_signer(2);
-        let settings = LinkSettings {
-            allow_local: true,
-            ..LinkSettings::new(signer.profile(), signer.public_key(), Role::Station)
-        };
-        let there = Link::accept(now.mono, settings, Binding::Local, [7; 32]).expect("local");
-        Self {
-            client,
-            now,
-            io: LinkIo::new(link),
-            there,
-            input: BytesMut::new(),
-        }
-    }
-
-    fn link(&self) -> LinkId {
-        self.io.link()
+        let (now, station) = (common::at(0), StationRef(0));
+        let mut client = common::probing_client(ClientConfig::new(common::signer(1)).station(None));
+        assert!(
+            matches!(client.poll_action(), Some(Action::Dial { station: to }) if to == station)
+        );
+        let mut far = Far::answering(&mut client, now, common::signer(2), station);
+        far.answers = false;
+        Self { client, now, far }
     }
 
     fn wait(&mut self, time: Duration) {
@@ -66,89 +32,42 @@ impl SilentStation {
         let wall = self.now.wall.saturating_add(time.as_millis() as u64);
         self.now = Now::new(mono, wall);
         while self.client.handle_timeout(self.now) == Turn::More {}
-        assert!(
-            self.client
-                .poll_timeout()
-                .is_none_or(|at| at > self.now.mono)
-        );
+        assert!(self.client.poll_timeout().is_none_or(|at| at > mono));
     }
 
-    /// Moves bytes both ways, answering the handshake and nothing else.
-    fn shake_hands(&mut self) {
-        for _ in 0..4 {
-            self.read_client();
-            let mut out = Vec::new();
-            while self.there.poll_transmit(&mut out) {}
-            self.io.input().extend_from_slice(&out);
-            let _intake = self
-                .io
-                .handle_read(&mut self.client, self.now)
-                .expect("well formed");
-        }
-        assert!(self.there.is_up());
-    }
-
-    fn read_client(&mut self) {
-        while self.io.fill(&mut self.client) {
-            let mut slices: [&[u8]; 8] = [&[]; 8];
-            let count = self.io.chunks(&mut slices);
-            let bytes = slices[..count].concat();
-            self.io.wrote(&mut self.client, self.now, bytes.len());
-            self.input.extend_from_slice(&bytes);
-        }
-        while let Ok(Split::Frame { body, taken }) = next_frame(&self.input, 4096) {
-            if !self.there.is_up() {
-                let signer = fake_signer(2);
-                let step = self
-                    .there
-                    .handle_frame(self.now, body, &signer)
-                    .expect("a good client");
-                if let Step::Verified(_) = step {
-                    self.there.admit(&signer).expect("waits for it");
-                }
-            }
-            let _frame = self.input.split_to(taken);
-        }
-    }
-
-    /// The reason of the `Close` of its link, if there was one.
-    fn closed(&mut self) -> Option<CloseReason> {
-        let link = self.link();
-        std::iter::from_fn(|| self.client.poll_action()).find_map(|action| match action {
-            Action::Close {
-                link: closed,
-                reason,
-            } if closed == link => Some(reason),
-            _ => None,
-        })
+    /// The reasons for which the client has closed its link.
+    fn closed(&mut self) -> Vec<CloseReason> {
+        let mut closed = common::closed(&mut self.client);
+        closed.retain(|(link, _)| *link == self.far.id);
+        closed.into_iter().map(|(_, reason)| reason).collect()
     }
 }
 
 #[test]
 fn a_handshake_times_out_after_thirty_seconds() {
     let mut silent = SilentStation::new();
-    silent.read_client();
+    silent.far.read(&mut silent.client, silent.now);
     silent.wait(Duration::from_millis(29_999));
-    assert_eq!(silent.closed(), None);
+    assert_eq!(silent.closed(), []);
     silent.wait(Duration::from_millis(1));
-    assert_eq!(silent.closed(), Some(CloseReason::HandshakeTimeout));
+    assert_eq!(silent.closed(), [CloseReason::HandshakeTimeout]);
 }
 
 #[test]
 fn a_subscription_that_is_not_answered_in_thirty_seconds_ends_the_link() {
     let mut silent = SilentStation::new();
-    silent.shake_hands();
+    silent.far.shake_hands(&mut silent.client, silent.now);
     let realm = RealmId::of_name("weather");
     let request = Subscribe::new(realm, "weather/a", Sources::Open);
     silent
         .client
         .subscribe(silent.now, request)
         .expect("accepted here");
-    silent.read_client();
+    silent.far.read(&mut silent.client, silent.now);
     silent.wait(Duration::from_millis(29_999));
-    assert_eq!(silent.closed(), None);
+    assert_eq!(silent.closed(), []);
     silent.wait(Duration::from_millis(1));
-    assert_eq!(silent.closed(), Some(CloseReason::LivenessLost));
+    assert_eq!(silent.closed(), [CloseReason::LivenessLost]);
 }
 
 /// Time in which the client does not read extends the deadline, even if the pause has ended.
@@ -157,7 +76,7 @@ fn the_thirty_seconds_of_a_subscription_stand_still_while_its_link_is_not_read()
     let (publisher, now) = (common::signer(1), common::at(0));
     let config = ClientConfig::new(common::signer(2)).station(None);
     let mut client = common::probing_client(config);
-    let far = &mut common::Far::answer(&mut client, now, common::signer(101), StationRef(0));
+    let far = &mut Far::answer(&mut client, now, common::signer(101), StationRef(0));
     let request = Subscribe::new(common::realm(), common::TOPIC, Sources::Open);
     let request = request.on_full(OnFull::Pause).queue_capacity(1);
     let stream = client.subscribe(now, request).expect("accepted here");
@@ -183,7 +102,7 @@ fn the_thirty_seconds_of_a_subscription_stand_still_while_its_link_is_not_read()
 fn a_station_that_went_is_dialled_again_with_growing_waits_up_to_thirty_seconds() {
     let mut silent = SilentStation::new();
     let down = LinkEvent::Down {
-        link: silent.link(),
+        link: silent.far.id,
         reason: CloseReason::Io,
     };
     silent
