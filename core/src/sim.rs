@@ -61,7 +61,7 @@ pub use self::external_log::{ExternalLog, LogDriver};
 #[doc(hidden)]
 pub use self::membership::Deployment;
 #[doc(hidden)]
-pub use self::net::{Net, START, entropy};
+pub use self::net::{Net, START, Tap, entropy};
 pub use self::plan::Fault;
 pub use self::report::{Broken, Outcomes, Tally};
 pub use self::sabotage::Sabotage;

@@ -7,9 +7,10 @@ mod conditions;
 mod host;
 mod io;
 mod suspend;
+mod tap;
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BinaryHeap};
+use alloc::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
@@ -32,6 +33,7 @@ use crate::{
     Outcome, Ready, Seed, Station, StationConfig, SubscriptionId, Ticket, Turn, soonest,
 };
 pub(super) use host::{Host, Kind};
+pub use tap::Tap;
 
 /// The number of `handle_timeout` calls at one instant that counts as a busy loop.
 const BUSY_LOOP: usize = 10_000;
@@ -110,7 +112,10 @@ pub struct Net {
     due: BinaryHeap<Reverse<Due>>,
     cut_at: usize,
     trace: Hash,
-    failed_input: u64,
+    /// Faults by hand, and what the hosts have reported.
+    pub tap: Tap,
+    /// The connection and side of each writer that the tap has stalled.
+    stalled_writers: BTreeSet<(usize, usize)>,
     /// A machine whose deadlines make no progress.
     pub(super) stuck: Option<(usize, &'static str)>,
     /// Whether forged copies precede some batch-signed events.
@@ -149,7 +154,8 @@ impl Net {
             due: BinaryHeap::new(),
             cut_at: usize::MAX,
             trace: Hash::default(),
-            failed_input: 0,
+            tap: Tap::default(),
+            stalled_writers: BTreeSet::new(),
             stuck: None,
             forges: false,
             saboteur: Saboteur::default(),
@@ -247,8 +253,11 @@ impl Net {
         self.stations.len() - 1
     }
 
-    /// Starts a station that is not running.
-    pub(super) fn start_station(&mut self, index: usize, config: StationConfig, run: u8) {
+    /// Starts a station that is not running. `run` selects its entropy.
+    ///
+    /// # Panics
+    /// If the configuration is invalid.
+    pub fn start_station(&mut self, index: usize, config: StationConfig, run: u8) {
         let (seed, entropy) = self.seeds(1, index, run);
         let host = self.stations[index];
         let config = config
@@ -328,6 +337,14 @@ impl Net {
         }
     }
 
+    /// Returns a station that runs and is not scripted.
+    pub fn running_station(&self, station: usize) -> Option<&Station> {
+        match &self.hosts[self.stations[station]].kind {
+            Some(Kind::Station(station)) => Some(station),
+            _ => None,
+        }
+    }
+
     /// Returns a scripted station, to change its script or restart it.
     ///
     /// # Panics
@@ -385,7 +402,7 @@ impl Net {
 
     /// Returns how many links were closed because of protocol errors.
     pub fn faults(&self) -> u64 {
-        self.failed_input
+        self.tap.errors.len() as u64
     }
 
     /// Returns a hash of all bytes written and all outcomes so far.
@@ -405,9 +422,15 @@ impl Net {
         }
     }
 
+    /// Advances the clocks to `time` without running anything. What was due then runs late.
+    pub fn skip_to(&mut self, time: Instant) {
+        self.now = self.now.max(time);
+    }
+
     /// Advances to the next event and runs it. If none is due by `until`, advances to `until` and
     /// returns false.
-    pub(super) fn step(&mut self, until: Instant) -> bool {
+    pub fn step(&mut self, until: Instant) -> bool {
+        self.retry_stalled_writers();
         self.flush_all();
         if !self.seen.is_empty() {
             // The observer must process these before time advances.
@@ -555,10 +578,10 @@ impl Net {
                     });
                 }
             }
+            Action::Report(report) => self.tap.reports.push((index, report.reason)),
             Action::Ready(Ready::Call(_) | Ready::Service(_))
             | Action::Keys { .. }
-            | Action::Progress { .. }
-            | Action::Report(_) => {}
+            | Action::Progress { .. } => {}
         }
     }
 }

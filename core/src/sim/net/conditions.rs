@@ -85,7 +85,7 @@ impl Net {
     }
 
     /// Cuts a link. Each host notices after its delay in `after`.
-    pub(in crate::sim) fn cut_hosts(&mut self, hosts: [usize; 2], after: [Duration; 2]) {
+    pub fn cut_hosts(&mut self, hosts: [usize; 2], after: [Duration; 2]) {
         for index in self.between_hosts(hosts) {
             let conn = &mut self.connections[index];
             conn.lost = true;

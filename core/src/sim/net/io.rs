@@ -200,6 +200,7 @@ impl Net {
         let (here, there) = (self.now_of(hosts[CLIENT]), self.now_of(hosts[STATION]));
         let open =
             awake[STATION] && !model.partitioned && model.blocked_to.is_none() && !model.refuses;
+        let open = open && !self.tap.separates(hosts);
         let listener = self.hosts[hosts[STATION]].machine().filter(|_| open);
         let accepted = listener.and_then(|station| station.handle_link(there, up(None)).ok());
         let dialler = &mut self.hosts[hosts[CLIENT]];
@@ -303,10 +304,20 @@ impl Net {
         self.write(index, side);
     }
 
+    pub(super) fn retry_stalled_writers(&mut self) {
+        for (index, side) in core::mem::take(&mut self.stalled_writers) {
+            self.write_again(index, side);
+        }
+    }
+
     fn write_all(&mut self, index: usize, side: usize, budget: usize) {
         let conn = &self.connections[index];
         let model = self.model_of(conn).towards(conn.hosts[1 - side]);
         let writer = conn.hosts[side];
+        if self.tap.stalled.contains(&(writer, conn.hosts[1 - side])) {
+            self.stalled_writers.insert((index, side));
+            return;
+        }
         loop {
             self.observe_decisions(writer);
             let Connection {
@@ -346,6 +357,9 @@ impl Net {
             self.trace.bytes(&bytes);
             io.wrote(machine, now, bytes.len());
             host.dirty = true;
+            if let Some(rewrite) = self.tap.rewrites.get(&writer) {
+                bytes = rewrite(&bytes);
+            }
             if let Some((topics, profile)) = &self.watch {
                 let since = pipe.behind.unwrap_or(self.now);
                 let (mut at, mut run) = (0, Run::default());
@@ -499,7 +513,7 @@ impl Net {
         host.inputs += 1;
         let unblocked = core::mem::take(&mut pipe.blocked);
         if let Some(error) = failed {
-            self.failed_input += 1;
+            self.tap.errors.push(error);
             if self.watch.is_some() {
                 self.seen.push(Observation::Fault {
                     conn: index,

@@ -1,15 +1,13 @@
-//! Stations and nodes on an instant network whose routes can be cut or stalled.
+//! A mesh and its nodes on an instant [`Net`], with shorthands for the tests.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut, Index, IndexMut};
 
-use bytes::BytesMut;
 use tidings::code::CloseReason;
-use tidings::pump::Machine;
-use tidings::sim::entropy;
+use tidings::sim::{Net, Tap};
 use tidings::{
-    Action, Batches, Binding, Client, ClientConfig, Intake, Item, LinkEvent, LinkId, NodeId,
-    Notice, Now, Outcome, Publish, Ready, Seed, Sources, Station, StationConfig, StationLimits,
-    StationRef, Subscribe, SubscriptionId,
+    Batches, Client, ClientConfig, Duration, Item, NodeId, Notice, Now, Outcome, Publish, Sources,
+    Station, StationConfig, StationLimits, Subscribe, SubscriptionId,
 };
 
 use super::store::Store;
@@ -17,10 +15,6 @@ use crate::common::{TOPIC, at, counter, id_of, items, realm, signer, words};
 
 /// A node and one of its subscriptions.
 pub(crate) type Reader = (usize, SubscriptionId);
-/// A host and one of its links. Hosts are numbered stations first.
-type End = (usize, LinkId);
-/// Maps whole frames to the bytes that are sent instead.
-type Rewrite = Box<dyn Fn(&[u8]) -> Vec<u8>>;
 
 pub(crate) fn id(host: usize) -> NodeId {
     id_of(&signer(host as u64))
@@ -37,33 +31,59 @@ pub(crate) fn member(host: usize, stations: usize) -> StationConfig {
     (0..stations).map(id).fold(config, StationConfig::peer)
 }
 
-/// One direction of a connection.
-struct Pipe {
-    to: End,
-    bytes: BytesMut,
-    ready: bool,
-    paused: bool,
+/// The network, indexed by its stations.
+pub(crate) struct Stations {
+    net: Net,
+    count: usize,
 }
 
-#[derive(Default)]
+impl Stations {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Station> {
+        (0..self.count).map(|station| &self[station])
+    }
+}
+
+impl Index<usize> for Stations {
+    type Output = Station;
+
+    fn index(&self, station: usize) -> &Station {
+        self.net.running_station(station).expect("it runs")
+    }
+}
+
+impl IndexMut<usize> for Stations {
+    fn index_mut(&mut self, station: usize) -> &mut Station {
+        self.net.at_station(station)
+    }
+}
+
+/// Hosts are numbered stations first. The fields of the network's [`Tap`] are also its own.
 pub(crate) struct MeshNet {
     pub(crate) ms: u64,
-    pub(crate) stations: Vec<Station>,
-    pub(crate) nodes: BTreeMap<usize, (Client, Vec<usize>)>,
-    pipes: BTreeMap<End, Pipe>,
-    /// Directions in which nothing is written, and between which dials fail.
-    pub(crate) stalled: BTreeSet<(usize, usize)>,
+    pub(crate) stations: Stations,
+    nodes: usize,
     pub(crate) outcomes: Vec<Outcome>,
-    pub(crate) reports: Vec<(usize, &'static str)>,
     /// The setting of new nodes.
     pub(crate) batches: Batches,
-    /// Hosts whose output is altered.
-    pub(crate) rewrites: BTreeMap<usize, Rewrite>,
     /// The most bytes that a socket takes before its peer reads.
     pub(crate) socket_bytes: Option<usize>,
     /// The stores of the stations that keep the realm.
     pub(crate) stores: BTreeMap<usize, Store>,
-    starts: u8,
+    restarts: u8,
+}
+
+impl Deref for MeshNet {
+    type Target = Tap;
+
+    fn deref(&self) -> &Tap {
+        &self.stations.net.tap
+    }
+}
+
+impl DerefMut for MeshNet {
+    fn deref_mut(&mut self) -> &mut Tap {
+        &mut self.stations.net.tap
+    }
 }
 
 impl MeshNet {
@@ -76,38 +96,43 @@ impl MeshNet {
     }
 
     pub(crate) fn of(configs: impl IntoIterator<Item = StationConfig>) -> Self {
-        let mut mesh = Self::default();
-        mesh.stations = configs
-            .into_iter()
-            .map(|config| mesh.start(config))
-            .collect();
+        let (mut net, mut count) = (Net::new(1), 0);
+        for config in configs {
+            count = net.station(config) + 1;
+        }
+        let mut mesh = Self {
+            ms: 0,
+            stations: Stations { net, count },
+            nodes: 0,
+            outcomes: Vec::new(),
+            batches: Batches::default(),
+            socket_bytes: None,
+            stores: BTreeMap::new(),
+            restarts: 0,
+        };
         mesh.run(2000);
         mesh
     }
 
-    fn start(&mut self, config: StationConfig) -> Station {
-        self.starts += 1;
-        let config = config.allow_local(true).build().expect("valid");
-        Station::new(
-            config,
-            Seed::new([self.starts; 32]),
-            entropy(self.starts),
-            self.now(),
-        )
+    /// The network, at the time that the test has set.
+    fn net(&mut self) -> &mut Net {
+        self.stations.net.skip_to(at(self.ms).mono);
+        &mut self.stations.net
     }
 
     pub(crate) fn restart(&mut self, host: usize) {
-        self.restart_as(host, member(host, self.stations.len()));
+        self.restart_as(host, member(host, self.stations.count));
     }
 
     /// Replaces a station. It keeps the realm if it has a store.
     pub(crate) fn restart_as(&mut self, host: usize, config: StationConfig) {
-        self.disconnect(|from, _| from.0 == host);
         let config = match self.stores.get_mut(&host) {
             Some(store) => store.open(config),
             None => config,
         };
-        self.stations[host] = self.start(config);
+        self.restarts += 1;
+        self.net().kill(host);
+        self.stations.net.start_station(host, config, self.restarts);
     }
 
     pub(crate) fn now(&self) -> Now {
@@ -123,26 +148,15 @@ impl MeshNet {
         stations: &[usize],
         adjust: impl FnOnce(ClientConfig) -> ClientConfig,
     ) -> usize {
-        let host = self.hosts();
-        let config = adjust(ClientConfig::new(signer(host as u64)))
-            .allow_local(true)
-            .batches(self.batches);
-        let config = stations
-            .iter()
-            .fold(config, |config, n| config.station(Some(id(*n))));
-        let client = Client::new(
-            config.build().expect("valid"),
-            Seed::new([9; 32]),
-            entropy(9),
-            self.now(),
-        );
-        self.nodes.insert(host, (client, stations.into()));
+        let host = self.stations.count + self.nodes;
+        let config = adjust(ClientConfig::new(signer(host as u64))).batches(self.batches);
+        self.nodes = self.net().client(config, stations) + 1;
         self.run(0);
         host
     }
 
     pub(crate) fn client(&mut self, host: usize) -> &mut Client {
-        &mut self.nodes.get_mut(&host).expect("a node").0
+        self.stations.net.at(host - self.stations.count)
     }
 
     pub(crate) fn subscribe(&mut self, host: usize, filter: &str) -> Reader {
@@ -208,7 +222,11 @@ impl MeshNet {
 
     pub(crate) fn cut(&mut self, a: usize, b: usize) {
         self.stalled.extend([(a, b), (b, a)]);
-        self.disconnect(|from, to| (from.0, to.0) == (a, b));
+        // A test may cut off a node before it starts.
+        if a.max(b) < self.stations.count + self.nodes {
+            self.net().cut_hosts([a, b], [Duration::ZERO; 2]);
+            self.run(0);
+        }
     }
 
     /// Restores all routes, and waits for the longest backoff.
@@ -217,150 +235,37 @@ impl MeshNet {
         self.run(31_000);
     }
 
-    fn disconnect(&mut self, select: impl Fn(End, End) -> bool) {
-        let pairs = self.pipes.iter().map(|(from, pipe)| [*from, pipe.to]);
-        let ends: Vec<End> = pairs.filter(|[a, b]| select(*a, *b)).flatten().collect();
-        for (host, link) in ends {
-            self.pipes.remove(&(host, link));
-            let (now, reason) = (self.now(), CloseReason::Io);
-            self.machine(host)
-                .handle_link(now, LinkEvent::Down { link, reason })
-                .expect("a live link");
-        }
-    }
-
-    fn hosts(&self) -> usize {
-        self.stations.len() + self.nodes.len()
-    }
-
-    fn machine(&mut self, host: usize) -> &mut dyn Machine {
-        match self.nodes.get_mut(&host) {
-            Some((client, _)) => client,
-            None => &mut self.stations[host],
-        }
-    }
-
     pub(crate) fn run(&mut self, millis: u64) {
-        let end = self.ms + millis;
-        loop {
-            while self.step() {}
-            let due = (0..self.hosts())
-                .filter_map(|host| self.machine(host).poll_timeout())
-                .min();
-            let due = due.map_or(u64::MAX, |at| at.as_micros().div_ceil(1000));
-            self.ms = due.clamp(self.ms, end);
-            let now = self.now();
-            for host in 0..self.hosts() {
-                let _more = self.machine(host).handle_timeout(now);
-            }
-            if due > end {
-                return;
-            }
+        let (end, bytes) = (at(self.ms + millis).mono, self.socket_bytes);
+        self.net().socket_bytes(bytes.unwrap_or(usize::MAX));
+        // Small reads leave in the socket what a paused link has not consumed.
+        self.net().cut_reads(bytes.map_or(usize::MAX, |_| 16));
+        while self.serve_stores() || self.stations.net.step(end) {}
+        self.ms += millis;
+        // Calls without a time use that of the last input, so every machine learns the present.
+        let (now, Stations { net, count }) = (at(self.ms), &mut self.stations);
+        (0..*count).for_each(|station| _ = net.at_station(station).handle_timeout(now));
+        (0..self.nodes).for_each(|node| _ = net.at(node).handle_timeout(now));
+        while self.serve_stores() {}
+        for node in 0..self.nodes {
+            let settled = self.net().settled(node).into_iter();
+            self.outcomes.extend(settled.map(|(_, outcome)| outcome));
         }
+        let mut codes = self.errors.iter().map(|error| error.code());
+        assert!(
+            codes.all(|code| code != CloseReason::ProtocolError),
+            "{:?}",
+            self.errors
+        );
     }
 
-    fn step(&mut self) -> bool {
-        let (now, mut busy) = (self.now(), false);
+    /// Runs what is due now, and answers one request for each store. Returns whether there was one.
+    fn serve_stores(&mut self) -> bool {
+        let (net, mut is_busy) = (&mut self.stations.net, false);
+        net.run_for(Duration::ZERO);
         for (host, store) in &mut self.stores {
-            busy |= store.serve(now, &mut self.stations[*host]);
+            is_busy |= store.serve(net.now(), net.at_station(*host));
         }
-        for host in 0..self.hosts() {
-            while let Some(action) = self.machine(host).poll_action() {
-                busy = true;
-                match action {
-                    Action::Dial { station } => self.dial(host, station),
-                    Action::Close { link, .. } => {
-                        self.transfer((host, link));
-                        self.disconnect(|from, _| from == (host, link));
-                    }
-                    Action::Ready(Ready::Link(link)) => {
-                        self.pipes
-                            .entry((host, link))
-                            .and_modify(|pipe| pipe.ready = true);
-                    }
-                    Action::Settle { outcome, .. } => self.outcomes.push(outcome),
-                    Action::Report(report) => self.reports.push((host, report.reason)),
-                    _ => {}
-                }
-            }
-        }
-        for from in self.pipes.keys().copied().collect::<Vec<_>>() {
-            busy |= self.transfer(from);
-        }
-        busy
-    }
-
-    fn transfer(&mut self, (host, link): End) -> bool {
-        let Some(mut pipe) = self.pipes.remove(&(host, link)) else {
-            return false;
-        };
-        let now = self.now();
-        while pipe.ready && !pipe.paused && !self.stalled.contains(&(host, pipe.to.0)) {
-            if self
-                .socket_bytes
-                .is_some_and(|most| pipe.bytes.len() >= most)
-            {
-                break;
-            }
-            let mut out = Vec::new();
-            let transmit = self.machine(host).poll_transmit(link, &mut out);
-            pipe.ready = transmit.as_ref().is_some_and(|transmit| transmit.more);
-            out.extend(transmit.iter().flat_map(|transmit| transmit.body()));
-            let rewritten = self.rewrites.get(&host).map(|rewrite| rewrite(&out));
-            pipe.bytes
-                .extend_from_slice(rewritten.as_ref().unwrap_or(&out));
-            self.machine(host).handle_written(now, link, out.len());
-        }
-        let (before, was_paused) = (pipe.bytes.len(), pipe.paused);
-        if before > 0 || was_paused {
-            let intake = self
-                .machine(pipe.to.0)
-                .handle_input(now, pipe.to.1, &mut pipe.bytes);
-            assert!(
-                intake
-                    .err()
-                    .is_none_or(|error| error.code() != CloseReason::ProtocolError),
-                "{intake:?}"
-            );
-            pipe.paused = intake != Ok(Intake::Open);
-        }
-        let moved = pipe.bytes.len() < before || (was_paused && !pipe.paused);
-        self.pipes.insert((host, link), pipe);
-        moved
-    }
-
-    fn dial(&mut self, host: usize, station: StationRef) {
-        let now = self.now();
-        let to = match self.nodes.get(&host) {
-            Some((_, stations)) => stations[usize::from(station.0)],
-            None => (0..self.stations.len())
-                .find(|n| self.stations[host].peer_id(station) == Some(id(*n)))
-                .expect("a listed peer"),
-        };
-        if self.stalled.contains(&(host, to)) || self.stalled.contains(&(to, host)) {
-            let result = match self.stations.get_mut(host) {
-                Some(dialler) => dialler.handle_dial_failed(now, station, "cut"),
-                None => self.client(host).handle_dial_failed(now, station, "cut"),
-            };
-            return result.expect("it was dialled");
-        }
-        let [a, b] = [(host, Some(station)), (to, None)].map(|(host, dialled)| {
-            let up = LinkEvent::Up {
-                dialled,
-                binding: Binding::Local,
-            };
-            (host, self.machine(host).handle_link(now, up).expect("room"))
-        });
-        for (from, to) in [(a, b), (b, a)] {
-            self.pipes.insert(
-                from,
-                Pipe {
-                    to,
-                    bytes: BytesMut::new(),
-                    ready: false,
-                    paused: false,
-                },
-            );
-        }
+        is_busy
     }
 }
