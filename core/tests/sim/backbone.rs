@@ -2,6 +2,7 @@
 
 use tidings::sim::{Habit, Options, Sabotage, Tally, run};
 
+use crate::case::{ALL, passes_through};
 use crate::caught_with;
 
 fn backbone(sabotage: Option<Sabotage>) -> Options {
@@ -53,12 +54,47 @@ fn trace_is_independent_of_read_sizes_and_tracing() {
 
 #[test]
 fn a_failed_resume_is_a_gap_while_an_unaware_station_carries() {
-    for seed in [198, 1604, 3484, 5875] {
-        assert_eq!(run(seed, &backbone(None)).broken, [], "seed {seed}");
+    for (seed, first, unaware) in [(1604, 1, 0), (3484, 0, 1), (5875, 0, 1)] {
+        let [failed, noticed] =
+            [first, unaware].map(|of| format!("n0 < s{of} subscribed * Expired"));
+        let not_yet = format!("!{noticed}");
+        let steps = [
+            "- Log(RollBack",
+            &not_yet,
+            &failed,
+            &not_yet,
+            "q0 gap expired",
+            &noticed,
+        ];
+        passes_through(backbone(None), seed, ALL, &steps);
     }
 }
 
 #[test]
+fn a_replay_from_a_reused_offset_does_not_cover_for_an_unaware_station() {
+    let steps = [
+        "- Log(Stall(1))",
+        "- Log(RollBack",
+        "n0 < s0 subscribed * Expired",
+        "q1 interrupted",
+        "n0 < s0 subscribed * Resumed",
+        "!q1 resumed",
+        "n0 < s1 subscribed * Expired",
+        "q1 gap expired",
+    ];
+    passes_through(backbone(None), 198, ALL, &steps);
+}
+
+#[test]
 fn a_station_that_ends_before_its_first_progress_may_have_been_stalled() {
-    assert_eq!(run(11_082, &backbone(None)).broken, []);
+    // The reader subscribes at 2.769 s.
+    let steps = [
+        "n0 < s0 subscribed",
+        "- Log(Stall(0))",
+        "s1 stored #0 ",
+        "!n0 < s0 progress",
+        "n0 link to s0 is down",
+        "q0 gap expired from 2.769 ",
+    ];
+    passes_through(backbone(None), 11_082, &[0, 2, 4, 5, 7], &steps);
 }

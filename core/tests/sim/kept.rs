@@ -1,61 +1,144 @@
-//! Seeds of kept realms that cover rare cases.
+//! Tests of the runs with kept realms, and seeds that reach rare cases.
 
-use tidings::sim::{Options, run};
+use tidings::sim::{Options, Sabotage};
 
-fn passes(seed: u64) {
+use crate::case::{ALL, passes_through};
+use crate::caught_with;
+
+fn kept() -> Options {
     let mut options = Options::default();
     options.kept = true;
-    let broken = run(seed, &options).broken;
-    assert!(broken.is_empty(), "seed {seed}: {broken:?}");
+    options
 }
 
 #[test]
-fn an_idle_lane_keeps_its_holes_while_copies_can_arrive() {
-    passes(165);
+fn each_rule_detects_its_bug() {
+    for (sabotage, rule) in [
+        (Sabotage::DropFact, "ledger"),
+        (Sabotage::DropEvent, "caught_up"),
+        (Sabotage::DeliverTwice, "once"),
+        (Sabotage::SwapTwo, "order"),
+        (Sabotage::InventNotice, "cause"),
+        (Sabotage::SettleNever, "tickets"),
+        (Sabotage::SettleTwice, "tickets"),
+        (Sabotage::Overdraw, "credit"),
+        (Sabotage::StandingDeadline, "deadlines"),
+    ] {
+        let mut options = kept();
+        options.sabotage = Some(sabotage);
+        caught_with(&options, &[rule]);
+    }
 }
 
 #[test]
 fn a_skipped_fact_arrives_after_a_restart_of_the_reader() {
-    passes(1075);
+    let steps = [
+        "q0 skipped 76..76",
+        "- Checkpoint(0)",
+        "- KillReader(0)",
+        "- StartReader(0)",
+        "q0 #75 (seq 76) late",
+    ];
+    passes_through(kept(), 1075, ALL, &steps);
 }
 
 #[test]
 fn a_station_that_replays_from_the_level_covers_for_a_lost_one() {
-    passes(193);
+    let steps = [
+        "n2 < s1 subscribed * None",
+        "n2 < s0 subscribed * None",
+        "- Crash(0",
+        "- Pass(18000s",
+        "!q0 gap",
+    ];
+    passes_through(kept(), 193, &[0, 19, 20], &steps);
 }
 
 #[test]
 fn a_second_stations_start_is_not_added_to_earlier_checkpoints() {
-    passes(7873);
+    let steps = [
+        "n1 < s1 subscribed 1 at 0, None",
+        "n1 < s0 subscribed 1 at 24, None",
+        "q0 #4 ",
+        "- Checkpoint(0)",
+        "- KillReader(0)",
+        "- Crash(1",
+        "n1 < s0 subscribed 1 at 0, None",
+        "q0 #5 ",
+    ];
+    passes_through(kept(), 7873, &[4, 6, 7, 12, 13, 15], &steps);
 }
 
 #[test]
 fn a_replay_continues_after_another_station_has_finished() {
-    passes(7027);
+    let steps = [
+        "- KillReader(0)",
+        "n1 < s0 subscribed * None",
+        "!n1 < s0 caught_up",
+        "n1 < s1 caught_up",
+        "!n1 < s0 caught_up",
+        "n1 < s0 event",
+        "n1 < s0 caught_up",
+    ];
+    passes_through(kept(), 7027, ALL, &steps);
 }
 
 #[test]
 fn a_reader_of_last_values_has_a_position_once_it_has_caught_up() {
-    passes(7859);
+    let steps = [
+        "q1 #11 ",
+        "q1 caught_up",
+        "- Checkpoint(1)",
+        "- KillReader(1)",
+        "n3 < s0 subscribed * Resumed",
+    ];
+    passes_through(kept(), 7859, &[1, 5, 9, 10, 11, 12], &steps);
 }
 
 #[test]
 fn what_a_peer_removed_before_the_first_request_is_a_hole() {
-    passes(11003);
+    let steps = [
+        "- Set([1, 0], Unreachable)",
+        "s0 removed the entries up to 30",
+        "s1 < s0 subscribed 2 at 30, None",
+        "s1 < s0 skipped * expired",
+        "q0 gap peer_interrupted",
+    ];
+    passes_through(kept(), 11003, &[0, 1, 3, 5], &steps);
 }
 
 #[test]
 fn stations_that_all_skip_before_the_clocks_origin_give_a_gap() {
-    passes(11075);
+    // The reader's monotonic clock stops, so it has run for less time than the ages say.
+    let steps = [
+        "- Suspend(6, true)",
+        "- Pass(259200s",
+        "n3 < s0 skipped * expired",
+        "n3 < s1 skipped * expired",
+        "n3 < s2 skipped * expired",
+        "q1 gap expired from -",
+    ];
+    passes_through(kept(), 11075, &[1, 11, 13, 14, 17], &steps);
 }
 
 #[test]
 fn a_peers_expired_backlog_replaces_a_last_value() {
-    passes(11974);
-    passes(14674);
-}
-
-#[test]
-fn a_peers_expired_backlog_passes_a_live_reader_by() {
-    passes(512);
+    let steps = [
+        "s0 stored #17 ",
+        "- Pass(1200s",
+        "s1 < n3 subscribe",
+        "s1 stored #17 ",
+        "q2 #17 ",
+        "q2 caught_up",
+    ];
+    passes_through(kept(), 11974, &[2, 4, 9, 12], &steps);
+    let steps = [
+        "s0 stored #4 ",
+        "- Pass(259200s",
+        "s1 < n2 subscribe",
+        "s1 stored #4 ",
+        "q1 #4 ",
+        "q1 caught_up",
+    ];
+    passes_through(kept(), 14674, &[1, 3, 4, 5, 9], &steps);
 }

@@ -2,6 +2,7 @@
 //! range of seeds passes.
 
 mod backbone;
+mod case;
 mod deadlines;
 mod kept;
 mod mesh;

@@ -2,6 +2,7 @@
 
 use tidings::sim::{Habit, Options, Sabotage, Tally, run};
 
+use crate::case::{ALL, passes_through};
 use crate::caught_with;
 
 fn mesh(sabotage: Option<Sabotage>) -> Options {
@@ -77,37 +78,92 @@ fn trace_is_independent_of_read_sizes_and_tracing() {
 }
 
 #[test]
-fn seeds_that_found_faults_pass() {
-    for (seed, fault) in [
-        (
-            1153,
-            "an anycast answered a new worker before all peers knew it",
-        ),
-        (
-            11085,
-            "a waiting anycast blocked the ack of a changed claim",
-        ),
-        (
-            20807,
-            "an anycast for a departed worker blocked the ack of a new claim",
-        ),
-        (
-            12926,
-            "a station that accepted later shortened another station's gap",
-        ),
-        (
-            10290,
-            "a delayed `skipped` had a window that began after the loss",
-        ),
-        (
-            17799,
-            "a delayed `skipped` appeared covered by another station",
-        ),
-        (
-            99557,
-            "a delayed `subscribed` made the next gap begin after the loss",
-        ),
-    ] {
-        assert_eq!(run(seed, &mesh(None)).broken, [], "seed {seed}: {fault}");
-    }
+fn an_anycast_waits_until_all_peers_know_a_new_worker() {
+    // A frame appears in the trace when its station consumes it, which a waiting anycast delays.
+    let steps = [
+        "s0 < n0 subscribe",
+        "s0 < s2 interest_ack",
+        "!s0 < s2 event",
+        "s0 < s1 interest_ack",
+        "s0 < s2 event 1: #1 ",
+        "n0 < s0 subscribed",
+        "q0 #1 ",
+    ];
+    passes_through(mesh(None), 1153, &[7, 13], &steps);
+}
+
+#[test]
+fn an_anycast_does_not_block_the_ack_of_a_changed_claim() {
+    let steps = [
+        "s1 < n3 unsubscribe",
+        "s1 < n2 subscribe",
+        "!s1 < s0 interest_ack",
+        "s1 < s0 event 1: #4 ",
+        "q1 #4 ",
+        "s1 < s0 interest_ack",
+    ];
+    passes_through(mesh(None), 11085, &[3, 4, 8], &steps);
+}
+
+#[test]
+fn an_anycast_for_a_departed_worker_does_not_block_the_ack_of_a_new_claim() {
+    let steps = [
+        "s2 link to n2 is down",
+        "s2 < n1 subscribe",
+        "!s2 < s1 interest_ack",
+        "s2 < s1 event 1: #0 ",
+        "s2 < s1 interest_ack",
+        "n1 < s2 subscribed",
+    ];
+    passes_through(mesh(None), 20807, &[1, 4, 5, 8], &steps);
+}
+
+#[test]
+fn a_station_that_accepted_later_does_not_shorten_anothers_gap() {
+    let steps = [
+        "n0 < s1 subscribed",
+        "- Set([1, 2], OneWay)",
+        "- Publish",
+        "n0 < s0 subscribed",
+        "n0 link to s0 is down",
+        "n0 link to s1 is down",
+        "q0 gap expired from 0.",
+    ];
+    passes_through(mesh(None), 12926, &[0, 4, 7, 9, 15], &steps);
+}
+
+#[test]
+fn the_window_of_a_delayed_skip_begins_before_the_loss() {
+    let steps = [
+        "- Set([1, 3], OneWay)",
+        "- Publish",
+        "- Set([1, 3], Normal)",
+        "n1 < s1 skipped * ages 66 to 0 ms",
+        "q0 gap peer_interrupted from 0.",
+    ];
+    passes_through(mesh(None), 10290, &[0, 1, 2, 7], &steps);
+}
+
+#[test]
+fn a_station_that_accepted_after_the_loss_does_not_cover_a_delayed_skip() {
+    let steps = [
+        "- Set([1, 2], OneWay)",
+        "n0 < s0 subscribed",
+        "- Set([1, 2], Normal)",
+        "n0 < s1 skipped",
+        "q0 gap peer_interrupted",
+    ];
+    passes_through(mesh(None), 17799, &[1, 2, 3, 4, 7], &steps);
+}
+
+#[test]
+fn the_gap_after_a_delayed_acceptance_begins_at_the_request() {
+    // The reader subscribes at 0.680 s, and the answer takes almost a second.
+    let steps = [
+        "s1 < n0 subscribe",
+        "n0 < s1 subscribed",
+        "- Crash(1",
+        "q0 gap lost from 0.680 ",
+    ];
+    passes_through(mesh(None), 99557, ALL, &steps);
 }

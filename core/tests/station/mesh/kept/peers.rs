@@ -76,6 +76,50 @@ fn a_replay_fails_over_to_another_station_of_the_mesh() {
 }
 
 #[test]
+fn an_idle_lane_keeps_its_holes_while_copies_can_arrive() {
+    let mut mesh = keeping(2, &Store::default());
+    let publisher = mesh.configured_node(&[0, 1], |config| config.replication_factor(1));
+    let node = mesh.node(&[0, 1]);
+    // The publisher takes turns between its stations, so the reader misses every second fact.
+    mesh.cut(0, 1);
+    mesh.cut(node, 1);
+    mesh.publish(publisher, 7);
+    // Only a lane recognises the copies of facts that had expired when they first arrived.
+    mesh.run(20 * MINUTE);
+    let reader = mesh.request(node, open().history(Start::Oldest));
+    mesh.run(MINUTE);
+    let mut words = mesh.words(reader);
+    mesh.run(30 * MINUTE);
+    words.extend(mesh.words(reader));
+    let holes = words.iter().filter(|word| word.starts_with("skipped"));
+    assert!(holes.count() >= 2, "{words:?}");
+    // The lane has been silent for long enough to rest when the missing facts arrive.
+    mesh.heal();
+    mesh.run(MINUTE);
+    words.extend(mesh.words(reader));
+    let number = |word: &String| word.trim_start_matches('*').parse().ok();
+    let mut facts: Vec<u64> = words.iter().filter_map(number).collect();
+    facts.sort_unstable();
+    assert_eq!(facts, [1, 2, 3, 4, 5, 6, 7], "{words:?}");
+}
+
+#[test]
+fn a_peers_expired_backlog_passes_a_live_reader_by() {
+    let mut mesh = keeping(2, &Store::default());
+    let publisher = mesh.node(&[0]);
+    mesh.cut(0, 1);
+    mesh.publish(publisher, 3);
+    mesh.run(20 * MINUTE);
+    let reader = reader(&mut mesh, &[1], open().history(Start::Now));
+    assert_eq!(store(&mut mesh, 1).len(), 0);
+    mesh.heal();
+    assert_eq!(store(&mut mesh, 1).len(), 3);
+    mesh.publish(publisher, 1);
+    mesh.run(1000);
+    assert_eq!(mesh.words(reader), ["caught_up", "4"]);
+}
+
+#[test]
 fn a_full_disk_at_a_peer_only_delays_its_copy() {
     let mut mesh = keeping(2, &Store::default());
     let (reader, publisher) = (mesh.reader(&[1]), mesh.node(&[0]));
