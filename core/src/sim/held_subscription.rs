@@ -1,6 +1,8 @@
 //! The oracle's record of one subscription at one station over one link.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use super::timing_bounds::TimeBounds;
 use crate::Instant;
@@ -26,9 +28,14 @@ pub(super) struct HeldSubscription {
     /// Whether the station resumed from the client's position.
     pub(super) resumed: bool,
     pub(super) is_paced: bool,
-    /// Set if the position had expired and the station sends what it retains. The client has
-    /// reported a gap up to this time.
-    pub(super) rewound: Option<TimeBounds>,
+    /// The latest time at which the station began the stream, unless it resumed. No `progress`
+    /// moves the client's level below that, even if a clock step has inflated its age.
+    pub(super) floor: Instant,
+    /// The earlier admissions that the station may have retained and sent too. A paced stream has
+    /// them after an expired position, and a resumed one inherits those that are still unread.
+    pub(super) backlog: Range<usize>,
+    /// The topics of the backlog that had events before the stream resumed.
+    pub(super) begun: BTreeSet<u8>,
     /// The offset and admission count of each `progress` frame sent with no backlog.
     pub(super) marks: Vec<(u64, usize)>,
     /// The number of admissions that the client has received or seen reported.
@@ -38,27 +45,18 @@ pub(super) struct HeldSubscription {
 impl HeldSubscription {
     /// Advances `known`. `whole` means that no replay is outstanding.
     pub(super) fn reads(&mut self, said: TimeBounds, whole: bool) {
-        let said = self.rewound.map_or(said, |floor| TimeBounds {
-            high: said.high.max(floor.high),
-            ..said
-        });
+        let high = said.high.max(self.floor);
         let low = if whole {
             said.low
         } else {
             self.known.low.min(said.low)
         };
-        self.known = TimeBounds { low, ..said };
+        self.known = TimeBounds { low, high };
     }
 
     /// Whether the client counts this station as a carrier.
     pub(super) fn is_carrier(&self) -> bool {
         self.accepted.is_some() && self.left.is_none()
-    }
-
-    /// Returns the earlier admissions that the station may have retained and sent too.
-    pub(super) fn retained<'a>(&self, all: &'a [(u32, Instant)]) -> &'a [(u32, Instant)] {
-        let from = self.from.filter(|_| self.rewound.is_some());
-        &all[..from.map_or(0, |(_, from)| from)]
     }
 
     /// Returns those of the station's admissions that happened while it held the subscription.

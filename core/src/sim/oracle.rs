@@ -429,7 +429,9 @@ impl Oracle {
                     skipped: 0,
                     resumed: false,
                     is_paced: paced.is_some(),
-                    rewound: None,
+                    floor: Instant::ORIGIN,
+                    backlog: 0..0,
+                    begun: BTreeSet::new(),
                     marks: Vec::new(),
                     read: 0,
                 });
@@ -542,7 +544,7 @@ impl Oracle {
                     self.accepted(now, said, hold);
                     let hold = &mut self.holds[hold];
                     if hold.is_paced && matches!(resume, ResumeOutcome::Expired { .. }) {
-                        hold.rewound = Some(hold.known);
+                        hold.backlog = 0..hold.from.map_or(0, |(_, from)| from);
                     }
                 }
             }
@@ -631,6 +633,7 @@ impl Oracle {
         let earlier = self.holds[..index].iter();
         let earlier = earlier.filter(|hold| (hold.upstream, hold.run) == (upstream, run));
         let (mut start, mut known) = (None, None);
+        let (mut backlog, mut begun) = (0..0, BTreeSet::new());
         for hold in earlier.filter(|hold| hold.accepted.is_some()) {
             known = Some(hold.known);
             let arrived = hold.arrived.iter().filter_map(|(number, _)| {
@@ -638,8 +641,12 @@ impl Oracle {
                 place.map(|place| place + 1)
             });
             let from = hold.from.map_or(0, |(_, from)| from);
-            let read = arrived.max().unwrap_or(0).max(hold.read).max(from);
-            start = start.max(Some(read));
+            let read = arrived.max().unwrap_or(0).max(hold.read);
+            start = start.max(Some(read.max(from)));
+            backlog = hold.backlog.start.max(read)..hold.backlog.end;
+            let topic = |(number, _): &(u32, _)| self.publications[*number as usize].topic;
+            begun = hold.arrived.iter().map(topic).collect();
+            begun.extend(&hold.begun);
         }
         // A commit can date from any time in the earlier run.
         let committed = self.earlier_holds(upstream).filter(|hold| hold.run == run);
@@ -647,6 +654,7 @@ impl Oracle {
         let start = start.or_else(|| committed.min());
         let hold = &mut self.holds[index];
         (hold.resumed, hold.until) = (true, until);
+        (hold.backlog, hold.begun) = (backlog, begun);
         hold.known = known.unwrap_or(hold.known);
         if let (Some(start), Some((_, from))) = (start, &mut hold.from) {
             *from = (*from).min(start);
@@ -661,6 +669,9 @@ impl Oracle {
         }
         hold.accepted = Some(now);
         let resumed = hold.resumed;
+        if !resumed {
+            hold.floor = said.high;
+        }
         hold.reads(said, !resumed);
         upstream.carriers.push(index);
         if let Some(outage) = upstream.outages.last_mut()

@@ -3,6 +3,8 @@
 
 use tidings::sim::{Options, drawn, run};
 
+use crate::case::passes_through;
+
 const SEEDS: &[(u64, u64, &str)] = &[
     (
         14420,
@@ -525,4 +527,34 @@ fn a_gap_starts_no_later_than_the_last_progress_was_sent() {
     assert_eq!(drawn(75), 0x78aa_84b6_5da8_a980);
     let outcome = run(75, &Options::default());
     assert!(outcome.broken.is_empty(), "{:?}", outcome.broken);
+}
+
+#[test]
+fn a_resumed_stream_gets_the_rest_of_what_was_retained_before_it() {
+    let steps = [
+        "n2-s0 < subscribed * Expired",
+        "n2-s0 < event 1: #5 ",
+        "!n2-s0 < event",
+        "n2-s0 < subscribed * Resumed",
+        "n2-s0 < event 1: #6 ",
+    ];
+    passes_through(Options::default(), 70743, &[2, 3, 12, 20, 25], &steps);
+    let steps = [
+        "n2-s1 < subscribed 4 * Expired",
+        "!n2-s1 < event 4: #17 ",
+        "n2-s1 < subscribed 2 * Resumed",
+        "n2-s1 < event 2: #17 ",
+    ];
+    passes_through(Options::default(), 29445, &[0, 4, 6, 7], &steps);
+}
+
+/// The station's clock step makes `progress` reach back before the subscription at 4.883 s.
+#[test]
+fn an_interruption_starts_no_earlier_than_its_subscription() {
+    let steps = [
+        "- StepStation",
+        "n1-s0 < progress 1: 6, behind 80126 ms",
+        "q0 interrupted from 4.883 ",
+    ];
+    passes_through(Options::default(), 43048, &[6, 11, 15, 21], &steps);
 }

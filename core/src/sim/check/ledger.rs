@@ -365,8 +365,9 @@ impl Run {
                 .filter(|number| wanted(*number))
                 .collect();
             // What a ring retains has no holes, so a topic is owed from its first event on.
-            let retained = hold.retained(&self.oracle.runs[hold.run].admitted).iter();
-            let (mut begun, mut optional) = (BTreeSet::new(), 0);
+            let all = &self.oracle.runs[hold.run].admitted;
+            let retained = all.get(hold.backlog.clone()).unwrap_or_default().iter();
+            let (mut begun, mut optional) = (hold.begun.clone(), 0);
             for (number, _) in retained.filter(|(number, _)| wanted(*number)) {
                 let topic = self.oracle.publications[*number as usize].topic;
                 if hold.arrived.iter().any(|(of, _)| of == number) {
