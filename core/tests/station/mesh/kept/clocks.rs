@@ -31,11 +31,11 @@ fn has_warned(mesh: &MeshNet) -> bool {
 fn a_clock_that_is_briefly_ahead_deletes_nothing_and_later_entries_expire_on_time() {
     let mut mesh = with_entries();
     mesh.run(30 * MINUTE);
-    mesh.wall_ahead = 40 * DAY as i64;
+    mesh.set_wall_ahead(40 * DAY as i64);
     publish(&mut mesh, 1);
     assert_eq!(len_after(&mut mesh, 3000), 4);
     assert!(has_warned(&mesh));
-    mesh.wall_ahead = 0;
+    mesh.set_wall_ahead(0);
     mesh.run(30 * MINUTE);
     let since = mesh.now().wall;
     publish(&mut mesh, 2);
@@ -58,7 +58,7 @@ fn a_clock_that_is_briefly_ahead_deletes_nothing_and_later_entries_expire_on_tim
 #[test]
 fn starts_under_a_wrong_clock_delete_nothing() {
     let mut mesh = with_entries();
-    mesh.wall_ahead = 40 * DAY as i64;
+    mesh.set_wall_ahead(40 * DAY as i64);
     for starts in 1..=2 {
         mesh.reports.clear();
         mesh.restart(0);
@@ -66,7 +66,7 @@ fn starts_under_a_wrong_clock_delete_nothing() {
         assert_eq!(len_after(&mut mesh, 40 * MINUTE), 3 + starts);
         assert!(has_warned(&mesh));
     }
-    mesh.wall_ahead = 0;
+    mesh.set_wall_ahead(0);
     mesh.restart(0);
     assert_eq!(len_after(&mut mesh, 35 * MINUTE), 5);
     publish(&mut mesh, 1);
@@ -92,10 +92,10 @@ fn after_a_long_stop_old_entries_go_when_the_time_has_held_for_an_hour() {
 fn a_clock_that_is_behind_for_long_makes_no_entry_older() {
     let mut mesh = keeping_for(1, 86_400);
     publish(&mut mesh, 3);
-    mesh.wall_ahead = -40 * DAY as i64;
+    mesh.set_wall_ahead(-40 * DAY as i64);
     mesh.run(2 * HOUR);
     publish(&mut mesh, 1);
-    mesh.wall_ahead = 0;
+    mesh.set_wall_ahead(0);
     assert_eq!(len_after(&mut mesh, 2 * HOUR), 4);
     assert!(!has_warned(&mesh));
 }
@@ -106,9 +106,9 @@ fn facts_that_a_late_clock_has_dated_before_the_start_give_a_gap() {
     publish(&mut mesh, 3);
     mesh.run(2 * HOUR);
     let since = Start::Time(mesh.now().wall.saturating_sub(30 * MINUTE));
-    mesh.wall_ahead = -(HOUR as i64);
+    mesh.set_wall_ahead(-(HOUR as i64));
     publish(&mut mesh, 2);
-    mesh.wall_ahead = 0;
+    mesh.set_wall_ahead(0);
     mesh.run(MINUTE);
     publish(&mut mesh, 1);
     assert_eq!(replay(&mut mesh, &[0], since), ["gap", "1", "caught_up"]);
@@ -118,9 +118,9 @@ fn facts_that_a_late_clock_has_dated_before_the_start_give_a_gap() {
 fn a_slow_replay_delivers_facts_that_a_late_clock_has_dated() {
     let mut mesh = kept();
     publish(&mut mesh, 20);
-    mesh.wall_ahead = -(HOUR as i64);
+    mesh.set_wall_ahead(-(HOUR as i64));
     publish(&mut mesh, 2);
-    mesh.wall_ahead = 0;
+    mesh.set_wall_ahead(0);
     mesh.restart(0);
     let request = open().history(Start::Oldest).queue_capacity(4);
     let reader = reader(&mut mesh, &[0], request);
@@ -136,9 +136,9 @@ fn a_slow_replay_delivers_facts_that_a_late_clock_has_dated() {
 #[test]
 fn a_clock_that_was_ahead_hides_no_later_backlog_of_a_peer() {
     let mut mesh = keeping(2, &Store::default());
-    mesh.wall_ahead = 40 * DAY as i64;
+    mesh.set_wall_ahead(40 * DAY as i64);
     mesh.run(MINUTE);
-    mesh.wall_ahead = 0;
+    mesh.set_wall_ahead(0);
     mesh.run(MINUTE);
     mesh.cut(0, 1);
     publish(&mut mesh, 3);

@@ -220,7 +220,7 @@ fn a_tombstone_that_is_overdue_at_the_start_stays_until_that_time_has_held_for_a
     let mut mesh = MeshNet::of([config.stored_records([tombstone.clone()])]);
     assert!(mesh.reports.contains(&(0, "expiry_held")));
     mesh.run(HOUR - 10_000);
-    mesh.wall_ahead = 24 * HOUR as i64;
+    mesh.set_wall_ahead(24 * HOUR as i64);
     mesh.run(HOUR);
     assert!(mesh.stations[0].poll_record_writes().is_none());
     mesh.run(10_000);
