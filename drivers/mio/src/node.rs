@@ -1,6 +1,7 @@
 //! A node: the core's `Client` on its own thread or in the application's event loop.
 
 use std::sync::Arc;
+use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use mio::{Registry, Token};
@@ -15,7 +16,7 @@ use tidings_common::{
 use tidings_tls::TlsFaults;
 
 use crate::poll_driver::PollDriver;
-use crate::thread::{SOCKETS, Shared};
+use crate::thread::{SOCKETS, Shared, State};
 
 impl PollDriver<Client> {
     /// Creates a node that registers its sockets with `registry`, using tokens from `first`
@@ -138,6 +139,13 @@ impl Node {
         poll: impl FnMut(&mut Client) -> Option<R>,
     ) -> Option<R> {
         self.shared().next(within, poll)
+    }
+
+    /// For language bindings: wakes `waker` once, after the next turn of the event loop or when it
+    /// ends. Call this before the attempt whose failure you wait out.
+    #[doc(hidden)]
+    pub fn wake_after_turn(&self, waker: &Waker) {
+        self.shared().lock().wake_after_turn(waker);
     }
 
     /// Ends all subscriptions and returns their number. Each stream finishes with `Ended`.
@@ -340,16 +348,31 @@ impl Pending {
     /// Waits for the outcome. Returns `None` if the timeout expires.
     pub fn wait_for(&self, within: Duration) -> Option<Outcome> {
         let shared = self.node.shared();
-        shared.wait(&shared.changed, within, |state| {
-            let known = state.tickets.get(&self.ticket).copied().flatten();
-            known.or_else(|| state.ended.then_some(Outcome::Unknown))
-        })
+        shared.wait(&shared.changed, within, |state| self.outcome(state))
+    }
+
+    /// For language bindings: returns the outcome, or else wakes `waker` when there is one.
+    #[doc(hidden)]
+    pub fn poll_outcome(&self, waker: &Waker) -> Option<Outcome> {
+        let mut state = self.node.shared().lock();
+        let outcome = self.outcome(&state);
+        if outcome.is_none() {
+            state.ticket_wakers.insert(self.ticket, waker.clone());
+        }
+        outcome
+    }
+
+    fn outcome(&self, state: &State<Client>) -> Option<Outcome> {
+        let known = state.tickets.get(&self.ticket).copied().flatten();
+        known.or_else(|| state.ended.then_some(Outcome::Unknown))
     }
 }
 
 impl Drop for Pending {
     fn drop(&mut self) {
-        self.node.shared().lock().tickets.remove(&self.ticket);
+        let mut state = self.node.shared().lock();
+        state.tickets.remove(&self.ticket);
+        state.ticket_wakers.remove(&self.ticket);
     }
 }
 

@@ -1,16 +1,16 @@
 //! Opening a node, and sending. `tidings_common::node` has the steps, and this file blocks on them.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use tidings::{Accepted, Client, Now, Publish, Refused};
 use tidings_common::node::{self as steps, Context, Driver, FINISH, LASTING, TICK};
-use tidings_common::{ClientRef, EpochFile};
+use tidings_common::{ClientRef, EpochFile, timeouts};
 use tidings_tls::TlsFaults;
 
 use crate::thread::State;
-use crate::{Node, NodeError, Pending, Target};
+use crate::{Node, NodeError, Pending, PollDriver, Target};
 
 impl Node {
     /// Opens a node from a `node.toml`, a station's address or settings, and waits for its first
@@ -112,11 +112,23 @@ impl Node {
     /// # Errors
     /// As for [`flush`](Self::flush). Publications that still have no answer count as unknown.
     pub fn finish(&self) -> Result<(), NodeError> {
-        let (began, mut flush) = (Instant::now(), steps::flush(self));
-        let flushed =
-            self.until(|| flush().or_else(|| (began.elapsed() >= FINISH).then_some(Ok(()))));
-        self.close();
-        flushed.and_then(|()| self.flush())
+        self.until(self.finishing(FINISH))
+    }
+
+    /// For language bindings: the step of [`finish`](Self::finish), which flushes for `within`.
+    #[doc(hidden)]
+    pub fn finishing(&self, within: Duration) -> impl FnMut() -> Option<Result<(), NodeError>> {
+        let (began, mut flush, mut closing) = (Instant::now(), steps::flush(self), None);
+        move || {
+            if closing.is_none() {
+                let flushed = flush().or_else(|| (began.elapsed() >= within).then_some(Ok(())))?;
+                self.shared().call(PollDriver::close);
+                closing = Some((flushed, Instant::now()));
+            }
+            let (flushed, _) =
+                closing.take_if(|(_, at)| self.is_closed() || at.elapsed() >= timeouts::CLOSE)?;
+            Some(flushed.and_then(|()| self.flush()))
+        }
     }
 
     /// Repeats a step until it has a result.

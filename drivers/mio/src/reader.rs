@@ -5,7 +5,7 @@ use std::time::Duration;
 use tidings::{Delivery, Item, Sources, Subscribe, SubscriptionStatus};
 use tidings_common::node::{BlockingNode, Driver, Reading};
 
-use crate::{Node, NodeError, Read, Subscription, WaitError};
+use crate::{CheckpointFile, Node, NodeError, Read, Subscription, WaitError};
 
 impl Node {
     /// Prepares a reader for the topics that match `filter`, from the publishers in `sources`. See
@@ -40,14 +40,9 @@ impl BlockingNode for Node {
     type Reader = Reader;
 
     fn start_reader(read: Read<Self>) -> Result<Reader, NodeError> {
-        let starting = read.subscribe()?;
-        let (node, file) = (starting.node, starting.file);
-        let mut reader = Reader {
-            subscription: Subscription::new(node.clone(), starting.reading.id()),
-            reading: starting.reading,
-            timeout: Duration::MAX,
-        };
-        node.until(reader.reading.accepted(&node, file))?;
+        let (mut reader, file) = Reader::subscribe(read)?;
+        let node = reader.subscription.node.clone();
+        node.until(reader.accepted(file))?;
         Ok(reader)
     }
 }
@@ -63,6 +58,28 @@ pub struct Reader {
 }
 
 impl Reader {
+    /// For language bindings: subscribes without waiting. Pass the file to
+    /// [`accepted`](Self::accepted).
+    #[doc(hidden)]
+    pub fn subscribe(read: Read<Node>) -> Result<(Self, Option<CheckpointFile>), NodeError> {
+        let starting = read.subscribe()?;
+        let reader = Self {
+            subscription: Subscription::new(starting.node, starting.reading.id()),
+            reading: starting.reading,
+            timeout: Duration::MAX,
+        };
+        Ok((reader, starting.file))
+    }
+
+    /// For language bindings: the step that waits for a station's acceptance.
+    #[doc(hidden)]
+    pub fn accepted(
+        &mut self,
+        file: Option<CheckpointFile>,
+    ) -> impl FnMut() -> Option<Result<(), NodeError>> {
+        self.reading.accepted(&self.subscription.node, file)
+    }
+
     /// Returns the next fact, and passes over harmless notices. Returns `None` when the node has
     /// closed, or after the history of [`until_now`](Read::until_now).
     ///

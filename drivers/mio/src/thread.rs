@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io::ErrorKind;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::task;
 use std::time::{Duration, Instant as Host};
 
 use mio::{Events, Poll, Registry, Token, Waker};
@@ -24,12 +25,16 @@ pub(crate) struct State<M> {
     pub(crate) driver: PollDriver<M>,
     /// The outcome for each live `Pending`.
     pub(crate) tickets: BTreeMap<Ticket, Option<Outcome>>,
+    /// Whom to wake when a ticket has its outcome.
+    pub(crate) ticket_wakers: BTreeMap<Ticket, task::Waker>,
     /// The stores of a station's kept realms.
     pub(crate) stores: StoreThreads,
     /// Set while the thread is polling or about to poll, with its deadline.
     asleep: Option<Option<Instant>>,
-    /// Completed iterations of the event loop.
+    /// Completed iterations of the event loop. Its end counts as one.
     pub(crate) turns: u64,
+    /// These are woken once, after the current iteration or at the end.
+    wakers: Vec<task::Waker>,
     /// The thread has ended.
     pub(crate) ended: bool,
 }
@@ -43,6 +48,13 @@ impl State<Client> {
 }
 
 impl<M: Hosted> State<M> {
+    /// Wakes `waker` once, after the next turn or when the thread ends.
+    pub(crate) fn wake_after_turn(&mut self, waker: &task::Waker) {
+        if !self.ended && !self.wakers.iter().any(|known| known.will_wake(waker)) {
+            self.wakers.push(waker.clone());
+        }
+    }
+
     /// Takes one step. Outcomes arrive by the hundred and are cheap, so they do not count as steps.
     fn step(&mut self) -> Step {
         // The step polls the actions that this queues.
@@ -53,6 +65,9 @@ impl<M: Hosted> State<M> {
                 Step::Hand(Action::Settle { ticket, outcome }) => {
                     if let Some(waiting) = self.tickets.get_mut(&ticket) {
                         *waiting = Some(outcome);
+                    }
+                    if let Some(waker) = self.ticket_wakers.remove(&ticket) {
+                        self.wake_after_turn(&waker);
                     }
                 }
                 Step::Hand(Action::Progress { .. }) => {}
@@ -91,9 +106,11 @@ impl<M: Hosted + Send + 'static> Shared<M> {
             state: Mutex::new(State {
                 driver,
                 tickets: BTreeMap::new(),
+                ticket_wakers: BTreeMap::new(),
                 stores: StoreThreads::default(),
                 asleep: None,
                 turns: 0,
+                wakers: Vec::new(),
                 ended: false,
             }),
             turnstile: Mutex::default(),
@@ -251,12 +268,20 @@ impl<M: Hosted + Send + 'static> Shared<M> {
                 _ => {}
             }
         }
-        self.lock().turns += 1;
-        self.changed.notify_all();
+        self.end_turn(self.lock());
         let mut state = self.lock();
         let timeout = state.driver.timeout();
         state.asleep = Some(state.driver.connections.deadline());
         (!state.driver.is_closed()).then_some(timeout)
+    }
+
+    /// Counts a turn, releases the lock, and wakes everything that waits for a change.
+    fn end_turn(&self, mut state: MutexGuard<'_, State<M>>) {
+        state.turns += 1;
+        let wakers = std::mem::take(&mut state.wakers);
+        drop(state);
+        self.changed.notify_all();
+        wakers.into_iter().for_each(task::Waker::wake);
     }
 }
 
@@ -275,8 +300,9 @@ impl<M: Hosted + Send + 'static> Drop for End<'_, M> {
         state.driver.kill();
         state.stores.stop();
         state.ended = true;
-        drop(state);
+        let unsettled = std::mem::take(&mut state.ticket_wakers);
+        state.wakers.extend(unsettled.into_values());
+        self.0.end_turn(state);
         self.0.items.notify_all();
-        self.0.changed.notify_all();
     }
 }

@@ -39,15 +39,29 @@ impl Target {
     /// A file or an address cannot be used.
     #[doc(hidden)]
     pub fn settings(self) -> Result<NodeSettings, NodeError> {
+        self.settings_with(|_| {})
+    }
+
+    /// Like [`settings`](Self::settings), after `change` has seen the target's configuration.
+    /// [`NodeSettings`] have none.
+    #[doc(hidden)]
+    pub fn settings_with(
+        self,
+        change: impl FnOnce(&mut NodeConfig),
+    ) -> Result<NodeSettings, NodeError> {
+        let open = |mut config: NodeConfig| {
+            change(&mut config);
+            config.for_open()
+        };
         let settings = match self.0 {
             Kind::Address(address) => {
                 StationAddress::parse(&address)?;
                 let mut config = NodeConfig::default();
                 config.stations.push(address);
-                config.for_open()?
+                open(config)?
             }
-            Kind::Config(config) => config.for_open()?,
-            Kind::File(file) => NodeConfig::load(file)?.for_open()?,
+            Kind::Config(config) => open(*config)?,
+            Kind::File(file) => open(NodeConfig::load(file)?)?,
             Kind::Settings(settings) => *settings,
         };
         Ok(settings.configure(|config| config.resend_by_default(NodeConfig::RESEND_FOR)))
