@@ -1,4 +1,4 @@
-# Shared by .ci/run and the `run` scripts for C, firmware and WebAssembly.
+# Shared by .ci/run and the `run` scripts for C, Python, firmware and WebAssembly.
 # They source this file from the root of the repository.
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
@@ -36,4 +36,12 @@ compile_c() {
     cc -std=c11 -g -Wall -Wextra -Wpedantic -Werror -fsanitize=address,undefined \
         -fno-sanitize-recover=all -Idrivers/c/include "${@:2}" "$target/debug/libtidings_c.a" \
         -Wl,--gc-sections -lpthread -ldl -lm -o "$target/c/$1"
+}
+
+# python_tools: installs the pinned Python tools, and prints the folder of their programs.
+python_tools() {
+    local root=$target/ci-tools/python
+    [ -x "$root/bin/pip" ] || python3 -m venv "$root" >&2
+    "$root/bin/pip" install -q --disable-pip-version-check -r drivers/python/requirements.txt >&2 &&
+        echo "$root/bin"
 }

@@ -1,0 +1,68 @@
+"""Signed publish/subscribe that reports what it may have lost.
+
+    with tidings.open("alice/node.toml") as node:
+        news = node.read("demo/acme/news", sources="members", resume="positions")
+        node.send("demo/acme/news", {"text": "hello"})
+        for fact in news.facts():
+            print(fact.publisher, fact.payload)
+            news.commit()
+
+These calls block. `tidings.aio` has the same ones for asyncio, and `tidings.testing` has a station
+for your tests. Waits and warnings go to the logger `tidings`.
+"""
+
+from . import aio, testing
+from ._blocking import Node, Reader, Service, open
+from ._errors import (
+    CallError,
+    Closed,
+    Delayed,
+    Error,
+    FileError,
+    InvalidArgument,
+    NotAccepted,
+    PayloadError,
+    PossibleLoss,
+    Refused,
+    TimedOut,
+    Unreachable,
+    VerifyError,
+)
+from ._native import VERSION as _VERSION
+from ._native import Accepted, Fact, Request, create_group_keys, create_key, node_id
+from ._notice import Notice
+from ._verify import Range, Report, verify
+
+__version__ = _VERSION
+
+__all__ = [
+    "Accepted",
+    "CallError",
+    "Closed",
+    "Delayed",
+    "Error",
+    "Fact",
+    "FileError",
+    "InvalidArgument",
+    "Node",
+    "NotAccepted",
+    "Notice",
+    "PayloadError",
+    "PossibleLoss",
+    "Range",
+    "Reader",
+    "Refused",
+    "Report",
+    "Request",
+    "Service",
+    "TimedOut",
+    "Unreachable",
+    "VerifyError",
+    "aio",
+    "create_group_keys",
+    "create_key",
+    "node_id",
+    "open",
+    "testing",
+    "verify",
+]

@@ -1,0 +1,167 @@
+"""The calls that block. Any thread may make them, and Ctrl-C interrupts each."""
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from . import _native
+from ._exit import close_at_exit
+from ._handles import BaseNode, BaseReader, BaseService, finish_time, leaving_block
+from ._native import FINISH, Accepted, Fact, Request
+from ._notice import Notice
+from ._thread_wait import wait
+from ._types import Duration, Path, Position, ReadOptions, Since, Sources
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+
+def open(
+    target: Path,
+    *,
+    key: Path | None = None,
+    group_keys: Path | None = None,
+    resend_for: Duration | None = None,
+) -> "Node":
+    """Opens a node, and waits for its first link. Use it in a `with` block.
+
+    `target` is a `node.toml`, or a station's address such as "tcp://127.0.0.1:7400". With an
+    address, the node has a fresh key unless `key` names a file from `create_key`. `group_keys`
+    names a file from `create_group_keys`.
+
+    The node resends each publication, and waits for an absent station, for `resend_for`. The
+    default is five minutes. Then `open` raises `Unreachable`.
+    """
+    close_at_exit()
+    return Node(wait(_native.open(target, key, group_keys, resend_for)))
+
+
+class Node(BaseNode):
+    """A running node, from `open`. It stays open until `close`, or until the program ends."""
+
+    def send(
+        self, topic: str, payload: object, *, anycast: bool = False, ttl: Duration | None = None
+    ) -> Accepted:
+        """Publishes a value, and waits until a station has accepted it.
+
+        A payload is None, a bool, a 64-bit signed int, a finite float, a str, bytes, a list or
+        tuple, or a dict with str or int keys. It is sealed if a joined group covers the topic.
+        With `anycast`, only one subscriber gets it. `ttl` is 10 minutes by default, at most 1 hour.
+
+        Raises `NotAccepted` if a station has refused it, or none has answered in time. After any
+        other `Error`, nothing was sent. An interrupted call may have sent it.
+        """
+        return wait(self._node.send(topic, payload, anycast, ttl))
+
+    def submit(
+        self, topic: str, payload: object, *, anycast: bool = False, ttl: Duration | None = None
+    ) -> None:
+        """Like `send`, but waits only for room, so that a stream forms batches.
+
+        `flush` and `close` report the outcomes. After an `Error`, this publication was not sent.
+        """
+        wait(self._node.submit(topic, payload, anycast, ttl))
+
+    def flush(self) -> None:
+        """Waits for the outcome of everything that was submitted so far.
+
+        Raises `NotAccepted` if any was refused or is unknown. Only one flush reports each failure.
+        """
+        wait(self._node.flush())
+
+    def read(
+        self,
+        filter: str,
+        *,
+        sources: Sources,
+        since: Since | None = None,
+        last: bool = False,
+        until_now: bool = False,
+        resume: Path | None = None,
+        resume_from: Position = ...,
+    ) -> "Reader":
+        """Returns a reader of the topics that match `filter`, once a station has accepted it.
+
+        `sources` chooses the publishers: "open" for anybody, "members", "org:NAME" or a list of
+        node ids.
+
+        In a kept realm, `since` begins at "start", at a datetime, or a timedelta ago. `last` begins
+        with the newest fact of each topic. `until_now` ends the reader after the history.
+
+        `resume` names a file that keeps the position of `Reader.commit`. `resume_from` takes the
+        result of `Reader.position` instead, or None in the first run. A stored position wins over
+        `since` and `last`.
+        """
+        options = ReadOptions(sources, since, last, until_now, resume, resume_from)
+        return Reader(self._adopt(wait(self._node.read(filter, options))), filter)
+
+    def call(
+        self,
+        realm: str,
+        target: str,
+        procedure: str,
+        body: bytes = b"",
+        *,
+        timeout: Duration | None = None,
+    ) -> bytes:
+        """Sends an encrypted request to the node with the id `target`, and returns its reply.
+
+        Each body has at most 64 KiB. `timeout` is 15 seconds by default. Raises `CallError`.
+        """
+        return wait(self._node.call(realm, target, procedure, body, timeout))
+
+    def serve(self, realm: str, procedure: str) -> "Service":
+        """Offers a procedure, and waits up to 10 seconds until a station passes on its calls."""
+        return Service(self._adopt(wait(self._node.serve(realm, procedure))), procedure)
+
+    def close(self, timeout: Duration = FINISH) -> None:
+        """Flushes for up to `timeout`, and closes the node with its readers and services.
+
+        Raises `NotAccepted` as `flush` does. Publications that still have no answer are unknown.
+        """
+        with self._closing(timeout) as step:
+            if step:
+                wait(step)
+
+    def __enter__(self) -> "Self":
+        return self
+
+    def __exit__(self, _type: object, error: BaseException | None, _traceback: object) -> None:
+        with leaving_block(error):
+            self.close(finish_time(error))
+
+
+class Reader(BaseReader):
+    """The facts of a filter, from `Node.read`. Iterating it yields facts and notices.
+
+    It waits out an absent station, and leaves its backlog there while the program is busy.
+    """
+
+    def facts(self) -> Iterator[Fact]:
+        """Iterates over `next_fact`. The iterator goes on after an exception."""
+        return iter(self.next_fact, None)
+
+    def next_fact(self, timeout: Duration | None = None) -> Fact | None:
+        """Returns the next fact, and passes over harmless notices.
+
+        Returns None once the reader is closed, and after the history of `until_now`. The program
+        may read on after `PossibleLoss`, `Delayed`, `Refused` and `TimedOut`.
+        """
+        return wait(self._part.next_fact(), timeout)
+
+    def next(self, timeout: Duration | None = None) -> Fact | Notice | None:
+        """Like `next_fact`, but returns every notice. The program must check `Notice.is_loss`."""
+        return wait(self._part.next(), timeout)
+
+    def __iter__(self) -> Iterator[Fact | Notice]:
+        return iter(self.next, None)
+
+
+class Service(BaseService):
+    """A procedure that a node serves, from `Node.serve`. Iterating it yields the requests."""
+
+    def next(self, timeout: Duration | None = None) -> Request | None:
+        """Returns the next request, or None once the service is closed."""
+        return wait(self._part.next(), timeout)
+
+    def __iter__(self) -> Iterator[Request]:
+        return iter(self.next, None)

@@ -1,0 +1,97 @@
+"""The exceptions, grouped by what the caller must do."""
+
+from ._notice import Notice
+
+
+class Error(Exception):
+    """The base of every exception of tidings. Its message names the next step."""
+
+    def __init_subclass__(cls) -> None:
+        # Tracebacks then show the name under which a program catches it.
+        if cls.__module__ == __name__:
+            cls.__module__ = "tidings"
+
+    # Further arguments stay in `args`, so that an exception can be pickled.
+    def __str__(self) -> str:
+        return str(self.args[0]) if self.args else ""
+
+
+Error.__module__ = "tidings"
+
+
+class InvalidArgument(Error, ValueError):
+    """The call is wrong, and has changed nothing."""
+
+
+class PayloadError(InvalidArgument):
+    """The value cannot be sent. `path` names its bad part, such as `payload['items'][2]`."""
+
+    def __init__(self, message: str, path: str) -> None:
+        super().__init__(message, path)
+        self.path = path
+
+
+class FileError(Error):
+    """A configuration, key, grant, position or export file cannot be used."""
+
+
+class Unreachable(Error):
+    """No station or distributor has answered in time. Nothing was sent."""
+
+
+class Refused(Error):
+    """A station, a distributor or one of the node's limits refuses the request."""
+
+
+class NotAccepted(Error):
+    """Publications were `refused`, or are `unknown`: those may or may not have arrived.
+
+    `reason` is the code of the last refusal.
+    """
+
+    def __init__(self, message: str, refused: int, unknown: int, reason: str | None) -> None:
+        super().__init__(message, refused, unknown, reason)
+        self.refused = refused
+        self.unknown = unknown
+        self.reason = reason
+
+
+class PossibleLoss(Error):
+    """Facts may be missing, as `notice` explains. The program may read on."""
+
+    def __init__(self, message: str, notice: Notice) -> None:
+        super().__init__(message, notice)
+        self.notice = notice
+
+
+class Delayed(Error):
+    """Facts have waited five minutes for a key or a lookup. The program may read on."""
+
+
+class TimedOut(Error, TimeoutError):
+    """Nothing has arrived within the timeout. The program may read on."""
+
+
+class Closed(Error):
+    """The handle is closed, or belongs to the parent of a forked process."""
+
+
+class CallError(Error):
+    """A call has no reply.
+
+    After the `reason` "no_responder", "busy", "no_station" or "refused", the procedure has not run.
+    After "timed_out" or "bad_reply", it may have. After "failed" it has, and `text` is its error.
+    """
+
+    def __init__(self, message: str, reason: str, text: str | None) -> None:
+        super().__init__(message, reason, text)
+        self.reason = reason
+        self.text = text
+
+
+class VerifyError(Error):
+    """An export is invalid or incomplete at `line`. That is None if it holds no facts."""
+
+    def __init__(self, message: str, line: int | None) -> None:
+        super().__init__(message, line)
+        self.line = line

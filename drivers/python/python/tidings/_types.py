@@ -1,0 +1,22 @@
+"""The types of arguments."""
+
+from collections.abc import Iterable
+from datetime import datetime, timedelta
+from os import PathLike
+from types import EllipsisType
+from typing import Literal, NamedTuple, TypeAlias
+
+Path: TypeAlias = str | PathLike[str]
+Duration: TypeAlias = timedelta | float
+Sources: TypeAlias = str | Iterable[str]
+Since: TypeAlias = Literal["start"] | datetime | timedelta
+Position: TypeAlias = bytes | memoryview | EllipsisType | None
+
+
+class ReadOptions(NamedTuple):
+    sources: Sources
+    since: Since | None
+    last: bool
+    until_now: bool
+    resume: Path | None
+    resume_from: Position

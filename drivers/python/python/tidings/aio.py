@@ -1,0 +1,185 @@
+"""The calls of `tidings`, for asyncio.
+
+    async with tidings.aio.open(address) as node:
+        await node.send("demo/t", 21.5)
+        reader = await node.read("demo/**", sources="open", since="start", until_now=True)
+        async for fact in reader.facts():
+            print(fact.topic, fact.payload)
+
+Use asyncio's own timeouts. A cancelled read loses nothing, a cancelled `submit` has sent nothing,
+and a cancelled `flush` leaves its failures to the next one. A cancelled `send` may have sent.
+"""
+
+from collections.abc import AsyncIterator, Callable, Coroutine, Generator
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from . import _native
+from ._exit import close_at_exit
+from ._handles import BaseNode, BaseReader, BaseService, Closable, finish_time, leaving_block
+from ._loop_wait import wait
+from ._native import FINISH, Accepted, Fact, Request, Step
+from ._notice import Notice
+from ._types import Duration, Path, Position, ReadOptions, Since, Sources
+
+if TYPE_CHECKING:
+    from typing_extensions import Self
+
+__all__ = ["Node", "Reader", "Service", "open"]
+
+_T = TypeVar("_T")
+
+
+def open(
+    target: Path,
+    *,
+    key: Path | None = None,
+    group_keys: Path | None = None,
+    resend_for: Duration | None = None,
+) -> "_Opening":
+    """Like `tidings.open`. Use the result in `async with`, or await it."""
+
+    async def start() -> Node:
+        close_at_exit()
+        return Node(await wait(_native.open(target, key, group_keys, resend_for)))
+
+    return _Opening(start())
+
+
+class _Opening(Coroutine[Any, Any, "Node"]):
+    """A coroutine that is also a context manager, so that `asyncio.create_task` takes it too."""
+
+    def __init__(self, start: Coroutine[Any, Any, "Node"]) -> None:
+        self._start = start
+
+    def __await__(self) -> Generator[Any, Any, "Node"]:
+        return self._start.__await__()
+
+    def send(self, value: Any) -> Any:
+        return self._start.send(value)
+
+    def throw(self, *error: Any) -> Any:
+        return self._start.throw(*error)
+
+    def close(self) -> None:
+        self._start.close()
+
+    async def __aenter__(self) -> "Node":
+        self._node = await self._start
+        return self._node
+
+    async def __aexit__(self, kind: object, error: BaseException | None, trace: object) -> None:
+        await self._node.__aexit__(kind, error, trace)
+
+
+class Node(BaseNode):
+    """A running node, from `open`. It stays open until `close`, or until the program ends."""
+
+    async def send(
+        self, topic: str, payload: object, *, anycast: bool = False, ttl: Duration | None = None
+    ) -> Accepted:
+        """Publishes a value, and waits for a station's acceptance. See `tidings.Node.send`."""
+        return await wait(self._node.send(topic, payload, anycast, ttl))
+
+    async def submit(
+        self, topic: str, payload: object, *, anycast: bool = False, ttl: Duration | None = None
+    ) -> None:
+        """Like `send`, but waits only for room. See `tidings.Node.submit`."""
+        await wait(self._node.submit(topic, payload, anycast, ttl))
+
+    async def flush(self) -> None:
+        """Waits for the outcome of everything submitted so far. See `tidings.Node.flush`."""
+        await wait(self._node.flush())
+
+    async def read(
+        self,
+        filter: str,
+        *,
+        sources: Sources,
+        since: Since | None = None,
+        last: bool = False,
+        until_now: bool = False,
+        resume: Path | None = None,
+        resume_from: Position = ...,
+    ) -> "Reader":
+        """Returns a reader once a station has accepted it. See `tidings.Node.read`."""
+        options = ReadOptions(sources, since, last, until_now, resume, resume_from)
+        return Reader(self._adopt(await wait(self._node.read(filter, options))), filter)
+
+    async def call(
+        self,
+        realm: str,
+        target: str,
+        procedure: str,
+        body: bytes = b"",
+        *,
+        timeout: Duration | None = None,
+    ) -> bytes:
+        """Sends an encrypted request, and returns the reply. See `tidings.Node.call`."""
+        return await wait(self._node.call(realm, target, procedure, body, timeout))
+
+    async def serve(self, realm: str, procedure: str) -> "Service":
+        """Offers a procedure. See `tidings.Node.serve`."""
+        return Service(self._adopt(await wait(self._node.serve(realm, procedure))), procedure)
+
+    async def close(self, timeout: Duration = FINISH) -> None:
+        """Flushes for up to `timeout`, and closes. See `tidings.Node.close`."""
+        with self._closing(timeout) as step:
+            if step:
+                await wait(step)
+
+    async def __aenter__(self) -> "Self":
+        return self
+
+    async def __aexit__(self, _type: object, error: BaseException | None, _trace: object) -> None:
+        with leaving_block(error):
+            await self.close(finish_time(error))
+
+
+class _AsyncClosable(Closable):
+    async def __aenter__(self) -> "Self":
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self.close()
+
+
+class Reader(BaseReader, _AsyncClosable):
+    """The facts of a filter, from `Node.read`. `async for` yields facts and notices."""
+
+    def facts(self) -> AsyncIterator[Fact]:
+        """Iterates over `next_fact`. The iterator goes on after an exception or a cancellation."""
+        return _Items(self._part.next_fact)
+
+    async def next_fact(self) -> Fact | None:
+        """Returns the next fact, or None at the end. See `tidings.Reader.next_fact`."""
+        return await wait(self._part.next_fact())
+
+    async def next(self) -> Fact | Notice | None:
+        """Like `next_fact`, but returns every notice. The program must check `Notice.is_loss`."""
+        return await wait(self._part.next())
+
+    def __aiter__(self) -> AsyncIterator[Fact | Notice]:
+        return _Items(self._part.next)
+
+
+class Service(BaseService, _AsyncClosable):
+    """A procedure that a node serves, from `Node.serve`. `async for` yields the requests."""
+
+    async def next(self) -> Request | None:
+        """Returns the next request, or None once the service is closed."""
+        return await wait(self._part.next())
+
+    def __aiter__(self) -> AsyncIterator[Request]:
+        return _Items(self._part.next)
+
+
+class _Items(AsyncIterator[_T]):
+    """Unlike a generator, it does not end with an exception."""
+
+    def __init__(self, step: Callable[[], Step[_T | None]]) -> None:
+        self._step = step
+
+    async def __anext__(self) -> _T:
+        if (item := await wait(self._step())) is None:
+            raise StopAsyncIteration
+        return item

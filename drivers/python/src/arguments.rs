@@ -1,0 +1,63 @@
+//! Converts the arguments that several calls take.
+
+use std::time::Duration;
+
+use pyo3::prelude::*;
+use pyo3::types::{PyDelta, PyString};
+use tidings::{NodeId, RealmId, Sources};
+use tidings_common::formats::realm;
+
+use crate::errors::InvalidArgument;
+
+/// A duration from a `timedelta` or a number of seconds.
+pub(crate) fn duration(name: &str, value: &Bound<'_, PyAny>) -> PyResult<Duration> {
+    let seconds = match value.is_instance_of::<PyDelta>() {
+        true => value.call_method0("total_seconds")?.extract(),
+        false => value.extract(),
+    };
+    let duration = seconds.map(Duration::try_from_secs_f64);
+    duration.ok().and_then(Result::ok).ok_or_else(|| {
+        InvalidArgument::new_err(format!(
+            "{name} is {value:?}; pass a timedelta or seconds, finite and not negative"
+        ))
+    })
+}
+
+/// A duration in seconds, for the waits that Python times.
+#[pyfunction]
+pub(crate) fn seconds(name: &str, value: &Bound<'_, PyAny>) -> PyResult<f64> {
+    Ok(duration(name, value)?.as_secs_f64())
+}
+
+pub(crate) fn sources(value: &Bound<'_, PyAny>) -> PyResult<Sources> {
+    let invalid = || {
+        InvalidArgument::new_err(format!(
+            "sources is {value:?}; pass 'open', 'members', 'org:NAME' or a list of node ids"
+        ))
+    };
+    let Ok(text) = value.cast::<PyString>() else {
+        let ids = value.try_iter().map_err(|_| invalid())?;
+        let ids = ids.map(|id| node(id?.extract().map_err(|_| invalid())?));
+        return Ok(Sources::Nodes(ids.collect::<PyResult<_>>()?));
+    };
+    match text.to_str()? {
+        "open" => Ok(Sources::Open),
+        "members" => Ok(Sources::Members),
+        text => match text.strip_prefix("org:") {
+            Some(name) => Ok(Sources::Org(name.to_owned())),
+            None => Err(invalid()),
+        },
+    }
+}
+
+pub(crate) fn node(id: &str) -> PyResult<NodeId> {
+    NodeId::from_hex(id).map_err(|_| {
+        InvalidArgument::new_err(format!(
+            "{id:?} is no node id; pass the 64 hex digits of `node.id` or `tidings id`"
+        ))
+    })
+}
+
+pub(crate) fn realm(name: &str) -> PyResult<RealmId> {
+    realm::parse(name).map_err(InvalidArgument::new_err)
+}

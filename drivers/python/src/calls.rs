@@ -1,0 +1,140 @@
+//! Calls and services.
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use pyo3::prelude::*;
+use pyo3::types::PyBytes;
+use tidings::RealmId;
+use tidings::call::{Call, CallError};
+use tidings_common::node::Driver;
+use tidings_common::requests::{NodeHandle, OpenService};
+use tidings_common::{OutgoingCall, timeouts};
+use tidings_mio::{IncomingCall, Node};
+
+use crate::errors::{Closed, Failure};
+use crate::owned::Owned;
+use crate::step::{Step, until};
+
+/// The step that sends a request and waits for the reply.
+pub(crate) fn call(node: &Owned<Node>, call: Call) -> PyResult<Step> {
+    Step::new(node, |node| async move {
+        let call = OutgoingCall::start(node.client_ref(), &call)?;
+        let reply = until(&node, || {
+            let reply = node.poll_client(|client, _| client.poll_reply(call.id()));
+            reply.or_else(|| node.is_closed().then_some(Err(CallError::Closed)))
+        });
+        Ok(reply.await?)
+    })
+}
+
+/// The step that waits until a station passes a procedure's calls to this node.
+pub(crate) fn serve(node: &Owned<Node>, realm: RealmId, procedure: String) -> PyResult<Step> {
+    Step::new(node, |node| async move {
+        let service = OpenService::start(&node, realm, &procedure)?;
+        let began = Instant::now();
+        let accepted = until(&node, || {
+            let accepted = node.poll_client(|client, _| service.poll_accepted(client));
+            let is_over = node.is_closed() || began.elapsed() >= timeouts::STATION;
+            accepted.or_else(|| is_over.then_some(()))
+        });
+        accepted.await;
+        service.status()?;
+        Ok(Service {
+            service: Arc::new(Owned::new(service)),
+            node: Owned::new(node),
+        })
+    })
+}
+
+#[pyclass(frozen, weakref, module = "tidings._native")]
+pub(crate) struct Service {
+    /// Absent once the service is closed.
+    service: Arc<Owned<OpenService<Node>>>,
+    node: Owned<Node>,
+}
+
+#[pymethods]
+impl Service {
+    /// The step that waits for a request. Its result is `None` once the service has ended.
+    fn next(&self) -> PyResult<Step> {
+        let service = Arc::clone(&self.service);
+        Step::new(&self.node, |node| async move {
+            Ok(until(&node, || next_request(&service)).await)
+        })
+    }
+
+    fn close(&self) {
+        drop(self.service.take());
+    }
+}
+
+/// Returns `None` if the service must wait, and `Some(None)` at its end.
+fn next_request(service: &Owned<OpenService<Node>>) -> Option<Option<Request>> {
+    let Some(service) = &*service.lock_for_step() else {
+        return Some(None);
+    };
+    let node = service.node();
+    let Some(request) = node.poll_client(|client, _| service.poll_request(client)) else {
+        return node.is_closed().then_some(None);
+    };
+    let call = service.incoming(request);
+    Some(Some(Request {
+        caller: call.caller().to_string(),
+        body: call.body().to_vec(),
+        call: Owned::new(call),
+    }))
+}
+
+/// A call that awaits its reply. Dropping it unanswered fails the call.
+#[pyclass(frozen, module = "tidings")]
+pub(crate) struct Request {
+    /// The id of the node that signed the request. The service decides whether it may call.
+    #[pyo3(get)]
+    caller: String,
+    body: Vec<u8>,
+    /// Absent once it is answered.
+    call: Owned<IncomingCall>,
+}
+
+#[pymethods]
+impl Request {
+    /// The caller's bytes.
+    #[getter]
+    fn body<'py>(&self, py: Python<'py>) -> Bound<'py, PyBytes> {
+        PyBytes::new(py, &self.body)
+    }
+
+    /// Sends the reply, without waiting. Returns False if it can no longer reach the caller.
+    ///
+    /// A body of more than 64 KiB raises `InvalidArgument`, and fails the call.
+    fn reply(&self, body: &[u8]) -> PyResult<bool> {
+        self.answer(|call| call.reply(body))
+    }
+
+    /// Like `reply`, but the caller gets a `CallError` with this text.
+    fn fail(&self, text: &str) -> PyResult<bool> {
+        self.answer(|call| call.fail(text))
+    }
+
+    fn __repr__(&self) -> String {
+        format!(
+            "<Request of {} bytes from {:.8}>",
+            self.body.len(),
+            self.caller
+        )
+    }
+}
+
+impl Request {
+    fn answer(&self, send: impl FnOnce(IncomingCall) -> Result<(), CallError>) -> PyResult<bool> {
+        let text = "the request is answered already; call `reply` or `fail` once";
+        let call = self.call.lock()?.take();
+        match send(call.ok_or_else(|| Closed::new_err(text))?) {
+            Ok(()) => Ok(true),
+            // A caller that has given up must not end the loop of a service.
+            Err(CallError::TimedOut | CallError::NoStation | CallError::Closed) => Ok(false),
+            Err(error) => Err(Failure::from(error).into()),
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! The extension module `tidings._native`. `python/tidings/_native.pyi` declares its interface.
+//!
+//! No call here waits for the network. It returns a `Step`, which the Python code polls from a
+//! thread or from a task. No Rust thread touches Python.
+
+#![cfg(feature = "extension")]
+
+mod arguments;
+mod calls;
+mod errors;
+mod fact;
+mod files;
+mod logs;
+mod node;
+mod owned;
+mod payload;
+mod reader;
+mod station;
+mod step;
+mod wakers;
+
+use pyo3::prelude::*;
+
+#[pymodule(name = "_native", gil_used = true)]
+mod native {
+    use pyo3::prelude::*;
+
+    #[pymodule_export]
+    use crate::{
+        arguments::seconds,
+        calls::{Request, Service},
+        fact::Fact,
+        files::{create_group_keys, create_key, node_id, verify},
+        logs::take_logs,
+        node::{Accepted, Node, open},
+        reader::Reader,
+        station::Station,
+        step::Step,
+        wakers::{SocketWaker, park},
+    };
+
+    #[pymodule_init]
+    fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {
+        crate::logs::start();
+        module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
+        module.add("FINISH", tidings_common::node::FINISH.as_secs_f64())
+    }
+}

@@ -1,0 +1,207 @@
+//! Opening a node, sending and closing. `tidings_common::node` has the steps.
+
+use std::future::poll_fn;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use pyo3::prelude::*;
+use pyo3::types::PyString;
+use tidings::Publish;
+use tidings::call::Call;
+use tidings_common::node::{self as steps, LASTING};
+use tidings_mio::{NodeError, Target};
+
+use crate::errors::Failure;
+use crate::owned::Owned;
+use crate::reader::{Options, Reader};
+use crate::step::{Step, until};
+use crate::{arguments, calls, payload};
+
+/// Starts a node. The step waits for its first link.
+#[pyfunction]
+pub(crate) fn open(
+    target: &Bound<'_, PyAny>,
+    key: Option<PathBuf>,
+    group_keys: Option<PathBuf>,
+    resend_for: Option<&Bound<'_, PyAny>>,
+) -> PyResult<Step> {
+    let py = target.py();
+    let target = match target.cast::<PyString>() {
+        Ok(text) => Target::from(text.to_str()?),
+        Err(_) => Target::from(target.extract::<PathBuf>()?),
+    };
+    let resend_for = resend_for.map(|value| arguments::duration("resend_for", value));
+    let (resend_for, mut stations) = (resend_for.transpose()?, Vec::new());
+    let node = py.detach(|| {
+        let mut settings = target.settings_with(|config| {
+            config.key = key.or_else(|| config.key.take());
+            config.keys = group_keys.or_else(|| config.keys.take());
+            stations.clone_from(&config.stations);
+        })?;
+        if let Some(duration) = resend_for {
+            settings = settings.resend_for(duration);
+        }
+        Ok::<_, Failure>(tidings_mio::Node::start(settings)?)
+    })?;
+    Step::new(&Owned::new(node), |node| async move {
+        until(&node, steps::connect(&node)?).await?;
+        Ok(Node {
+            id: node.id().to_string(),
+            stations: stations.into(),
+            node: Owned::new(node),
+        })
+    })
+}
+
+#[pyclass(frozen, module = "tidings._native")]
+pub(crate) struct Node {
+    node: Owned<tidings_mio::Node>,
+    #[pyo3(get)]
+    id: String,
+    stations: Arc<[String]>,
+}
+
+#[pymethods]
+impl Node {
+    #[getter]
+    fn stations(&self) -> Vec<String> {
+        self.stations.to_vec()
+    }
+
+    fn send(
+        &self,
+        topic: &str,
+        value: &Bound<'_, PyAny>,
+        anycast: bool,
+        ttl: Option<&Bound<'_, PyAny>>,
+    ) -> PyResult<Step> {
+        let request = request(&self.node.for_step()?, topic, value, anycast, ttl)?;
+        Step::new(&self.node, |node| async move {
+            let pending = until(&node, steps::enqueue(&node, request)).await?;
+            let mut unlogged = Some(Instant::now());
+            let outcome = poll_fn(|context| {
+                if let Some(outcome) = pending.poll_outcome(context.waker()) {
+                    return Poll::Ready(outcome);
+                }
+                let lasting = unlogged.take_if(|began| began.elapsed() >= LASTING);
+                if lasting.is_some() {
+                    steps::log_unanswered(&node);
+                }
+                Poll::Pending
+            });
+            let accepted = outcome.await.accepted().map_err(NodeError::from)?;
+            Ok(Accepted::from(accepted))
+        })
+    }
+
+    fn submit(
+        &self,
+        topic: &str,
+        value: &Bound<'_, PyAny>,
+        anycast: bool,
+        ttl: Option<&Bound<'_, PyAny>>,
+    ) -> PyResult<Step> {
+        let request = request(&self.node.for_step()?, topic, value, anycast, ttl)?;
+        Step::new(&self.node, |node| async move {
+            Ok(until(&node, steps::submit(&node, request)).await?)
+        })
+    }
+
+    fn flush(&self) -> PyResult<Step> {
+        Step::new(&self.node, |node| async move {
+            Ok(until(&node, steps::flush(&node)).await?)
+        })
+    }
+
+    fn finish(&self, timeout: &Bound<'_, PyAny>) -> PyResult<Step> {
+        let within = arguments::duration("timeout", timeout)?;
+        Step::new(&self.node, |node| async move {
+            Ok(until(&node, node.finishing(within)).await?)
+        })
+    }
+
+    /// Closes without waiting. Raises for the publications that no flush has reported.
+    fn abort(&self) -> PyResult<()> {
+        let Some(node) = &*self.node.lock()? else {
+            return Ok(());
+        };
+        let finished = node.finishing(Duration::ZERO)();
+        // A closed client has settled everything, so this flush does not wait.
+        let flushed = finished.unwrap_or_else(|| node.flush());
+        Ok(flushed.map_err(Failure::from)?)
+    }
+
+    fn read(&self, filter: &str, options: Options<'_>) -> PyResult<Step> {
+        let stations = Arc::clone(&self.stations);
+        Reader::start(&self.node, stations, filter, options)
+    }
+
+    fn call(
+        &self,
+        realm: &str,
+        target: &str,
+        procedure: &str,
+        body: &[u8],
+        timeout: Option<&Bound<'_, PyAny>>,
+    ) -> PyResult<Step> {
+        let (realm, target) = (arguments::realm(realm)?, arguments::node(target)?);
+        let mut call = Call::new(realm, target, procedure, body.to_vec());
+        if let Some(timeout) = timeout {
+            call = call.timeout(arguments::duration("timeout", timeout)?);
+        }
+        calls::call(&self.node, call)
+    }
+
+    fn serve(&self, realm: &str, procedure: String) -> PyResult<Step> {
+        let realm = arguments::realm(realm)?;
+        calls::serve(&self.node, realm, procedure)
+    }
+}
+
+fn request(
+    node: &tidings_mio::Node,
+    topic: &str,
+    value: &Bound<'_, PyAny>,
+    anycast: bool,
+    ttl: Option<&Bound<'_, PyAny>>,
+) -> PyResult<Publish> {
+    let mut request = payload::publication(node, topic, value)?;
+    if let Some(ttl) = ttl {
+        request = request.ttl(arguments::duration("ttl", ttl)?);
+    }
+    Ok(if anycast { request.one() } else { request })
+}
+
+/// How a station has accepted a publication.
+#[pyclass(frozen, get_all, module = "tidings")]
+pub(crate) struct Accepted {
+    /// False if nobody had subscribed and the station does not keep the realm.
+    routed: bool,
+    /// The highest number of matching subscriptions at any one station.
+    subscribers: u64,
+}
+
+impl From<tidings::Accepted> for Accepted {
+    fn from(accepted: tidings::Accepted) -> Self {
+        let (routed, subscribers) = match accepted {
+            tidings::Accepted::Routed { subscribers } => (true, subscribers),
+            _ => (false, 0),
+        };
+        Self {
+            routed,
+            subscribers,
+        }
+    }
+}
+
+#[pymethods]
+impl Accepted {
+    fn __repr__(&self) -> String {
+        match self.routed {
+            true => format!("<Accepted: routed, subscribers={}>", self.subscribers),
+            false => "<Accepted: no subscriber>".to_owned(),
+        }
+    }
+}

@@ -1,0 +1,83 @@
+//! A call in progress, which Python polls.
+
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::task::{Context, Poll, Waker};
+
+use pyo3::IntoPyObjectExt;
+use pyo3::prelude::*;
+use tidings_mio::Node;
+
+use crate::errors::{Closed, Failure};
+use crate::owned::Owned;
+use crate::wakers::{SocketWaker, with_thread_waker};
+
+/// Makes the Python value of a result, outside every lock.
+type Convert = Box<dyn FnOnce(Python<'_>) -> PyResult<Py<PyAny>> + Send>;
+
+type Call = Pin<Box<dyn Future<Output = Result<Convert, Failure>> + Send>>;
+
+/// A call that does its work only inside `poll`. Giving it up therefore takes no item away.
+///
+/// It sets no timer. Python also polls it every 100 ms, so that it can check its deadlines.
+#[pyclass(frozen, generic, module = "tidings._native")]
+pub(crate) struct Step(Owned<Call>);
+
+impl Step {
+    /// `call` must use the node only inside its future.
+    pub(crate) fn new<T, F>(node: &Owned<Node>, call: impl FnOnce(Node) -> F) -> PyResult<Self>
+    where
+        T: for<'py> IntoPyObject<'py> + Send + 'static,
+        F: Future<Output = Result<T, Failure>> + Send + 'static,
+    {
+        let call = call(node.for_step()?);
+        let call: Call = Box::pin(async {
+            let value = call.await?;
+            Ok(Box::new(|py: Python<'_>| value.into_py_any(py)) as Convert)
+        });
+        Ok(Self(node.beside(call)))
+    }
+
+    fn attempt(&self, waker: &Waker) -> PyResult<Option<Convert>> {
+        let mut slot = self.0.lock()?;
+        let has_ended = || Closed::new_err("this call has ended; make a new one");
+        let call = slot.as_mut().ok_or_else(has_ended)?;
+        let Poll::Ready(result) = call.as_mut().poll(&mut Context::from_waker(waker)) else {
+            return Ok(None);
+        };
+        *slot = None;
+        Ok(Some(result?))
+    }
+}
+
+#[pymethods]
+impl Step {
+    /// Returns the result in a tuple, or `None` if the call must wait. In that case `socket`, or
+    /// else this thread, is woken when another attempt may succeed.
+    #[pyo3(signature = (socket = None))]
+    fn poll(&self, py: Python<'_>, socket: Option<&SocketWaker>) -> PyResult<Option<(Py<PyAny>,)>> {
+        let done = match socket {
+            Some(socket) => self.attempt(&socket.waker),
+            None => with_thread_waker(|waker| self.attempt(waker)),
+        };
+        done?.map(|convert| Ok((convert(py)?,))).transpose()
+    }
+
+    /// Releases what the call holds. A traceback may keep this object for a long time.
+    fn cancel(&self) {
+        drop(self.0.take());
+    }
+}
+
+/// Repeats a step of the driver after each turn of the node, until it has a result.
+pub(crate) async fn until<T>(node: &Node, mut step: impl FnMut() -> Option<T>) -> T {
+    let attempts = poll_fn(|context| {
+        let done = step().or_else(|| {
+            node.wake_after_turn(context.waker());
+            // A turn may have ended since the first attempt.
+            step()
+        });
+        done.map_or(Poll::Pending, Poll::Ready)
+    });
+    attempts.await
+}

@@ -1,0 +1,170 @@
+"""Stations, realms and processes for the tests. `TIDINGS` names the command, if PATH lacks it."""
+
+import os
+import queue
+import shutil
+import signal
+import subprocess
+import sys
+import textwrap
+import threading
+import time
+
+import pytest
+
+import tidings
+
+COMMAND = os.environ.get("TIDINGS") or shutil.which("tidings")
+# The seconds after which a wait counts as a hang.
+PATIENCE = 90
+
+
+class Process:
+    """A child whose output, with its standard error, arrives line by line."""
+
+    def __init__(self, arguments):
+        self.popen = subprocess.Popen(
+            arguments,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        )
+        self.output = ""
+        self._lines = queue.Queue()
+        threading.Thread(target=self._read, daemon=True).start()
+
+    def _read(self):
+        with self.popen.stdout as lines:
+            for line in lines:
+                self._lines.put(line)
+        self._lines.put("")
+
+    def _next_line(self):
+        try:
+            line = self._lines.get(timeout=PATIENCE)
+        except queue.Empty:
+            pytest.fail(f"the process hangs after:\n{self.output}")
+        self.output += line
+        return line
+
+    def expect(self, text):
+        """Returns the rest of the next line that contains `text`."""
+        while text not in (line := self._next_line()):
+            assert line, f"the process ended without {text!r}:\n{self.output}"
+        return line.partition(text)[2].strip()
+
+    def tell(self):
+        """Answers one `input()`."""
+        print(file=self.popen.stdin, flush=True)
+
+    def signal(self, number):
+        self.popen.send_signal(number)
+        if number == signal.SIGSTOP:
+            os.waitpid(self.popen.pid, os.WUNTRACED)
+
+    def finish(self, code=0):
+        """Waits for the exit, and returns all output."""
+        while self._next_line():
+            pass
+        assert self.popen.wait(PATIENCE) == code, self.output
+        return self.output
+
+    def kill(self):
+        self.popen.kill()
+        self.popen.wait()
+        self.popen.stdin.close()
+
+
+@pytest.fixture(autouse=True)
+def in_own_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.fixture
+def spawn():
+    started = []
+
+    def start(*arguments):
+        started.append(Process(arguments))
+        return started[-1]
+
+    yield start
+    for process in started:
+        process.kill()
+
+
+@pytest.fixture
+def command(spawn):
+    """Starts the command with a line of arguments."""
+    assert COMMAND, "install tidings-cli, or set TIDINGS to the command"
+    return lambda line, *more: spawn(COMMAND, *line.split(), *more)
+
+
+@pytest.fixture
+def script(spawn, tmp_path):
+    """Starts Python code in an interpreter of its own."""
+
+    def start(code, *arguments):
+        # A shell's background job inherits an ignored SIGINT.
+        head = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n"
+        file = tmp_path / f"script_{abs(hash(code))}.py"
+        file.write_text(head + textwrap.dedent(code))
+        return spawn(sys.executable, "-u", file, *arguments)
+
+    return start
+
+
+@pytest.fixture
+def server(command):
+    """Starts `tidings station`, which a test can stop, kill or restrict."""
+
+    def start(flags="", address="tcp://127.0.0.1:0"):
+        listen = "tcp://" + address.rpartition("@")[2].removeprefix("tcp://")
+        process = command(f"station --listen {listen} {flags}")
+        process.address = process.expect("listening on").split()[0]
+        return process
+
+    return start
+
+
+@pytest.fixture
+def team(command):
+    """A realm of `tidings up` with the members alice and bob."""
+    up = command("up team --group demo/acme --listen tcp://127.0.0.1:0")
+    up.expect("invite team")
+    for name in "alice", "bob":
+        command(f"invite team {name}").finish()
+    return up
+
+
+@pytest.fixture
+def station():
+    with tidings.testing.Station(keep="demo") as station:
+        yield station
+
+
+@pytest.fixture
+def node(station):
+    with tidings.open(station.address) as node:
+        yield node
+
+
+def history(node, filter="demo/**"):
+    """The facts that the station has."""
+    return list(node.read(filter, sources="open", since="start", until_now=True).facts())
+
+
+def payloads(facts):
+    return [fact.payload for fact in facts]
+
+
+def take(reader, count):
+    return [reader.next_fact(PATIENCE) for _ in range(count)]
+
+
+def until(condition):
+    end = time.monotonic() + PATIENCE
+    while not condition():
+        assert time.monotonic() < end, "the condition never came true"
+        time.sleep(0.01)

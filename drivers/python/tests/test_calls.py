@@ -1,0 +1,63 @@
+"""Calls and services."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from conftest import PATIENCE
+
+import tidings
+
+
+@pytest.fixture
+def ask(station, node):
+    """Calls the procedure `p` of `node` from another node, in the background."""
+    with ThreadPoolExecutor() as pool, tidings.open(station.address) as caller:
+
+        def ask(body=b"", timeout=PATIENCE):
+            return pool.submit(caller.call, "demo", node.id, "p", body, timeout=timeout)
+
+        ask.id = caller.id
+        yield ask
+
+
+def test_a_request_gets_one_reply(node, ask):
+    service = node.serve("demo", "p")
+    reply = ask(b"hello")
+    request = service.next(PATIENCE)
+    assert request.caller == ask.id
+    assert request.reply(request.body.upper())
+    assert reply.result() == b"HELLO"
+    with pytest.raises(tidings.Closed, match="answered already"):
+        request.reply(b"again")
+
+
+def test_a_failed_or_dropped_request_fails_the_call(node, ask):
+    requests = iter(node.serve("demo", "p"))
+    reply = ask()
+    next(requests).fail("no stock")
+    assert (reply.exception().reason, reply.exception().text) == ("failed", "no stock")
+    reply = ask()
+    next(requests)
+    assert reply.exception().text == "the procedure sent no reply"
+
+
+def test_a_closed_service_has_no_responder(node, ask):
+    with node.serve("demo", "p") as service:
+        with pytest.raises(tidings.InvalidArgument, match="already serves"):
+            node.serve("demo", "p")
+        assert repr(service) == "<Service p>"
+    assert list(service) == []
+    assert ask().exception().reason == "no_responder"
+
+
+def test_an_unanswered_call_times_out(node, ask):
+    with node.serve("demo", "p"):
+        assert ask(timeout=0.2).exception().reason == "timed_out"
+
+
+def test_a_reply_that_cannot_leave_returns_false(node, ask):
+    service = node.serve("demo", "p")
+    ask()
+    request = service.next(PATIENCE)
+    node.close()
+    assert request.reply(b"late") is False

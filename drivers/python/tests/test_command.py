@@ -1,0 +1,84 @@
+"""Python and the command share facts and files."""
+
+import json
+from pathlib import Path
+
+import pytest
+from conftest import history, payloads, take
+
+import tidings
+
+NEWS = "demo/acme/news"
+
+
+def test_sealed_facts_pass_both_ways_in_a_realm_of_up(team, command):
+    with tidings.open("alice/node.toml") as alice:
+        news = alice.read(NEWS, sources="members")
+        command(f"pub {NEWS} --config bob/node.toml --json -m", '{"to": ["alice", 1.5]}').finish()
+        (fact,) = take(news, 1)
+        assert (fact.payload, fact.sealed) == ({"to": ["alice", 1.5]}, True)
+        assert fact.publisher == tidings.node_id("bob/node.key")
+
+        sub = command(f"sub {NEWS} --config bob/node.toml --from members --json --count 1")
+        sub.expect("carried by")
+        alice.send(NEWS, {"to": ("bob", None)})
+        line = json.loads("{" + sub.expect("{"))
+        assert (line["payload"], line["sealed"]) == ({"to": ["bob", None]}, True)
+        assert line["publisher"] == alice.id
+
+
+def test_the_command_continues_from_a_readers_position(station, node, command):
+    with node.read("demo/a", sources="open", resume="positions") as reader:
+        node.send("demo/a", "first")
+        node.send("demo/a", "second")
+        take(reader, 1)
+        reader.commit()
+    sub = command(
+        "sub demo/a --from open --resume positions --until-now --station", station.address
+    )
+    assert {"first", "second"} & set(sub.finish().splitlines()) == {"second"}
+
+
+def test_only_the_holders_of_group_keys_can_read(station, node):
+    tidings.create_group_keys("acme.keys", "demo/acme")
+    with tidings.open(station.address, group_keys=Path("acme.keys")) as member:
+        member.send(NEWS, "secret")
+        member.send("demo/open", "public")
+        facts = {fact.payload: fact.sealed for fact in history(member)}
+    assert facts == {"secret": True, "public": False}
+    with pytest.raises(tidings.PossibleLoss) as raised:
+        history(node)
+    assert (raised.value.notice.notice, raised.value.notice.topic) == ("unopened", NEWS)
+
+
+def test_verify_passes_only_a_whole_and_unchanged_export(station, command):
+    tidings.create_group_keys("acme.keys", "demo/acme")
+    with tidings.open(station.address, group_keys="acme.keys") as node:
+        for word in "one", "two", "three":
+            node.send(NEWS, word)
+        facts = history(node)
+    assert payloads(facts) == ["one", "two", "three"]
+    flags = "--from open --keys acme.keys --since start --until-now --json --signed --station"
+    output = command(f"sub {NEWS} {flags}", station.address).finish()
+    lines = [line for line in output.splitlines() if line.startswith('{"topic"')]
+
+    def verify(lines, sources=(node.id,)):
+        Path("export").write_text("\n".join(lines))
+        return tidings.verify("export", sources=sources, group_keys="acme.keys")
+
+    report = verify(lines)
+    assert (report.facts, report.ranges) == (
+        3,
+        [tidings.Range(NEWS, node.id, facts[0].epoch, 1, 3)],
+    )
+    for arguments, line in [
+        ([lines[::2]], 2),
+        ([[line.replace('"three"', '"four"') for line in lines]], 3),
+        ([lines, ["0" * 64]], 1),
+        ([[], "open"], None),
+    ]:
+        with pytest.raises(tidings.VerifyError) as raised:
+            verify(*arguments)
+        assert raised.value.line == line
+    with pytest.raises(tidings.FileError):
+        tidings.verify("missing", sources="open")
