@@ -72,7 +72,7 @@ impl Serialize for Part<'_, '_> {
             self.items(to, tuple.iter())
         } else {
             Err(self.refuse(format!(
-                "its type is {}; convert it to None, bool, int, float, str, bytes, a list or a dict",
+                "its type is {}; use None, bool, int, float, str, bytes, list or dict",
                 type_name(value)
             )))
         }

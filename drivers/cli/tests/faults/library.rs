@@ -1,7 +1,9 @@
-//! The guide's reader and publisher lose no line in the everyday faults, on tokio and on mio.
+//! The guide's reader and publisher lose no line in the everyday faults, on tokio, on mio and in
+//! Python.
 //!
 //! These tests run examples of other crates. Unless all of `cargo test --workspace` runs, build
-//! them first with `cargo build --workspace --examples`.
+//! them first with `cargo build --workspace --examples`. `drivers/python/run` has the jobs that
+//! run the Python ones.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -49,10 +51,20 @@ impl Programs {
             format!("{table}\nstations = {addresses:?}\n"),
         )
         .unwrap();
-        let mut command = Command::new(example(&format!("{name}{}", self.driver)));
+        let mut command = program(&format!("{name}{}", self.driver));
         command.current_dir(home).arg("node.toml");
         command
     }
+}
+
+fn program(name: &str) -> Command {
+    if !name.ends_with(".py") {
+        return Command::new(example(name));
+    }
+    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../python/examples");
+    let mut python = Command::new("python3");
+    python.arg(examples.join(name));
+    python
 }
 
 impl Commands for Programs {
@@ -123,6 +135,8 @@ runs! {
     mio, mio_full: "_blocking", false;
     sealed_tokio, sealed_tokio_full: "", true;
     sealed_mio, sealed_mio_full: "_blocking", true;
+    python, python_full: ".py", false;
+    sealed_python, sealed_python_full: ".py", true;
 }
 
 /// Checks that every line arrived once and in order.
@@ -154,6 +168,9 @@ faults! {
         #[ignore = "takes up to three minutes"] mio_full,
         #[ignore = "takes up to three minutes"] sealed_tokio_full,
         #[ignore = "takes up to three minutes"] sealed_mio_full,
+        #[ignore = "needs the Python package"] sealed_python,
+        #[ignore = "needs the Python package"] python_full,
+        #[ignore = "needs the Python package"] sealed_python_full,
     ]
     killing_the_station_loses_nothing: SERVER_KILLED / 20 => assert_once;
     stopping_the_station_loses_nothing: SERVER_STOPPED / 20 => assert_once;
@@ -173,6 +190,8 @@ faults! {
         tokio, mio,
         #[ignore = "takes up to three minutes"] tokio_full,
         #[ignore = "takes up to three minutes"] mio_full,
+        #[ignore = "needs the Python package"] python,
+        #[ignore = "needs the Python package"] python_full,
     ]
     overlapping_faults_in_a_mesh_only_repeat_lines: MESH / 15 => assert_only_repeated;
     failing_over_in_a_mesh_loses_nothing: MESH_WITH_FAILOVER / 15 => assert_at_most_late;
