@@ -59,12 +59,11 @@ impl KeepSettings {
 
     /// The realms that these flags keep for longer than `file` does, as entries of its `keep`.
     pub(crate) fn longer_than(&self, file: &Self) -> Vec<String> {
-        let saved = file.realms();
-        let or_default = |age: Option<Duration>| age.unwrap_or(Retention::default().age);
+        let (saved, default) = (file.realms(), Retention::default().age);
         let mut realms = self.realms();
         realms.retain(|name, age| {
             let old = saved.get(name);
-            old.is_none_or(|old| or_default(*old) < or_default(*age))
+            old.is_none_or(|old| old.unwrap_or(default) < age.unwrap_or(default))
         });
         let entries = realms.into_iter().map(|(name, age)| match age {
             Some(age) => format!("{name}={}", age_text(age)),

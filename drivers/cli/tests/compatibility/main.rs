@@ -266,13 +266,20 @@ fn a_folder_of_up_keeps_its_station_and_its_members() {
     assert!(stdout(&revoked).starts_with(&line), "{}", stderr(&revoked));
 }
 
-/// The distributor starts just after the first key has ended, so it rewrites the second.
+/// The distributor runs until just after the first key has ended, so it rewrites the second. It
+/// starts over an hour earlier, because it wipes nothing by a time that has not held for that long.
 #[test]
 fn a_key_store_keeps_its_keys_and_their_ends() {
     const FIRST_END: u64 = 1_798_268_424_140;
     const SECOND_KEY: &str = "40656b13d7c0c2e1037a65d082b954e53fea2c1c7d82303f126df3b1d2901fad";
     let (files, realm) = (Files::of("up-v1"), RealmId::of_name("demo"));
-    let now = Now::new(Instant::ORIGIN, WallMs::new(FIRST_END + 70 * 60_000 + 1));
+    let at = |millis| {
+        Now::new(
+            Instant::from_millis(millis),
+            WallMs::new(FIRST_END + millis),
+        )
+    };
+    let (now, later) = (at(0), at(70 * 60_000 + 1));
     let config = ClientConfig::new(generate_key().unwrap()).station(None);
     let config = config.trust(realm, KeyId::new([1; 32])).build().unwrap();
     let (seed, entropy) = generate_seeds().unwrap();
@@ -286,7 +293,7 @@ fn a_key_store_keeps_its_keys_and_their_ends() {
     )
     .unwrap();
     assert_eq!(distributor.status().unwrap().keys, 2);
-    while client.lock().unwrap().handle_timeout(now) == Turn::More {}
+    while client.lock().unwrap().handle_timeout(later) == Turn::More {}
     assert_eq!(distributor.status().unwrap().keys, 1);
     let snapshot = client.lock().unwrap().unstored_keys().unwrap();
     assert!(base16ct::lower::encode_string(snapshot.as_bytes()).contains(SECOND_KEY));
