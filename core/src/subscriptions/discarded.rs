@@ -86,7 +86,7 @@ impl DiscardedNumbers {
         self.take(fact, true).into_iter().flatten()
     }
 
-    /// Splits spans at `fact`. Takes the upper part of those set aside, or the lower part of others.
+    /// Splits spans at `fact`. Takes the upper part of those set aside, or else the lower part.
     fn take(&mut self, fact: &Fact, set_aside: bool) -> Vec<Range<u64>> {
         let (seq, mut taken) = (fact.offer.seq, Vec::new());
         self.spans.retain_mut(|span| {

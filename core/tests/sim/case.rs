@@ -9,7 +9,7 @@ pub(crate) const ALL: &[usize] = &[];
 /// run has these steps in this order.
 ///
 /// A step is the start of a line without its time, in which one `*` stands for any text. A step
-/// that begins with `!` must not occur before the next one. If a step is missing, the seed no longer
+/// that begins with `!` must not occur before the next one. Without a step, the seed no longer
 /// reaches its case: plant the bug again, and shrink a seed that fails.
 #[track_caller]
 pub(crate) fn passes_through(mut options: Options, seed: u64, acts: &[usize], steps: &[&str]) {

@@ -6,7 +6,7 @@ use tidings::Refusal;
 use tidings::call::CallError as Call;
 use tidings_mio::{NodeError, StartError, WaitError};
 
-use crate::fact::Notice;
+use crate::notice::Notice;
 
 import_exception!(tidings._errors, CallError);
 import_exception!(tidings._errors, Closed);

@@ -12,6 +12,7 @@ mod fact;
 mod files;
 mod logs;
 mod node;
+mod notice;
 mod owned;
 mod payload;
 mod reader;

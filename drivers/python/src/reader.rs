@@ -12,7 +12,8 @@ use tidings_mio::{Node, NodeError, Read, Since};
 
 use crate::arguments;
 use crate::errors::{Closed, Failure, InvalidArgument, node_error};
-use crate::fact::{Fact, Notice};
+use crate::fact::Fact;
+use crate::notice::Notice;
 use crate::owned::Owned;
 use crate::step::{Step, until};
 

@@ -55,7 +55,7 @@ impl RestartEvidence {
         EpochGuess::made_up(epoch) && self.unconfirmed_from.is_some_and(|from| epoch >= from)
     }
 
-    /// Counts a fact at or below the edge and returns its streak if it is fresh. `reused` means that
+    /// Counts a fact at or below the edge and returns its streak if fresh. `reused` means that
     /// its number was already delivered, and `latest` is the lane's latest expiry.
     fn count(&mut self, epoch: u64, offer: &Offer, reused: bool, latest: WallMs) -> Option<Streak> {
         let streak = self

@@ -22,7 +22,7 @@ impl LinkLog {
         }
     }
 
-    /// Takes the result of [`Hosted::peer_of`](crate::Hosted::peer_of), and logs the first identity.
+    /// Logs the first identity that [`Hosted::peer_of`](crate::Hosted::peer_of) returns.
     pub fn update(&mut self, peer: Option<NodeId>) {
         if let (None, Some(peer)) = (self.peer, peer) {
             self.peer = Some(peer);
