@@ -202,6 +202,8 @@ const OPTIONAL: &[(&str, &str)] = &[
     ("dropped", "verify_full"),
     ("fault", Fault::ForgedPath.text()),
     ("fault", Fault::TurnedBack.text()),
+    // No simulated disk damages an entry. The command's fault tests do.
+    ("gap", "damaged"),
     // It needs a reader whose lookups or key requests fail. Only kept runs have readers.
     ("notice", "delayed"),
 ];
