@@ -15,7 +15,7 @@ use crate::code::{CloseReason, ObjectFault, SealPolicy, UnopenedReason};
 use crate::crypto::{Profile, PublicKey};
 use crate::diagnostic::Diagnostic;
 use crate::inbound::verdicts::SourceAnswer;
-use crate::keyring::{AnswerReader, KeyPeriod, KeySelector, KeysFault, MOST_PERIODS};
+use crate::keyring::{AnswerReader, KeyPeriod, KeySelector, KeysFault};
 pub(crate) use crate::outcome::Outcome;
 use crate::request::Token;
 use crate::time::{Instant, WallMs};
@@ -163,7 +163,7 @@ impl KeyPeriods {
     }
 
     pub(crate) fn of_answer(mut answer: AnswerReader<'_>) -> Result<Self, KeysFault> {
-        let mut periods = Vec::with_capacity(MOST_PERIODS);
+        let mut periods = Vec::with_capacity(answer.left());
         while let Some(period) = answer.next_period() {
             periods.push(period?);
         }

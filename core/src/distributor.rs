@@ -21,21 +21,26 @@ use self::authority::Authority;
 pub use self::config::{DistributorConfig, Restriction};
 use self::keys::GroupKeys;
 pub use self::pull::Pull;
-pub(crate) use self::pull::{org_of, procedure};
+pub(crate) use self::pull::{Procedure, RANGE_PERIODS, org_of};
 pub use self::storage::KeySnapshot;
 use self::storage::{Secret, Storage};
 use crate::call::{CallError, RequestId, ServiceId};
-use crate::code::{SealPolicy, UnopenedReason};
+use crate::code::{DiagnosticCode, SealPolicy, UnopenedReason};
 use crate::crypto::Profile;
 use crate::grant::{Capability, Grant, split_token};
-use crate::keyring::{KeyPeriod, KeySelector, write_restricting_answer};
+use crate::keyring::{KeyPeriod, KeySelector, Terms, write_answer_with};
 use crate::record::{Query, RecordError};
-use crate::{ConfigError, Entropy, KeyId, NodeId, Now};
+use crate::settled_clock::EXPIRY_HELD;
+use crate::{ConfigError, Duration, Entropy, KeyId, NodeId, Now};
 
 /// The refusal of a pull that is malformed or names another organisation.
 const UNKNOWN_GROUP: &str = "unknown_group";
-/// Holds any answer but its restricted prefixes. A growing buffer would leave copies of the keys.
+/// Holds the fixed part of any answer. A growing buffer would leave copies of the keys.
 const ANSWER_CAPACITY: usize = 1024;
+/// Holds one period of an answer.
+const PERIOD_CAPACITY: usize = 128;
+/// The reason of the diagnostic which says that the limit on keys has removed some early.
+const KEYS_EVICTED: &str = "kept_keys";
 
 /// A snapshot of a distributor.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,6 +52,8 @@ pub struct DistributorStatus {
     pub groups: usize,
     /// The number of keys in memory.
     pub keys: usize,
+    /// How long a key stays after its period. See [`DistributorConfig::keep_keys`].
+    pub keep_keys: Duration,
     /// The number of removed nodes.
     pub removed: usize,
     /// All pulls by outcome: `admitted`, `would_refuse` or the reason for the refusal.
@@ -86,6 +93,7 @@ impl core::error::Error for NotReady {}
 #[derive(Clone, Debug)]
 pub(crate) struct AuthorizedPull {
     caller: NodeId,
+    procedure: Procedure,
     which: KeySelector,
     prefix: String,
     /// The outcome to count if the pull succeeds.
@@ -115,11 +123,13 @@ impl Distributor {
     ) -> Result<Self, ConfigError> {
         config.check()?;
         let restricted = config.restricted.keys();
+        let mut keys = GroupKeys::new(now, config.rotation.as_millis() as u64, config.max_groups);
+        keys.keep_for(config.keep_keys.unwrap_or_default());
         Ok(Self {
             authority: Authority::new(now.mono),
             profile,
             realm_key,
-            keys: GroupKeys::new(now, config.rotation.as_millis() as u64, config.max_groups),
+            keys,
             are_keys_held: false,
             storage: None,
             pulls: BTreeMap::new(),
@@ -138,7 +148,17 @@ impl Distributor {
         stored.map_or(Some(()), restore).ok_or(ConfigError {
             setting: "stored",
             must: "a whole snapshot of this realm and organisation",
-        })
+        })?;
+        // Only a stated time shortens that of the snapshot.
+        if let Some(time) = self.config.keep_keys {
+            self.keys.keep_for(time);
+        }
+        Ok(())
+    }
+
+    /// Whether it serves [`Procedure::History`].
+    pub(crate) fn keeps_history(&self) -> bool {
+        self.keys.history_ms().is_some()
     }
 
     /// Returns the keys if they have changed since the last stored snapshot.
@@ -161,7 +181,7 @@ impl Distributor {
     pub(crate) fn handle_pull(
         &mut self,
         now: Now,
-        caller: NodeId,
+        (procedure, caller): (Procedure, NodeId),
         body: &[u8],
     ) -> Result<(Query, AuthorizedPull), &'static str> {
         let Some(pull) = Pull::decode(body).filter(|pull| self.config.owns(pull.prefix)) else {
@@ -173,6 +193,7 @@ impl Distributor {
         let (which, prefix) = (pull.which, pull.prefix.into());
         let pull = AuthorizedPull {
             caller,
+            procedure,
             which,
             prefix,
             outcome,
@@ -191,7 +212,10 @@ impl Distributor {
             .org_key(now)
             .ok_or(UnopenedReason::NoDistributor)?;
         let holds = |root, needed| {
-            let verify = |bytes| Grant::verify(bytes, self.profile, now.wall).ok();
+            let verify = |bytes| match self.config.extends_grants {
+                true => Grant::verify_extended(bytes, self.profile, now.wall).ok(),
+                false => Grant::verify(bytes, self.profile, now.wall).ok(),
+            };
             split_token(pull.token).filter_map(verify).any(|chain| {
                 chain.root == root
                     && chain.grant.permits(self.config.realm, caller, needed)
@@ -232,9 +256,10 @@ impl Distributor {
                 .keys
                 .current(now, prefix, pull.caller, entropy)
                 .ok_or(NoDistributor),
-            (Ok(()), KeySelector::One(id)) => {
-                self.keys.by_id(now, prefix, id).map(|key| [key].into())
-            }
+            (Ok(()), KeySelector::One(id)) => match pull.procedure {
+                Procedure::Keys => self.keys.by_id(now, prefix, id).map(|key| [key].into()),
+                Procedure::History => self.keys.range(now, prefix, id),
+            },
         };
         let periods = periods.map_err(|reason| self.count(prefix, reason.text()))?;
         let answer = self.encode_answer(prefix, &periods);
@@ -255,9 +280,15 @@ impl Distributor {
         let restriction = self.config.restriction(prefix);
         let policy = restriction.map_or(self.config.policy, |_| SealPolicy::Required);
         let restricted = self.config.refusing_below(prefix);
-        let capacity = ANSWER_CAPACITY + config::encoded_len(restricted.iter().copied());
+        let terms = Terms {
+            keeps_ms: self.keys.history_ms(),
+            extends: self.config.extends_grants,
+        };
+        let capacity = ANSWER_CAPACITY
+            + PERIOD_CAPACITY * periods.len()
+            + config::encoded_len(restricted.iter().copied());
         let mut answer = Zeroizing::new(Vec::with_capacity(capacity));
-        write_restricting_answer(policy, prefix, periods, &restricted, &mut *answer);
+        write_answer_with(policy, prefix, periods, (terms, &restricted), &mut *answer);
         answer
     }
 
@@ -272,21 +303,22 @@ impl Distributor {
         outcome
     }
 
-    /// If a renewal is due, wipes expired keys and returns the lookup of this node's delegation.
-    pub(crate) fn handle_timeout(&mut self, now: Now, node: NodeId) -> Option<Query> {
-        self.authority.renew_at.take_if(|at| *at <= now.mono)?;
-        self.keys.sweep(now);
-        Some(Query::Delegate(
-            self.config.realm,
-            self.config.org.clone(),
-            node,
-        ))
-    }
-
-    /// Whether to warn that the keys now remain only because the wall clock has not settled.
-    pub(crate) fn warns_of_clock(&mut self, now: Now) -> bool {
-        let were_held = core::mem::replace(&mut self.are_keys_held, self.keys.are_all_held(now));
-        self.are_keys_held && !were_held
+    /// If a renewal is due, wipes expired keys. Then returns the lookup of this node's delegation,
+    /// and what the operator must know about the keys.
+    pub(crate) fn handle_timeout(
+        &mut self,
+        now: Now,
+        node: NodeId,
+    ) -> Option<(Query, Option<(DiagnosticCode, &'static str)>)> {
+        self.authority.handle_timeout(now.mono).then_some(())?;
+        let has_evicted = self.keys.sweep(now);
+        let were_held = core::mem::replace(&mut self.are_keys_held, self.keys.are_held(now));
+        let warning = match self.are_keys_held && !were_held {
+            true => Some((DiagnosticCode::ClockJumped, EXPIRY_HELD)),
+            false => has_evicted.then_some((DiagnosticCode::NearLimit, KEYS_EVICTED)),
+        };
+        let (realm, org) = (self.config.realm, self.config.org.clone());
+        Some((Query::Delegate(realm, org, node), warning))
     }
 
     pub(crate) fn status(&self) -> DistributorStatus {
@@ -294,6 +326,7 @@ impl Distributor {
             ready: self.authority.ready.clone(),
             groups: self.keys.len(),
             keys: self.keys.keys(),
+            keep_keys: self.keys.kept_for(),
             removed: self.config.removed.len(),
             pulls: self.pulls.clone(),
             restricted: self.restricted_pulls.clone(),

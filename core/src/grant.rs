@@ -206,6 +206,28 @@ impl<'a> Grant<'a> {
         }
     }
 
+    /// Whether a distributor may let a live membership extend this grant. It must be for an
+    /// organisation's groups, last the full 30 days, and have no proof.
+    pub fn is_extendable(&self) -> bool {
+        matches!(self.capability, Capability::GroupKeys { .. })
+            && self.proof.is_none()
+            && self.expires_at.since(self.not_before) == MAX_LIFE_MS as i64
+    }
+
+    /// Like [`verify`](Self::verify), but an extendable grant does not expire.
+    #[doc(hidden)]
+    pub fn verify_extended(
+        bytes: &'a [u8],
+        profile: Profile,
+        now: WallMs,
+    ) -> Result<VerifiedGrant<'a>, GrantError> {
+        let grant = Self::decode_unverified(bytes)?;
+        match grant.is_extendable() {
+            true => Self::verify(bytes, profile, now.min(grant.not_before)),
+            false => Self::verify(bytes, profile, now),
+        }
+    }
+
     pub(crate) fn permits(&self, realm: RealmId, node: NodeId, needed: Capability<'_>) -> bool {
         self.realm == realm && self.audience == node && self.capability.covers(needed)
     }

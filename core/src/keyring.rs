@@ -13,13 +13,15 @@ mod schedule;
 
 use core::fmt;
 
+#[cfg(feature = "alloc")]
+pub(crate) use self::answer::OPENS_MS;
 pub use self::answer::{
     ACCEPT_MS, KeyPeriod, KeySelector, KeysFault, MAX_ROTATION_MS, MIN_ROTATION_MS, MOST_PERIODS,
     check_keys,
 };
-#[cfg(feature = "alloc")]
-pub(crate) use self::codec::write_restricting_answer;
 pub use self::codec::{AnswerReader, read_question, write_answer, write_question};
+#[cfg(feature = "alloc")]
+pub(crate) use self::codec::{Terms, write_answer_with};
 pub use self::periods::PeriodSlot;
 use self::periods::{MergeResult, PeriodStatus, Periods};
 use self::refresh::Refresh;
@@ -295,11 +297,10 @@ where
         }
     }
 
-    /// Whether a distributor has wiped the key of a publication from this time.
+    /// The length of the periods, by the last answer.
     #[cfg(feature = "alloc")]
-    pub(crate) fn has_outlived_key(&self, now: WallMs, published_at: WallMs) -> bool {
-        let rotation_ms = self.refresh.rotation().as_millis() as u64;
-        published_at.saturating_add(rotation_ms + ACCEPT_MS + crate::wire::SKEW_MS) < now
+    pub(crate) fn rotation_ms(&self) -> u64 {
+        self.refresh.rotation().as_millis() as u64
     }
 
     /// Returns the reason a key is missing, or `None` while a request is pending.

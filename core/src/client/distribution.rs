@@ -6,11 +6,13 @@ use alloc::collections::BTreeMap;
 use super::groups::KeyPull;
 use crate::Instant;
 use crate::call::{CallId, ServiceId};
-use crate::distributor::Distributor;
+use crate::distributor::{Distributor, Procedure};
 
 #[derive(Debug, Default)]
 pub(super) struct Distribution {
     pub(super) hosted: Option<(ServiceId, Box<Distributor>)>,
+    /// The hosted distributor's second service, if it keeps keys for history.
+    pub(super) history: Option<ServiceId>,
     pub(super) pulls: BTreeMap<CallId, KeyPull>,
 }
 
@@ -21,24 +23,27 @@ impl Distribution {
 
     /// The distributor, unless it was stopped or replaced since `service` was its service.
     pub(super) fn behind(&mut self, service: ServiceId) -> Option<&mut Distributor> {
-        self.serves(service).then(|| self.distributor())?
+        self.procedure(service)?;
+        self.distributor()
     }
 
-    pub(super) fn serves(&self, service: ServiceId) -> bool {
-        self.hosted.as_ref().is_some_and(|(own, _)| *own == service)
+    /// The distributor's procedure behind a service.
+    pub(super) fn procedure(&self, service: ServiceId) -> Option<Procedure> {
+        match self.hosted.as_ref()?.0 == service {
+            true => Some(Procedure::Keys),
+            false => (self.history == Some(service)).then_some(Procedure::History),
+        }
     }
 
-    /// Brings the next renewal forward, because the new station may lack the advertisement.
-    pub(super) fn handle_link_up(&mut self, now: Instant) {
-        if let Some(at) = self
-            .distributor()
-            .and_then(|own| own.authority.renew_at.as_mut())
-        {
-            *at = now;
+    /// Brings the next renewal forward. A new station may lack the advertisement, and after a jump
+    /// of the clock it may be out of date.
+    pub(super) fn renew_soon(&mut self, now: Instant) {
+        if let Some(own) = self.distributor() {
+            own.authority.renew_soon(now);
         }
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.hosted.as_ref()?.1.authority.renew_at
+        self.hosted.as_ref()?.1.authority.poll_timeout()
     }
 }

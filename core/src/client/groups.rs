@@ -1,5 +1,6 @@
 //! The sealed groups that a client has joined: key requests, decryption and the seal policy.
 
+mod archive;
 mod joined;
 mod outage;
 mod unsealed;
@@ -23,7 +24,7 @@ use crate::collections::arena::{Arena, Handle, inner_handle};
 use crate::crypto::{Profile, Subkey};
 use crate::deadlines::Deadlines;
 use crate::delivery::{Delivery, PolicyCheck};
-use crate::distributor::{Pull, org_of};
+use crate::distributor::{Procedure, Pull, org_of};
 use crate::error::Refusal;
 use crate::id::Asked;
 use crate::keyring::KeySelector;
@@ -52,6 +53,7 @@ struct KeyRequest {
 pub(super) struct KeyPull {
     pub(super) ask: AskId,
     pub(super) group: GroupId,
+    pub(super) procedure: Procedure,
     pub(super) which: KeySelector,
     pub(super) realm: RealmId,
     pub(super) prefix: String,
@@ -241,6 +243,7 @@ impl Groups {
             .get_mut(id)
             .filter(|_| fact.sealed_under().is_some())
             && let Some(wanted) = joined.wanted(now, fact)
+            && !joined.needs_range(wanted)
         {
             joined.keyring.prefetch(now, wanted, &fact.publisher());
             self.refresh(now, id, actions);
@@ -331,11 +334,16 @@ impl Groups {
         Ok(false)
     }
 
-    /// Replaces the prefixes under which a group seals nothing.
-    pub(super) fn restrict<'a>(&mut self, id: GroupId, prefixes: impl Iterator<Item = &'a str>) {
-        if let Some(joined) = self.joined.get_mut(id) {
-            joined.restricted = prefixes.map(String::from).collect();
-        }
+    /// Takes over what a distributor's answer says about a group. Returns the keys for its keyring,
+    /// or `None` if the answer is invalid.
+    pub(super) fn read_answer(
+        &mut self,
+        now: Now,
+        pull: &KeyPull,
+        answer: &[u8],
+    ) -> Option<KeyPeriods> {
+        let joined = self.joined.get_mut(pull.group)?;
+        joined.read_answer(now, (pull.procedure, pull.which), answer)
     }
 
     /// Applies the driver's answer to an open request. Also returns whether it came in time.
@@ -389,6 +397,7 @@ impl Groups {
         self.cancel_requests(|request| request.deadline <= now.mono);
         let joined = self.joined.get_mut(id)?;
         joined.keyring.handle_timeout(now);
+        joined.archive.handle_timeout(now.mono);
         joined.check_distributor(now);
         if joined.outage.handle_timeout(now.mono) {
             joined.keyring.retry(now);
@@ -443,6 +452,7 @@ impl Groups {
         let deadline = soonest(joined.keyring.poll_timeout(), wake_at);
         let deadline = soonest(deadline, joined.watch.poll_timeout());
         let deadline = soonest(deadline, joined.outage.poll_timeout());
+        let deadline = soonest(deadline, joined.archive.poll_timeout());
         self.timers.set(group, &mut joined.timer, deadline);
     }
 
@@ -450,7 +460,7 @@ impl Groups {
     pub(super) fn poll_pull(&mut self) -> Option<KeyPull> {
         let (id, request) = self.requests.iter_mut().find(|(_, open)| open.needs_pull)?;
         request.needs_pull = false;
-        let group = &self.joined.get(request.group)?.group;
+        let JoinedGroup { group, keyring, .. } = self.joined.get(request.group)?;
         let pull = Pull {
             which: request.which,
             prefix: &group.prefix,
@@ -459,6 +469,10 @@ impl Groups {
         Some(KeyPull {
             ask: AskId::about(Asked::Keys, id.index, id.generation),
             group: request.group,
+            procedure: match keyring.published_at(request.which) {
+                Some(_) => Procedure::History,
+                None => Procedure::Keys,
+            },
             which: request.which,
             realm: group.realm,
             prefix: group.prefix.clone(),

@@ -130,6 +130,8 @@ pub struct GroupStatus {
     pub waiting: usize,
     /// The counters of the group's keyring.
     pub stats: KeyringStats,
+    /// Whether the distributor has said that it [extends](crate::grant::Grant::is_extendable) grants.
+    pub extends_grants: bool,
 }
 
 /// A run of consecutive facts that were refused because their group requires a seal.

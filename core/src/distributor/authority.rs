@@ -3,14 +3,18 @@
 use alloc::vec::Vec;
 
 use super::NotReady;
-use crate::code::{RecordRefusal, SourceRefusal};
+use crate::code::SourceRefusal;
 use crate::crypto::Signer;
-use crate::record::{Record, RecordDraft, RecordError, Statement};
-use crate::{Duration, Instant, KeyId, Now};
+use crate::record::{Record, RecordDraft, RecordError, RecordKey, Statement};
+use crate::time::soonest;
+use crate::{Duration, Instant, KeyId, NodeId, Now};
 
 /// How often the distributor checks its delegation and renews its advertisement.
 const RENEW_EVERY: Duration = Duration::from_secs(60);
 const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// How often an idle distributor reads the clocks. After a sleep, members cannot find it until it
+/// has noticed that.
+const WAKE_EVERY: Duration = Duration::from_secs(1);
 
 /// The result of the last successful check. It lasts as long as the advertisement.
 #[derive(Debug)]
@@ -25,8 +29,11 @@ pub(crate) struct Authority {
     lease: Option<Lease>,
     /// The version of this run's advertisements. Members pull again when it changes.
     version: Option<u64>,
+    /// Where stations store this node's advertisement.
+    pub(crate) key: Option<RecordKey>,
     /// `None` while a renewal is in progress.
-    pub(crate) renew_at: Option<Instant>,
+    renew_at: Option<Instant>,
+    wake_at: Instant,
     /// The result of the last renewal.
     pub(super) ready: Result<(), NotReady>,
 }
@@ -36,8 +43,36 @@ impl Authority {
         Self {
             lease: None,
             version: None,
+            key: None,
             renew_at: Some(now),
+            wake_at: now,
             ready: Err(NotReady::Starting),
+        }
+    }
+
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
+        soonest(self.renew_at, Some(self.wake_at))
+    }
+
+    /// Returns whether a renewal is due.
+    pub(super) fn handle_timeout(&mut self, now: Instant) -> bool {
+        self.wake_at = now.saturating_add(WAKE_EVERY);
+        self.renew_at.take_if(|at| *at <= now).is_some()
+    }
+
+    /// Brings the next renewal forward, unless one is in progress.
+    pub(crate) fn renew_soon(&mut self, now: Instant) {
+        self.renew_at = self.renew_at.map(|at| at.min(now));
+    }
+
+    /// Takes a version above that of `node` among the held advertisements. A clock that was ahead
+    /// has left such a one, and no later time would supersede it for long.
+    pub(crate) fn outrank(&mut self, now: Instant, node: NodeId, held: &[Record]) {
+        if let Some(own) = held.iter().find(|record| record.signer_node() == node)
+            && self.version <= Some(own.version())
+        {
+            self.version = Some(own.version() + 1);
+            self.renew_soon(now);
         }
     }
 
@@ -59,6 +94,7 @@ impl Authority {
             Ok((org_key, record)) => {
                 let millis = record.expires_at().since(now.wall).unsigned_abs();
                 let (start, length) = (now, Duration::from_millis(millis));
+                self.key = Some(record.key());
                 self.lease = Some(Lease {
                     org_key,
                     start,
@@ -76,9 +112,6 @@ impl Authority {
     }
 
     pub(crate) fn finish_renewal(&mut self, now: Instant, result: Result<(), NotReady>) {
-        // An earlier run's clock was ahead. The next version comes from a later time.
-        let superseded = NotReady::Advertisement(RecordError::Refused(RecordRefusal::Superseded));
-        self.version.take_if(|_| result == Err(superseded));
         let wait = match (&result, &self.lease) {
             (Ok(()), Some(lease)) => (lease.length / 3).clamp(RETRY_AFTER, RENEW_EVERY),
             _ => RETRY_AFTER,

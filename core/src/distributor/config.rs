@@ -32,6 +32,8 @@ pub struct DistributorConfig {
     pub(super) rotation: Duration,
     pub(super) policy: SealPolicy,
     pub(super) max_groups: usize,
+    pub(super) keep_keys: Option<Duration>,
+    pub(super) extends_grants: bool,
     pub(super) restricted: BTreeMap<String, Restriction>,
     pub(crate) removed: BTreeSet<NodeId>,
 }
@@ -45,6 +47,8 @@ impl DistributorConfig {
             rotation: Duration::from_secs(15 * 60),
             policy: SealPolicy::Required,
             max_groups: 1024,
+            keep_keys: None,
+            extends_grants: false,
             restricted: BTreeMap::new(),
             removed: BTreeSet::new(),
         }
@@ -71,6 +75,24 @@ impl DistributorConfig {
     #[must_use]
     pub fn max_groups(mut self, groups: usize) -> Self {
         self.max_groups = groups;
+        self
+    }
+
+    /// Keeps each key for this long after its period, so that members can open history of that age.
+    /// `Duration::MAX` means for ever. A key always lasts 70 minutes.
+    ///
+    /// Default: the time in the stored snapshot, or else those 70 minutes.
+    #[must_use]
+    pub fn keep_keys(mut self, time: Duration) -> Self {
+        self.keep_keys = Some(time);
+        self
+    }
+
+    /// Lets an [extendable](crate::grant::Grant::is_extendable) grant count after its end, for as
+    /// long as its holder is a member. Default: off.
+    #[must_use]
+    pub fn extend_grants(mut self, extends: bool) -> Self {
+        self.extends_grants = extends;
         self
     }
 

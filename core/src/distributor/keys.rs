@@ -9,21 +9,24 @@ use alloc::vec::Vec;
 
 use zeroize::Zeroizing;
 
+use super::pull::RANGE_PERIODS;
 use crate::call::draw;
 use crate::code::UnopenedReason;
-use crate::keyring::{ACCEPT_MS, KeyPeriod, MOST_PERIODS};
+use crate::keyring::{KeyPeriod, MOST_PERIODS, OPENS_MS};
 use crate::settled_clock::SettledClock;
-use crate::wire::SKEW_MS;
-use crate::{Entropy, NodeId, Now, WallMs};
+use crate::wire::{NUMBER_LIMIT, SKEW_MS};
+use crate::{Duration, Entropy, NodeId, Now, WallMs};
 
-/// The most periods of one group. Only a jumping clock exceeds the 74 of the shortest rotation.
-const MAX_PERIODS: usize = 128;
-/// How long a key decrypts after the end of its period, in milliseconds.
-const OPENS_MS: i64 = (ACCEPT_MS + SKEW_MS) as i64;
+/// The most periods of all groups. One group needs 30 years for them at the default rotation.
+const MAX_PERIODS: usize = 1 << 20;
+/// The longest time to keep a key, which stands for "for ever", in milliseconds.
+const FOREVER_MS: u64 = NUMBER_LIMIT - 1;
+/// A key that is overdue by more than this points to a wrong clock or a long stop, in milliseconds.
+const LONG_OVERDUE_MS: i64 = 86_400_000;
 
 struct Period {
     id: [u8; 8],
-    /// `None` once the key has expired. Boxed, so that moving a period leaves no copy of it.
+    /// `None` once the key is wiped. Boxed, so that moving a period leaves no copy of it.
     secret: Option<Box<Zeroizing<[u8; 32]>>>,
     start: WallMs,
     end: WallMs,
@@ -39,11 +42,14 @@ impl Period {
         self.created.wall.saturating_add(age).since(self.end)
     }
 
-    fn key(&self, now: Now) -> Option<KeyPeriod> {
-        let secret = self
-            .secret
-            .as_deref()
-            .filter(|_| self.since_end(now) <= OPENS_MS)?;
+    /// The milliseconds by which the key has outlasted a life of `life_ms` after its period.
+    fn overdue(&self, now: Now, life_ms: u64) -> i64 {
+        self.since_end(now).saturating_sub(life_ms as i64)
+    }
+
+    fn key(&self, now: Now, life_ms: u64) -> Option<KeyPeriod> {
+        let secret = self.secret.as_deref();
+        let secret = secret.filter(|_| self.overdue(now, life_ms) <= 0)?;
         Some(KeyPeriod::new(self.id, **secret, self.start, self.end))
     }
 }
@@ -85,9 +91,6 @@ impl Group {
             // A member whose clock is behind can seal at once under a backdated period.
             _ => now.wall.saturating_sub(ahead_ms.min(SKEW_MS)),
         };
-        if self.periods.len() == MAX_PERIODS {
-            self.periods.pop_front();
-        }
         *revision += 1;
         self.periods.push_back(Period {
             id: draw(entropy),
@@ -105,6 +108,8 @@ pub(super) struct GroupKeys {
     groups: BTreeMap<String, Group>,
     rotation_ms: u64,
     max_groups: usize,
+    /// How long a key stays after its period, in milliseconds.
+    keep_ms: u64,
     /// Grows whenever a key is created or wiped.
     revision: u64,
     /// Decides when a key is wiped. An expired key is not handed out meanwhile.
@@ -117,9 +122,30 @@ impl GroupKeys {
             groups: BTreeMap::new(),
             rotation_ms,
             max_groups,
+            keep_ms: OPENS_MS,
             revision: 0,
             clock: SettledClock::new(now, now.wall),
         }
+    }
+
+    /// Sets how long a key stays after its period.
+    pub(super) fn keep_for(&mut self, time: Duration) {
+        let keep_ms = time.as_millis().clamp(OPENS_MS.into(), FOREVER_MS.into()) as u64;
+        // The snapshot has this time too.
+        self.revision += u64::from(keep_ms != self.keep_ms);
+        self.keep_ms = keep_ms;
+    }
+
+    pub(super) fn kept_for(&self) -> Duration {
+        match self.keep_ms {
+            FOREVER_MS => Duration::MAX,
+            millis => Duration::from_millis(millis),
+        }
+    }
+
+    /// How long a key stays, if that is longer than it opens live facts.
+    pub(super) fn history_ms(&self) -> Option<u64> {
+        (self.keep_ms > OPENS_MS).then_some(self.keep_ms)
     }
 
     /// Returns the current period, and in its last third also the next one. Returns `None` if the
@@ -141,7 +167,7 @@ impl GroupKeys {
         let count = group.rotate(now, self.rotation_ms, &mut self.revision, entropy);
         let periods = group.periods.range(group.periods.len() - count..);
         let mut keys = Vec::with_capacity(MOST_PERIODS);
-        keys.extend(periods.filter_map(|period| period.key(now)));
+        keys.extend(periods.filter_map(|period| period.key(now, OPENS_MS)));
         Some(keys)
     }
 
@@ -156,49 +182,95 @@ impl GroupKeys {
         prefix: &str,
         id: [u8; 8],
     ) -> Result<KeyPeriod, UnopenedReason> {
-        self.find(prefix, &id)
-            .ok_or(UnopenedReason::UnknownPeriod)?
-            .key(now)
-            .ok_or(UnopenedReason::PeriodExpired)
+        let (periods, at) = self.find(prefix, &id)?;
+        let key = periods[at].key(now, OPENS_MS);
+        key.ok_or(UnopenedReason::PeriodExpired)
     }
 
-    fn find(&self, prefix: &str, id: &[u8; 8]) -> Option<&Period> {
-        let mut periods = self.groups.get(prefix)?.periods.iter();
-        periods.find(|period| period.id == *id)
+    /// Returns the kept keys of the range that has the period `id`, oldest first.
+    ///
+    /// The ranges do not overlap, so they serve a replay and a scatter of last values alike.
+    pub(super) fn range(
+        &self,
+        now: Now,
+        prefix: &str,
+        id: [u8; 8],
+    ) -> Result<Vec<KeyPeriod>, UnopenedReason> {
+        let (periods, at) = self.find(prefix, &id)?;
+        let kept = |period: &Period| period.key(now, self.keep_ms);
+        kept(&periods[at]).ok_or(UnopenedReason::PeriodExpired)?;
+        let range = periods.range(at - at % RANGE_PERIODS..).take(RANGE_PERIODS);
+        let mut keys = Vec::with_capacity(range.len());
+        keys.extend(range.filter_map(kept));
+        Ok(keys)
+    }
+
+    /// A group's periods, and the place of one of them.
+    fn find(
+        &self,
+        prefix: &str,
+        id: &[u8; 8],
+    ) -> Result<(&VecDeque<Period>, usize), UnopenedReason> {
+        let found = self.groups.get(prefix).and_then(|group| {
+            let at = group.periods.iter().rposition(|period| period.id == *id)?;
+            Some((&group.periods, at))
+        });
+        found.ok_or(UnopenedReason::UnknownPeriod)
     }
 
     pub(super) fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// The first revision that has all these keys.
+    /// The first revision that has all these keys, which are in the order of their creation.
     pub(super) fn revision_of(&self, prefix: &str, keys: &[KeyPeriod]) -> u64 {
-        let periods = keys
-            .iter()
-            .filter_map(|key| self.find(prefix, key.key().id()));
-        periods.map(|period| period.revision).max().unwrap_or(0)
+        let newest = keys.last();
+        let newest = newest.and_then(|key| self.find(prefix, key.key().id()).ok());
+        newest.map_or(0, |(periods, at)| periods[at].revision)
     }
 
-    /// Wipes expired keys. Their ids stay for one more rotation.
-    pub(super) fn sweep(&mut self, now: Now) {
+    /// Wipes the keys whose time is over. Their ids stay for one more rotation.
+    ///
+    /// Returns whether the limit on periods has removed a key before its time.
+    pub(super) fn sweep(&mut self, now: Now) -> bool {
         let before = self.keys();
         self.clock.advance(now);
         let now = Now::new(now.mono, self.clock.passed());
         self.groups.retain(|_, group| {
             group.periods.retain_mut(|period| {
-                let expired_for = period.since_end(now).saturating_sub(OPENS_MS);
-                period.secret.take_if(|_| expired_for > 0);
-                expired_for <= self.rotation_ms as i64
+                let overdue = period.overdue(now, self.keep_ms);
+                period.secret.take_if(|_| overdue > 0);
+                overdue <= self.rotation_ms as i64
             });
             !group.periods.is_empty()
         });
+        let has_evicted = self.evict(MAX_PERIODS);
         self.revision += u64::from(self.keys() < before);
+        has_evicted
     }
 
-    /// Whether there are keys, and the wall clock alone would have wiped them all.
-    pub(super) fn are_all_held(&self, now: Now) -> bool {
-        let mut periods = self.groups.values().flat_map(|group| &group.periods);
-        self.keys() > 0 && periods.all(|period| period.since_end(now) > OPENS_MS)
+    /// Removes the oldest periods of the largest groups until `limit` remain. Returns whether one
+    /// of them had a key.
+    fn evict(&mut self, limit: usize) -> bool {
+        let mut has_evicted = false;
+        for _ in limit..self.periods().count() {
+            let groups = self.groups.values_mut().map(|group| &mut group.periods);
+            let oldest = groups.max_by_key(|periods| periods.len());
+            let oldest = oldest.and_then(VecDeque::pop_front);
+            has_evicted |= oldest.is_some_and(|period| period.secret.is_some());
+        }
+        has_evicted
+    }
+
+    /// Whether the wall clock alone would have wiped all keys, or one of them long ago.
+    pub(super) fn are_held(&self, now: Now) -> bool {
+        let keys = self.periods().filter(|period| period.secret.is_some());
+        let mut overdue = keys.map(|period| period.overdue(now, self.keep_ms));
+        overdue.clone().min() > Some(0) || overdue.any(|millis| millis > LONG_OVERDUE_MS)
+    }
+
+    fn periods(&self) -> impl Iterator<Item = &Period> + Clone {
+        self.groups.values().flat_map(|group| &group.periods)
     }
 
     pub(super) fn len(&self) -> usize {
@@ -207,7 +279,7 @@ impl GroupKeys {
 
     /// The number of keys that have not been wiped.
     pub(super) fn keys(&self) -> usize {
-        let periods = self.groups.values().flat_map(|group| &group.periods);
+        let periods = self.periods();
         periods.filter(|period| period.secret.is_some()).count()
     }
 }
@@ -244,11 +316,52 @@ mod tests {
             .unwrap();
         for mut keys in [keys, restarted] {
             keys.sweep(at(2, 40));
-            assert!(keys.by_id(at(2, 40), GROUP, id).is_err() && keys.are_all_held(at(2, 40)));
+            assert!(keys.by_id(at(2, 40), GROUP, id).is_err() && keys.are_held(at(2, 40)));
             keys.sweep(at(3, 0));
-            assert!(keys.by_id(at(3, 0), GROUP, id).is_ok() && !keys.are_all_held(at(3, 0)));
+            assert!(keys.by_id(at(3, 0), GROUP, id).is_ok() && !keys.are_held(at(3, 0)));
             keys.sweep(at(81, 0));
             assert_eq!(keys.keys(), 0);
         }
+    }
+
+    /// A group that keeps its keys for ten days, with one period for each of the first five.
+    fn kept() -> (GroupKeys, Vec<[u8; 8]>) {
+        let mut keys = GroupKeys::new(at(0, 0), 15 * MINUTE, 4);
+        keys.keep_for(Duration::from_millis(10 * DAY));
+        let (member, entropy) = (NodeId::new([1; 32]), &mut Entropy::from_os([1; 32]));
+        let ids = Vec::from_iter((0..5).map(|day| {
+            let current = keys.current(at(day * 1440, 0), GROUP, member, entropy);
+            *current.unwrap()[0].key().id()
+        }));
+        (keys, ids)
+    }
+
+    #[test]
+    fn kept_keys_end_by_a_clock_only_after_it_has_held_for_an_hour() {
+        let ((mut keys, ids), start) = (kept(), 5 * 1440);
+        keys.sweep(at(start, 8));
+        assert!(keys.are_held(at(start, 8)));
+        keys.sweep(at(start + 1, 0));
+        assert!(!keys.are_held(at(start + 1, 0)));
+        assert_eq!(
+            keys.range(at(start + 1, 0), GROUP, ids[0]).unwrap().len(),
+            5
+        );
+        keys.sweep(at(start + 2, 8));
+        keys.sweep(at(start + 61, 8));
+        assert_eq!(keys.keys(), 5);
+        keys.sweep(at(start + 62, 8));
+        assert_eq!(keys.keys(), 1);
+    }
+
+    #[test]
+    fn the_limit_removes_the_oldest_keys_of_the_largest_group() {
+        let ((mut keys, ids), now) = (kept(), at(5 * 1440, 0));
+        let entropy = &mut Entropy::from_os([2; 32]);
+        keys.current(now, "demo/acme/b", NodeId::new([2; 32]), entropy);
+        assert!(!keys.evict(6) && keys.evict(4));
+        let left = keys.range(now, GROUP, ids[4]).unwrap();
+        let left = Vec::from_iter(left.iter().map(|period| *period.key().id()));
+        assert_eq!((&left[..], keys.keys()), (&ids[2..], 4));
     }
 }

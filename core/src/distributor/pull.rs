@@ -50,7 +50,23 @@ pub(crate) fn org_of(prefix: &str) -> Option<&str> {
     prefix.split('/').nth(1)
 }
 
-/// The procedure that hands out an organisation's keys.
-pub(crate) fn procedure(org: &str) -> String {
-    format!("{org}/group_keys_v1")
+/// The most periods in an answer for history.
+pub(crate) const RANGE_PERIODS: usize = 256;
+
+/// The procedures of a distributor. Both take a [`Pull`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Procedure {
+    /// Hands out keys that open live facts.
+    Keys,
+    /// Hands out a range of kept keys, around the one that the pull names.
+    History,
+}
+
+impl Procedure {
+    pub(crate) fn name(self, org: &str) -> String {
+        match self {
+            Self::Keys => format!("{org}/group_keys_v1"),
+            Self::History => format!("{org}/group_key_history_v1"),
+        }
+    }
 }

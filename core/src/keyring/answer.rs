@@ -11,6 +11,9 @@ use crate::wire::SKEW_MS;
 /// How long a key still decrypts after `publish_until`, in milliseconds. Five minutes of clock skew
 /// are added.
 pub const ACCEPT_MS: u64 = 3_900_000;
+/// How long a key decrypts after the end of its period, with the clock skew, in milliseconds.
+#[cfg(feature = "alloc")]
+pub(crate) const OPENS_MS: u64 = ACCEPT_MS + SKEW_MS;
 /// The minimum length of a key period, in milliseconds.
 pub const MIN_ROTATION_MS: u64 = 60_000;
 /// The maximum length of a key period, in milliseconds.
@@ -60,6 +63,12 @@ impl KeyPeriod {
     /// Returns the period's length in milliseconds, or 0 if it ends before it starts.
     pub fn rotation_ms(&self) -> u64 {
         u64::try_from(self.publish_until.since(self.issued_at)).unwrap_or(0)
+    }
+
+    #[cfg(feature = "alloc")]
+    pub(crate) fn copy(&self) -> Self {
+        let key = PeriodKey::new(*self.key.id(), *self.key.secret());
+        Self { key, ..*self }
     }
 
     fn check_alone(&self) -> Result<(), KeysFault> {

@@ -46,19 +46,42 @@ pub fn write_answer<S: Sink + ?Sized>(
     periods: &[KeyPeriod],
     out: &mut S,
 ) {
-    write_restricting_answer(policy, prefix, periods, &[], out);
+    write_answer_with(policy, prefix, periods, (Terms::default(), &[]), out);
 }
 
-/// Like [`write_answer`], with the prefixes under which the group's keys must seal nothing.
-pub(crate) fn write_restricting_answer<S: Sink + ?Sized>(
+/// What a distributor offers beyond the defaults.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Terms {
+    /// How long it keeps a key after its period for history, in milliseconds.
+    pub(crate) keeps_ms: Option<u64>,
+    /// Whether a live membership extends a grant.
+    pub(crate) extends: bool,
+}
+
+/// Like [`write_answer`], with the distributor's terms and the prefixes under which the group's
+/// keys must seal nothing.
+pub(crate) fn write_answer_with<S: Sink + ?Sized>(
     policy: SealPolicy,
     prefix: &str,
     periods: &[KeyPeriod],
-    restricted: &[&str],
+    (terms, restricted): (Terms, &[&str]),
     out: &mut S,
 ) {
     let w = &mut Writer::new(out);
-    w.map(3 + usize::from(!restricted.is_empty()));
+    let optional = [
+        terms.keeps_ms.is_some(),
+        terms.extends,
+        !restricted.is_empty(),
+    ];
+    w.map(
+        3 + optional
+            .into_iter()
+            .filter(|is_present| *is_present)
+            .count(),
+    );
+    if let Some(millis) = terms.keeps_ms {
+        w.text("keeps").unsigned(millis);
+    }
     w.text("epochs").array(periods.len());
     for period in periods {
         w.map(5).text("id").bytes(period.key.id());
@@ -71,6 +94,9 @@ pub(crate) fn write_restricting_answer<S: Sink + ?Sized>(
     }
     w.text("policy").text(policy.text());
     w.text("prefix").text(prefix);
+    if terms.extends {
+        w.text("extends").unsigned(1);
+    }
     if !restricted.is_empty() {
         w.text("restricted").array(restricted.len());
         for prefix in restricted {
@@ -87,6 +113,11 @@ pub struct AnswerReader<'a> {
     left: u64,
     /// Text items, one after the other.
     restricted: Reader<'a>,
+    #[cfg_attr(
+        not(feature = "alloc"),
+        allow(dead_code, reason = "only a client pulls")
+    )]
+    pub(crate) terms: Terms,
 }
 
 impl<'a> AnswerReader<'a> {
@@ -95,17 +126,28 @@ impl<'a> AnswerReader<'a> {
     /// # Errors
     /// [`KeysFault::Malformed`], or [`KeysFault::Count`] for more than two periods.
     pub fn new(bytes: &'a [u8], prefix: &str) -> Result<Self, KeysFault> {
+        Self::with_limit(bytes, prefix, MOST_PERIODS)
+    }
+
+    /// Like [`new`](Self::new), for an answer with up to `most` periods.
+    pub(crate) fn with_limit(
+        bytes: &'a [u8],
+        prefix: &str,
+        most: usize,
+    ) -> Result<Self, KeysFault> {
         let answer = || {
             cbor::check(bytes, true).ok()?;
             let mut entries = Reader::new(bytes).entries()?;
             let (mut policy, mut periods, mut told) = (None, None, None);
-            let mut restricted = Reader::new(&[]);
+            let (mut restricted, mut terms) = (Reader::new(&[]), Terms::default());
             while let Some(entry) = entries.next_entry() {
                 match entry? {
                     (b"epochs", Value::Array(list)) => periods = Some(list),
                     (b"policy", value) => policy = SealPolicy::from_text(value.text()?),
                     (b"prefix", value) => told = value.text(),
                     (b"restricted", Value::Array(list)) => restricted = texts(list)?,
+                    (b"keeps", value) => terms.keeps_ms = value.unsigned(),
+                    (b"extends", value) => terms.extends = value.unsigned() == Some(1),
                     (b"epochs" | b"restricted", _) => return None,
                     _ => (),
                 }
@@ -117,6 +159,7 @@ impl<'a> AnswerReader<'a> {
                 periods,
                 left,
                 restricted,
+                terms,
             })
         };
         let answer: Self = answer().ok_or(KeysFault::Malformed)?;
@@ -127,7 +170,7 @@ impl<'a> AnswerReader<'a> {
         }
         match answer.left {
             0 => Err(KeysFault::Count),
-            left if left > MOST_PERIODS as u64 => Err(KeysFault::Count),
+            left if left > most as u64 => Err(KeysFault::Count),
             _ => Ok(answer),
         }
     }
@@ -144,6 +187,12 @@ impl<'a> AnswerReader<'a> {
     pub fn restricted(&self) -> impl Iterator<Item = &'a str> + use<'a> {
         let mut items = self.restricted;
         core::iter::from_fn(move || items.text())
+    }
+
+    /// The number of periods that are left to read.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn left(&self) -> usize {
+        self.left as usize
     }
 
     /// The next period.

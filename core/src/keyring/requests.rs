@@ -1,7 +1,7 @@
 //! Requests for key periods by id.
 //!
 //! A quota per publisher limits the requests that invented key ids can cause. A request that
-//! brings a key does not count. Nor does a request for history, which the driver answers.
+//! brings a key does not count. Nor does a request for history.
 
 use core::fmt;
 

@@ -56,6 +56,8 @@ pub(super) struct LinkState {
     pub(super) feed_ready: bool,
     /// The remote address, if the driver has named it.
     pub(super) address: Option<core::net::SocketAddr>,
+    /// Whether the node's last request was for a realm that does not admit it.
+    pub(super) is_shut_out: bool,
     /// Why this side refused another station. The wire carries only a coarse code.
     refusal: Option<&'static str>,
 }
@@ -297,6 +299,12 @@ impl Links {
     pub(super) fn cancel_publish(&mut self, link: LinkId) {
         if let Some(state) = self.state(link) {
             state.unanswered -= 1;
+        }
+    }
+
+    pub(super) fn set_shut_out(&mut self, link: LinkId, is_shut_out: bool) {
+        if let Some(state) = self.state(link) {
+            state.is_shut_out = is_shut_out;
         }
     }
 

@@ -33,6 +33,8 @@ pub struct StationLink {
     pub subscriptions: usize,
     /// The number of publications whose answers are delayed.
     pub unanswered: usize,
+    /// Whether the node has no subscription, and the realm of its last request does not admit it.
+    pub not_admitted: bool,
 }
 
 /// One peer of a station.

@@ -219,12 +219,12 @@ impl Client {
         let (responder, entropy) = (&mut calls.responder, &mut self.entropy);
         match responder.handle_message(now, self.id, publication, message, verify, entropy) {
             Some(Received::Answer(answer)) => calls.sender.push(&answer),
-            Some(Received::Ready(service)) if self.distribution.serves(service) => {
-                self.serve_pulls(service)
-            }
-            Some(Received::Ready(service)) => self
-                .actions
-                .push_back(Action::Ready(Ready::Service(service))),
+            Some(Received::Ready(service)) => match self.distribution.procedure(service) {
+                Some(procedure) => self.serve_pulls(service, procedure),
+                None => self
+                    .actions
+                    .push_back(Action::Ready(Ready::Service(service))),
+            },
             None => {}
         }
         verified
@@ -240,7 +240,7 @@ impl Client {
             self.calls
                 .sender
                 .add_link(link, (peer.max_frame as usize).saturating_sub(MAX_HEAD));
-            self.distribution.handle_link_up(self.now.mono);
+            self.distribution.renew_soon(self.now.mono);
             self.start_pulls();
             self.update_calls();
         }

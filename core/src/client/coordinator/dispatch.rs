@@ -438,6 +438,7 @@ impl Client {
         if now != before && slept(before, now, || self.poll_timeout()) {
             self.report(DiagnosticCode::ClockJumped, None, "");
             self.links.connections.probe_all(now, &mut self.actions);
+            self.distribution.renew_soon(now.mono);
             for id in self.groups.ids() {
                 if let Some(update) = self.groups.expire(now, id) {
                     self.apply_key_update(update);

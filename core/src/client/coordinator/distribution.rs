@@ -9,13 +9,11 @@ use super::Client;
 use super::purpose::{Purpose, Waiter};
 use crate::call::{Call, CallError, CallId, Response, ServiceId};
 use crate::client::groups::KeyPull;
-use crate::code::{DiagnosticCode, PublishRefusal, SubscribeRefusal, UnopenedReason};
+use crate::code::{PublishRefusal, RecordRefusal, SubscribeRefusal, UnopenedReason};
 use crate::distributor::{
-    self, Distributor, DistributorConfig, DistributorStatus, KeySnapshot, NotReady,
+    Distributor, DistributorConfig, DistributorStatus, KeySnapshot, NotReady, Procedure,
 };
-use crate::keyring::AnswerReader;
 use crate::record::{Found, Query, RecordError, Stored};
-use crate::settled_clock::EXPIRY_HELD;
 use crate::{Answer, ConfigError, KeyPeriods, NodeId, Now};
 
 impl Client {
@@ -90,11 +88,19 @@ impl Client {
         if self.distribution.hosted.is_some() {
             return Err(UNAVAILABLE);
         }
-        let (realm, procedure) = (config.realm, distributor::procedure(&config.org));
+        let (realm, org) = (config.realm, config.org.clone());
         let profile = self.config.signer.0.profile();
         let mut distributor = Distributor::new(now, config, profile, realm_key)?;
         prepare(&mut distributor, now)?;
-        let service = self.serve(now, realm, &procedure).or(Err(UNAVAILABLE))?;
+        let service = self.serve(now, realm, &Procedure::Keys.name(&org));
+        let service = service.or(Err(UNAVAILABLE))?;
+        if distributor.keeps_history() {
+            let Ok(history) = self.serve(now, realm, &Procedure::History.name(&org)) else {
+                self.stop_serving(now, service);
+                return Err(UNAVAILABLE);
+            };
+            self.distribution.history = Some(history);
+        }
         self.distribution.hosted = Some((service, Box::new(distributor)));
         self.update_calls();
         Ok(())
@@ -102,7 +108,8 @@ impl Client {
 
     /// Stops the distributor, if there is one, and wipes its keys.
     pub fn stop_distributor(&mut self, now: Now) {
-        if let Some((service, _)) = self.distribution.hosted.take() {
+        let keys = self.distribution.hosted.take().map(|(service, _)| service);
+        for service in keys.into_iter().chain(self.distribution.history.take()) {
             self.stop_serving(now, service);
         }
     }
@@ -128,21 +135,21 @@ impl Client {
 
     pub(super) fn renew_advertisement(&mut self) {
         if let Some((service, distributor)) = &mut self.distribution.hosted
-            && let Some(query) = distributor.handle_timeout(self.now, self.id)
+            && let Some((query, warning)) = distributor.handle_timeout(self.now, self.id)
         {
             let waiter = Waiter::Renewal(*service);
-            if distributor.warns_of_clock(self.now) {
-                self.report(DiagnosticCode::ClockJumped, None, EXPIRY_HELD);
+            if let Some((code, reason)) = warning {
+                self.report(code, None, reason);
             }
             self.look_up(query, waiter);
         }
     }
 
-    pub(super) fn serve_pulls(&mut self, service: ServiceId) {
+    pub(super) fn serve_pulls(&mut self, service: ServiceId, procedure: Procedure) {
         while let Some(request) = self.poll_request(service)
             && let Some(distributor) = self.distribution.distributor()
         {
-            match distributor.handle_pull(self.now, request.caller, &request.body) {
+            match distributor.handle_pull(self.now, (procedure, request.caller), &request.body) {
                 Ok((query, pull)) => {
                     self.look_up(query, Waiter::Membership(service, request.id, pull))
                 }
@@ -196,6 +203,11 @@ impl Client {
                     authority.finish_renewal(now.mono, Err(NotReady::Advertisement(error)));
                 }
             }
+            Waiter::Superseded(service) => {
+                if let (Some(own), Ok(held)) = (self.distribution.behind(service), found) {
+                    own.authority.outrank(self.now.mono, self.id, &held);
+                }
+            }
         }
         self.update_calls();
     }
@@ -204,9 +216,14 @@ impl Client {
         if let Waiter::Renewal(service) = waiter
             && let Some(Distributor { authority, .. }) = self.distribution.behind(*service)
         {
+            let superseded = Err(RecordError::Refused(RecordRefusal::Superseded));
+            let is_superseded = stored.iter().any(|(_, result)| *result == superseded);
             let results = stored.into_iter().map(|(_, result)| result);
             let anywhere = results.fold(Err(RecordError::NoStation), Result::or);
             authority.finish_renewal(self.now.mono, anywhere.map_err(NotReady::Advertisement));
+            if let Some(key) = authority.key.filter(|_| is_superseded) {
+                self.look_up(Query::Key(key), Waiter::Superseded(*service));
+            }
             self.update_calls();
         }
     }
@@ -234,7 +251,7 @@ impl Client {
     /// Calls the next target. All members try them in the same order, so they agree on the keys.
     fn call_distributor(&mut self, mut pull: KeyPull) {
         let call = pull.targets.pop_front().and_then(|target| {
-            let procedure = distributor::procedure(pull.org());
+            let procedure = pull.procedure.name(pull.org());
             let call = Call::new(pull.realm, target, procedure, pull.body.clone());
             let timeout = pull.deadline.saturating_since(self.now.mono);
             self.start_call(call.timeout(timeout)).ok()
@@ -250,12 +267,10 @@ impl Client {
         let pull = self.distribution.pulls.remove(&call)?;
         match self.poll_reply(call)? {
             Ok(answer) => {
-                let answer = Zeroizing::new(answer);
-                let keys = AnswerReader::new(&answer, &pull.prefix).and_then(|read| {
-                    self.groups.restrict(pull.group, read.restricted());
-                    KeyPeriods::of_answer(read)
-                });
-                self.answer_keyring(&pull, keys.or(Err(UnopenedReason::NoDistributor)));
+                let keys = self
+                    .groups
+                    .read_answer(self.now, &pull, &Zeroizing::new(answer));
+                self.answer_keyring(&pull, keys.ok_or(UnopenedReason::NoDistributor));
             }
             Err(CallError::NoResponder) => self.call_distributor(pull),
             Err(error) => self.answer_keyring(&pull, Err(unopened_reason(&error))),

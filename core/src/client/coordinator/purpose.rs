@@ -27,4 +27,6 @@ pub(super) enum Waiter {
     Membership(ServiceId, RequestId, AuthorizedPull),
     /// The distributor checks its delegation, or stores its advertisement.
     Renewal(ServiceId),
+    /// The distributor needs the advertisement that has superseded its own.
+    Superseded(ServiceId),
 }

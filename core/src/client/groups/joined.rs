@@ -6,15 +6,21 @@ use alloc::vec::Vec;
 use core::iter::repeat_with;
 use core::mem;
 
+use super::archive::Archive;
 use super::outage::Outage;
 use super::watch::DistributorWatch;
+use crate::action::KeyPeriods;
 use crate::client::status::GroupStatus;
 use crate::client::types::LaneRef;
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::crypto::{Profile, Subkey};
 use crate::delivery::Delivery;
+use crate::distributor::{Procedure, RANGE_PERIODS};
 use crate::error::Refusal;
-use crate::keyring::{HeapKeyring, KeyLookup, NoKey, RequestSlot, Wanted};
+use crate::keyring::{
+    AnswerReader, HeapKeyring, KeyLookup, KeyPeriod, KeySelector, MOST_PERIODS, NoKey, OPENS_MS,
+    RequestSlot, Terms, Wanted, check_keys,
+};
 use crate::limits::ClientLimits;
 use crate::request::{Group, Publish};
 use crate::rng::Rng;
@@ -35,6 +41,7 @@ pub(crate) struct KeyUpdate {
 pub(super) struct JoinedGroup {
     pub(super) group: Group,
     pub(super) keyring: HeapKeyring,
+    pub(super) archive: Archive,
     pub(super) timer: Option<Instant>,
     /// The lanes whose next fact waits for a key or for the policy.
     pub(super) waiting: BTreeSet<LaneRef>,
@@ -43,7 +50,8 @@ pub(super) struct JoinedGroup {
     /// The content of the last `Action::Keys`.
     pub(super) reported: Option<Result<SealPolicy, UnopenedReason>>,
     /// The prefixes under which this group seals nothing, from the distributor's last answer.
-    pub(super) restricted: Vec<String>,
+    restricted: Vec<String>,
+    terms: Terms,
     pub(super) watch: DistributorWatch,
     pub(super) outage: Outage,
     /// Whether this node has published through the group.
@@ -64,11 +72,13 @@ impl JoinedGroup {
         Self {
             group: group.clone(),
             keyring,
+            archive: Archive::default(),
             timer: None,
             waiting: BTreeSet::new(),
             seen_failures: 0,
             reported: None,
             restricted: Vec::new(),
+            terms: Terms::default(),
             watch,
             outage: Outage::default(),
             has_sealed: false,
@@ -113,6 +123,22 @@ impl JoinedGroup {
         fact: &mut Delivery,
         profile: Profile,
     ) -> Result<bool, UnopenedReason> {
+        if let Some(at) = wanted.published_at.filter(|_| self.group.pulls) {
+            if let Some((period, subkey)) = self.archive.find(&wanted.id, fact.publisher()) {
+                let valid = check_keys(
+                    KeySelector::One(wanted.id),
+                    core::slice::from_ref(period),
+                    at,
+                );
+                valid.or(Err(UnopenedReason::PeriodExpired))?;
+                return fact.open(subkey, period.key(), profile).map(|()| true);
+            }
+            // The range that is on its way may have this key too.
+            if self.keyring.under_way() > 0 {
+                self.waiting.insert(lane);
+                return Ok(false);
+            }
+        }
         match self.keyring.find(now, wanted, &fact.publisher()) {
             KeyLookup::Held { subkey, period } => fact.open(subkey, period, profile).map(|()| true),
             KeyLookup::Unopened(reason @ UnopenedReason::UnknownPeriod) => {
@@ -133,16 +159,50 @@ impl JoinedGroup {
 
     /// The key period of a sealed fact. `None` if no distributor has it any more.
     ///
-    /// Only a driver can supply keys that have ended, so only it learns the time of the fact.
+    /// The time of the fact counts only where keys that have ended can be had: from a driver, or
+    /// from a distributor that keeps them. Its first answer says whether it does.
     #[inline]
     pub(super) fn wanted(&self, now: Now, fact: &Delivery) -> Option<Wanted> {
         let id = fact.sealed_under().unwrap_or_default();
         let published_at = fact.historic().then(|| fact.published_at());
-        match published_at.filter(|_| self.group.pulls) {
-            Some(at) if self.keyring.has_outlived_key(now.wall, at) => None,
-            Some(_) => Some(Wanted::now(id)),
-            None => Some(Wanted { id, published_at }),
+        let Some(at) = published_at.filter(|_| self.group.pulls && self.keyring.policy().is_some())
+        else {
+            return Some(Wanted { id, published_at });
+        };
+        let keeps_ms = self.terms.keeps_ms;
+        let period_end = at.saturating_add(self.keyring.rotation_ms());
+        let is_kept = now.wall <= period_end.saturating_add(keeps_ms.unwrap_or(OPENS_MS));
+        let published_at = keeps_ms.and(published_at);
+        is_kept.then_some(Wanted { id, published_at })
+    }
+
+    /// Whether this key comes in a range. Only the first fact of a lane asks for one.
+    pub(super) fn needs_range(&self, wanted: Wanted) -> bool {
+        self.group.pulls && wanted.published_at.is_some()
+    }
+
+    /// Takes over the terms and the range of a distributor's answer. Returns the requested keys.
+    pub(super) fn read_answer(
+        &mut self,
+        now: Now,
+        (procedure, which): (Procedure, KeySelector),
+        answer: &[u8],
+    ) -> Option<KeyPeriods> {
+        let most = match procedure {
+            Procedure::Keys => MOST_PERIODS,
+            Procedure::History => RANGE_PERIODS,
+        };
+        let answer = AnswerReader::with_limit(answer, &self.group.prefix, most).ok()?;
+        self.restricted = answer.restricted().map(String::from).collect();
+        self.terms = answer.terms;
+        let mut keys = KeyPeriods::of_answer(answer).ok()?;
+        if procedure == Procedure::History {
+            let is_requested = |period: &&KeyPeriod| which == KeySelector::One(*period.key().id());
+            let requested = [keys.periods.iter().find(is_requested)?.copy()].into();
+            let range = mem::replace(&mut keys.periods, requested);
+            self.archive.insert(now.mono, range);
         }
+        Some(keys)
     }
 
     /// Checks for a restart of the distributor, if that is due.
@@ -173,13 +233,15 @@ impl JoinedGroup {
             under_way: self.keyring.under_way(),
             waiting: self.waiting.len(),
             stats: self.keyring.stats(),
+            extends_grants: self.terms.extends,
         }
     }
 
     pub(super) fn memory(&self) -> usize {
         let restricted = self.restricted.iter().map(|prefix| prefix.len() + 24);
         let names = 3 * self.group.prefix.capacity() + 64 + restricted.sum::<usize>();
-        names + 2 * self.waiting.len() * size_of::<LaneRef>() + self.keyring.memory()
+        let keys = self.keyring.memory() + self.archive.len() * size_of::<KeyPeriod>();
+        names + 2 * self.waiting.len() * size_of::<LaneRef>() + keys
     }
 }
 

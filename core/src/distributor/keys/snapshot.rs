@@ -1,23 +1,24 @@
 //! The stored form of a distributor's keys, in CBOR:
 //!
 //! ```text
-//! snapshot = [1, realm, [group, ...]]
+//! snapshot = [1, realm, [group, ...]] / [2, realm, keep_ms, [group, ...]]
 //! group    = [prefix, creator, [[id, key, start, end], ...]]
 //! ```
+//!
+//! Only a distributor that keeps keys for history writes the second form.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use zeroize::Zeroizing;
 
-use super::{Group, GroupKeys, MAX_PERIODS, Period};
-use crate::keyring::{MAX_ROTATION_MS, MIN_ROTATION_MS};
+use super::{FOREVER_MS, Group, GroupKeys, Period};
+use crate::keyring::{MAX_ROTATION_MS, MIN_ROTATION_MS, OPENS_MS};
 use crate::settled_clock::SettledClock;
 use crate::wire::NUMBER_LIMIT;
 use crate::wire::cbor::{Reader, Writer};
 use crate::{NodeId, Now, RealmId, WallMs};
 
-const FORMAT: u64 = 1;
 /// Holds a period, or the fixed part of a group or of the snapshot.
 const ITEM_BYTES: usize = 64;
 
@@ -29,7 +30,14 @@ impl GroupKeys {
         let capacity = prefixes + ITEM_BYTES * (1 + self.len() + self.keys());
         let mut bytes = Zeroizing::new(Vec::with_capacity(capacity));
         let w = &mut Writer::new(&mut *bytes);
-        w.array(3).unsigned(FORMAT).bytes(realm.as_bytes());
+        match self.history_ms() {
+            None => w.array(3).unsigned(1).bytes(realm.as_bytes()),
+            Some(keep_ms) => w
+                .array(4)
+                .unsigned(2)
+                .bytes(realm.as_bytes())
+                .unsigned(keep_ms),
+        };
         w.array(self.len());
         for (prefix, group) in &self.groups {
             let periods = group.periods.iter();
@@ -45,7 +53,7 @@ impl GroupKeys {
         bytes
     }
 
-    /// Adds the groups of a snapshot. Fails unless it is of this realm, and `owns` all prefixes.
+    /// Takes over a snapshot. Fails unless it is of this realm, and `owns` all prefixes.
     pub(in crate::distributor) fn restore(
         &mut self,
         now: Now,
@@ -54,21 +62,25 @@ impl GroupKeys {
         owns: impl Fn(&str) -> bool,
     ) -> Option<()> {
         let r = &mut Reader::new(bytes);
-        let head = (r.array()?, r.unsigned()?, r.bytes()?);
-        (head == (3, FORMAT, realm.as_bytes())).then_some(())?;
+        let form = (r.array()?, r.unsigned()?);
+        (r.bytes()? == realm.as_bytes()).then_some(())?;
+        self.keep_ms = match form {
+            (3, 1) => OPENS_MS,
+            (4, 2) => r.unsigned()?.clamp(OPENS_MS, FOREVER_MS),
+            _ => return None,
+        };
         let groups = r.array()?;
         while !r.is_done() {
             r.array().filter(|items| *items == 3)?;
             let prefix = r.text().filter(|prefix| owns(prefix))?;
             let creator = NodeId::new(r.bytes()?.try_into().ok()?);
-            let count = r.array().filter(|count| *count <= MAX_PERIODS as u64)?;
+            let count = r.array().filter(|count| *count < bytes.len() as u64)?;
             let periods = (0..count).map(|_| period(now, r)).collect::<Option<_>>()?;
             self.groups
                 .insert(prefix.into(), Group { creator, periods });
         }
         // A newer period may have been created under a wrong clock.
-        let periods = self.groups.values().flat_map(|group| &group.periods);
-        let known = periods.map(|period| period.start).min();
+        let known = self.periods().map(|period| period.start).min();
         self.clock = SettledClock::new(now, known.unwrap_or(now.wall));
         (self.len() as u64 == groups).then_some(())
     }

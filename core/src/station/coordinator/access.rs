@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::submission::Checked;
+use crate::code::PublishRefusal;
 use crate::error::ConfigError;
 use crate::station::records::AccessRules;
 use crate::time::Now;
@@ -33,10 +34,12 @@ impl Station {
     pub(super) fn check_access(
         &mut self,
         now: Now,
-        sender: NodeId,
+        (link, sender): (LinkId, NodeId),
         publication: &Publication<'_>,
     ) -> Checked<()> {
         let checked = self.records.check_publish(now, sender, publication);
+        self.links
+            .set_shut_out(link, checked == Err(PublishRefusal::NotAllowed));
         checked.map_err(|reason| {
             self.reports.name_topic(Some(publication.topic));
             reason.into()

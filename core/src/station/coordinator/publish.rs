@@ -106,7 +106,7 @@ impl Station {
         {
             return Err(PublishRefusal::RouteMismatch.into());
         }
-        self.check_access(now, sender, &publication)?;
+        self.check_access(now, (link, sender), &publication)?;
         let mut input = self.submission(sender, Via::Direct, publication);
         (input.origin, input.verified) = (Some((link, frame.id)), verified);
         Ok(input)

@@ -24,6 +24,8 @@ impl Station {
                 probes: connection.link.probes(),
                 subscriptions: connection.state.subscriptions.len(),
                 unanswered: connection.state.unanswered,
+                not_admitted: connection.state.is_shut_out
+                    && connection.state.subscriptions.is_empty(),
             });
         StationStatus {
             id: self.id,

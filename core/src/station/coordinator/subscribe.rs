@@ -74,8 +74,11 @@ impl Station {
         if durable.is_some_and(|log| !log.is_available()) {
             return Err(Draining.into());
         }
-        self.records
-            .check_subscribe(now, node, (request.realm, request.filter))?;
+        let access = self
+            .records
+            .check_subscribe(now, node, (request.realm, request.filter));
+        self.links.set_shut_out(link, access == Err(NotAllowed));
+        access?;
         if paced.is_some_and(|paced| paced.history.is_some()) {
             if !support.history || !durable.is_some_and(|log| log.has_history()) {
                 return Err(NotKept.into());
