@@ -15,6 +15,8 @@
 pub(crate) mod checkpoint_file;
 pub(crate) mod epoch;
 #[cfg(feature = "files")]
+mod grants;
+#[cfg(feature = "files")]
 mod group_keys;
 #[cfg(feature = "files")]
 mod key;
@@ -28,9 +30,12 @@ mod sources;
 pub(crate) mod state_file;
 
 #[cfg(feature = "files")]
+#[doc(hidden)]
+pub use self::grants::GrantSource;
+#[cfg(feature = "files")]
 pub use self::{
     group_keys::{create_group_keys, load_group_keys},
-    key::{create_key, create_key_without_epochs, epoch_file, load_key},
+    key::{create_key, create_key_without_epochs, epoch_file, key_text, load_key},
     key_store::KeyStore,
     node::NodeConfig,
     sources::SourcesFile,

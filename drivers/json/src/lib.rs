@@ -6,12 +6,15 @@
 //! The drivers re-export this crate as their module `json`.
 
 mod fact;
+mod invitation;
 mod notice;
 mod object;
 mod payload;
 mod verify;
 
 pub use fact::{write_fact, write_signed_fact};
+#[doc(hidden)]
+pub use invitation::Invitation;
 #[doc(hidden)]
 pub use notice::station_name;
 pub use notice::write_notice;

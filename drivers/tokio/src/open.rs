@@ -1,6 +1,5 @@
 //! Opening a node, and sending. `tidings_common::node` has the steps, and this file awaits them.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -131,10 +130,14 @@ impl Node {
     /// Joins a group as [`open`](Self::open) does, for the command.
     ///
     /// # Errors
-    /// The file has no valid grant for the node, or the node refuses the group.
+    /// The source has no usable grant for the node, or the node refuses the group.
     #[doc(hidden)]
-    pub fn join_with_grants(&self, group: Group, file: PathBuf) -> Result<GroupId, NodeError> {
-        steps::join_with_grants(self, group, file)
+    pub fn join_with_grants(
+        &self,
+        group: Group,
+        grants: tidings_common::files::GrantSource,
+    ) -> Result<GroupId, NodeError> {
+        steps::join_with_grants(self, group, grants)
     }
 
     /// Waits for the first keys of a group, for the command.

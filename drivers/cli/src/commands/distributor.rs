@@ -13,6 +13,7 @@ use tidings_tokio::{Distributor, DistributorError, Node, RemovedFile, StaticReso
 use tokio::time::Instant;
 
 use crate::files::keyfile;
+use crate::settings::keep;
 use crate::settings::node_args::NodeArgs;
 use crate::settings::sealing::Policy;
 use crate::startup::node;
@@ -70,6 +71,13 @@ pub(crate) struct RunArgs {
     /// memory]
     #[arg(long, value_name = "DIR", value_parser = parse::path_flag())]
     data: Option<PathBuf>,
+    /// Keep each key for this long after its period, so that members can open history, such as 30d
+    /// or forever [default: 70m, or the time of the last run with --data]
+    #[arg(long, value_name = "TIME", value_parser = keep::parse_age)]
+    keep_keys: Option<Duration>,
+    /// Let the organisation's own 30-day grants count for as long as their holders are members
+    #[arg(long)]
+    extend_grants: bool,
     #[command(flatten)]
     pub(crate) node: NodeArgs,
 }
@@ -113,7 +121,7 @@ fn edit(args: &RemovalArgs, removed: bool) -> Result<(), Failure> {
 async fn serve(args: &RunArgs) -> Result<(), Failure> {
     let (removed, data) = (args.removed.as_deref(), args.data.as_deref());
     let mut service = Service::start(args.config()?, &args.node, removed, data)?;
-    keyfile::log_identity(service.node.id(), args.node.key.as_deref());
+    keyfile::log_identity(service.node.id(), true);
     let running = async {
         service.connected(&args.node).await?;
         service.watch(|| {}).await;
@@ -164,6 +172,11 @@ impl Service {
         })
     }
 
+    /// How long a key stays after its period.
+    pub(super) fn keeps_keys_for(&self) -> Option<Duration> {
+        Some(self.distributor.status()?.keep_keys)
+    }
+
     /// Waits for the stations of `args`.
     pub(super) async fn connected(&self, args: &NodeArgs) -> Result<(), Failure> {
         node::connected(&self.node, args).await
@@ -209,7 +222,11 @@ impl RunArgs {
         let mut config = DistributorConfig::new(self.realm()?, &self.org)
             .rotation(self.rotation)
             .policy(self.policy.into())
-            .max_groups(self.max_groups);
+            .max_groups(self.max_groups)
+            .extend_grants(self.extend_grants);
+        if let Some(time) = self.keep_keys {
+            config = config.keep_keys(time);
+        }
         // A prefix in both lists gets the stricter mode.
         for prefix in &self.counting {
             config = config.restrict(prefix, Restriction::Counting);

@@ -1,23 +1,27 @@
 //! `tidings invite`: admits, renews and revokes the members of a folder from `tidings up` by name.
 
 mod grant_file;
+mod list;
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
-use tidings::NodeId;
-use tidings::record::{Record, Statement, Subject};
-use tidings_common::files::NodeConfig;
+use serde_json::json;
+use tidings::crypto::SecretKey;
+use tidings::grant::MAX_LIFE_MS;
+use tidings::record::{Statement, Subject};
+use tidings::{NodeId, WallMs};
+use tidings_common::files::{NodeConfig, key_text};
 use tidings_common::{StateFile, StationAddress};
 use tokio::time::{Instant, sleep};
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
-use super::membership;
-use super::up::folder::{Folder, Realm, unwritable, write};
-use crate::files::{keyfile, textfile};
+use super::membership::{self, DeliveryArgs, Issued};
+use super::up::folder::{Folder, Realm, read_id, unwritable, write};
+use crate::files::keyfile;
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
 use crate::terminal::stderr::log;
@@ -25,6 +29,8 @@ use crate::values::parse;
 
 /// How long to wait for a first `up` that has only just been started.
 const START_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long to wait for another command with the same name.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 const KEY: &str = "node.key";
 const GRANT: &str = "node.grant";
 const CONFIG: &str = "node.toml";
@@ -35,19 +41,28 @@ pub(crate) struct InviteArgs {
     #[arg(value_parser = parse::path_flag())]
     dir: PathBuf,
     /// The member's name; its files go into a new folder of this name
-    #[arg(value_parser = parse_name)]
-    name: String,
+    #[arg(value_parser = parse_name, required_unless_present_any = ["list", "json"])]
+    name: Option<String>,
     /// Admit this node, whose key stays with its owner [default: create a key]
     #[arg(long, value_name = "NODEID", value_parser = parse::node)]
     id: Option<NodeId>,
     /// The name or IP address at which the member reaches this host [default: where up listens]
     #[arg(long, value_name = "HOST[:PORT]")]
     host: Option<String>,
-    /// Write a new NAME/node.grant for a member; a grant lasts 30 days
-    #[arg(long, conflicts_with_all = ["id", "host", "revoke"])]
+    /// End the invitation after this time, at most 30d; it cannot be renewed
+    #[arg(long = "for", value_name = "TIME", value_parser = parse_life)]
+    life: Option<Duration>,
+    /// Print the invitation or the list as JSON, and write no folder; the name is then optional
+    #[arg(long)]
+    json: bool,
+    /// Show each member's name, id, state and end
+    #[arg(long, conflicts_with_all = ["name", "id", "host", "life", "renew", "revoke"])]
+    list: bool,
+    /// Restore a lapsed membership, and write a new NAME/node.grant
+    #[arg(long, conflicts_with_all = ["id", "host", "life", "json", "revoke"])]
     renew: bool,
-    /// Remove the member
-    #[arg(long, conflicts_with_all = ["id", "host"])]
+    /// Remove the member; its node id can stand for the name
+    #[arg(long, conflicts_with_all = ["id", "host", "life", "json"])]
     revoke: bool,
 }
 
@@ -55,31 +70,43 @@ pub(crate) struct InviteArgs {
 pub(crate) async fn run(args: InviteArgs) -> Result<Exit, Failure> {
     let folder = Folder::new(args.dir);
     let operator = await_address(&folder).await?;
+    let realm = folder.realm(&operator)?;
+    if args.list {
+        return list::run(&folder, &realm, args.json);
+    }
     let id_file = |name: &str| folder.members().join(format!("{name}.id"));
     // Keyboards and file systems differ in how they compose accents. An existing name stays.
-    let name = match id_file(&args.name).exists() {
-        true => args.name,
-        false => args.name.nfc().collect(),
-    };
+    let name = args.name.map(|name| match id_file(&name).exists() {
+        true => name,
+        false => name.nfc().collect(),
+    });
     let member = Member {
-        realm: folder.realm(&operator)?,
-        id_file: id_file(&name),
-        name,
+        realm,
+        id_file: name.as_deref().map(id_file),
+        name: name.unwrap_or_else(|| "a node".into()),
+        as_json: args.json,
         folder,
     };
     let members = member.folder.members();
     fs::create_dir_all(&members).map_err(|error| unwritable(&members, error))?;
+    let lock = member.id_file.as_deref().map(|file| {
+        let lock = StateFile::new(file).and_then(|state| state.lock(LOCK_TIMEOUT));
+        lock.map_err(|error| unwritable(file, error))
+    });
     // A revocation must also work on a full disk, where no lock file can be created.
     if args.revoke {
         return member.revoke().await;
     }
-    let lock = StateFile::new(&member.id_file).and_then(|file| file.try_lock());
-    let _lock = lock.map_err(|error| unwritable(&member.id_file, error))?;
+    let _lock = lock.transpose()?;
     if args.renew {
         return member.renew().await;
     }
     let stations = addresses(operator.stations, args.host.as_deref())?;
-    member.invite(args.id, &stations).await
+    member.check_vacant(args.id)?;
+    match args.json {
+        true => member.print_invitation(args.id, &stations, args.life).await,
+        false => member.invite(args.id, &stations, args.life).await,
+    }
 }
 
 async fn await_address(folder: &Folder) -> Result<NodeConfig, Failure> {
@@ -142,22 +169,73 @@ struct Member {
     folder: Folder,
     realm: Realm,
     name: String,
-    /// Stays after a revocation, so that the command can be repeated.
-    id_file: PathBuf,
+    /// Stays after a revocation, so that the command can be repeated. `None` without a name.
+    id_file: Option<PathBuf>,
+    as_json: bool,
 }
 
 impl Member {
-    async fn invite(&self, id: Option<NodeId>, stations: &[String]) -> Result<Exit, Failure> {
-        let (name, home) = (&self.name, Path::new(&self.name));
-        if self.is_admitted(self.id()?)? {
+    /// Fails if the name or the node is taken. A guest may be invited again under its own id.
+    fn check_vacant(&self, id: Option<NodeId>) -> Result<(), Failure> {
+        let now = WallMs::new(format::now());
+        let is_taken = |node: Option<NodeId>| {
+            let listed = node
+                .map(|node| self.membership(node))
+                .transpose()?
+                .flatten();
+            let lasts =
+                |issued: Issued| issued.renew || node != id && now < issued.record.expires_at();
+            Ok::<_, Failure>(listed.is_some_and(lasts))
+        };
+        if is_taken(self.id()?)? {
             return Err(self.refuse(
                 "invite",
                 "a member has this name. choose another, or add --renew or --revoke",
             ));
         }
-        if self.is_admitted(id)? {
+        if is_taken(id)? {
             return Err(self.refuse("invite", "that node is already a member. check the --id"));
         }
+        Ok(())
+    }
+
+    async fn print_invitation(
+        &self,
+        id: Option<NodeId>,
+        stations: &[String],
+        life: Option<Duration>,
+    ) -> Result<Exit, Failure> {
+        let seed = keyfile::random_seed()?;
+        let node = id.unwrap_or_else(|| SecretKey::from_seed(*seed).node_id());
+        let mut invitation = json!({
+            "tidings_invitation": 1,
+            "stations": stations,
+            "trust": [self.realm.issuer.public_name()],
+            "group": self.realm.group,
+            "grant": grant_file::text(&self.realm, None, node, life)?,
+        });
+        if id.is_none() {
+            invitation["key"] = key_text(&seed).as_str().into();
+        }
+        self.save_id(node)?;
+        match self.admit(node, life).await? {
+            Exit::Done => print(&(format::printable_json(&invitation.to_string()) + "\n")),
+            refused => Ok(refused),
+        }
+    }
+
+    fn save_id(&self, node: NodeId) -> Result<(), Failure> {
+        let file = self.id_file.as_deref();
+        file.map_or(Ok(()), |file| write(file, &format!("{node}\n")))
+    }
+
+    async fn invite(
+        &self,
+        id: Option<NodeId>,
+        stations: &[String],
+        life: Option<Duration>,
+    ) -> Result<Exit, Failure> {
+        let (name, home) = (&self.name, Path::new(&self.name));
         if home.symlink_metadata().is_ok() {
             return Err(self.refuse(
                 "invite",
@@ -171,15 +249,18 @@ impl Member {
             Some(node) => node,
             None => keyfile::generate(draft.path().join(KEY))?.node_id(),
         };
-        grant_file::write(&self.realm, &draft.path().join(GRANT), node)?;
+        write(
+            &draft.path().join(GRANT),
+            &grant_file::text(&self.realm, None, node, life)?,
+        )?;
         let table = self.realm.node_table(stations);
         let text = format!("{table}key = \"{KEY}\"\ngrant = \"{GRANT}\"\n");
         write(&draft.path().join(CONFIG), &text)?;
-        write(&self.id_file, &format!("{node}\n"))?;
+        self.save_id(node)?;
         fs::rename(draft.path(), home).map_err(|error| unwritable(home, error))?;
         drop(draft.keep());
 
-        let exit = self.admit(node).await?;
+        let exit = self.admit(node, life).await?;
         let next = match id {
             Some(_) => format!("its owner adds the key as {KEY} and {KEY}.epoch"),
             None => "it holds a secret key, so hand it over in private".to_owned(),
@@ -196,19 +277,27 @@ impl Member {
     /// Also extends the membership, because its record lapses if `up` is stopped for long.
     async fn renew(&self) -> Result<Exit, Failure> {
         let (node, home) = (self.known_id("renew")?, Path::new(&self.name));
-        let no_member =
-            || self.refuse("renew", "it is no member. invite it again, without --renew");
-        let listed = self.membership(node)?.ok_or_else(no_member)?;
-        let config = self.folder.operator_file();
-        let extended = membership::extend(&self.realm.issuer, &listed, config).await;
+        let renewable = || match self.membership(node)? {
+            Some(listed) if listed.renew => Ok(listed.record),
+            Some(_) => Err(self.refuse(
+                "renew",
+                "its invitation ends by itself. invite it again with --id, without --renew",
+            )),
+            None => Err(self.refuse("renew", "it is no member. invite it again, without --renew")),
+        };
+        let extended = membership::extend(&self.realm.issuer, &renewable()?, self.delivery()).await;
         // A station or another command may have brought a revocation meanwhile.
-        self.membership(node)?.ok_or_else(no_member)?;
+        renewable()?;
         let exit = match extended {
             Err(failure) if failure.exit == Exit::NoStation => self.postpone("the admission"),
             other => other?,
         };
         fs::create_dir_all(home).map_err(|error| unwritable(home, error))?;
-        grant_file::write(&self.realm, &home.join(GRANT), node)?;
+        let file = home.join(GRANT);
+        write(
+            &file,
+            &grant_file::text(&self.realm, Some(&file), node, None)?,
+        )?;
         let name = &self.name;
         print(&format!(
             "wrote {name}/{GRANT}. replace the member's file with it\n"
@@ -218,7 +307,17 @@ impl Member {
 
     async fn revoke(&self) -> Result<Exit, Failure> {
         let node = self.known_id("revoke")?;
-        let sent = self.send(Statement::Tombstone(Subject::Member(node))).await;
+        // An older copy of the folder could renew a member once the station has forgotten it.
+        let listed = self.membership(node);
+        let is_guest = matches!(listed, Ok(Some(Issued { renew: false, .. })));
+        let (tombstone, delivery) = (Statement::Tombstone(Subject::Member(node)), self.delivery());
+        let sent = membership::send(
+            &self.realm.issuer,
+            vec![tombstone],
+            None,
+            delivery.lasting(!is_guest),
+        )
+        .await;
         let is_listed = matches!(self.membership(node), Ok(None));
         if is_listed {
             let (program, folder) = (format::program(), &self.folder);
@@ -235,18 +334,19 @@ impl Member {
         }
     }
 
-    async fn admit(&self, node: NodeId) -> Result<Exit, Failure> {
-        match self.send(Statement::Member { node }).await {
+    async fn admit(&self, node: NodeId, life: Option<Duration>) -> Result<Exit, Failure> {
+        let (issuer, member) = (&self.realm.issuer, Statement::Member { node });
+        match membership::send(issuer, vec![member.clone()], life, self.delivery()).await {
             Err(failure) if failure.exit == Exit::NoStation => {
-                membership::save(&self.realm.issuer, Statement::Member { node })?;
+                membership::save(issuer, member, life)?;
                 Ok(self.postpone("the admission"))
             }
             other => other,
         }
     }
 
-    async fn send(&self, statement: Statement) -> Result<Exit, Failure> {
-        membership::send(&self.realm.issuer, statement, self.folder.operator_file()).await
+    fn delivery(&self) -> DeliveryArgs {
+        DeliveryArgs::to(self.folder.operator_file(), self.as_json)
     }
 
     fn postpone(&self, what: &str) -> Exit {
@@ -263,34 +363,25 @@ impl Member {
     }
 
     /// The listed record of a node, unless that is a tombstone.
-    fn membership(&self, node: NodeId) -> Result<Option<Record>, Failure> {
+    fn membership(&self, node: NodeId) -> Result<Option<Issued>, Failure> {
         let listed = self.realm.issuer.listed(&Subject::Member(node))?;
-        Ok(listed.filter(|record| !record.is_tombstone()))
-    }
-
-    fn is_admitted(&self, node: Option<NodeId>) -> Result<bool, Failure> {
-        node.map_or(Ok(false), |node| Ok(self.membership(node)?.is_some()))
+        Ok(listed.filter(|issued| !issued.record.is_tombstone()))
     }
 
     /// The node that last had this name.
     fn id(&self) -> Result<Option<NodeId>, Failure> {
-        let id = match textfile::read(&self.id_file, 1024) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => Err(textfile::describe(&error)),
-            Ok(text) => parse::node(&text),
-        };
-        let file = self.id_file.display();
-        id.map(Some)
-            .map_err(|why| Failure::usage(format!("cannot use {file}: {why}")))
+        self.id_file.as_deref().map_or(Ok(None), read_id)
     }
 
+    /// The node of this name, or the one whose id stands in its place.
     fn known_id(&self, verb: &str) -> Result<NodeId, Failure> {
-        let members = self.folder.members();
         let why = format!(
-            "nobody was invited by this name. {} lists the names",
-            members.display()
+            "nobody was invited by this name. {} invite {} --list shows the names",
+            format::program(),
+            self.folder
         );
-        self.id()?.ok_or_else(|| self.refuse(verb, &why))
+        let node = self.id()?.or_else(|| parse::node_id(&self.name).ok());
+        node.ok_or_else(|| self.refuse(verb, &why))
     }
 
     fn refuse(&self, verb: &str, why: &str) -> Failure {
@@ -308,4 +399,10 @@ fn parse_name(text: &str) -> Result<String, String> {
         true => Ok(name.to_owned()),
         false => Err("a name is no path. start with a letter or a digit, add those and - _ . @, and stay within 128 bytes".into()),
     }
+}
+
+fn parse_life(text: &str) -> Result<Duration, String> {
+    let lives = Duration::from_secs(1)..=Duration::from_millis(MAX_LIFE_MS);
+    let life = Some(parse::duration(text)?).filter(|life| lives.contains(life));
+    life.ok_or_else(|| "1s to 30d. for longer, omit --for".into())
 }

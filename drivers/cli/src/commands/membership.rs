@@ -9,18 +9,18 @@ mod lapses;
 mod renew;
 mod stations;
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use tidings::grant::{Capability, Grant};
-use tidings::record::{Record, Statement, Subject};
+use tidings::record::{Statement, Subject};
 use tidings::{NodeId, WallMs};
 
-use self::args::{DeliveryArgs, GrantArgs};
-pub(crate) use self::args::{OrgCommand, RealmCommand, RecordCommand};
-pub(crate) use self::issue::save;
-pub(crate) use self::issuer::Issuer;
-pub(crate) use self::renew::{Renewal, is_too_old};
+use self::args::GrantArgs;
+pub(crate) use self::args::{DeliveryArgs, OrgCommand, RealmCommand, RecordCommand};
+pub(crate) use self::issue::{extend, run as send, save};
+pub(crate) use self::issuer::{Issued, Issuer};
+pub(crate) use self::lapses::{Grants, Lapses};
+pub(crate) use self::renew::Renewal;
 use crate::files::signedfile;
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
@@ -106,24 +106,6 @@ pub(crate) async fn record(command: RecordCommand) -> Result<Exit, Failure> {
     }
 }
 
-/// Issues a renewable statement, and sends it to the stations of a configuration file.
-pub(crate) async fn send(
-    issuer: &Issuer,
-    statement: Statement,
-    config: PathBuf,
-) -> Result<Exit, Failure> {
-    issue::run(issuer, vec![statement], None, DeliveryArgs::to(config)).await
-}
-
-/// Extends a listed record at the stations of a configuration file. A tombstone stays in force.
-pub(crate) async fn extend(
-    issuer: &Issuer,
-    listed: &Record,
-    config: PathBuf,
-) -> Result<Exit, Failure> {
-    issue::extend(issuer, listed, DeliveryArgs::to(config).to).await
-}
-
 fn print_id(issuer: &Issuer) -> Result<Exit, Failure> {
     print(&format!("{}\n", issuer.public_name()))
 }
@@ -133,28 +115,35 @@ fn print_grant(
     capability: Capability<'_>,
     args: &GrantArgs,
 ) -> Result<Exit, Failure> {
-    print(&grant(issuer, capability, args.node, args.life)?)
+    let grant = sign_grant(issuer, capability, args.node, args.life)?;
+    list_grant(issuer, &grant);
+    let end = Grant::decode_unverified(&grant).map_or(0, |grant| grant.expires_at.as_millis());
+    log(format_args!(
+        "granted to {} until {}",
+        args.node,
+        format::utc(end)
+    ));
+    print(&signedfile::line(signedfile::GRANT, &grant))
 }
 
-/// Signs and lists a grant, and returns the content of its file.
-pub(crate) fn grant(
+/// Signs a grant that starts now.
+pub(crate) fn sign_grant(
     issuer: &Issuer,
     capability: Capability<'_>,
     node: NodeId,
     life: Duration,
-) -> Result<String, Failure> {
+) -> Result<Vec<u8>, Failure> {
     let now = WallMs::new(format::now());
     let end = now.saturating_add(life.as_millis() as u64);
     let grant = Grant::new(issuer.realm(), capability, node, now, end).sign(&issuer.key);
-    let grant = grant.map_err(|error| Failure::usage(format!("cannot sign the grant: {error}")))?;
-    if let Err(failure) = issuer.remember_grant(&grant) {
+    grant.map_err(|error| Failure::usage(format!("cannot sign the grant: {error}")))
+}
+
+/// Lists a grant, so that the renewal warns of its end.
+pub(crate) fn list_grant(issuer: &Issuer, grant: &[u8]) {
+    if let Err(failure) = issuer.remember_grant(grant) {
         log(format_args!(
             "warning: the grant is not listed, so no renewal will warn of its end: {failure}"
         ));
     }
-    log(format_args!(
-        "granted to {node} until {}",
-        format::utc(end.as_millis())
-    ));
-    Ok(signedfile::line(signedfile::GRANT, &grant))
 }

@@ -119,28 +119,30 @@ impl Pages for RenewalMetrics {
             "/metrics" => (
                 StatusCode::OK,
                 PROMETHEUS,
-                Metrics::of_renewal(self).to_string(),
+                Metrics::of(None, Some(self)).to_string(),
             ),
             _ => (StatusCode::NOT_FOUND, TEXT, "try /metrics\n".into()),
         }
     }
 }
 
-impl Pages for Observed {
+/// A station, and the renewal that runs beside it.
+impl Pages for (Observed, Option<RenewalMetrics>) {
     fn page(&self, path: &str) -> Page {
-        let snapshot = || Snapshot::of(self);
+        let (observed, renewal) = self;
+        let snapshot = || Snapshot::of(observed);
         let unavailable =
             |cause: &str| (StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{cause}\n"));
         match path {
             "/metrics" => (
                 StatusCode::OK,
                 PROMETHEUS,
-                Metrics::of(&snapshot()).to_string(),
+                Metrics::of(Some(&snapshot()), renewal.as_ref()).to_string(),
             ),
             "/status" => (StatusCode::OK, "application/json", snapshot().to_json()),
-            "/healthz" if let Some(problem) = self.backbone.problem() => unavailable(&problem),
-            "/healthz" => match health(&self.station.status()) {
-                Ok(()) if !self.can_store_records() => unavailable("cannot write the records"),
+            "/healthz" if let Some(problem) = observed.backbone.problem() => unavailable(&problem),
+            "/healthz" => match health(&observed.station.status()) {
+                Ok(()) if !observed.can_store_records() => unavailable("cannot write the records"),
                 Ok(()) => (StatusCode::OK, TEXT, "ok\n".into()),
                 Err(cause) => unavailable(cause),
             },

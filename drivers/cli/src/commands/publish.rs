@@ -49,7 +49,7 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
         log(Ledger::new().line());
         return Ok(Exit::NoStation);
     };
-    keyfile::log_identity(node.id(), args.node.key.as_deref());
+    keyfile::log_identity(node.id(), args.node.merged().has_key());
     if let Some(prefix) = &sealing.prefix {
         log(format_args!("sealed for group {prefix}"));
     } else if let Some(group) = &args.node.file.group {

@@ -60,6 +60,7 @@ pub(crate) struct RunningStation {
     station: Arc<StationServer>,
     records: Option<RecordStoreHealth>,
     peers: PeerLog,
+    dead_letters: DeadLetterLog,
     reloader: Option<Reloader>,
 }
 
@@ -76,7 +77,7 @@ impl RunningStation {
         if !settings.peers.is_empty() && key_file.is_none() {
             return Err(Failure::usage(NO_MESH_KEY));
         }
-        let (reports, backbone) = (ReportLog::default(), Health::default());
+        let (reports, backbone) = (ReportLog::new(args.names.clone()), Health::default());
         let callback = reports.clone();
         let builder = builder.on_report(move |report| callback.log(report));
         let Some((station, records)) = start(&settings, builder, backbone.clone()).await? else {
@@ -84,22 +85,24 @@ impl RunningStation {
         };
         let station = Arc::new(station);
         reports.attach(&station);
-        keyfile::log_identity(station.id(), key_file.as_deref());
+        keyfile::log_identity(station.id(), key_file.is_some());
         #[cfg(unix)]
         open_files::raise_limit(settings.limits.links);
         if let Some(monitor) = monitor {
-            monitor.start(Observed {
+            let observed = Observed {
                 station: Arc::clone(&station),
                 started: Instant::now(),
                 records: records.clone(),
                 backbone,
                 limits: settings.limits.clone(),
-            });
+            };
+            monitor.start((observed, args.renewal.clone()));
         }
         Ok(Some(Self {
             station,
             records,
             peers: PeerLog::new(&settings),
+            dead_letters: DeadLetterLog::new(args.names.clone()),
             reloader: hangups.map(|hangups| Reloader {
                 hangups,
                 args,
@@ -119,7 +122,6 @@ impl RunningStation {
         let (station, mut stop) = (&*self.station, pin!(stop));
         let mut ticks = tokio::time::interval(LOG_INTERVAL);
         let mut connections = ConnectionLog::default();
-        let mut dead_letters = DeadLetterLog::default();
         let mut is_running = true;
         while is_running {
             tokio::select! {
@@ -134,7 +136,7 @@ impl RunningStation {
             }
             connections.update(station);
             self.peers.update(station);
-            dead_letters.update(station).await;
+            self.dead_letters.update(station).await;
         }
         log("closing");
         let totals = totals(station);

@@ -78,7 +78,7 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
     if connected.transpose()?.is_none() && !node::has_connected(&node) {
         return Ok(stopped_early(&args));
     }
-    keyfile::log_identity(node.id(), args.node.key.as_deref());
+    keyfile::log_identity(node.id(), args.node.merged().has_key());
     log(summary);
     Reader::new(
         &args,

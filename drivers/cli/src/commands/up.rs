@@ -1,6 +1,7 @@
 //! `tidings up`: runs the station, the renewal and the distributor of one folder.
 
 pub(super) mod folder;
+pub(super) mod member_log;
 mod setup;
 mod station_file;
 
@@ -11,15 +12,19 @@ use std::time::Duration;
 
 use clap::Args;
 use tidings::distributor::DistributorConfig;
+use tidings::record::Record;
 use tidings::{RecordWrites, topic};
 use tidings_common::{ListenAddress, RecordStore};
 use tidings_tokio::StationServer;
 
 use self::folder::{Folder, Realm};
+use self::member_log::MemberLog;
 use super::distributor::Service;
-use super::membership::Renewal;
+use super::membership::{Grants, Issuer, Lapses, Renewal};
+use super::monitor::RenewalMetrics;
 use super::station::{RunningStation, StationArgs};
 use crate::settings::config::Config;
+use crate::settings::keep::{KeepKeys, age_text};
 use crate::settings::node_args::NodeArgs;
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
@@ -44,6 +49,10 @@ pub(crate) struct UpArgs {
     /// The sealed group, as REALM/ORGANISATION, such as demo/acme; only a new folder needs it
     #[arg(long, value_name = "PREFIX", value_parser = parse_group)]
     group: Option<String>,
+    /// How long sealed history stays readable, such as 30d, or log to follow --keep [default: log
+    /// in a new folder, otherwise an hour or the time of the last run]
+    #[arg(long, value_name = "TIME", value_parser = KeepKeys::parse)]
+    keep_keys: Option<KeepKeys>,
     #[command(flatten)]
     station: StationArgs,
 }
@@ -65,10 +74,13 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
         keep_port(listen, saved.socket.port());
     }
     flags.private_realm = Some(realm::name(None, &realm.group).to_owned());
-    if let Some(data) = flags.clone().into_settings()?.admission.data {
-        warn_if_records_are_lost(&folder, &data);
-        store_revocations(&realm, &data)?;
+    let metrics = flags.renewal.insert(RenewalMetrics::default()).clone();
+    let (settings, mut stored) = (flags.clone().into_settings()?, Vec::new());
+    if let Some(data) = &settings.admission.data {
+        warn_if_records_are_lost(&folder, data);
+        stored = store_revocations(&realm, data)?;
     }
+    let members = MemberLog::new(folder.clone(), flags.names.clone(), stored);
 
     let Some(station) = RunningStation::start(flags.clone()).await? else {
         return Ok(Exit::Done);
@@ -82,16 +94,49 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
         log(format_args!("warning: {failure}"));
     }
     setup::save_address(&folder, &realm, &local_address(server))?;
+    let mut kept = server.status().kept.into_iter();
+    let kept = kept.find(|kept| kept.realm == realm.issuer.realm());
+    let stated = settings
+        .keep
+        .realms()
+        .get(realm::name(None, &realm.group))
+        .copied();
+    let log_age = kept
+        .map(|kept| kept.retention.age)
+        .or_else(|| stated.flatten());
+    let grants = match settings.extend_grants {
+        true => Grants::Extended,
+        false => Grants::EndingInFolder,
+    };
+    let mut config = DistributorConfig::new(realm.issuer.realm(), realm.org())
+        .extend_grants(settings.extend_grants);
+    match (args.keep_keys.or(settings.keep_keys), log_age) {
+        (Some(KeepKeys::For(time)), _) | (Some(KeepKeys::Log), Some(time)) => {
+            config = config.keep_keys(time)
+        }
+        _ => {}
+    }
+    let lapses = Lapses::new(Some(RENEW_EVERY), grants, flags.names, metrics);
     let mut result = Ok(());
-    let services = async { result = run_services(&folder, realm, &listen).await };
+    let services = async {
+        tokio::select! {
+            ended = run_services(&folder, &realm, &listen, (config, log_age), lapses) => result = ended,
+            () = members.follow() => {}
+        }
+    };
     station.serve(services).await;
     result.map(|()| Exit::Done)
 }
 
 /// Runs the renewal and the distributor until a signal.
-async fn run_services(folder: &Folder, realm: Realm, listen: &str) -> Result<(), Failure> {
-    let config = DistributorConfig::new(realm.issuer.realm(), realm.org());
-    let mut greeting = Some(greeting(folder, &realm, listen));
+async fn run_services(
+    folder: &Folder,
+    realm: &Realm,
+    listen: &str,
+    (config, log_age): (DistributorConfig, Option<Duration>),
+    lapses: Lapses,
+) -> Result<(), Failure> {
+    let mut greeting = Some(greeting(folder, realm, listen));
     let node = |key| {
         let mut args = NodeArgs {
             config: Some(folder.operator_file()),
@@ -100,17 +145,33 @@ async fn run_services(folder: &Folder, realm: Realm, listen: &str) -> Result<(),
         };
         args.apply_config().map(|()| args)
     };
-    let issuers = vec![realm.issuer, realm.org_issuer];
-    let mut renewal = Renewal::start(issuers, node(None)?, Some(RENEW_EVERY))?;
+    let issuers = vec![
+        Issuer::open(&folder.realm_key())?,
+        Issuer::open(&folder.org_key())?,
+    ];
+    let mut renewal = Renewal::start(issuers, node(None)?, lapses)?;
     // The distributor needs its delegation at the station.
     Shutdown::cancels(renewal.round()).await;
     let (node, data) = (node(Some(folder.distributor_key()))?, folder.data());
     let mut distributor = Service::start(config, &node, None, Some(&data))?;
+    if let Some((facts, keys)) = log_age.zip(distributor.keeps_keys_for())
+        && facts > keys
+    {
+        log(format_args!(
+            "warning: sealed facts are kept for {}, but their keys only for {}. set keep_keys = \"log\" in {}",
+            age_text(facts),
+            age_text(keys),
+            folder.station_file().display(),
+        ));
+    }
     // If this fails, the distributor logs why it is not ready, and keeps trying.
     Shutdown::cancels(distributor.connected(&node)).await;
     // The services keep running if standard output is closed.
     let greet = || drop(greeting.take().map(|text| print(&text)));
-    Shutdown::cancels(async { tokio::join!(renewal.repeat(), distributor.watch(greet)) }).await;
+    // After a sleep of a month, the services' own records are too old for a renewal.
+    let endorse = || setup::endorse_services(folder, realm).unwrap_or_else(log);
+    Shutdown::cancels(async { tokio::join!(renewal.repeat(endorse), distributor.watch(greet)) })
+        .await;
     tokio::join!(renewal.close(), distributor.close());
     Ok(())
 }
@@ -143,19 +204,20 @@ fn warn_if_records_are_lost(folder: &Folder, data: &Path) {
 }
 
 /// Stores the tombstones that were issued while the station was stopped. It would otherwise serve
-/// those members until the first renewal.
-fn store_revocations(realm: &Realm, data: &Path) -> Result<(), Failure> {
+/// those members until the first renewal. Returns the records that the store had.
+fn store_revocations(realm: &Realm, data: &Path) -> Result<Vec<Record>, Failure> {
     let mut writes = RecordWrites::default();
     writes.put = realm.issuer.tombstones()?;
     writes.put.extend(realm.org_issuer.tombstones()?);
     // The station's start explains a store that does not open.
-    if !writes.put.is_empty()
-        && let Ok(mut store) = RecordStore::open(data)
-        && store.write(&writes).is_err()
-    {
+    let Ok(mut store) = RecordStore::open(data) else {
+        return Ok(Vec::new());
+    };
+    let stored = store.loaded().to_vec();
+    if !writes.put.is_empty() && store.write(&writes).is_err() {
         log("warning: revocations take effect only with the first renewal");
     }
-    Ok(())
+    Ok(stored)
 }
 
 /// The address at which this host reaches the station.

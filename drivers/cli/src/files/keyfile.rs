@@ -19,10 +19,10 @@ pub(crate) fn load_or_generate(file: Option<&Path>) -> Result<SecretKey, Failure
 }
 
 /// Logs the node id, and whether the key is temporary.
-pub(crate) fn log_identity(id: NodeId, file: Option<&Path>) {
-    match file {
-        Some(_) => log(format_args!("key: {id}")),
-        None => log(format_args!(
+pub(crate) fn log_identity(id: NodeId, is_lasting: bool) {
+    match is_lasting {
+        true => log(format_args!("key: {id}")),
+        false => log(format_args!(
             "key: {id}, temporary. use --key FILE for a lasting identity"
         )),
     }

@@ -35,7 +35,11 @@ impl Config {
 
     /// Like `load`, for a file that must suffice without flags.
     pub(crate) fn check(file: &Path) -> Result<Self, Vec<Fault>> {
-        tomlfile::parse(file, &tomlfile::read_config(file)?, |top, context| {
+        let text = tomlfile::read_config(file)?;
+        if let Some(invited) = Self::invited(file, &text) {
+            return invited;
+        }
+        tomlfile::parse(file, &text, |top, context| {
             let config = Self::read(file, top, context);
             if context.faults.is_empty() {
                 report_error(context, "station.peers", config.station.start_conflict());
@@ -45,7 +49,24 @@ impl Config {
     }
 
     pub(crate) fn parse(file: &Path, text: &str) -> Result<Self, Vec<Fault>> {
-        tomlfile::parse(file, text, |top, context| Self::read(file, top, context))
+        let toml = || tomlfile::parse(file, text, |top, context| Self::read(file, top, context));
+        Self::invited(file, text).unwrap_or_else(toml)
+    }
+
+    /// Reads the output of `tidings invite --json`, if the text is JSON.
+    fn invited(file: &Path, text: &str) -> Option<Result<Self, Vec<Fault>>> {
+        let (station, file) = (StationPart::default(), file.to_owned());
+        let (line, key) = (0, String::new());
+        let node = NodeConfig::if_invitation(text)?;
+        let config = node.map(|node| Self { station, node });
+        Some(config.map_err(|what| {
+            vec![Fault {
+                file,
+                line,
+                key,
+                what,
+            }]
+        }))
     }
 
     fn read(file: &Path, top: &mut Section<'_>, context: &mut Context<'_>) -> Self {

@@ -20,6 +20,8 @@ interest_interval = "50ms"             # how long subscription changes are gathe
 #data = "data"                         # the folder for kept realms and records; without it a restart forgets records
 keep = []                              # realms to store in that folder, as "REALM=7d", "REALM=forever", or "REALM" for at least 24h
 #keep_bytes = "4GiB"                   # the size at which a kept realm or a backbone's stream removes its oldest entries
+#keep_keys = "30d"                     # tidings up: how long sealed history stays readable; "log" follows keep
+extend_grants = false                  # tidings up: a member needs no new grant while it is a member
 slow_subscribers = "wait"              # in other realms, publishers wait for them; "skip" gives them a gap
 trust = []                             # realm keys, as "REALM=KEYID" from tidings realm create
 admit = []                             # "[REALM=]WHO" with open, members, none, node:ID or org:NAME; default: open

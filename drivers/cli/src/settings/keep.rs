@@ -96,21 +96,41 @@ pub(crate) fn age_text(age: Duration) -> String {
 
 fn parse_kept(text: &str) -> Result<Kept, String> {
     let (name, age) = match text.rsplit_once('=') {
-        // Elsewhere a bare number means seconds. Here that mistake would delete the log.
-        Some((_, age)) if age.trim().parse::<f64>().is_ok() => {
-            return Err("add a unit to the age, as in demo=7d".into());
-        }
-        Some((name, age)) if age.trim().eq_ignore_ascii_case("forever") => {
-            (name.trim(), Some(Duration::MAX))
-        }
-        Some((name, age)) => (name.trim(), Some(parse::long_duration(age)?)),
+        Some((name, age)) => (name.trim(), Some(parse_age(age)?)),
         None => (text.trim(), None),
     };
     realm::parse(name)?;
-    if age.is_some_and(|age| age < Duration::from_secs(1)) {
-        return Err("the age is at least 1s".into());
-    }
     Ok((name.to_owned(), age))
+}
+
+/// How long to keep something.
+pub(crate) fn parse_age(text: &str) -> Result<Duration, String> {
+    // Elsewhere a bare number means seconds. Here that mistake would delete data.
+    if text.trim().parse::<f64>().is_ok() {
+        return Err("add a unit to the age, as in 7d".into());
+    }
+    if text.trim().eq_ignore_ascii_case("forever") {
+        return Ok(Duration::MAX);
+    }
+    let age = Some(parse::long_duration(text)?).filter(|age| age.as_secs() >= 1);
+    age.ok_or_else(|| "the age is at least 1s".into())
+}
+
+/// How long the distributor of `tidings up` keeps its keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum KeepKeys {
+    /// As long as the realm's log keeps its entries.
+    Log,
+    For(Duration),
+}
+
+impl KeepKeys {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+        match text.trim().eq_ignore_ascii_case("log") {
+            true => Ok(Self::Log),
+            false => parse_age(text).map(Self::For),
+        }
+    }
 }
 
 fn check_bytes(bytes: u64) -> Result<u64, String> {

@@ -22,6 +22,8 @@ pub(crate) fn changed_keys(old: &StationPart, new: &StationPart) -> Vec<String> 
         ("data", old.admission.data != new.admission.data),
         ("keep", ages(old) != ages(new)),
         ("keep_bytes", old.keep.bytes() != new.keep.bytes()),
+        ("keep_keys", old.keep_keys != new.keep_keys),
+        ("extend_grants", old.extend_grants != new.extend_grants),
         ("backbone", backbone(old) != backbone(new)),
         (
             "connection_limits.bound_loopback",

@@ -11,7 +11,7 @@ use super::admission::AdmissionSettings;
 use super::backbone::BackboneSettings;
 use super::changes::Changes;
 use super::defaults;
-use super::keep::KeepSettings;
+use super::keep::{KeepKeys, KeepSettings};
 use super::readers::{
     Limit, addresses, bounds, file_path, frame, limits, placeholder_key, report_error,
     report_setting,
@@ -60,6 +60,9 @@ pub(crate) struct StationPart {
     pinned: Vec<RealmId>,
     pub(crate) admission: AdmissionSettings,
     pub(crate) keep: KeepSettings,
+    /// This setting and the next are for the distributor of `tidings up`.
+    pub(crate) keep_keys: Option<KeepKeys>,
+    pub(crate) extend_grants: bool,
     pub(crate) backbone: BackboneSettings,
     pub(crate) limits: StationLimits,
     pub(super) connection_limits: ConnectionLimits,
@@ -120,6 +123,8 @@ impl StationPart {
         );
         self.admission = AdmissionSettings::read(section, folder, context);
         self.keep = KeepSettings::read(section, context);
+        self.keep_keys = parsed(section, "keep_keys", context, KeepKeys::parse);
+        self.extend_grants = section.boolean("extend_grants", context) == Some(true);
         core.set(
             "slow_subscribers",
             parsed(

@@ -53,6 +53,8 @@ pub(crate) fn start(
                  hour: {}",
                 report.reason
             ));
+        } else if report.code == DiagnosticCode::NearLimit && report.reason == "kept_keys" {
+            log("warning: the distributor has too many keys, and erases the oldest. shorten keep_keys");
         }
     });
     builder.start().map_err(|error| start_failure(&error))

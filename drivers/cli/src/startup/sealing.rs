@@ -1,16 +1,15 @@
 //! Selects the sealed group of a `pub` or `sub` run.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use tidings::code::UnopenedReason;
-use tidings::{Group, RealmId, Refusal};
-use tidings_common::files::load_group_keys;
+use tidings::{Group, NodeId, RealmId, Refusal, WallMs};
+use tidings_common::files::{GrantSource, load_group_keys};
 use tidings_tokio::{Node, NodeError, SharedKeys, StaticResolver};
 
 use super::node;
 use crate::settings::node_args::NodeArgs;
-use crate::settings::sealing::{PullArgs, SealArgs};
+use crate::settings::sealing::SealArgs;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
 
@@ -23,8 +22,8 @@ pub(crate) struct Sealing {
     pub(crate) keys: Vec<SharedKeys>,
     /// The group's prefix. `None` means that nothing is sealed.
     pub(crate) prefix: Option<String>,
-    /// The group and its grant file, if the keys come from a distributor.
-    pulled: Option<(Group, PathBuf)>,
+    /// The group and its grants, if the keys come from a distributor.
+    pulled: Option<(Group, GrantSource)>,
 }
 
 impl Sealing {
@@ -45,7 +44,7 @@ impl Sealing {
             return Ok(());
         };
         let joined = match self.pulled.clone() {
-            Some((group, file)) => node.join_with_grants(group, file),
+            Some((group, grants)) => node.join_with_grants(group, grants),
             None => node
                 .join_group(Group::new(realm, prefix))
                 .map_err(Into::into),
@@ -56,12 +55,23 @@ impl Sealing {
             )),
             other => Failure::usage(other.to_string()),
         })?;
-        if self.pulled.is_some() {
-            node::wait_for_station(node, args, args.wait.unwrap_or(node::CONNECT_TIMEOUT)).await?;
-            let keys = node.first_keys(group, args.wait.unwrap_or(FIRST_KEYS_TIMEOUT));
-            keys.await.map_err(|error| no_keys(&error))?;
-        }
-        Ok(())
+        let Some((_, grants)) = &self.pulled else {
+            return Ok(());
+        };
+        node::wait_for_station(node, args, args.wait.unwrap_or(node::CONNECT_TIMEOUT)).await?;
+        let keys = node.first_keys(group, args.wait.unwrap_or(FIRST_KEYS_TIMEOUT));
+        keys.await.map_err(|error| match error {
+            // The distributor does not extend grants, so an expired one is the file's fault.
+            NodeError::Refused(Refusal::Group {
+                reason: UnopenedReason::NotAuthorized,
+                ..
+            }) if let Err(expired) =
+                grants.check_unexpired(node.id(), WallMs::new(format::now())) =>
+            {
+                expired.into()
+            }
+            _ => no_keys(&error),
+        })
     }
 }
 
@@ -92,7 +102,10 @@ pub(crate) fn choose(
     realm: RealmId,
     name: &str,
 ) -> Result<Sealing, Failure> {
-    let (named, mut pull) = (args.keys.as_deref(), args.pull.clone());
+    let (named, mut grants) = (
+        args.keys.as_deref(),
+        args.pull.grant.clone().map(GrantSource::File),
+    );
     let file = named.or(node.file.keys.as_deref());
     let keys = file.map(load_group_keys).transpose()?.unwrap_or_default();
     let has_narrower = |prefix: &str| {
@@ -106,15 +119,14 @@ pub(crate) fn choose(
     let wanted = args.group.as_deref().or(fitting);
     // With both a grant and a keys file, the grant is only for the configured group.
     if named.is_none() && (wanted == configured || node.file.keys.is_none()) {
-        pull.grant = pull.grant.or_else(|| node.file.grant.clone());
+        grants = grants.or_else(|| node.file.grants());
     }
-    if let Some(prefix) = wanted
-        && let Some(pulled) = pulled_group(&pull, node, realm, prefix, name)?
-    {
+    if let Some((prefix, grants)) = wanted.zip(grants) {
+        let group = pulled_group(args.pull.distributor, node, realm, prefix, name)?;
         return Ok(Sealing {
             keys: Vec::new(),
             prefix: Some(prefix.to_owned()),
-            pulled: Some(pulled),
+            pulled: Some((group, grants)),
         });
     }
     let Some(file) = file else {
@@ -156,25 +168,22 @@ pub(crate) fn choose(
     })
 }
 
-/// The group to pull keys for, and its grant file. Returns `None` without `--grant`.
+/// The group to pull keys for.
 fn pulled_group(
-    args: &PullArgs,
+    distributor: Option<NodeId>,
     node: &NodeArgs,
     realm: RealmId,
     prefix: &str,
     name: &str,
-) -> Result<Option<(Group, PathBuf)>, Failure> {
-    let Some(file) = args.grant.clone() else {
-        return Ok(None);
-    };
+) -> Result<Group, Failure> {
     let group = Group::new(realm, prefix);
-    let why = match args.distributor {
+    let why = match distributor {
         _ if !covers(prefix, name) => {
             &format!("it does not cover {name:?}. choose a prefix of that")
         }
-        _ if node.key.is_none() => "a grant belongs to one node. add that node's --key FILE",
-        Some(distributor) => return Ok(Some((group.pin_distributor(distributor), file))),
-        None if node.trusts(realm) => return Ok(Some((group.pull_keys(), file))),
+        _ if !node.merged().has_key() => "a grant belongs to one node. add that node's --key FILE",
+        Some(distributor) => return Ok(group.pin_distributor(distributor)),
+        None if node.trusts(realm) => return Ok(group.pull_keys()),
         None => "its distributor is unknown. add --trust REALM=KEYID, or --distributor NODEID",
     };
     Err(Failure::usage(format!(

@@ -38,9 +38,14 @@ pub fn create_key(file: impl AsRef<Path>) -> Result<SecretKey, FileError> {
 #[doc(hidden)]
 pub fn create_key_without_epochs(file: &Path) -> Result<SecretKey, FileError> {
     let seed = random_seed()?;
-    let line = Zeroizing::new(format!("{HEAD}{}\n", hex(&*seed).as_str()));
-    write_new(file, "key", &line)?;
+    write_new(file, "key", &key_text(&seed))?;
     Ok(SecretKey::from_seed(*seed))
+}
+
+/// The content of the key file for a seed.
+#[doc(hidden)]
+pub fn key_text(seed: &[u8; 32]) -> Zeroizing<String> {
+    Zeroizing::new(format!("{HEAD}{}\n", hex(seed).as_str()))
 }
 
 /// Loads a key from [`create_key`] or `tidings keygen`.

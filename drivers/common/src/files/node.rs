@@ -3,8 +3,11 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use tidings::crypto::SecretKey;
 use tidings::{Client, ClientConfig, ClientLimits, Group, KeyId, NodeId, RealmId, Token, topic};
+use tidings_json::Invitation;
 
+use super::grants::GrantSource;
 use super::group_keys::load_group_keys;
 use super::key::{epoch_file, load_key, prepare_epochs};
 use super::sources::SourcesFile;
@@ -49,6 +52,8 @@ pub struct NodeConfig {
     pub sources: Option<PathBuf>,
     /// The keepalive interval.
     pub probe_every: Option<Duration>,
+    /// Supplies the key and the grants, unless `key` and `grant` name files.
+    invitation: Option<Invitation>,
     replication_factor: Option<usize>,
     order_timeout: Option<Duration>,
     max_frame: Option<u32>,
@@ -71,6 +76,7 @@ impl Default for NodeConfig {
             grant: None,
             sources: None,
             probe_every: None,
+            invitation: None,
             replication_factor: None,
             order_timeout: None,
             max_frame: None,
@@ -86,21 +92,76 @@ impl NodeConfig {
     pub const RESEND_FOR: Duration = Duration::from_secs(300);
 
     /// Reads `[node]` and checks the files that it names. Paths start at the file's folder. A
-    /// `[station]` table is ignored.
+    /// `[station]` table is ignored. The file may also hold an [invitation](Self::from_invitation).
     ///
     /// # Errors
     /// The message gives the first error with its line and key, and counts the others.
     pub fn load(file: impl AsRef<Path>) -> Result<Self, FileError> {
         let file = file.as_ref();
         let folder = file.parent().unwrap_or_else(|| Path::new(""));
-        let config = tomlfile::read_config(file).and_then(|text| {
-            tomlfile::parse(file, &text, |top, context| {
-                top.section("station", context);
-                let node = top.section("node", context);
-                node.map_or_else(Self::default, |node| Self::read(node, folder, context))
-            })
+        let refuse = |faults: Vec<_>| tomlfile::config_error(file, &faults);
+        let text = tomlfile::read_config(file).map_err(refuse)?;
+        if let Some(invited) = Self::if_invitation(&text) {
+            let file = file.display();
+            return invited.map_err(|why| FileError::new(format!("cannot use {file}: {why}")));
+        }
+        let config = tomlfile::parse(file, &text, |top, context| {
+            top.section("station", context);
+            let node = top.section("node", context);
+            node.map_or_else(Self::default, |node| Self::read(node, folder, context))
         });
-        config.map_err(|faults| tomlfile::config_error(file, &faults))
+        config.map_err(refuse)
+    }
+
+    /// Reads the output of `tidings invite --json`. Set `key` if the invitation has none.
+    ///
+    /// The invitation's key has no epoch file, so the node takes its epochs from the clock alone.
+    ///
+    /// # Errors
+    /// The text is not a whole invitation.
+    pub fn from_invitation(json: &str) -> Result<Self, FileError> {
+        let invited = Invitation::parse(json).map(Self::invited);
+        invited.map_err(|why| FileError::new(format!("cannot use the invitation: {why}")))
+    }
+
+    /// Reads the text of a configuration file if it is JSON.
+    #[doc(hidden)]
+    pub fn if_invitation(text: &str) -> Option<Result<Self, String>> {
+        Invitation::is_json(text).then(|| Invitation::parse(text).map(Self::invited))
+    }
+
+    fn invited(invitation: Invitation) -> Self {
+        let mut limits = node_limits::default_limits();
+        limits.links = limits.links.max(invitation.stations.len());
+        Self {
+            limits,
+            stations: invitation.stations.clone(),
+            trust: invitation.trust.clone(),
+            group: Some(invitation.group.clone()),
+            invitation: Some(invitation),
+            ..Self::default()
+        }
+    }
+
+    /// Whether the node keeps its id from run to run.
+    #[doc(hidden)]
+    pub fn has_key(&self) -> bool {
+        self.key.is_some() || self.invited_key().is_some()
+    }
+
+    fn invited_key(&self) -> Option<SecretKey> {
+        self.invitation.as_ref()?.key()
+    }
+
+    /// Where the grants for `group` come from.
+    #[doc(hidden)]
+    pub fn grants(&self) -> Option<GrantSource> {
+        let invited = || {
+            Some(GrantSource::Invitation(
+                self.invitation.as_ref()?.grants.clone(),
+            ))
+        };
+        self.grant.clone().map(GrantSource::File).or_else(invited)
     }
 
     /// The settings of a node like that of `tidings pub`. Beyond those of a
@@ -147,17 +208,20 @@ impl NodeConfig {
         Ok(settings.epoch_file(epochs))
     }
 
-    /// The group whose keys come from a distributor, and its grant file.
-    fn granted_group(&self) -> Result<Option<(Group, PathBuf)>, FileError> {
-        let Some(((realm, prefix), file)) = self.named_group().zip(self.grant.as_ref()) else {
+    /// The group whose keys come from a distributor, and its grants.
+    fn granted_group(&self) -> Result<Option<(Group, GrantSource)>, FileError> {
+        let Some(((realm, prefix), grants)) = self.named_group().zip(self.grants()) else {
             return Ok(None);
         };
-        let why = match &self.key {
-            None => "a grant belongs to one node. add that node's key as node.key",
-            Some(_) if self.trust.iter().all(|(trusted, _)| *trusted != realm) => {
+        let why = match self.has_key() {
+            false if self.invitation.is_some() => {
+                "this invitation has no key. open it with the key whose id was invited"
+            }
+            false => "a grant belongs to one node. add that node's key as node.key",
+            true if self.trust.iter().all(|(trusted, _)| *trusted != realm) => {
                 "its distributor is unknown. add the realm's key as node.trust"
             }
-            Some(_) => return Ok(Some((Group::new(realm, prefix).pull_keys(), file.clone()))),
+            true => return Ok(Some((Group::new(realm, prefix).pull_keys(), grants))),
         };
         Err(FileError::new(format!(
             "cannot use group {prefix:?}: {why}"
@@ -179,9 +243,10 @@ impl NodeConfig {
     /// # Errors
     /// A file or an address cannot be used.
     pub fn subscriber(&self) -> Result<NodeSettings, FileError> {
-        let key = match &self.key {
-            Some(file) => load_key(file)?,
-            None => generate_key().map_err(|error| FileError::new(error.to_string()))?,
+        let key = match (&self.key, self.invited_key()) {
+            (Some(file), _) => load_key(file)?,
+            (None, Some(key)) => key,
+            (None, None) => generate_key().map_err(|error| FileError::new(error.to_string()))?,
         };
         let group = self.joined_group(key.node_id())?;
         let mut settings = NodeSettings::new(key).configure(|config| self.core(config));
@@ -226,16 +291,17 @@ impl NodeConfig {
     /// The request that joins `group`, with the grants that `node` can use now.
     ///
     /// # Errors
-    /// The grant file cannot be read, or has no valid grant for `node`.
+    /// The grant file cannot be read, or has no grant for `node` that is valid or that the
+    /// distributor could extend.
     pub fn joined_group(&self, node: NodeId) -> Result<Option<Group>, FileError> {
         let Some((realm, prefix)) = self.named_group() else {
             return Ok(None);
         };
         let group = Group::new(realm, prefix);
-        let Some(file) = &self.grant else {
+        let Some(source) = self.grants() else {
             return Ok(Some(group));
         };
-        let grants = signedfile::read_grants(file, node, Clock::start().now().wall)?;
+        let grants = source.usable(node, Clock::start().now().wall)?;
         Ok(Some(group.pull_keys().token(Token::new(grants.concat()))))
     }
 

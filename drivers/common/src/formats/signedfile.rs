@@ -5,9 +5,8 @@
 
 use std::path::Path;
 
-use tidings::crypto::Profile;
-use tidings::grant::{Grant, MAX_GRANTS};
-use tidings::{NodeId, WallMs};
+use tidings::WallMs;
+use tidings::grant::Grant;
 
 use super::{FileError, textfile};
 
@@ -58,33 +57,6 @@ pub fn read_tagged(
         return Err(refuse("it is empty. ask the issuer for a new copy"));
     }
     Ok(objects)
-}
-
-/// Reads the grants that `node` can use now. Fails if there are none.
-pub fn read_grants(file: &Path, node: NodeId, now: WallMs) -> Result<Vec<Vec<u8>>, FileError> {
-    let (mut grants, mut why) = (read(file, GRANT)?, String::new());
-    grants.retain(|bytes| {
-        why = match Grant::verify(bytes, Profile::ED25519, now) {
-            Ok(chain) if chain.grant.audience == node => return true,
-            Ok(chain) => format!(
-                "the grant is for node {}. use that node's --key",
-                chain.grant.audience
-            ),
-            Err(error) => error.to_string(),
-        };
-        false
-    });
-    match grants.len() {
-        0 => {}
-        1..=MAX_GRANTS => return Ok(grants),
-        count => {
-            why = format!("it has {count} valid grants for this node. keep at most {MAX_GRANTS}")
-        }
-    }
-    Err(FileError::new(format!(
-        "cannot use {}: {why}",
-        file.display()
-    )))
 }
 
 /// Whether `grant` is in the last quarter of its life.

@@ -12,15 +12,14 @@ mod sending;
 mod target;
 mod wait;
 
-use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
-use std::sync::mpsc::Sender;
 use std::time::Duration;
 
 use tidings::{Client, Group, Now, Publish, RealmId, Refused};
 use tidings_tls::TlsFaults;
 
+use self::grants::Follower;
 pub use self::grants::join_with_grants;
 pub use self::log::{Log, Subject};
 pub use self::read::{AsyncNode, BlockingNode, Read, Since, Starting};
@@ -28,6 +27,7 @@ pub use self::reading::Reading;
 pub use self::sending::{enqueue, flush, keys, publication, submit};
 pub use self::target::{Target, connect};
 pub use self::wait::{LASTING, log_unanswered};
+use crate::files::GrantSource;
 use crate::requests::NodeHandle;
 use crate::{ClientRef, EpochFile, NodeError};
 
@@ -72,10 +72,9 @@ pub struct Context {
     pub(crate) knows_members: bool,
     /// Whether the configuration names a group, but no source for its keys.
     pub(crate) lacks_keys: bool,
-    /// The group to join, and its grant file.
-    pub(crate) grant: Option<(Group, PathBuf)>,
-    /// Dropping a sender ends the thread that reloads a grant file.
-    reloaders: Mutex<Vec<Sender<()>>>,
+    /// The group to join, and its grants.
+    pub(crate) grant: Option<(Group, GrantSource)>,
+    followers: Mutex<Vec<Follower>>,
     /// Whether a failed submission has been logged since the last flush.
     has_warned: AtomicBool,
 }

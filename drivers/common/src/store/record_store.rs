@@ -88,6 +88,12 @@ impl RecordStore {
         })
     }
 
+    /// The records that the store had when it was opened, until a station takes them.
+    #[doc(hidden)]
+    pub fn loaded(&self) -> &[Record] {
+        &self.loaded
+    }
+
     /// Returns a handle that tells whether the store can be written.
     pub fn health(&self) -> RecordStoreHealth {
         self.health.clone()

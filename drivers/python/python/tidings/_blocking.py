@@ -24,9 +24,9 @@ def open(
 ) -> "Node":
     """Opens a node, and waits for its first link. Use it in a `with` block.
 
-    `target` is a `node.toml`, or a station's address such as "tcp://127.0.0.1:7400". With an
-    address, the node has a fresh key unless `key` names a file from `create_key`. `group_keys`
-    names a file from `create_group_keys`.
+    `target` is a `node.toml`, the text or the file of `tidings invite --json`, or a station's
+    address such as "tcp://127.0.0.1:7400". With an address, the node has a fresh key unless `key`
+    names a file from `create_key`. `group_keys` names a file from `create_group_keys`.
 
     The node resends each publication, and waits for an absent station, for `resend_for`. The
     default is five minutes. Then `open` raises `Unreachable`.

@@ -8,17 +8,23 @@ use tidings::grant::{Capability, Grant, MAX_LIFE_MS};
 use tidings::{NodeId, WallMs};
 
 use crate::commands::membership;
-use crate::commands::up::folder::{self, Realm};
+use crate::commands::up::folder::Realm;
 use crate::files::signedfile;
 use crate::terminal::exit::Failure;
 use crate::terminal::format;
 
-/// Writes a new grant for the organisation's keys, and the member's other grants that still hold.
+/// Returns a new grant for the organisation's keys, and the member's other grants that still hold.
 ///
 /// Those come from the old file and from the realm's list, because the operator may have no copy
-/// of the file that this one replaces.
-pub(super) fn write(realm: &Realm, file: &Path, node: NodeId) -> Result<(), Failure> {
-    let mut known = signedfile::read(file, signedfile::GRANT).unwrap_or_default();
+/// of the file that this one replaces. A guest's grant has its `life`, and needs no warning.
+pub(super) fn text(
+    realm: &Realm,
+    old: Option<&Path>,
+    node: NodeId,
+    life: Option<Duration>,
+) -> Result<String, Failure> {
+    let old = old.and_then(|file| signedfile::read(file, signedfile::GRANT).ok());
+    let mut known = old.unwrap_or_default();
     known.extend(realm.issuer.grants()?);
     let (own, now) = (
         Capability::GroupKeys { org: realm.org() },
@@ -31,8 +37,12 @@ pub(super) fn write(realm: &Realm, file: &Path, node: NodeId) -> Result<(), Fail
     let mut valid = Vec::from_iter(valid);
     valid.sort_by_key(|(grant, _)| std::cmp::Reverse(grant.expires_at));
 
-    let life = Duration::from_millis(MAX_LIFE_MS);
-    let mut text = membership::grant(&realm.org_issuer, own, node, life)?;
+    let full = Duration::from_millis(MAX_LIFE_MS);
+    let grant = membership::sign_grant(&realm.org_issuer, own, node, life.unwrap_or(full))?;
+    if life.is_none() {
+        membership::list_grant(&realm.org_issuer, &grant);
+    }
+    let mut text = signedfile::line(signedfile::GRANT, &grant);
     let mut written = vec![(realm.issuer.realm(), own)];
     for (grant, bytes) in valid {
         if !written.contains(&(grant.realm, grant.capability)) {
@@ -40,5 +50,5 @@ pub(super) fn write(realm: &Realm, file: &Path, node: NodeId) -> Result<(), Fail
             text += &signedfile::line(signedfile::GRANT, bytes);
         }
     }
-    folder::write(file, &text)
+    Ok(text)
 }

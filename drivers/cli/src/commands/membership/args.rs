@@ -203,6 +203,9 @@ pub(crate) struct RenewArgs {
     /// Serve /metrics with the number of grants that end soon, such as on 127.0.0.1:7402
     #[arg(long, value_name = "HOST:PORT", requires = "every", value_parser = parse::socket_address)]
     pub(super) metrics: Option<SocketAddr>,
+    /// Do not warn of the grants that a distributor with --extend-grants extends
+    #[arg(long)]
+    pub(super) extend_grants: bool,
     #[command(flatten)]
     pub(super) stations: StationsArgs,
 }
@@ -214,17 +217,36 @@ pub(crate) struct DeliveryArgs {
     pub(super) offline: bool,
     #[command(flatten)]
     pub(super) to: StationsArgs,
+    /// Whether the results go to the log, because standard output has another use.
+    #[arg(skip)]
+    pub(super) is_quiet: bool,
+    /// Whether the renewal repeats tombstones too.
+    #[arg(skip)]
+    pub(super) renews_tombstones: bool,
 }
 
 impl DeliveryArgs {
     /// Sends to the stations of a configuration file.
-    pub(super) fn to(config: PathBuf) -> Self {
+    pub(crate) fn to(config: PathBuf, is_quiet: bool) -> Self {
         let to = StationsArgs {
             config: Some(config),
             stations: Vec::new(),
             wait: None,
         };
-        Self { offline: false, to }
+        Self {
+            offline: false,
+            to,
+            is_quiet,
+            renews_tombstones: false,
+        }
+    }
+
+    /// Keeps the stations from ever forgetting a tombstone.
+    pub(crate) fn lasting(self, renews_tombstones: bool) -> Self {
+        Self {
+            renews_tombstones,
+            ..self
+        }
     }
 }
 

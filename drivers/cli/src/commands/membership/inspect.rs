@@ -63,7 +63,7 @@ pub(super) async fn find(args: FindArgs) -> Result<Exit, Failure> {
 
 /// Runs `tidings record list`.
 pub(super) fn list(issuer: &Issuer, as_json: bool) -> Result<Exit, Failure> {
-    let row = |Issued { record, renew }| {
+    let row = |Issued { record, renew, .. }| {
         let (text, mut json) = record_row(&record);
         json["renewable"] = Value::Bool(renew);
         (text + if renew { ", renewable" } else { "" }, json)

@@ -18,7 +18,7 @@ use crate::terminal::format;
 use crate::terminal::stderr::log;
 
 /// Issues the statements. With a `life`, they are not renewable.
-pub(super) async fn run(
+pub(crate) async fn run(
     issuer: &Issuer,
     statements: Vec<Statement>,
     life: Option<Duration>,
@@ -26,6 +26,9 @@ pub(super) async fn run(
 ) -> Result<Exit, Failure> {
     let node_args = delivery.to.load()?;
     let mut all = sign_all(issuer, statements, life)?;
+    for issued in &mut all {
+        issued.renew |= delivery.renews_tombstones;
+    }
     // A revocation stops the renewals even if no station answers. It goes out even if the list
     // cannot be written. Other records go out only after a write has proved that it can.
     let revokes = all.iter().all(|issued| issued.record.is_tombstone());
@@ -63,39 +66,35 @@ pub(super) async fn run(
         }
     }
     let saved = saved.and_then(|()| issuer.remember(&applied));
-    let exit = finish(&stations, all.iter().map(|issued| &issued.record), &answers).await?;
+    let records = all.iter().map(|issued| &issued.record);
+    let exit = finish(&stations, records, &answers, delivery.is_quiet).await?;
     Ok(exit.max(check_saved(saved)))
 }
 
 /// Extends a listed record, and returns the exit code.
 ///
-/// The extension keeps the record's version, so it overrides no tombstone. If a station has one,
-/// that enters the key's list instead. Without a station, the next renewal sends the extension.
-pub(super) async fn extend(
+/// The extension keeps the record's version, so it overrides no tombstone and no shorter
+/// membership. If a station has one of those, that enters the key's list instead. Without a
+/// station, the next renewal sends the extension.
+pub(crate) async fn extend(
     issuer: &Issuer,
     listed: &Record,
-    to: StationsArgs,
+    delivery: DeliveryArgs,
 ) -> Result<Exit, Failure> {
     let extend = |record: &Record| {
         let record = issuer.sign(&record.renewal(WallMs::new(format::now())))?;
-        let issued = [Issued {
-            record,
-            renew: true,
-        }];
-        issuer.remember(&issued)?;
-        let [Issued { record, .. }] = issued;
+        issuer.remember(&[Issued::new(record.clone(), true)])?;
         Ok::<_, Failure>(record)
     };
+    let life = |record: &Record| record.expires_at().since(record.issued_at());
     let mut record = extend(listed)?;
-    let stations = Stations::connect(to.load()?).await?;
+    let stations = Stations::connect(delivery.to.load()?).await?;
     let mut answers = stations.put(&record).await;
     match stations.successor(&record, &answers).await {
-        Some(record) if record.is_tombstone() => {
+        Some(newer) if newer.is_tombstone() || life(&newer) < life(&record) => {
             node::close(&stations.node).await;
-            let renew = false;
-            return issuer
-                .remember(&[Issued { record, renew }])
-                .map(|()| Exit::Done);
+            let remembered = issuer.remember(&[Issued::new(newer, false)]);
+            return remembered.map(|()| Exit::Done);
         }
         Some(newer) => {
             record = extend(&newer)?;
@@ -103,12 +102,22 @@ pub(super) async fn extend(
         }
         None => {}
     }
-    finish(&stations, [&record].into_iter(), &[answers]).await
+    finish(
+        &stations,
+        [&record].into_iter(),
+        &[answers],
+        delivery.is_quiet,
+    )
+    .await
 }
 
-/// Lists a renewable statement, and leaves it to the renewal to send it.
-pub(crate) fn save(issuer: &Issuer, statement: Statement) -> Result<(), Failure> {
-    issuer.remember(&sign_all(issuer, vec![statement], None)?)
+/// Lists a statement, and leaves it to the renewal to send it.
+pub(crate) fn save(
+    issuer: &Issuer,
+    statement: Statement,
+    life: Option<Duration>,
+) -> Result<(), Failure> {
+    issuer.remember(&sign_all(issuer, vec![statement], life)?)
 }
 
 /// Logs that issued records are missing from the key's list, and returns the exit code.
@@ -132,7 +141,7 @@ pub(super) async fn put(file: &Path, stations: StationsArgs) -> Result<Exit, Fai
     let records = records.collect::<Result<Vec<_>, _>>()?;
     let stations = Stations::connect(stations.load()?).await?;
     let answers = stations.put_all(records.iter()).await;
-    finish(&stations, records.iter(), &answers).await
+    finish(&stations, records.iter(), &answers, false).await
 }
 
 /// Signs the first statement about each subject.
@@ -158,7 +167,7 @@ fn sign_all(
             ));
         }
         let renew = life.is_none() && !record.is_tombstone();
-        all.push(Issued { record, renew });
+        all.push(Issued::new(record, renew));
     }
     Ok(all)
 }
@@ -193,6 +202,7 @@ async fn finish(
     stations: &Stations,
     records: impl ExactSizeIterator<Item = &Record>,
     answers: &[Answers],
+    is_quiet: bool,
 ) -> Result<Exit, Failure> {
     let (mut exit, mut lines) = (Exit::Done, String::new());
     if answers.len() < records.len() {
@@ -206,5 +216,9 @@ async fn finish(
         }
     }
     node::close(&stations.node).await;
+    if is_quiet {
+        lines.lines().for_each(log);
+        return Ok(exit);
+    }
     print(&lines).map(|_| exit)
 }

@@ -23,6 +23,8 @@ const FORMAT: u64 = 1;
 const MAX_BYTES: u64 = 256 << 20;
 /// How long an expired grant stays listed.
 const EXPIRED_GRANT_MS: i64 = 30 * 86_400_000;
+/// An older record is not renewed.
+const MAX_AGE_MS: i64 = 30 * 86_400_000;
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Deserialize, Serialize)]
@@ -43,14 +45,37 @@ struct ListEntry {
     renew: bool,
     /// The signed object in hex.
     record: String,
+    /// See `Issued::latest`. It is absent unless it differs from the record's date.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    latest: Option<u64>,
 }
 
 /// The latest record about one subject.
 #[derive(Clone, Debug)]
-pub(super) struct Issued {
-    pub(super) record: Record,
+pub(crate) struct Issued {
+    pub(crate) record: Record,
     /// Whether `tidings record renew` extends it.
-    pub(super) renew: bool,
+    pub(crate) renew: bool,
+    /// The latest date of any record about the subject. A clock that is behind cannot lower it.
+    latest: WallMs,
+}
+
+impl Issued {
+    pub(super) fn new(record: Record, renew: bool) -> Self {
+        let latest = record.issued_at();
+        Self {
+            record,
+            renew,
+            latest,
+        }
+    }
+
+    /// Whether the record must be issued again, because the stations may have forgotten a tombstone
+    /// for it.
+    pub(crate) fn is_too_old(&self) -> bool {
+        let age = WallMs::new(format::now()).since(self.latest);
+        self.renew && !self.record.is_tombstone() && age >= MAX_AGE_MS
+    }
 }
 
 #[derive(Debug)]
@@ -162,12 +187,11 @@ impl Issuer {
     }
 
     /// Reads the list. It must hold only this key's records, because a renewal signs them again.
-    pub(super) fn issued(&self) -> Result<BTreeMap<RecordKey, Issued>, Failure> {
+    pub(crate) fn issued(&self) -> Result<BTreeMap<RecordKey, Issued>, Failure> {
         let own = (key_id(&self.key), self.realm());
         let mut all = BTreeMap::new();
-        for (ListEntry { renew, record }, number) in read(&self.list)?.records.into_iter().zip(1..)
-        {
-            let bytes = base16ct::mixed::decode_vec(record).unwrap_or_default();
+        for (entry, number) in read(&self.list)?.records.into_iter().zip(1..) {
+            let bytes = base16ct::mixed::decode_vec(entry.record).unwrap_or_default();
             let record = Record::verify(Profile::ED25519, &bytes).ok();
             let Some(record) = record.filter(|record| (record.signer(), record.realm()) == own)
             else {
@@ -175,15 +199,17 @@ impl Issuer {
                     format!("record {number} is not from this key and realm. restore the file");
                 return Err(unusable(&self.list, why));
             };
-            merge(&mut all, Issued { record, renew });
+            let mut issued = Issued::new(record, entry.renew);
+            issued.latest = entry.latest.map_or(issued.latest, WallMs::new);
+            merge(&mut all, issued);
         }
         Ok(all)
     }
 
     /// The latest record about a subject.
-    pub(crate) fn listed(&self, subject: &Subject) -> Result<Option<Record>, Failure> {
+    pub(crate) fn listed(&self, subject: &Subject) -> Result<Option<Issued>, Failure> {
         let key = subject.key(self.realm(), key_id(&self.key));
-        Ok(self.issued()?.remove(&key).map(|issued| issued.record))
+        Ok(self.issued()?.remove(&key))
     }
 
     pub(crate) fn tombstones(&self) -> Result<Vec<Record>, Failure> {
@@ -192,13 +218,16 @@ impl Issuer {
     }
 
     /// Adds the records that supersede the listed ones, and drops those that no station retains.
+    /// Tombstones stay, because the clock may be wrong.
     pub(super) fn remember(&self, changes: &[Issued]) -> Result<(), Failure> {
         self.rewrite(|| {
             let (mut all, now) = (self.issued()?, WallMs::new(format::now()));
             for change in changes {
                 merge(&mut all, change.clone());
             }
-            all.retain(|_, issued| issued.renew || now < issued.record.retain_until());
+            all.retain(|_, Issued { record, renew, .. }| {
+                *renew || record.is_tombstone() || now < record.retain_until()
+            });
             Ok((all.into_values().collect(), self.grants()?))
         })
     }
@@ -238,6 +267,7 @@ impl Issuer {
         let entry = |issued: &Issued| ListEntry {
             renew: issued.renew,
             record: base16ct::lower::encode_string(issued.record.as_bytes()),
+            latest: (issued.latest > issued.record.issued_at()).then(|| issued.latest.as_millis()),
         };
         let (records, grants) = update()?;
         let contents = ListFile {
@@ -257,12 +287,11 @@ impl Issuer {
     }
 }
 
-fn merge(all: &mut BTreeMap<RecordKey, Issued>, new: Issued) {
+fn merge(all: &mut BTreeMap<RecordKey, Issued>, mut new: Issued) {
     let key = new.record.key();
-    if all
-        .get(&key)
-        .is_none_or(|old| new.record.supersedes(&old.record))
-    {
+    let old = all.get(&key);
+    if old.is_none_or(|old| new.record.supersedes(&old.record)) {
+        new.latest = old.map_or(new.latest, |old| old.latest.max(new.latest));
         all.insert(key, new);
     }
 }

@@ -1,8 +1,7 @@
 //! Warns of records and grants that will lapse although the renewal runs.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tidings::grant::Grant;
@@ -10,44 +9,64 @@ use tidings::record::{Statement, Subject};
 use tidings::{NodeId, WallMs};
 use tracing::Level;
 
+use super::inspect;
 use super::issuer::{Issued, Issuer};
 use crate::commands::monitor::RenewalMetrics;
 use crate::files::signedfile::is_ending;
 use crate::terminal::format;
 use crate::terminal::stderr::log_at;
+use crate::values::names::{Names, some_of};
 
-pub(super) struct Lapses {
-    every: Option<Duration>,
+/// What becomes of a grant after 30 days.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Grants {
+    /// The distributor extends those that it can.
+    Extended,
+    Ending,
+    /// They end, and a setting of `tidings up` would change that.
+    EndingInFolder,
+}
+
+pub(crate) struct Lapses {
+    pub(super) every: Option<Duration>,
+    grants: Grants,
+    names: Names,
     /// The warnings of the last check. Each is logged only when it is new.
     logged: BTreeSet<String>,
-    ending_grants: Arc<AtomicU64>,
+    metrics: RenewalMetrics,
 }
 
 impl Lapses {
-    pub(super) fn new(every: Option<Duration>) -> Self {
+    /// `every` is the interval of the renewal. Without one, it runs once.
+    pub(crate) fn new(
+        every: Option<Duration>,
+        grants: Grants,
+        names: Names,
+        metrics: RenewalMetrics,
+    ) -> Self {
+        let logged = BTreeSet::new();
         Self {
             every,
-            logged: BTreeSet::new(),
-            ending_grants: Arc::default(),
-        }
-    }
-
-    pub(super) fn metrics(&self) -> RenewalMetrics {
-        RenewalMetrics {
-            ending_grants: Arc::clone(&self.ending_grants),
+            grants,
+            names,
+            logged,
+            metrics,
         }
     }
 
     /// Reads the lists. If one cannot be read, the last result stays, and the round reports why.
-    pub(super) fn check(&mut self, issuers: &[Issuer]) -> Option<()> {
+    /// Otherwise returns whether a record is too old for a renewal.
+    pub(super) fn check(&mut self, issuers: &[Issuer]) -> Option<bool> {
         let (mut records, mut grants) = (Vec::new(), Vec::new());
         for issuer in issuers {
             records.extend(issuer.issued().ok()?.into_values());
             grants.extend(issuer.grants().ok()?);
         }
-        let mut warnings = ending_grants(&grants, &records);
-        self.ending_grants
+        let mut warnings = self.ending_grants(&grants, &records);
+        self.metrics
+            .ending_grants
             .store(warnings.len() as u64, Ordering::Relaxed);
+        warnings.extend(self.too_old(&records));
         warnings.extend(
             self.every
                 .and_then(|every| long_interval(every, issuers, &records)),
@@ -56,30 +75,61 @@ impl Lapses {
             log_at(Level::WARN, warning);
         }
         self.logged = warnings;
-        Some(())
+        Some(records.iter().any(Issued::is_too_old))
     }
-}
 
-/// A warning for each grant that ends soon, unless its holder is revoked.
-fn ending_grants(grants: &[Vec<u8>], records: &[Issued]) -> BTreeSet<String> {
-    let revoked = records
-        .iter()
-        .filter_map(|issued| match issued.record.statement() {
-            Statement::Tombstone(Subject::Member(node)) => Some(*node),
-            _ => None,
-        });
-    let (revoked, now): (BTreeSet<_>, _) = (revoked.collect(), WallMs::new(format::now()));
-    let grants = grants
-        .iter()
-        .filter_map(|bytes| Grant::decode_unverified(bytes).ok());
-    let ending = grants.filter(|grant| is_ending(grant, now) && !revoked.contains(&grant.audience));
-    let warn = |grant: Grant<'_>| {
-        let (node, end) = (grant.audience, format::utc(grant.expires_at.as_millis()));
-        format!(
-            "warning: a grant to {node} ends at {end}, and grants are not renewed. issue a new one"
-        )
-    };
-    ending.map(warn).collect()
+    /// A warning for each grant that ends soon, unless its holder is revoked.
+    fn ending_grants(&self, grants: &[Vec<u8>], records: &[Issued]) -> BTreeSet<String> {
+        let revoked = records
+            .iter()
+            .filter_map(|issued| match issued.record.statement() {
+                Statement::Tombstone(Subject::Member(node)) => Some(*node),
+                _ => None,
+            });
+        let (revoked, now): (BTreeSet<_>, _) = (revoked.collect(), WallMs::new(format::now()));
+        let grants = grants
+            .iter()
+            .filter_map(|bytes| Grant::decode_unverified(bytes).ok());
+        let ending =
+            grants.filter(|grant| is_ending(grant, now) && !revoked.contains(&grant.audience));
+        let warn = |grant: Grant<'_>| {
+            let next = match (self.grants, grant.is_extendable()) {
+                (Grants::Extended, true) => return None,
+                (Grants::EndingInFolder, true) => {
+                    "issue a new one with tidings invite --renew, or set extend_grants = true in station.toml"
+                }
+                _ => "issue a new one",
+            };
+            let (node, end) = (
+                self.names.show(grant.audience),
+                format::utc(grant.expires_at.as_millis()),
+            );
+            Some(format!(
+                "warning: a grant to {node} ends at {end}, and grants are not renewed. {next}"
+            ))
+        };
+        ending.filter_map(warn).collect()
+    }
+
+    /// One line for all records that no renewal extends any more.
+    fn too_old(&self, records: &[Issued]) -> Option<String> {
+        let lapsed = records.iter().filter(|issued| issued.is_too_old());
+        let lapsed = Vec::from_iter(lapsed.map(
+            |issued| match issued.record.statement().subject() {
+                Subject::Member(node) => format!("member {}", self.names.show(node)),
+                other => inspect::name(&other),
+            },
+        ));
+        let why = match lapsed.len() {
+            0 => return None,
+            1 => "its record is over 30 days old. issue it again, or revoke it",
+            _ => "their records are over 30 days old. issue them again, or revoke them",
+        };
+        Some(format!(
+            "cannot renew {}: {why}",
+            some_of(lapsed.into_iter())
+        ))
+    }
 }
 
 /// A record is renewed after a third of its life, so a round must fall into the other two thirds.

@@ -3,34 +3,45 @@
 use std::time::Duration;
 
 use tidings::WallMs;
+use tidings::code::RecordRefusal;
 use tidings::record::Record;
+use tokio::time::{Instant, sleep_until};
 
 use super::args::RenewArgs;
 use super::inspect;
 use super::issuer::{Issued, Issuer};
-use super::lapses::Lapses;
+use super::lapses::{Grants, Lapses};
 use super::stations::Stations;
-use crate::commands::monitor::Monitor;
+use crate::commands::monitor::{Monitor, RenewalMetrics};
 use crate::settings::node_args::NodeArgs;
 use crate::startup::node;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
 use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
+use crate::values::names::Names;
 
-/// An older record is not renewed, because the stations may have forgotten a tombstone for it.
-const MAX_AGE_MS: i64 = 30 * 86_400_000;
+/// How often the renewal reads the wall clock between two rounds.
+const TICK: Duration = Duration::from_millis(500);
+/// A greater step of the wall clock starts a round, in milliseconds.
+const JUMP_MS: u64 = 10_000;
 
 pub(super) async fn run(args: RenewArgs) -> Result<Exit, Failure> {
     let issuers = args.files.iter().map(|file| Issuer::open(file));
     let issuers = issuers.collect::<Result<Vec<_>, _>>()?;
-    let mut renewal = Renewal::start(issuers, args.stations.load()?, args.every)?;
+    let grants = match args.extend_grants {
+        true => Grants::Extended,
+        false => Grants::Ending,
+    };
+    let metrics = RenewalMetrics::default();
+    let lapses = Lapses::new(args.every, grants, Names::default(), metrics.clone());
+    let mut renewal = Renewal::start(issuers, args.stations.load()?, lapses)?;
     if let Some(address) = args.metrics {
-        Monitor::bind(address)?.start(renewal.lapses.metrics());
+        Monitor::bind(address)?.start(metrics);
     }
     let rounds = Shutdown::cancels(async {
         let exit = renewal.round().await;
-        renewal.repeat().await;
+        renewal.repeat(|| {}).await;
         exit
     });
     let on_signal = if args.every.is_some() {
@@ -48,7 +59,8 @@ pub(crate) struct Renewal {
     issuers: Vec<Issuer>,
     stations: Stations,
     lapses: Lapses,
-    every: Option<Duration>,
+    /// Both clocks at the start of the last round.
+    last_round: (Instant, u64),
     /// Whether the next round also logs that nothing has changed.
     verbose: bool,
 }
@@ -57,30 +69,38 @@ impl Renewal {
     pub(crate) fn start(
         mut issuers: Vec<Issuer>,
         node: NodeArgs,
-        every: Option<Duration>,
+        lapses: Lapses,
     ) -> Result<Self, Failure> {
         // A station needs an organisation's directory before its delegations.
         issuers.sort_by_key(|issuer| issuer.org.is_some());
         Ok(Self {
             issuers,
             stations: Stations::start(node)?,
-            lapses: Lapses::new(every),
-            every,
+            lapses,
+            last_round: (Instant::now(), format::now()),
             verbose: true,
         })
     }
 
-    /// Runs a round after each interval. Without an interval, it returns at once.
-    pub(crate) async fn repeat(&mut self) {
-        while let Some(every) = self.every {
-            tokio::time::sleep(every).await;
+    /// Runs `prepare` and a round after each interval. Without an interval, it returns at once.
+    ///
+    /// A sleep of the host or a jump of its clock ends an interval, because records may have lapsed.
+    pub(crate) async fn repeat(&mut self, mut prepare: impl FnMut()) {
+        while let Some(every) = self.lapses.every {
+            let (due, (started, wall)) = (Instant::now() + every, self.last_round);
+            let expected = || wall + started.elapsed().as_millis() as u64;
+            while Instant::now() < due && format::now().abs_diff(expected()) <= JUMP_MS {
+                sleep_until(due.min(Instant::now() + TICK)).await;
+            }
+            prepare();
             self.round().await;
         }
     }
 
     /// Serves each issuer once, and logs every failure.
     pub(crate) async fn round(&mut self) -> Exit {
-        self.lapses.check(&self.issuers);
+        self.last_round = (Instant::now(), format::now());
+        let has_lapsed = self.lapses.check(&self.issuers) == Some(true);
         let report = |failure: Failure| {
             log(&failure);
             failure.exit
@@ -96,7 +116,11 @@ impl Renewal {
             Err(failure) => exit = report(failure),
         }
         self.verbose = exit != Exit::Done;
-        exit
+        if has_lapsed {
+            exit.max(Exit::Refused)
+        } else {
+            exit
+        }
     }
 
     pub(crate) async fn close(self) {
@@ -104,27 +128,31 @@ impl Renewal {
     }
 }
 
-/// Whether a record must be issued again, because no renewal extends it any more.
-pub(crate) fn is_too_old(record: &Record) -> bool {
-    WallMs::new(format::now()).since(record.issued_at()) >= MAX_AGE_MS
+/// Signs a renewable record again if it has passed a third of its life, or lies in the future.
+fn refresh(issuer: &Issuer, record: &Record, now: WallMs) -> Result<Option<Record>, Failure> {
+    let mut draft = record.renewal(now);
+    if record.check_time(now) == Err(RecordRefusal::NotYetValid) {
+        // A clock was ahead, and at the same version the later date would win. A tombstone for this
+        // record has at least the next version, and wins a tie.
+        draft.version += 1;
+    } else if now.since(record.issued_at()) < record.expires_at().since(record.issued_at()) / 3 {
+        return Ok(None);
+    }
+    issuer.sign(&draft).map(Some)
 }
 
 async fn renew(issuer: &Issuer, stations: &Stations, verbose: bool) -> Result<Exit, Failure> {
     let now = WallMs::new(format::now());
     let (mut exit, mut current) = (Exit::Done, Vec::new());
-    for Issued { mut record, renew } in issuer.issued()?.into_values() {
-        let age = now.since(record.issued_at());
-        if renew && is_too_old(&record) {
-            let name = inspect::name(&record.statement().subject());
-            log(format_args!(
-                "cannot renew {name}: its record is over 30 days old. issue it again, or revoke it"
-            ));
-            exit = Exit::Refused;
-        } else if renew && age >= record.expires_at().since(record.issued_at()) / 3 {
-            record = issuer.sign(&record.renewal(now))?;
+    for mut issued in issuer.issued()?.into_values() {
+        if issued.renew
+            && !issued.is_too_old()
+            && let Some(record) = refresh(issuer, &issued.record, now)?
+        {
+            issued.record = record;
         }
-        if now < record.expires_at() {
-            current.push(Issued { record, renew });
+        if now < issued.record.expires_at() {
+            current.push(issued);
         }
     }
 
@@ -140,7 +168,7 @@ async fn renew(issuer: &Issuer, stations: &Stations, verbose: bool) -> Result<Ex
             ));
             // Only another host's renewal of the same statement stays renewable here.
             let renew = issued.renew && record.renewal(now) == issued.record.renewal(now);
-            changes.push(Issued { record, renew });
+            changes.push(Issued::new(record, renew));
             continue;
         }
         let name = inspect::name(&issued.record.statement().subject());

@@ -20,22 +20,27 @@ type Labelled<M> = Family<[(&'static str, String); 1], M>;
 
 pub(super) struct Metrics(Registry);
 
-/// What `tidings record renew` reports.
+/// What a renewal reports. Clones share the values.
+#[derive(Clone, Debug, Default)]
 pub(crate) struct RenewalMetrics {
     pub(crate) ending_grants: Arc<AtomicU64>,
 }
 
 impl Metrics {
-    pub(super) fn of_renewal(renewal: &RenewalMetrics) -> Self {
-        let mut metrics = Self(Registry::with_prefix("tidings"));
-        metrics.gauge(
-            "grants_ending",
-            renewal.ending_grants.load(Ordering::Relaxed),
-        );
+    /// The metrics of a station, of a renewal, or of both.
+    pub(super) fn of(station: Option<&Snapshot>, renewal: Option<&RenewalMetrics>) -> Self {
+        let mut metrics =
+            station.map_or_else(|| Self(Registry::with_prefix("tidings")), Self::of_station);
+        if let Some(renewal) = renewal {
+            metrics.gauge(
+                "grants_ending",
+                renewal.ending_grants.load(Ordering::Relaxed),
+            );
+        }
         metrics
     }
 
-    pub(super) fn of(station: &Snapshot) -> Self {
+    fn of_station(station: &Snapshot) -> Self {
         let mut metrics = Self(Registry::with_prefix("tidings"));
         for (name, total) in &station.counters {
             metrics

@@ -118,6 +118,9 @@ pub(crate) struct Link {
     pub(crate) round_trip_ms: Option<u64>,
     pub(crate) subscriptions: u64,
     pub(crate) unanswered: u64,
+    /// Whether the realm of the node's last request does not admit it.
+    #[serde(default)]
+    pub(crate) not_admitted: bool,
 }
 
 /// A topic or a subscribed filter.
@@ -267,6 +270,7 @@ impl From<&StationLink> for Link {
             round_trip_ms: link.round_trip.map(|time| time.as_millis() as u64),
             subscriptions: link.subscriptions as u64,
             unanswered: link.unanswered as u64,
+            not_admitted: link.not_admitted,
         }
     }
 }

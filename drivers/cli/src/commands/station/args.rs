@@ -8,12 +8,14 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use tidings::{SlowSubscribers, StationConfig};
 
+use crate::commands::monitor::RenewalMetrics;
 use crate::settings::admission::AdmissionSettings;
 use crate::settings::backbone::BackboneSettings;
 use crate::settings::config::Config;
 use crate::settings::keep::KeepSettings;
 use crate::settings::station::StationPart;
 use crate::terminal::exit::Failure;
+use crate::values::names::Names;
 use crate::values::parse;
 
 #[derive(Clone, Debug, Args)]
@@ -61,6 +63,12 @@ pub(crate) struct StationArgs {
     /// The realm of `tidings up`, which no accident may open.
     #[arg(skip)]
     pub(crate) private_realm: Option<String>,
+    /// The members of that realm, for the log.
+    #[arg(skip)]
+    pub(crate) names: Names,
+    /// The metrics of that realm's renewal.
+    #[arg(skip)]
+    pub(crate) renewal: Option<RenewalMetrics>,
 }
 
 impl StationArgs {

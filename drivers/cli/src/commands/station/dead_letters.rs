@@ -9,6 +9,7 @@ use tracing::Level;
 
 use crate::terminal::format::count;
 use crate::terminal::stderr::log_event;
+use crate::values::names::Names;
 
 /// Publishing without a subscriber is often normal, so it must not fill the log.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
@@ -18,11 +19,19 @@ const MAX_BATCH: usize = 4096;
 /// Logs the first dead letter at once, and then the totals at most once a minute.
 #[derive(Default)]
 pub(super) struct DeadLetterLog {
+    names: Names,
     latest: Option<DeadLetter>,
     logged_at: Option<Instant>,
 }
 
 impl DeadLetterLog {
+    pub(super) fn new(names: Names) -> Self {
+        Self {
+            names,
+            ..Self::default()
+        }
+    }
+
     pub(super) async fn update(&mut self, station: &StationServer) {
         for _ in 0..MAX_BATCH {
             match station.next_dead_letter(Duration::ZERO).await {
@@ -35,10 +44,12 @@ impl DeadLetterLog {
         {
             self.logged_at = Some(Instant::now());
             let message = format!(
-                "dead letters so far: {}; most recently {:?} from {:.8}",
+                "dead letters so far: {}; most recently {:?} from {}",
                 totals(&station.status()).join(", "),
                 letter.subject,
-                letter.origin.to_string(),
+                self.names
+                    .get(letter.origin)
+                    .unwrap_or_else(|| format!("{:.8}", letter.origin.to_string())),
             );
             let fields = json!({
                 "code": "dead_letter",

@@ -1,27 +1,77 @@
 //! Tells the operator about refusals, gaps and rejected connections.
 
-use std::sync::{Arc, OnceLock, Weak};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::time::{Duration, Instant};
 
 use serde_json::json;
-use tidings::RefusedRequest;
-use tidings::code::DiagnosticCode;
+use tidings::code::{DiagnosticCode, SubscribeRefusal};
 use tidings::diagnostic::Diagnostic;
+use tidings::{NodeId, RefusedRequest};
 use tidings_tokio::{StationServer, TlsFaults};
 use tracing::Level;
 
 use crate::terminal::format::count;
 use crate::terminal::stderr::log_event;
+use crate::values::names::{Names, some_of};
 
 const CLOCK_WARNING: &str = "check the clock. nothing expires by it until it has held for an hour";
 
+/// How often the log sums up the members that keep trying although they are not admitted.
+const SUMMARY_INTERVAL: Duration = Duration::from_secs(3600);
+
 /// Logs the core's diagnostics: the first of a kind at once, and then a count every 10 s.
-#[derive(Clone, Default)]
-pub(super) struct ReportLog(Arc<OnceLock<Weak<StationServer>>>);
+#[derive(Clone)]
+pub(super) struct ReportLog {
+    station: Arc<OnceLock<Weak<StationServer>>>,
+    names: Names,
+    shut_out: Arc<Mutex<ShutOut>>,
+}
+
+/// The former members whose subscriptions are refused. The table of names limits their number.
+#[derive(Default)]
+struct ShutOut {
+    logged: BTreeSet<NodeId>,
+    /// Those that have tried again since the last summary.
+    repeating: BTreeSet<NodeId>,
+    summed_up_at: Option<Instant>,
+}
 
 impl ReportLog {
+    pub(super) fn new(names: Names) -> Self {
+        let (station, shut_out) = Default::default();
+        Self {
+            station,
+            names,
+            shut_out,
+        }
+    }
+
     /// Names the station that knows the request behind a refusal.
     pub(super) fn attach(&self, station: &Arc<StationServer>) {
-        self.0.get_or_init(|| Arc::downgrade(station));
+        self.station.get_or_init(|| Arc::downgrade(station));
+    }
+
+    /// Returns whether a former member's refusal is left to the summary, and logs that if it is due.
+    fn sums_up(&self, node: NodeId) -> bool {
+        let mut shut_out = self.shut_out.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.names.get(node).is_none() || shut_out.logged.insert(node) {
+            return false;
+        }
+        shut_out.repeating.insert(node);
+        if shut_out
+            .summed_up_at
+            .is_none_or(|at| at.elapsed() >= SUMMARY_INTERVAL)
+        {
+            shut_out.summed_up_at = Some(Instant::now());
+            let nodes = std::mem::take(&mut shut_out.repeating).into_iter();
+            let message = format!(
+                "former members keep trying, such as {}. tidings top marks their links, and tidings invite --list shows why",
+                some_of(nodes.map(|node| self.names.show(node))),
+            );
+            log_event(Level::WARN, message, json!({ "code": "not_admitted" }));
+        }
+        true
     }
 
     pub(super) fn log(&self, report: Diagnostic) {
@@ -37,11 +87,18 @@ impl ReportLog {
             DiagnosticCode::ClockJumped if !report.reason.is_empty() => CLOCK_WARNING,
             _ => return,
         };
-        let station = self.0.get().and_then(Weak::upgrade);
+        let station = self.station.get().and_then(Weak::upgrade);
         let request = station.and_then(|station| {
             let handle = station.handle();
             handle.with(|station, _| station.reported_refusal(report.code).cloned())
         });
+        let node = request.as_ref().map(|request| request.node);
+        let is_shut_out = report.code == DiagnosticCode::RegistrationRefused
+            && report.reason == SubscribeRefusal::NotAllowed.text();
+        if is_shut_out && node.is_some_and(|node| self.sums_up(node)) {
+            return;
+        }
+        let request = request.map(|request| (request, &self.names));
         // If its target is enabled, the driver has logged the report, but not the request.
         if request.is_some() || !tracing::enabled!(target: "tidings::report", Level::WARN) {
             log_repeated(report.code, what, report.count, report.reason, request);
@@ -85,7 +142,7 @@ fn log_repeated(
     what: &str,
     times: u64,
     reason: &str,
-    request: Option<RefusedRequest>,
+    request: Option<(RefusedRequest, &Names)>,
 ) {
     let mut message = match times {
         0 => return,
@@ -97,8 +154,11 @@ fn log_repeated(
         _ => Level::WARN,
     };
     let mut fields = json!({ "code": code.text(), "reason": reason, "count": times });
-    if let Some(request) = request {
-        message += &format!("; node {}", request.node);
+    if let Some((request, names)) = request {
+        message += &format!("; node {}", names.show(request.node));
+        if let Some(name) = names.get(request.node) {
+            fields["name"] = name.into();
+        }
         fields["node"] = request.node.to_string().into();
         if let Some(address) = request.address {
             message += &format!(" at {address}");

@@ -13,7 +13,7 @@ use tidings_common::CheckpointFile;
 use tidings_tokio::Node;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::args::SubArgs;
+use super::args::{Source, SubArgs};
 use super::audit::Audit;
 use super::checkpoints::Checkpoints;
 use super::history::Progress;
@@ -469,6 +469,11 @@ impl<'a> Reader<'a> {
             log(
                 "refused: a fact whose publisher --from does not admit. tidings id KEYFILE prints the id to add, or to pass to tidings realm admit; further ones are only counted",
             );
+            if matches!(self.args.from[..], [Source::Org(_)]) {
+                log(
+                    "hint: org:NAME admits only delegates, and tidings invite makes none. in a realm of tidings up, use --from members",
+                );
+            }
         }
         if std::mem::replace(&mut self.carriers, status.carriers) != status.carriers {
             log(format_args!(

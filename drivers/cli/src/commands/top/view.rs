@@ -167,6 +167,7 @@ impl View {
     fn links(&self) -> Section {
         let rows = self.now.links.iter().map(|link| {
             let name = match (&link.role, &link.id) {
+                (Some(_), Some(id)) if link.not_admitted => format!("not admitted: {id:.16}"),
                 (Some(role), Some(id)) => format!("{role} {id:.16}"),
                 _ => "in handshake".to_owned(),
             };

@@ -1,16 +1,20 @@
 //! The files in the folder of `tidings up`.
 
-use std::fmt;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::{fmt, fs};
 
+use tidings::NodeId;
 use tidings_common::files::NodeConfig;
 use tidings_common::{StateFile, StateFileError};
 
 use crate::commands::membership::Issuer;
+use crate::files::textfile;
 use crate::files::tomlfile::quoted;
 use crate::terminal::exit::Failure;
+use crate::values::parse;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Folder(PathBuf);
 
 /// The keys of a folder, and the group that they serve.
@@ -36,7 +40,7 @@ impl Folder {
         self.0.join("operator.toml")
     }
 
-    pub(super) fn station_file(&self) -> PathBuf {
+    pub(crate) fn station_file(&self) -> PathBuf {
         self.0.join("station.toml")
     }
 
@@ -52,7 +56,7 @@ impl Folder {
         self.0.join("station.key")
     }
 
-    pub(super) fn distributor_key(&self) -> PathBuf {
+    pub(crate) fn distributor_key(&self) -> PathBuf {
         self.0.join("distributor.key")
     }
 
@@ -63,6 +67,21 @@ impl Folder {
     /// Holds `NAME.id` for each invited node.
     pub(crate) fn members(&self) -> PathBuf {
         self.0.join("members")
+    }
+
+    /// The name of each invited node. Of several names for one node, the newest counts.
+    pub(crate) fn names(&self) -> BTreeMap<NodeId, String> {
+        let files = fs::read_dir(self.members()).into_iter().flatten().flatten();
+        let mut named = Vec::from_iter(files.filter_map(|file| {
+            let name = file.file_name().to_str()?.strip_suffix(".id")?.to_owned();
+            let node = read_id(&file.path()).ok()??;
+            Some((file.metadata().ok()?.modified().ok()?, node, name))
+        }));
+        named.sort();
+        named
+            .into_iter()
+            .map(|(_, node, name)| (node, name))
+            .collect()
     }
 
     /// Reads the operator's file, if there is one.
@@ -118,6 +137,17 @@ impl Realm {
         let (trust, group) = (quoted(&self.issuer.public_name()), quoted(&self.group));
         format!("[node]\nstations = [{stations}]\ntrust = [{trust}]\ngroup = {group}\n")
     }
+}
+
+/// Reads a file of [`Folder::members`], if it exists.
+pub(crate) fn read_id(file: &Path) -> Result<Option<NodeId>, Failure> {
+    let id = match textfile::read(file, 1024) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
+        Err(error) => Err(textfile::describe(&error)),
+        Ok(text) => parse::node(&text),
+    };
+    id.map(Some)
+        .map_err(|why| Failure::usage(format!("cannot use {}: {why}", file.display())))
 }
 
 /// Replaces a file atomically.

@@ -133,7 +133,7 @@ fn create_key(file: &Path) -> Result<(), Failure> {
 }
 
 /// Lists the records of the organisation and its distributor, for the renewal to send.
-fn endorse_services(folder: &Folder, realm: &Realm) -> Result<(), Failure> {
+pub(super) fn endorse_services(folder: &Folder, realm: &Realm) -> Result<(), Failure> {
     let node = keyfile::load(folder.distributor_key())?.node_id();
     let directory = Statement::Directory {
         org: realm.org().to_owned(),
@@ -151,8 +151,8 @@ fn endorse_services(folder: &Folder, realm: &Realm) -> Result<(), Failure> {
     ] {
         // A revocation by the operator stands.
         let listed = issuer.listed(&statement.subject())?;
-        if listed.is_none_or(|record| !record.is_tombstone() && membership::is_too_old(&record)) {
-            membership::save(issuer, statement)?;
+        if listed.is_none_or(|listed| listed.is_too_old()) {
+            membership::save(issuer, statement, None)?;
         }
     }
     Ok(())

@@ -15,8 +15,9 @@ pub(super) fn create(folder: &Folder, realm: &Realm) -> Result<(), Failure> {
     let text = format!(
         "# The station of tidings up. You may edit it; tidings config example lists all keys.\n\
          [station]\nkey = \"station.key\"\ndata = \"data\"\ntrust = [{}]\nadmit = [{}, \"none\"]\n\
-         # A sealed fact stays readable for about this long, because its key then ends.\n\
-         keep = [{}]\nsealed = [{}, {}]\n",
+         # Members need no new grant files.\nextend_grants = true\n\
+         keep = [{}]\n# Sealed facts stay readable for as long as they are kept.\n\
+         keep_keys = \"log\"\nsealed = [{}, {}]\n",
         quoted(&realm.issuer.public_name()),
         quoted(&format!("{name}=members")),
         quoted(&format!("{name}=1h")),

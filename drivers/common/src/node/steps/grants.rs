@@ -1,15 +1,15 @@
-//! Joins a group with the grants of a file, and follows that file.
+//! Joins a group with a member's grants, and follows their file and their end.
 
-use std::path::PathBuf;
-use std::sync::PoisonError;
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use tidings::code::UnopenedReason;
 use tidings::grant::Grant;
 use tidings::{Group, GroupId, NodeId, Refusal, Token, WallMs};
 
-use super::{Driver, Log, Subject};
-use crate::files::FileError;
+use super::{Context, Driver, Log, Subject};
+use crate::files::{FileError, GrantSource};
 use crate::formats::{signedfile, times};
 use crate::{ClientRef, Clock, NodeError, StartError};
 
@@ -17,104 +17,140 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
 type Grants = Vec<Vec<u8>>;
 
-/// Joins `group` with the grants in `file`. A thread loads the file again when it changes, and
+/// Joins `group` with the grants of `source`. A thread loads a file again when it changes, and
 /// warns when a grant ends soon.
 ///
 /// # Errors
-/// The file has no valid grant for the node, or the node refuses the group.
+/// The source has no usable grant for the node, or the node refuses the group.
 pub fn join_with_grants(
     node: &impl Driver,
     group: Group,
-    file: PathBuf,
+    source: GrantSource,
 ) -> Result<GroupId, NodeError> {
-    let mut grant_file = GrantFile {
-        client: node.detached(),
-        node: node.poll_client(|client, _| client.id()),
-        log: node.context().log,
-        group,
-        file,
-        has_warned: false,
-    };
-    let grants = grant_file.read()?;
-    grant_file.warn_of_end(&grants);
-    let id = grant_file.join(&grants).map_err(NodeError::Refused)?;
+    let (client, own) = (node.detached(), node.poll_client(|client, _| client.id()));
+    let grants = source.usable(own, wall())?;
+    let id = join(&client, &group, &grants).map_err(NodeError::Refused)?;
     // A pipe cannot be read twice.
-    if grant_file.file.is_file() {
-        let (keep, stop) = channel();
-        let thread = std::thread::Builder::new().name("tidings-grants".to_owned());
-        let spawned = thread.spawn(move || grant_file.follow(grants, &stop));
-        spawned.map_err(|error| StartError::Io { kind: error.kind() })?;
-        let reloaders = node.context().reloaders.lock();
-        reloaders.unwrap_or_else(PoisonError::into_inner).push(keep);
-    }
+    let is_file = matches!(&source, GrantSource::File(file) if file.is_file());
+    let mut held = Held {
+        client,
+        node: own,
+        log: node.context().log,
+        group: (id, group),
+        source,
+        last: Ok(grants),
+        warned: None,
+    };
+    held.warn_of_end();
+    let (held, (stop, stopped)) = (Arc::new(Mutex::new(held)), channel());
+    let followed = Arc::clone(&held);
+    let follow = move || {
+        while stopped.recv_timeout(RELOAD_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            let mut held = lock(&followed);
+            if is_file && held.reload().is_err() {
+                return;
+            }
+            held.warn_of_end();
+        }
+    };
+    let thread = std::thread::Builder::new().name("tidings-grants".to_owned());
+    let spawned = thread.spawn(follow);
+    spawned.map_err(|error| StartError::Io { kind: error.kind() })?;
+    lock(&node.context().followers).push(Follower { held, _stop: stop });
     Ok(id)
 }
 
-struct GrantFile {
+/// Warns of a node's grants that end soon, unless that has been done.
+pub(super) fn warn_of_ends(context: &Context) {
+    for follower in &*lock(&context.followers) {
+        lock(&follower.held).warn_of_end();
+    }
+}
+
+/// The handle of a thread that follows grants. Dropping it ends the thread.
+#[derive(Debug)]
+pub(super) struct Follower {
+    held: Arc<Mutex<Held>>,
+    _stop: Sender<()>,
+}
+
+#[derive(Debug)]
+struct Held {
     client: ClientRef,
     node: NodeId,
     log: Log,
-    group: Group,
-    file: PathBuf,
-    has_warned: bool,
+    group: (GroupId, Group),
+    source: GrantSource,
+    /// The last reading of the source.
+    last: Result<Grants, FileError>,
+    /// The verb of the last warning.
+    warned: Option<&'static str>,
 }
 
-impl GrantFile {
-    /// Runs until the node has closed. An unusable file leaves the previous grants in use.
-    fn follow(mut self, grants: Grants, stop: &Receiver<()>) {
-        let mut last = Ok(grants);
-        while stop.recv_timeout(RELOAD_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-            let read = self.read();
-            match &read {
-                _ if read == last => {}
-                Ok(grants) if self.join(grants).is_err() => return,
-                Ok(_) => {
-                    let text = format_args!("loaded the new {}", self.file.display());
-                    self.log.info(Subject::Grant, text);
-                    self.has_warned = false;
-                }
-                Err(error) => self.log.warn(Subject::Grant, format_args!("{error}")),
+impl Held {
+    /// An unusable file leaves the previous grants in use. Fails once the node has closed.
+    fn reload(&mut self) -> Result<(), Refusal> {
+        let read = self.source.usable(self.node, wall());
+        match &read {
+            _ if read == self.last => {}
+            Ok(grants) => {
+                join(&self.client, &self.group.1, grants)?;
+                let text = format_args!("loaded the new {}", self.source);
+                self.log.info(Subject::Grant, text);
+                self.warned = None;
             }
-            if let Ok(grants) = &read {
-                self.warn_of_end(grants);
-            }
-            last = read;
+            Err(error) => self.log.warn(Subject::Grant, format_args!("{error}")),
         }
+        self.last = read;
+        Ok(())
     }
 
-    fn read(&self) -> Result<Grants, FileError> {
-        signedfile::read_grants(&self.file, self.node, wall())
-    }
-
-    fn join(&self, grants: &Grants) -> Result<GroupId, Refusal> {
-        let group = self.group.clone().token(Token::new(grants.concat()));
-        let joined = self
-            .client
-            .with(|client, now| client.join_group(now, group));
-        joined.map_err(|refused| refused.reason)
-    }
-
-    /// Warns once if a grant ends soon and no other outlasts it.
-    fn warn_of_end(&mut self, grants: &Grants) {
-        let (now, all) = (wall(), grants.iter());
+    /// Warns once if a grant ends soon and no other outlasts it, and once more when it has ended.
+    fn warn_of_end(&mut self) {
+        let (now, all) = (wall(), self.last.iter().flatten());
         let grants = all.filter_map(|bytes| Grant::decode_unverified(bytes).ok());
         let lasts = |grant: &Grant<'_>| {
-            grants.clone().any(|other| {
-                other.capability.covers(grant.capability) && !signedfile::is_ending(&other, now)
-            })
+            now < grant.expires_at && !signedfile::is_ending(grant, now)
+                || grant.is_extendable() && self.may_be_extended()
         };
-        if let Some(grant) = grants.clone().find(|grant| !lasts(grant))
-            && !std::mem::replace(&mut self.has_warned, true)
-        {
-            let (file, end) = (
-                self.file.display(),
-                times::utc(grant.expires_at.as_millis()),
-            );
+        let is_covered = |grant: &Grant<'_>| {
+            let mut others = grants.clone();
+            others.any(|other| other.capability.covers(grant.capability) && lasts(&other))
+        };
+        let Some(end) = grants
+            .clone()
+            .find(|grant| !is_covered(grant))
+            .map(|grant| grant.expires_at)
+        else {
+            return;
+        };
+        let verb = if now < end { "ends" } else { "expired" };
+        if self.warned.replace(verb) != Some(verb) {
+            let (source, end) = (&self.source, times::utc(end.as_millis()));
             let next = "ask its issuer for a new one, and replace the file";
-            let text = format_args!("warning: a grant in {file} ends at {end}. {next}");
+            let text = format_args!("warning: a grant in {source} {verb} at {end}. {next}");
             self.log.warn(Subject::Grant, text);
         }
     }
+
+    /// Whether the distributor extends grants, or has yet to say.
+    fn may_be_extended(&self) -> bool {
+        let status = self.client.with(|client, _| client.group(self.group.0));
+        status.is_none_or(|status| {
+            status.failed != Some(UnopenedReason::NotAuthorized)
+                && (status.policy.is_none() || status.extends_grants)
+        })
+    }
+}
+
+fn join(client: &ClientRef, group: &Group, grants: &Grants) -> Result<GroupId, Refusal> {
+    let group = group.clone().token(Token::new(grants.concat()));
+    let joined = client.with(|client, now| client.join_group(now, group));
+    joined.map_err(|refused| refused.reason)
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn wall() -> WallMs {

@@ -109,7 +109,11 @@ pub fn keys(
         Some(status) if status.policy.is_none() => {
             wait.check(node, group, status.failed, limit).map(Err)
         }
-        _ => Some(Ok(())),
+        _ => {
+            // A short run may end before the grants' thread sees the distributor's answer.
+            super::grants::warn_of_ends(node.context());
+            Some(Ok(()))
+        }
     }
 }
 

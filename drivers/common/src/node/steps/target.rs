@@ -3,11 +3,12 @@
 use std::path::{Path, PathBuf};
 
 use tidings::LinkError;
+use tidings_json::Invitation;
 use tidings_tls::TlsFault;
 
 use super::wait::{self, Wait};
 use super::{Driver, join_with_grants};
-use crate::files::NodeConfig;
+use crate::files::{FileError, NodeConfig};
 use crate::node::error::link_failure;
 use crate::{NodeError, NodeSettings, StationAddress, WaitError};
 
@@ -16,18 +17,20 @@ use crate::{NodeError, NodeSettings, StationAddress, WaitError};
 /// | Value | The node has |
 /// |---|---|
 /// | The path of a `node.toml` | the file's key, stations, group and limits |
+/// | The output of `tidings invite --json`, or the path of a file with it | the invitation's key, stations and group |
 /// | A station's address, such as `tcp://127.0.0.1:7400` | a fresh key, and that station |
 /// | A [`NodeConfig`] | what it says, as for a file |
 /// | [`NodeSettings`] | those settings. It resends for five minutes unless they set a time. |
 ///
-/// A text is an address if it contains `://` or ends in `:PORT`, and otherwise a path.
+/// A text is an invitation if it starts with `{`. Otherwise it is an address if it contains `://`
+/// or ends in `:PORT`, and else a path.
 #[derive(Debug)]
 pub struct Target(Kind);
 
 #[derive(Debug)]
 enum Kind {
     Address(String),
-    Config(Box<NodeConfig>),
+    Config(Box<Result<NodeConfig, FileError>>),
     File(PathBuf),
     Settings(Box<NodeSettings>),
 }
@@ -60,7 +63,7 @@ impl Target {
                 config.stations.push(address);
                 open(config)?
             }
-            Kind::Config(config) => open(*config)?,
+            Kind::Config(config) => open((*config)?)?,
             Kind::File(file) => open(NodeConfig::load(file)?)?,
             Kind::Settings(settings) => *settings,
         };
@@ -70,6 +73,9 @@ impl Target {
 
 impl From<&str> for Target {
     fn from(text: &str) -> Self {
+        if Invitation::is_json(text) {
+            return Self(Kind::Config(Box::new(NodeConfig::from_invitation(text))));
+        }
         let port = text.rsplit_once(':').map(|(_, port)| port.parse::<u16>());
         match text.contains("://") || matches!(port, Some(Ok(_))) {
             true => Self(Kind::Address(text.to_owned())),
@@ -110,7 +116,7 @@ impl From<PathBuf> for Target {
 
 impl From<NodeConfig> for Target {
     fn from(config: NodeConfig) -> Self {
-        Self(Kind::Config(Box::new(config)))
+        Self(Kind::Config(Box::new(Ok(config))))
     }
 }
 
@@ -127,8 +133,8 @@ impl From<NodeSettings> for Target {
 pub fn connect(
     node: &impl Driver,
 ) -> Result<impl FnMut() -> Option<Result<(), NodeError>>, NodeError> {
-    if let Some((group, file)) = node.context().grant.clone() {
-        join_with_grants(node, group, file)?;
+    if let Some((group, grants)) = node.context().grant.clone() {
+        join_with_grants(node, group, grants)?;
     }
     let (mut wait, limit) = (Wait::default(), wait::patience(node));
     Ok(move || {

@@ -1,0 +1,82 @@
+//! `tidings invite --list`.
+
+use std::collections::BTreeMap;
+
+use serde_json::json;
+use tidings::WallMs;
+use tidings::grant::Grant;
+
+use crate::commands::membership::Issued;
+use crate::commands::up::folder::{Folder, Realm};
+use crate::commands::up::member_log::member;
+use crate::files::keyfile;
+use crate::settings::config::Config;
+use crate::terminal::exit::{Exit, Failure, print};
+use crate::terminal::format;
+
+/// Prints every named node, and the active members that have no name.
+pub(super) fn run(folder: &Folder, realm: &Realm, as_json: bool) -> Result<Exit, Failure> {
+    let settings = Config::load_or_default(Some(&folder.station_file()))?.station;
+    let grants = realm.org_issuer.grants()?;
+    let grants = grants
+        .iter()
+        .filter_map(|bytes| Grant::decode_unverified(bytes).ok());
+    let grant_ends = BTreeMap::from_iter(grants.map(|grant| (grant.audience, grant.expires_at)));
+    let listed = realm.issuer.issued()?.into_values();
+    let mut listed =
+        BTreeMap::from_iter(listed.filter_map(|issued| Some((member(&issued.record)?, issued))));
+    listed.remove(&keyfile::load(folder.distributor_key())?.node_id());
+
+    let (names, mut rows) = (folder.names(), Vec::new());
+    for (node, issued) in &listed {
+        let grant_end = grant_ends
+            .get(node)
+            .copied()
+            .filter(|_| !settings.extend_grants);
+        let (state, end) = standing(issued, grant_end);
+        if state == "active" || names.contains_key(node) {
+            rows.push((names.get(node), *node, state, end));
+        }
+    }
+    // The realm's list drops a guest a month after its invitation.
+    let forgotten = names.iter().filter(|(node, _)| !listed.contains_key(node));
+    rows.extend(forgotten.map(|(node, name)| (Some(name), *node, "ended", None)));
+    rows.sort();
+
+    let width = names
+        .values()
+        .map(|name| name.chars().count())
+        .max()
+        .unwrap_or(1);
+    let lines = rows.into_iter().map(|(name, id, state, end)| {
+        let end = end.map(WallMs::as_millis);
+        if as_json {
+            let row = json!({ "name": name, "id": id.to_string(), "state": state, "end": end });
+            return format::printable_json(&row.to_string()) + "\n";
+        }
+        let (name, end) = (
+            name.map_or("-", String::as_str),
+            end.map_or_else(|| "-".into(), format::utc),
+        );
+        format::printable(&format!("{name:width$}  {id}  {state:7}  {end}")) + "\n"
+    });
+    print(&lines.collect::<String>())
+}
+
+/// A node's state, and when its access ends or has ended.
+fn standing(issued: &Issued, grant_end: Option<WallMs>) -> (&'static str, Option<WallMs>) {
+    let (record, now) = (&issued.record, WallMs::new(format::now()));
+    let end = record.expires_at();
+    match issued.renew {
+        // A renewal moves a tombstone's date, but keeps the time in its version.
+        _ if record.is_tombstone() => (
+            "revoked",
+            Some(record.issued_at().min(WallMs::new(record.version()))),
+        ),
+        false if now < end => ("active", Some(end)),
+        false => ("ended", Some(end)),
+        true if issued.is_too_old() => ("lapsed", Some(end)),
+        true if grant_end.is_some_and(|end| end <= now) => ("lapsed", grant_end),
+        true => ("active", grant_end),
+    }
+}

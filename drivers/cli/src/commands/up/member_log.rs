@@ -1,0 +1,99 @@
+//! Logs each admission and revocation in a folder, and keeps the members' names up to date.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::time::Duration;
+
+use serde_json::json;
+use tidings::record::{Record, Subject};
+use tidings::{NodeId, WallMs};
+use tracing::Level;
+
+use super::folder::Folder;
+use crate::commands::membership::Issuer;
+use crate::files::keyfile;
+use crate::terminal::format;
+use crate::terminal::stderr::log_event;
+use crate::values::names::Names;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(super) struct MemberLog {
+    folder: Folder,
+    names: Names,
+    /// The last known record of each node.
+    known: BTreeMap<NodeId, Record>,
+}
+
+impl MemberLog {
+    /// `stored` has the station's records, so what changed during a stop counts as new.
+    pub(super) fn new(folder: Folder, names: Names, stored: Vec<Record>) -> Self {
+        names.replace(folder.names());
+        let known = stored
+            .into_iter()
+            .filter_map(|record| Some((member(&record)?, record)));
+        Self {
+            folder,
+            names,
+            known: known.collect(),
+        }
+    }
+
+    /// Follows the realm's list for ever. The renewal reports a list that cannot be read.
+    pub(super) async fn follow(mut self) {
+        let (key, mut seen) = (self.folder.realm_key(), None);
+        let distributor = keyfile::load(self.folder.distributor_key());
+        let distributor = distributor.ok().map(|key| key.node_id());
+        loop {
+            let list = fs::metadata(key.with_added_extension("records")).ok();
+            let stamp = list.map(|list| (list.len(), list.modified().ok()));
+            if stamp != seen
+                && let Ok(listed) = Issuer::open(&key).and_then(|issuer| issuer.issued())
+            {
+                seen = stamp;
+                self.names.replace(self.folder.names());
+                for issued in listed.into_values() {
+                    let node = member(&issued.record).filter(|node| Some(*node) != distributor);
+                    if let Some(node) = node {
+                        self.note(node, issued.record, issued.renew);
+                    }
+                }
+            }
+            tokio::time::sleep(CHECK_INTERVAL).await;
+        }
+    }
+
+    fn note(&mut self, node: NodeId, record: Record, is_renewable: bool) {
+        let is_current = WallMs::new(format::now()) < record.expires_at();
+        let is_new = self.known.get(&node).is_none_or(|old| {
+            let is_reissued = old.version() != record.version() && !record.is_tombstone();
+            old.is_tombstone() != record.is_tombstone() || is_reissued && !is_renewable
+        });
+        if is_current && is_new {
+            let (who, end) = (
+                self.names.show(node),
+                format::utc(record.expires_at().as_millis()),
+            );
+            let (code, message) = match (record.is_tombstone(), is_renewable) {
+                (true, _) => ("member_revoked", format!("revoked {who}")),
+                (false, true) => ("member_admitted", format!("admitted {who}")),
+                (false, false) => ("member_admitted", format!("admitted {who} until {end}")),
+            };
+            let fields =
+                json!({ "code": code, "node": node.to_string(), "name": self.names.get(node) });
+            log_event(Level::INFO, message, fields);
+        }
+        match is_current {
+            true => self.known.insert(node, record),
+            false => self.known.remove(&node),
+        };
+    }
+}
+
+/// The node whose membership a record grants or withdraws.
+pub(crate) fn member(record: &Record) -> Option<NodeId> {
+    match record.statement().subject() {
+        Subject::Member(node) => Some(node),
+        _ => None,
+    }
+}

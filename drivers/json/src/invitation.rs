@@ -1,0 +1,170 @@
+//! The output of `tidings invite --json`.
+
+use std::fmt;
+
+use serde_json::Value;
+use tidings::crypto::SecretKey;
+use tidings::{KeyId, RealmId};
+use zeroize::Zeroizing;
+
+const FORMAT_FIELD: &str = "tidings_invitation";
+const KEY_HEAD: &str = "tidings-key-v1 ed25519 ";
+const GRANT_HEAD: &str = "tidings-grant-v1 ";
+
+/// What a node needs to join a realm of `tidings up`. `Debug` output hides the key.
+#[derive(Clone)]
+#[non_exhaustive]
+pub struct Invitation {
+    /// The addresses of the stations.
+    pub stations: Vec<String>,
+    /// Realms and their keys.
+    pub trust: Vec<(RealmId, KeyId)>,
+    /// The prefix of the sealed group. Its first segment is the realm.
+    pub group: String,
+    /// The encoded grants. They are not verified.
+    pub grants: Vec<Vec<u8>>,
+    seed: Option<Zeroizing<[u8; 32]>>,
+}
+
+impl Invitation {
+    /// Whether a text is JSON, and so neither an address, nor a path, nor TOML.
+    pub fn is_json(text: &str) -> bool {
+        trimmed(text).starts_with('{')
+    }
+
+    /// Reads an invitation. Unknown fields are ignored.
+    ///
+    /// # Errors
+    /// The message names the cause and the next step. It never quotes the text.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let json: Value = serde_json::from_str(trimmed(text))
+            .map_err(|error| format!("it is not valid JSON ({error}). copy all of it again"))?;
+        match json[FORMAT_FIELD].as_u64() {
+            Some(1) => {}
+            Some(_) => return Err("its format is unknown. use a newer release".into()),
+            None => return Err("this JSON is no invitation. use tidings invite --json".into()),
+        }
+        let key = |key: &Value| {
+            key.is_null()
+                .then_some(None)
+                .or_else(|| seed(key).map(Some))
+        };
+        Ok(Self {
+            stations: field(&json, "stations", |all| {
+                list(all, |one| Some(one.to_owned()))
+            })?,
+            trust: field(&json, "trust", |all| list(all, trust))?,
+            group: field(&json, "group", |group| group.as_str().map(str::to_owned))?,
+            grants: field(&json, "grant", grants)?,
+            seed: field(&json, "key", key)?,
+        })
+    }
+
+    /// The node's key. An invitation for a key that stays with its owner has none.
+    pub fn key(&self) -> Option<SecretKey> {
+        self.seed.as_deref().map(|seed| SecretKey::from_seed(*seed))
+    }
+}
+
+impl fmt::Debug for Invitation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Invitation")
+            .field("stations", &self.stations)
+            .field("group", &self.group)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Editors on Windows may put a byte order mark first.
+fn trimmed(text: &str) -> &str {
+    text.trim_start_matches('\u{feff}').trim()
+}
+
+fn field<T>(json: &Value, name: &str, read: impl FnOnce(&Value) -> Option<T>) -> Result<T, String> {
+    read(&json[name])
+        .ok_or_else(|| format!("its field {name} is missing or was edited. copy it again"))
+}
+
+/// A list of at least one text.
+fn list<T>(value: &Value, read: impl Fn(&str) -> Option<T>) -> Option<Vec<T>> {
+    let items = value.as_array().filter(|items| !items.is_empty())?;
+    items.iter().map(|item| read(item.as_str()?)).collect()
+}
+
+fn trust(text: &str) -> Option<(RealmId, KeyId)> {
+    let (realm, key) = text.rsplit_once('=')?;
+    Some((RealmId::of_name(realm), key.parse().ok()?))
+}
+
+fn grants(value: &Value) -> Option<Vec<Vec<u8>>> {
+    let decode = |line: &str| base16ct::mixed::decode_vec(line.strip_prefix(GRANT_HEAD)?).ok();
+    let lines = value.as_str()?.trim().lines();
+    let grants = lines.map(decode).collect::<Option<Vec<_>>>()?;
+    (!grants.is_empty()).then_some(grants)
+}
+
+fn seed(value: &Value) -> Option<Zeroizing<[u8; 32]>> {
+    let digits = value.as_str()?.trim().strip_prefix(KEY_HEAD)?;
+    let mut seed = Zeroizing::new([0; 32]);
+    let length = base16ct::mixed::decode(digits, &mut *seed).ok()?.len();
+    (length == seed.len()).then_some(seed)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn example() -> Value {
+        json!({
+            "tidings_invitation": 1,
+            "stations": ["tcp://127.0.0.1:7400"],
+            "trust": [format!("demo={}", "11".repeat(32))],
+            "group": "demo/acme",
+            "grant": "tidings-grant-v1 01ff\ntidings-grant-v1 02\n",
+            "key": format!("tidings-key-v1 ed25519 {}\n", "5e".repeat(32)),
+            "later": true,
+        })
+    }
+
+    #[test]
+    fn a_saved_invitation_reads_like_a_printed_one() {
+        let pretty = format!("\u{feff}{:#}\n", example()).replace('\n', "\r\n");
+        for text in [example().to_string(), pretty] {
+            assert!(Invitation::is_json(&text));
+            let read = Invitation::parse(&text).unwrap();
+            assert_eq!(
+                read.trust,
+                [(RealmId::of_name("demo"), KeyId::new([0x11; 32]))]
+            );
+            assert_eq!(read.grants, [vec![1, 255], vec![2]]);
+            let id = SecretKey::from_seed([0x5e; 32]).node_id();
+            assert_eq!(read.key().unwrap().node_id(), id);
+        }
+    }
+
+    #[test]
+    fn an_error_names_the_field_and_never_shows_the_key() {
+        let secret = example()["key"].as_str().unwrap().trim()[..60].to_owned();
+        for name in ["stations", "trust", "grant", "key"] {
+            for wrong in [json!(secret), json!([]), json!(""), json!(7)] {
+                let mut edited = example();
+                edited[name] = wrong;
+                let message = Invitation::parse(&edited.to_string()).unwrap_err();
+                assert!(
+                    message.contains(name) && !message.contains("5e5e"),
+                    "{message}"
+                );
+            }
+        }
+        let whole = example().to_string();
+        for length in 0..whole.len() {
+            assert!(
+                !Invitation::parse(&whole[..length])
+                    .unwrap_err()
+                    .contains("5e5e")
+            );
+        }
+    }
+}
