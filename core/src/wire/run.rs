@@ -8,7 +8,7 @@ mod write;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-pub(crate) use self::write::RunWriter;
+pub(crate) use self::write::{RunWriter, cut};
 use super::batch::{MAX_BATCH, Node, PartialTree, Proof, is_batch_size};
 use super::cbor::Strict;
 use super::frames::{Event, Frame, Publish, Published, PublishedRun};

@@ -9,6 +9,7 @@ mod contents;
 mod format;
 mod log;
 mod pages;
+mod parts;
 mod pruning;
 mod reader;
 mod readers;

@@ -214,7 +214,7 @@ fn write_hashes<'a>(out: &mut Vec<u8>, hashes: impl Iterator<Item = (usize, &'a 
 /// Any cuts give a correct run. The parts are: the front, `seq`, `epoch`, `realm`, `topic`, the
 /// body, the fields after it, and the date.
 #[inline]
-fn cut(tbs: &[u8]) -> [&[u8]; PARTS] {
+pub(crate) fn cut(tbs: &[u8]) -> [&[u8]; PARTS] {
     let ([front, seq, epoch, realm, topic], tail) = front_cuts(tbs).unwrap_or_default();
     let body = tbs.len().saturating_sub(tail + DATE).max(topic);
     let rest = tbs.len().saturating_sub(DATE).max(body);

@@ -1,6 +1,6 @@
 //! Keeps the log of one realm in an SQLite database.
 //!
-//! # Format version 1
+//! # Format version 2
 //!
 //! The file is `REALM.sqlite`, where `REALM` is the realm's id in hex. It has pages of 4096 bytes,
 //! a write-ahead log and incremental vacuum. Its `application_id` is `tdgs` in ASCII, and its
@@ -14,13 +14,27 @@
 //! - `meta` (tag 1) has two rows. Key 1 has the realm (32 bytes), the store's id (8 bytes), a salt
 //!   (16 bytes), and the integers of [`Meta`] in the order of its fields. Key 2 has the station's
 //!   state.
-//! - `entries` (tag 2) is keyed by number. A body is the stored time, the topic and the contents.
+//! - `entries` (tag 2) is keyed by the number of a row's last entry. A body is one entry or a pack.
 //! - `spans` (tag 3) is keyed by a span's last number. A body starts with the first number. Each
 //!   topic follows, with a count (2 bytes) and that many offsets from that number (2 bytes each).
 //! - `marks` (tag 4) is keyed by a number divided by 4096. A body starts with one byte, which is 1
 //!   if marks were lost. Then 4096 bits mark the last values, lowest bit first.
 //! - `buckets` (tag 5) has consecutive keys from 0. A body is a list of records. A record is a hash
 //!   (16 bytes), an entry's number, an epoch and a sequence number.
+//!
+//! ```text
+//! entry  = stored time ‖ topic ‖ contents
+//! pack   = first stored time ‖ FFFF ‖ count (1) ‖ { member }
+//! member = mask (3) ‖ [ stored time ] ‖ [ topic ] ‖ { part }
+//! part   = length (2) ‖ bytes | FFFF
+//! ```
+//!
+//! A *pack* has consecutive entries of one commit, and is shorter than 65,535 bytes. The contents
+//! of a member are its 22 parts in order, and the part `FFFF` is the text of its topic. Bit 0 of
+//! the mask says that the member carries its time, bit 1 its topic, and bits 2 to 23 each part. Any
+//! other field is that of the previous member. Before the first member, the topic and the parts are
+//! empty. The writer may cut the contents anywhere. It cuts them so that a pack has a batch's key,
+//! its signature and each hash of its paths once. A row stays until its last entry is removed.
 //!
 //! A *span* is a run of at most 4096 entries. Its row only speeds up filters, and may be missing.
 //!
@@ -29,6 +43,11 @@
 //! a publisher has the number of the topic's last value. A record with one has that publisher's
 //! newest entry that became the last value, and its greatest rank on the topic. A record or a mark
 //! is void once its entry is gone.
+//!
+//! # Format version 1
+//!
+//! Version 1 has no packs, and is otherwise the same. The first commit that appends to such a file
+//! also raises its version, in the same transaction. No existing row is rewritten.
 //!
 //! # Damage
 //!
@@ -49,6 +68,7 @@ mod file;
 mod last_values;
 mod locate;
 mod meta;
+mod packing;
 mod read;
 mod retention;
 mod rows;

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use super::format;
+use super::format::Encoder;
 use super::tail::weight;
 use crate::station::types::Origin;
 use crate::store::{Entry, Rank};
@@ -33,6 +33,7 @@ pub(super) struct Appends {
     in_flight: Staged,
     /// The number and the stored time of the newest entry.
     last: (u64, WallMs),
+    encoder: Encoder,
 }
 
 impl Appends {
@@ -41,6 +42,7 @@ impl Appends {
             open: Staged::default(),
             in_flight: Staged::default(),
             last: (last, last_at),
+            encoder: Encoder::default(),
         }
     }
 
@@ -84,7 +86,7 @@ impl Appends {
             _ => publication.topic.into(),
         };
         let rank = Rank::of(publication);
-        let bytes = format::publication(horizon, publication, via);
+        let bytes = self.encoder.publication(horizon, publication, via);
         let entry = self.number(stamp, horizon, topic, bytes);
         self.open.entries.push((entry, rank, origin));
     }
@@ -117,7 +119,8 @@ impl Appends {
         holes: BTreeMap<NodeId, WallMs>,
     ) -> Vec<(Entry, Option<Rank>)> {
         for (peer, from) in holes {
-            let entry = self.number(stamp, horizon, "".into(), format::hole(horizon, peer, from));
+            let bytes = self.encoder.hole(horizon, peer, from);
+            let entry = self.number(stamp, horizon, "".into(), bytes);
             self.open.entries.push((entry, None, None));
         }
         self.in_flight = core::mem::take(&mut self.open);

@@ -1,6 +1,7 @@
 //! What a station stores in a kept log: the bytes of an entry, and the state.
 //!
-//! Numbers are big-endian, and times are Unix ms. This is version 1 of the disk log.
+//! Numbers are big-endian, and times are Unix ms. Formats 1 and 2 of the disk log share these
+//! layouts.
 //!
 //! ```text
 //! publication = kind (1) ‖ horizon (8) ‖ expires_at (8) ‖ object
@@ -31,7 +32,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use bytes::{Buf, BufMut, Bytes};
+use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::timeline::{Fold, Times};
 use crate::store::Retention;
@@ -41,7 +42,7 @@ use crate::{Duration, NodeId, RunId, WallMs};
 const FROM_PEER: u8 = 1;
 const BATCH_SIGNED: u8 = 2;
 const HOLE: u8 = 4;
-const HEADER_BYTES: usize = 17;
+pub(super) const HEADER_BYTES: usize = 17;
 
 /// The tag and the need of each note.
 const KNOWN_TIME: (u8, u8) = (1, 0);
@@ -99,23 +100,47 @@ impl<'a> Content<'a> {
     }
 }
 
-pub(super) fn publication(horizon: WallMs, publication: &Publication<'_>, via: Via) -> Bytes {
-    let bit = |is_set, bit| if is_set { bit } else { 0 };
-    let kind = bit(via == Via::Mesh, FROM_PEER) | bit(publication.batch.is_some(), BATCH_SIGNED);
-    entry(kind, horizon, publication.expires_at(), publication.bytes)
-}
+/// Encodes the contents of entries. Short ones share an allocation, because they leave in order.
+#[derive(Debug, Default)]
+pub(super) struct Encoder(BytesMut);
 
-pub(super) fn hole(horizon: WallMs, peer: NodeId, from: WallMs) -> Bytes {
-    entry(HOLE, horizon, from, peer.as_bytes())
-}
+impl Encoder {
+    const SHARED_BYTES: usize = 32 << 10;
+    /// This bounds the part of a shared allocation that stays unused.
+    const MAX_SHORT: usize = Self::SHARED_BYTES / 16;
 
-fn entry(kind: u8, horizon: WallMs, time: WallMs, body: &[u8]) -> Bytes {
-    let mut bytes = Vec::with_capacity(HEADER_BYTES + body.len());
-    bytes.put_u8(kind);
-    bytes.put_u64(horizon.as_millis());
-    bytes.put_u64(time.as_millis());
-    bytes.put_slice(body);
-    bytes.into()
+    pub(super) fn publication(
+        &mut self,
+        horizon: WallMs,
+        publication: &Publication<'_>,
+        via: Via,
+    ) -> Bytes {
+        let bit = |is_set, bit| if is_set { bit } else { 0 };
+        let kind =
+            bit(via == Via::Mesh, FROM_PEER) | bit(publication.batch.is_some(), BATCH_SIGNED);
+        self.entry(kind, horizon, publication.expires_at(), publication.bytes)
+    }
+
+    pub(super) fn hole(&mut self, horizon: WallMs, peer: NodeId, from: WallMs) -> Bytes {
+        self.entry(HOLE, horizon, from, peer.as_bytes())
+    }
+
+    fn entry(&mut self, kind: u8, horizon: WallMs, time: WallMs, body: &[u8]) -> Bytes {
+        let length = HEADER_BYTES + body.len();
+        let bytes = if length > Self::MAX_SHORT {
+            &mut BytesMut::with_capacity(length)
+        } else {
+            if self.0.capacity() < length {
+                self.0 = BytesMut::with_capacity(Self::SHARED_BYTES);
+            }
+            &mut self.0
+        };
+        bytes.put_u8(kind);
+        bytes.put_u64(horizon.as_millis());
+        bytes.put_u64(time.as_millis());
+        bytes.put_slice(body);
+        bytes.split().freeze()
+    }
 }
 
 /// What a station has of one peer's publications.

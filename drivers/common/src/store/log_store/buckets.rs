@@ -36,6 +36,10 @@ pub(super) struct Buckets<'a> {
     count: u64,
     loaded: BTreeMap<u64, Vec<Record>>,
     is_damaged: bool,
+    /// The buffer for the input of a hash.
+    input: Vec<u8>,
+    /// The latest input and its hash, without and with a publisher. A stream repeats them.
+    hashed: [(Vec<u8>, u128); 2],
 }
 
 impl<'a> Buckets<'a> {
@@ -46,6 +50,8 @@ impl<'a> Buckets<'a> {
             count: meta.buckets,
             loaded: BTreeMap::new(),
             is_damaged: false,
+            input: Vec::new(),
+            hashed: Default::default(),
         }
     }
 
@@ -144,14 +150,20 @@ impl<'a> Buckets<'a> {
         })
     }
 
-    fn hash(&self, topic: &str, publisher: Option<NodeId>) -> u128 {
-        let mut input = Vec::with_capacity(64 + topic.len());
+    fn hash(&mut self, topic: &str, publisher: Option<NodeId>) -> u128 {
+        let input = &mut self.input;
+        input.clear();
         input.put_slice(&self.meta.salt);
-        put_topic(&mut input, topic);
+        put_topic(input, topic);
         if let Some(publisher) = publisher {
             input.put_slice(publisher.as_bytes());
         }
-        Sha256::digest(input).as_slice().get_u128()
+        let (latest, hash) = &mut self.hashed[usize::from(publisher.is_some())];
+        if latest != input {
+            *hash = Sha256::digest(&input).as_slice().get_u128();
+            std::mem::swap(latest, input);
+        }
+        *hash
     }
 }
 

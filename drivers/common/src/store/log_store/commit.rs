@@ -7,11 +7,10 @@ use bytes::Bytes;
 use tidings::store::Commit;
 
 use super::buckets::Buckets;
-use super::entries::Stored;
 use super::failure::{diagnose, is_damage};
 use super::meta::{self, Meta};
 use super::rows::{PAGE_BYTES, Rows, Write};
-use super::{last_values, retention, spans};
+use super::{entries, file, last_values, packing, retention, spans};
 
 /// A commit that appends leaves this many free pages for the next one.
 const KEPT_FREE_PAGES: u32 = 128;
@@ -29,10 +28,10 @@ pub(super) fn is_valid(commit: &Commit, last: u64) -> bool {
         })
 }
 
-/// Returns the size of the entries.
+/// Returns the size of the entries before they are packed.
 pub(super) fn size(commit: &Commit) -> u64 {
     let entries = commit.entries.iter();
-    entries.map(|(entry, _)| Stored::of(entry).size()).sum()
+    entries.map(|(entry, _)| packing::size(entry)).sum()
 }
 
 /// What a commit does when damage stops a write.
@@ -67,7 +66,8 @@ impl Plan {
         state: Option<&Bytes>,
     ) -> rusqlite::Result<Option<Self>> {
         let mut meta = old;
-        let freed = retention::advance(rows, &mut meta, commit, used, size(commit))?;
+        let (packed, appended) = packing::pack(&commit.entries);
+        let freed = retention::advance(rows, &mut meta, commit, used, appended)?;
         let removed = meta.removed - old.removed;
         let is_appending = !commit.entries.is_empty();
         if !is_appending && state.is_none() && meta == old {
@@ -96,9 +96,10 @@ impl Plan {
             meta.doubtful = meta.last;
         }
 
-        let entries = commit.entries.iter();
-        let entries = entries.map(|(entry, _)| Stored::of(entry).row(entry.number));
-        let required = entries.chain(state.map(|state| meta::state_row(state)));
+        let mut required = entries::clear(rows, old.last + 1..=meta.last)?;
+        required.extend(is_appending.then_some(Write::Format(file::FORMAT)));
+        required.extend(packed);
+        required.extend(state.map(|state| meta::state_row(state)));
         let vacuum = (removed > 0).then_some(Write::Vacuum {
             keep: if is_appending { KEPT_FREE_PAGES } else { 0 },
             limit: 4 * freed / PAGE_BYTES + removed + EXTRA_VACUUM_PAGES,
@@ -107,7 +108,7 @@ impl Plan {
         let deletions = retention::deletions(old.removed, meta.removed);
         let mut writes = Vec::new();
         writes.extend(deletions.into_iter().map(|write| (Need::Optional, write)));
-        writes.extend(required.map(|write| (Need::Required, write)));
+        writes.extend(required.into_iter().map(|write| (Need::Required, write)));
         writes.extend(
             last_values
                 .into_iter()

@@ -1,79 +1,44 @@
-//! The rows of entries, and a walk over them that omits no number.
+//! A walk over the entries that omits no number.
 
 use std::ops::{ControlFlow, RangeInclusive};
 
-use bytes::{Buf, BufMut, Bytes};
-use tidings::WallMs;
 use tidings::store::Entry;
 
-use super::rows::{Rows, Table, Write, put_topic, take_topic};
+use super::packing::{Stored, unpack};
+use super::rows::{Rows, Table, Write};
 
-/// The least that a row needs on disk beside its topic and its contents.
-const ROW_BYTES: u64 = 20;
-/// Visiting a row takes about as long as reading this many bytes.
-const ROW_WORK: u64 = 512;
+/// Visiting an entry takes about as long as reading this many bytes.
+const ENTRY_WORK: u64 = 512;
 /// The same for a search from the root of the table.
 pub(super) const SEEK_WORK: u64 = 4096;
 
-/// An entry that borrows from its row.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Stored<'a> {
-    pub(super) at: WallMs,
-    pub(super) topic: &'a str,
-    pub(super) bytes: &'a [u8],
-}
-
-impl<'a> Stored<'a> {
-    pub(super) fn of(entry: &'a Entry) -> Self {
-        Self {
-            at: entry.stored_at,
-            topic: &entry.topic,
-            bytes: &entry.bytes,
-        }
-    }
-
-    fn decode(mut body: &'a [u8]) -> Option<Self> {
-        Some(Self {
-            at: WallMs::new(body.try_get_u64().ok()?),
-            topic: str::from_utf8(take_topic(&mut body)?).ok()?,
-            bytes: body,
-        })
-    }
-
-    pub(super) fn row(self, number: u64) -> Write {
-        Write::put(Table::Entries, number, |body| {
-            body.reserve(self.size() as usize);
-            body.put_u64(self.at.as_millis());
-            put_topic(body, self.topic);
-            body.put_slice(self.bytes);
-        })
-    }
-
-    pub(super) fn to_entry(self, number: u64) -> Entry {
-        Entry {
-            number,
-            stored_at: self.at,
-            topic: self.topic.into(),
-            bytes: Bytes::copy_from_slice(self.bytes),
-        }
-    }
-
-    /// Returns a lower bound of the size on disk.
-    pub(super) fn size(self) -> u64 {
-        (self.topic.len() + self.bytes.len()) as u64 + ROW_BYTES
-    }
-}
-
 /// Returns the cost of one step of a [`walk`], in bytes read.
 pub(super) fn work(entry: Option<Stored<'_>>) -> u64 {
-    entry.map_or(SEEK_WORK, |entry| entry.size() + ROW_WORK)
+    entry.map_or(SEEK_WORK, |entry| entry.size() + ENTRY_WORK)
 }
 
 /// Returns an entry that must exist, or `None` if it is damaged.
 pub(super) fn get(rows: &Rows, number: u64) -> rusqlite::Result<Option<Entry>> {
-    rows.get(Table::Entries, number, |body| {
-        Some(Stored::decode(body)?.to_entry(number))
-    })
+    let mut found = None;
+    walk(rows, number..=number, |_, entry| {
+        found = entry.map(|entry| entry.to_entry(number));
+        ControlFlow::Break(())
+    })?;
+    Ok(found)
+}
+
+/// Returns the deletions of the rows that claim any of the `new` numbers, which follow the log.
+///
+/// Only a torn copy has such rows. A new row need not have the same key, so it may not replace one.
+pub(super) fn clear(rows: &Rows, new: RangeInclusive<u64>) -> rusqlite::Result<Vec<Write>> {
+    let mut deletions = Vec::new();
+    if !new.is_empty() {
+        rows.scan(Table::Entries, *new.start(), |key, _| {
+            deletions.push(Write::Delete(Table::Entries, key..=key));
+            break_if(key >= *new.end())
+        })?;
+    }
+    Ok(deletions)
 }
 
 /// Visits every number in order, until `visit` breaks. A damaged entry is `None`.
@@ -89,12 +54,12 @@ pub(super) fn walk(
     while !is_done {
         let start = next;
         rows.scan(Table::Entries, start, |key, body| {
-            let Some(entry) = Stored::decode(body).filter(|_| key == next) else {
-                return ControlFlow::Break(());
-            };
-            is_done = visit(key, Some(entry)).is_break() || key == last;
-            next += 1;
-            break_if(is_done)
+            unpack(key, body, next, |entry| {
+                is_done = visit(next, Some(entry)).is_break() || next == last;
+                next += 1;
+                break_if(is_done)
+            });
+            break_if(is_done || key.checked_add(1) != Some(next))
         })?;
         // A search from the root may find an entry that the scan could not step to.
         if next == start {

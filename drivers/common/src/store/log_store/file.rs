@@ -16,7 +16,7 @@ use super::meta::{self, Meta};
 use super::rows::{PAGE_BYTES, Rows, Table, Write};
 use crate::{StateFile, StateFileLock};
 
-const FORMAT: u32 = 1;
+pub(super) const FORMAT: u32 = 2;
 const APPLICATION_ID: u32 = u32::from_be_bytes(*b"tdgs");
 const HEADER_BYTES: usize = 100;
 
@@ -202,7 +202,7 @@ pub(super) fn check_header(path: &Path) -> Result<(), Cause> {
 fn check_format(format: u32) -> Result<(), Cause> {
     match format {
         0 => Err(Cause::Damaged("it has no format version".into())),
-        FORMAT => Ok(()),
+        1..=FORMAT => Ok(()),
         newer => Err(Cause::NewerFormat(newer)),
     }
 }

@@ -5,9 +5,10 @@ use std::ops::{ControlFlow, RangeInclusive};
 use rusqlite::Result;
 use tidings::store::{Page, Read};
 
-use super::entries::{self, SEEK_WORK, Stored, break_if};
+use super::entries::{self, SEEK_WORK, break_if};
 use super::last_values::{BLOCK, Marks};
 use super::meta::Meta;
+use super::packing::Stored;
 use super::rows::Rows;
 use super::spans::{self, Filter, Selection};
 
@@ -153,7 +154,7 @@ impl Reader<'_> {
         match entry {
             None => self.report_damage()?,
             Some(entry) if self.is_wanted(entry.topic.as_bytes()) => {
-                self.page.entries.push(entry.to_entry(number));
+                let entry = self.page.entries.push_mut(entry.to_entry(number));
                 self.bytes += entry.bytes.len();
                 self.is_ended = self.bytes >= self.read.max_bytes;
             }

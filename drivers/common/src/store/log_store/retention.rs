@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use tidings::store::Commit;
 
-use super::entries::{self, Stored};
+use super::entries;
 use super::last_values::BLOCK;
 use super::meta::Meta;
 use super::rows::{Rows, Table, Write};
@@ -46,7 +46,7 @@ pub(super) fn advance(
             meta.removed = number;
             // Too late a time can only cause a needless gap. Too early a time would hide a loss.
             meta.removed_at = at.unwrap_or(meta.last_at);
-            freed += entry.map_or_else(|| entries::work(None), Stored::size);
+            freed += entry.map_or_else(|| entries::work(None), |entry| entry.disk_bytes);
             work += entries::work(entry);
         }
         ControlFlow::Continue(())
@@ -67,7 +67,8 @@ fn excess(used: u64, appended: u64, max_bytes: u64) -> u64 {
     }
 }
 
-/// Returns the deletions that follow when `removed` has advanced from `old` to `new`.
+/// Returns the deletions that follow when `removed` has advanced from `old` to `new`. A row goes
+/// with its last entry, whose number is its key.
 pub(super) fn deletions(old: u64, new: u64) -> Vec<Write> {
     if old == new {
         return Vec::new();

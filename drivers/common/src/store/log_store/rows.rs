@@ -71,6 +71,8 @@ impl Table {
 pub(super) enum Write {
     Put(Table, u64, Vec<u8>),
     Delete(Table, RangeInclusive<u64>),
+    /// Raises the format version, if it is lower.
+    Format(u32),
     /// Keeps up to `keep` free pages. If there are more, it returns up to `limit` of them to the
     /// file system.
     Vacuum {
@@ -216,6 +218,12 @@ impl Rows {
                 let sql = sql!(table, "DELETE FROM", "WHERE key BETWEEN ? AND ?");
                 let mut statement = self.connection.prepare_cached(sql)?;
                 statement.execute([keys.start().cast_signed(), keys.end().cast_signed()])?;
+            }
+            Write::Format(format) => {
+                if self.pragma("PRAGMA user_version")? < *format {
+                    self.connection
+                        .pragma_update(None, "user_version", format)?;
+                }
             }
             Write::Vacuum { keep, limit } => {
                 if self.pragma("PRAGMA freelist_count")? > *keep {

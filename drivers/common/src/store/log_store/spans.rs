@@ -7,9 +7,9 @@ use bytes::{Buf, BufMut};
 use tidings::store::Commit;
 use tidings::topic;
 
-use super::entries::{self, Stored};
 use super::meta::Meta;
 use super::rows::{Rows, Table, Write, put_topic, take_topic};
+use super::{entries, packing};
 
 const MAX_ENTRIES: u64 = 4096;
 /// A span also ends at this size, because the commit that ends it reads its entries again.
@@ -104,9 +104,10 @@ pub(super) fn append(
     meta: &mut Meta,
     commit: &Commit,
 ) -> rusqlite::Result<Vec<Write>> {
-    let appended = commit.entries.iter().map(|(entry, _)| Stored::of(entry));
+    let appended = commit.entries.iter();
+    let appended = appended.map(|(entry, _)| (&*entry.topic, packing::size(entry)));
     let before = meta.spanned.max(meta.removed);
-    meta.unspanned_bytes += appended.clone().map(Stored::size).sum::<u64>();
+    meta.unspanned_bytes += appended.clone().map(|(_, size)| size).sum::<u64>();
     let count = meta.last - before + appended.len() as u64;
     if count < MAX_ENTRIES && meta.unspanned_bytes < MAX_BYTES {
         return Ok(Vec::new());
@@ -116,7 +117,7 @@ pub(super) fn append(
         ..Builder::default()
     };
     entries::walk(rows, before + 1..=meta.last, |_, entry| {
-        builder.push(entry);
+        builder.push(entry.map(|entry| (entry.topic, entry.size())));
         ControlFlow::Continue(())
     })?;
     appended.for_each(|entry| builder.push(Some(entry)));
@@ -137,14 +138,15 @@ struct Builder {
 }
 
 impl Builder {
-    fn push(&mut self, entry: Option<Stored<'_>>) {
-        if let Some(entry) = entry {
+    /// Adds the topic and the size of an entry, or `None` for a damaged one.
+    fn push(&mut self, entry: Option<(&str, u64)>) {
+        if let Some((topic, size)) = entry {
             let offset = self.count as u16;
-            match self.offsets.get_mut(entry.topic) {
+            match self.offsets.get_mut(topic) {
                 Some(offsets) => offsets.push(offset),
-                None => drop(self.offsets.insert(entry.topic.into(), vec![offset])),
+                None => drop(self.offsets.insert(topic.into(), vec![offset])),
             }
-            self.bytes += entry.size();
+            self.bytes += size;
         } else {
             self.is_damaged = true;
         }

@@ -6,6 +6,7 @@ mod damage;
 mod files;
 mod limits;
 mod model;
+mod packs;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -173,6 +174,10 @@ fn undamaged(pages: Vec<Page>) -> Vec<Entry> {
 fn numbers(store: &mut LogStore, filter: Option<&str>, last_values: bool) -> Vec<u64> {
     let entries = undamaged(pages(store, whole(store, filter, last_values)));
     entries.iter().map(|entry| entry.number).collect()
+}
+
+fn execute(store: &LogStore, sql: &str) {
+    assert!(store.rows.connection().execute(sql, []).unwrap() > 0);
 }
 
 fn locate(store: &mut LogStore, after: u64, since: u64, filter: Option<&str>) -> Located {

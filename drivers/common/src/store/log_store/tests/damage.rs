@@ -119,14 +119,13 @@ fn a_flipped_bit_in_any_byte_is_refused_reported_or_harmless() {
     sweep(1, |byte| byte < 128 || byte % 4096 < 64);
 }
 
-fn execute(store: &LogStore, sql: &str) {
-    assert!(store.rows.connection().execute(sql, []).unwrap() > 0);
-}
-
 #[test]
 fn damaged_entries_cost_only_themselves() {
     let (_folder, mut store) = new_store();
-    append(&mut store, 100, 10);
+    // Each commit gives its entry a row of its own.
+    for _ in 0..100 {
+        append(&mut store, 1, 10);
+    }
     execute(
         &store,
         "UPDATE entries SET value = x'00' WHERE key IN (1, 50, 100)",
