@@ -111,7 +111,7 @@ fn a_log_is_neither_served_before_a_sync_nor_called_damaged_after_a_failed_read(
 fn fail_under_load(seed: u8, kinds: &[&str], millis: RangeInclusive<u64>, is_full: bool) {
     let mut rng = Seed::new([seed; 32]).fork("disk");
     let (disk, mut pipeline) = Disk::start(if is_full { " --keep-bytes 1MiB" } else { "" });
-    publish(&mut pipeline, 0..if is_full { 4000 } else { 500 });
+    publish(&mut pipeline, 0..if is_full { 16_000 } else { 500 });
     for kind in kinds {
         let first = pipeline.lines;
         pipeline.output.wait_for(first - 1);
