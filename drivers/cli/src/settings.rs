@@ -12,5 +12,6 @@ mod permissions;
 pub(crate) mod restart;
 pub(crate) mod sealing;
 pub(crate) mod station;
+pub(crate) mod websocket;
 
 use tidings_common::formats::readers;

@@ -329,6 +329,15 @@ impl StationSettings {
         self.listen.is_some_and(|listen| listen.secure)
     }
 
+    /// The TLS configuration for a further listener.
+    ///
+    /// # Errors
+    /// [`StartError::Tls`].
+    #[doc(hidden)]
+    pub fn tls(&self) -> Result<Tls, StartError> {
+        Ok(Tls::new(&self.key)?)
+    }
+
     /// Validates the settings and creates the station.
     ///
     /// # Errors
@@ -336,7 +345,7 @@ impl StationSettings {
     #[doc(hidden)]
     pub fn build(self) -> Result<StationParts, StartError> {
         let listen = self.listen.ok_or(StartError::NotListening)?;
-        let tls = listen.secure.then(|| Tls::new(&self.key)).transpose()?;
+        let tls = listen.secure.then(|| self.tls()).transpose()?;
         let config = self.config.allow_local(!listen.secure).build()?;
         let peers = PeerTable::new(listen.secure, self.peers)?;
         self.connection_limits.check()?;

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
-use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
@@ -14,6 +14,8 @@ use tidings::NodeId;
 use tidings::crypto::{Profile, PublicKey, Signer};
 
 use crate::key::encode;
+#[cfg(target_family = "wasm")]
+use crate::portable::provider;
 use crate::session::Session;
 use crate::verifier::Verifier;
 use crate::{ALPN, NodeKey, TlsFault};
@@ -56,6 +58,13 @@ impl Tls {
     /// # Errors
     /// [`ConfigFault`].
     pub fn new(key: &NodeKey) -> Result<Self, ConfigFault> {
+        Self::with_provider(key, provider())
+    }
+
+    pub(crate) fn with_provider(
+        key: &NodeKey,
+        provider: CryptoProvider,
+    ) -> Result<Self, ConfigFault> {
         if key.profile() != Profile::ED25519 {
             return Err(ConfigFault::Profile);
         }
@@ -65,7 +74,7 @@ impl Tls {
             .node_id();
         let carried = CertificateDer::from(encode(&public));
         let certified = Arc::new(CertifiedKey::new(vec![carried], Arc::new(key.clone())));
-        let provider = Arc::new(provider());
+        let provider = Arc::new(provider);
         let any_peer = Arc::new(Verifier { pin: None });
 
         let mut client = ClientConfig::builder_with_provider(Arc::clone(&provider))
@@ -146,7 +155,10 @@ impl ResolvesServerCert for RequireAlpn {
 }
 
 /// The key exchanges and ciphers, best first.
+#[cfg(not(target_family = "wasm"))]
 fn provider() -> CryptoProvider {
+    use rustls::crypto::aws_lc_rs;
+
     CryptoProvider {
         kx_groups: vec![
             aws_lc_rs::kx_group::X25519MLKEM768,

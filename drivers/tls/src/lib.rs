@@ -9,13 +9,21 @@
 //! Create one [`Tls`] from a [`NodeKey`], and one [`Session`] per connection. A session buffers at
 //! most one incoming record of 16 KiB and 64 KiB of output.
 //!
+//! The cryptography is that of aws-lc. In WebAssembly it is that of the RustCrypto crates which the
+//! core links, and a session can only dial.
+//!
 //! A handshake exchanges 3,108 bytes. To measure its time, run
 //! `cargo bench --bench paths -- tls_handshake` in the repository.
+
+#[cfg(any(test, target_family = "wasm"))]
+extern crate alloc;
 
 mod config;
 mod deprecated;
 mod fault;
 mod key;
+#[cfg(any(test, target_family = "wasm"))]
+mod portable;
 mod session;
 mod verifier;
 

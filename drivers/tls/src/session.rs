@@ -193,4 +193,4 @@ impl Write for Counted<'_> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

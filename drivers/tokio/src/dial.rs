@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::engine::{Engine, Host};
 use crate::link;
-use crate::transport::{self, Connected};
+use crate::transport::{self, Connected, Stream};
 
 /// Runs at most one dial task per station.
 #[derive(Debug)]
@@ -123,7 +123,7 @@ async fn attempt<H: Host>(
         .await?
     };
     let stream = connect.await.map_err(|error| dial_failure(&error))?;
-    let opened = transport::open(stream, session, None, &engine.clock).await;
+    let opened = transport::open(Stream::new(stream), session, None, &engine.clock).await;
     opened.map_err(|(failure, fault)| {
         if let Some(fault) = fault {
             engine.lock().tls_faults.count(fault);

@@ -35,6 +35,7 @@
 //! | `hub` (default) | in-process topics with workers and acknowledgements |
 //! | `store` | a station's records on disk |
 //! | `log-store` | kept realms: a station's publications on disk, in SQLite |
+//! | `websocket` | a station's listener for browsers |
 //! | `sim` | the simulator, as `tidings::sim` |
 
 mod calls;
@@ -61,6 +62,8 @@ mod store;
 mod subscription;
 mod transport;
 mod verify;
+#[cfg(feature = "websocket")]
+mod websocket;
 
 pub use calls::Service;
 pub use deprecated::*;
@@ -100,3 +103,5 @@ pub use tidings_common::{Read, Since, Target};
 #[cfg(feature = "store")]
 pub use tidings_common::{RecordStore, RecordStoreError};
 pub use tidings_tls::{TlsFault, TlsFaults};
+#[cfg(feature = "websocket")]
+pub use websocket::{WebSocketError, WebSocketListener};

@@ -1,11 +1,11 @@
 //! A station server: the core's `Station` with a listening socket.
 
+mod accept;
 mod handle;
 mod host;
 mod verified;
 
 use std::fmt;
-use std::io::ErrorKind;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,17 +17,17 @@ use tidings::{
     StationLimits, StationStatus, TopicInfo,
 };
 use tidings_common::{
-    ConnectionCounts, ConnectionLimiter, ConnectionLimits, ConnectionPermit, PeerAddress,
-    PeerError, RejectedConnections, StationSettings, Stores, tcp, timeouts,
+    ConnectionCounts, ConnectionLimiter, ConnectionLimits, PeerAddress, PeerError,
+    RejectedConnections, StationSettings, Stores, timeouts,
 };
-use tidings_tls::{Tls, TlsFaults};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::JoinSet;
+use tidings_tls::TlsFaults;
 
 use crate::dial::Dialler;
 use crate::engine::{Engine, Tuning};
+#[cfg(feature = "websocket")]
+use crate::websocket::{Upgrader, WebSocketListener};
 use crate::{AddressError, IoCounters, StartError};
-use crate::{link, transport};
+use accept::{Listener, Opening};
 pub use handle::StationHandle;
 use host::StationHost;
 
@@ -37,6 +37,8 @@ use host::StationHost;
 pub struct StationServerBuilder {
     settings: StationSettings,
     tuning: Tuning,
+    #[cfg(feature = "websocket")]
+    websocket: Option<WebSocketListener>,
 }
 
 impl From<StationSettings> for StationServerBuilder {
@@ -44,6 +46,8 @@ impl From<StationSettings> for StationServerBuilder {
         Self {
             settings,
             tuning: Tuning::default(),
+            #[cfg(feature = "websocket")]
+            websocket: None,
         }
     }
 }
@@ -57,6 +61,13 @@ impl StationServerBuilder {
     pub fn listen(mut self, at: &str) -> Result<Self, AddressError> {
         self.settings = self.settings.listen(at)?;
         Ok(self)
+    }
+
+    /// Also accepts nodes over WebSocket. Both listeners share the connection limits.
+    #[cfg(feature = "websocket")]
+    pub fn websocket(mut self, listener: WebSocketListener) -> Self {
+        self.websocket = Some(listener);
+        self
     }
 
     /// Changes the core's settings.
@@ -158,36 +169,48 @@ impl StationServerBuilder {
     pub async fn start(mut self) -> Result<StationServer, StartError> {
         let runtime = crate::runtime::current()?;
         let stores = self.settings.take_stores();
+        #[cfg(feature = "websocket")]
+        let websocket = self.websocket.map(|one| (one, self.settings.tls()));
         let parts = self.settings.build()?;
         crate::runtime::check_drivers()?;
-        let (listener, address) = tcp::listen(parts.listen.socket, self.tuning.socket_buffers)?;
-        let listener = TcpListener::from_std(listener).map_err(|error| StartError::Bind {
-            address,
-            kind: error.kind(),
-        })?;
         let (station, limiter) = (parts.station, parts.limiter);
+        let opening = Opening {
+            limiter: limiter.clone(),
+            tls: parts.tls.clone(),
+            #[cfg(feature = "websocket")]
+            upgrader: None,
+        };
+        let listener = Listener::bind(parts.listen.socket, self.tuning, opening)?;
+        #[cfg(feature = "websocket")]
+        let second = websocket.map(|(websocket, tls)| {
+            let address = websocket.address;
+            let opening = Opening {
+                limiter: limiter.clone(),
+                tls: Some(tls?),
+                upgrader: Some(Upgrader::new(websocket, limiter.clone(), parts.clock)),
+            };
+            Listener::bind(address, self.tuning, opening)
+        });
+        #[cfg(not(feature = "websocket"))]
+        let second = None::<Result<Listener, StartError>>;
+        let second = second.transpose()?;
         let id = station.id();
         let host = StationHost {
             station,
             peers: parts.peers,
-            dialler: Dialler::new(parts.tls.clone()),
+            dialler: Dialler::new(parts.tls),
         };
         let engine = Engine::start(host, parts.clock, parts.reporter, runtime, self.tuning);
-        // This call also dispatches the initial `Dial` actions.
-        engine.with(|state, _| state.listening = true);
-        let handle = Listening {
-            engine: Arc::clone(&engine),
-        };
-        engine
-            .runtime
-            .spawn(accept(handle, listener, parts.tls, limiter.clone()));
         let server = StationServer {
             engine,
             id,
-            address,
+            address: listener.address,
+            #[cfg(feature = "websocket")]
+            websocket: second.as_ref().map(|listener| listener.address),
             secure: parts.listen.secure,
             limiter,
         };
+        accept::start(&server.engine, listener, second);
         start_stores(&server.engine, stores)?;
         Ok(server)
     }
@@ -207,106 +230,14 @@ fn start_stores(engine: &Arc<Engine<StationHost>>, stores: Stores) -> Result<(),
     engine.with(|state, _| state.stores.start(stores, deliver))
 }
 
-/// Tells the engine on drop that the listening socket is closed.
-struct Listening {
-    engine: Arc<Engine<StationHost>>,
-}
-
-impl Drop for Listening {
-    fn drop(&mut self) {
-        self.engine.with(|state, _| state.listening = false);
-        self.engine.wake_timer();
-    }
-}
-
-/// The listener's task.
-async fn accept(
-    handle: Listening,
-    listener: TcpListener,
-    tls: Option<Tls>,
-    limiter: ConnectionLimiter,
-) {
-    let engine = Arc::clone(&handle.engine);
-    let mut handshaking = JoinSet::new();
-    let accepting = async {
-        loop {
-            let accepted = tokio::select! {
-                accepted = listener.accept() => accepted,
-                Some(_) = handshaking.join_next() => continue,
-            };
-            let refused = match accepted {
-                Ok((stream, from)) => {
-                    let now = engine.clock.now().mono;
-                    match limiter.acquire(from.ip(), tls.is_some(), now) {
-                        Ok(permit) => {
-                            let engine = Arc::clone(&engine);
-                            handshaking.spawn(start_link(engine, stream, permit, tls.clone()));
-                            false
-                        }
-                        // Reject the connection before it costs a signature.
-                        Err(_) => {
-                            if tls.is_none()
-                                && let Ok(stream) = stream.into_std()
-                            {
-                                ConnectionLimiter::reject(stream);
-                            }
-                            true
-                        }
-                    }
-                }
-                Err(error) => {
-                    // An aborted connection is harmless. Other errors need time to clear.
-                    if error.kind() != ErrorKind::ConnectionAborted {
-                        tokio::time::sleep(timeouts::ACCEPT_PAUSE).await;
-                    }
-                    true
-                }
-            };
-            if refused {
-                engine.lock().io.refused_connections += 1;
-            }
-        }
-    };
-    tokio::select! {
-        () = engine.stop.notified() => {}
-        () = accepting => {}
-    }
-    drop(listener);
-    handshaking.shutdown().await;
-    drop(handle);
-}
-
-/// Completes the TLS handshake of an accepted connection and starts its link.
-async fn start_link(
-    engine: Arc<Engine<StationHost>>,
-    stream: TcpStream,
-    permit: ConnectionPermit,
-    tls: Option<Tls>,
-) {
-    let opened = match tls.as_ref().map(Tls::accept).transpose() {
-        Ok(session) => transport::open(stream, session, Some(permit), &engine.clock).await,
-        Err(fault) => Err((fault.text(), Some(fault))),
-    };
-    let fault = match opened {
-        Ok(connected) => match link::attach(&engine, connected, None) {
-            Ok(()) => return,
-            Err(_) => None,
-        },
-        Err((_, fault)) => fault,
-    };
-    let mut state = engine.lock();
-    state.io.refused_connections += 1;
-    if let Some(fault) = fault {
-        state.tls_faults.count(fault);
-    }
-}
-
 /// A running station. Dropping it closes it in the background, provided that the runtime keeps
 /// running.
 pub struct StationServer {
     engine: Arc<Engine<StationHost>>,
     id: NodeId,
     address: SocketAddr,
+    #[cfg(feature = "websocket")]
+    websocket: Option<SocketAddr>,
     secure: bool,
     limiter: ConnectionLimiter,
 }
@@ -330,6 +261,12 @@ impl StationServer {
     /// The bound socket address.
     pub fn local_addr(&self) -> SocketAddr {
         self.address
+    }
+
+    /// The bound socket address of the WebSocket listener, if there is one.
+    #[cfg(feature = "websocket")]
+    pub fn websocket_addr(&self) -> Option<SocketAddr> {
+        self.websocket
     }
 
     /// The address for [`crate::NodeBuilder::station`], including the station's id.

@@ -14,27 +14,101 @@ use tokio::io::{AsyncWrite, Interest, Ready};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// A non-blocking TCP stream.
+#[cfg(feature = "websocket")]
+use crate::websocket::Framing;
+
+/// The bytes of a link: those of a TCP stream, or those in the WebSocket messages on it.
 #[derive(Debug)]
 pub(crate) struct Stream {
+    tcp: Tcp,
+    #[cfg(feature = "websocket")]
+    framing: Option<Box<Framing>>,
+}
+
+impl Stream {
+    pub(crate) fn new(socket: TcpStream) -> Self {
+        // Frames are already batched, so Nagle's algorithm would only add delay.
+        socket.set_nodelay(true).ok();
+        Self {
+            tcp: Tcp {
+                socket,
+                assumed_writable: false,
+            },
+            #[cfg(feature = "websocket")]
+            framing: None,
+        }
+    }
+
+    /// The socket, for an upgrade.
+    #[cfg(feature = "websocket")]
+    pub(crate) fn tcp(&mut self) -> &mut TcpStream {
+        &mut self.tcp.socket
+    }
+
+    /// Passes all further bytes through `framing`. The link must use TLS.
+    #[cfg(feature = "websocket")]
+    pub(crate) fn use_framing(&mut self, framing: Framing) {
+        self.framing = Some(Box::new(framing));
+    }
+
+    /// Waits for readiness, which may be spurious. Call it only after `WouldBlock`.
+    pub(crate) async fn ready(&self, interest: Interest) -> io::Result<Ready> {
+        self.tcp.socket.ready(interest).await
+    }
+}
+
+impl Socket for Stream {
+    fn try_read(&mut self, into: &mut [u8]) -> io::Result<usize> {
+        #[cfg(feature = "websocket")]
+        if let Some(framing) = &mut self.framing {
+            return framing.read(&mut self.tcp, into);
+        }
+        self.tcp.try_read(into)
+    }
+
+    /// Only links without TLS call this, and they have no framing.
+    fn try_append(&mut self, into: &mut BytesMut, limit: usize) -> io::Result<usize> {
+        self.tcp.try_append(into, limit)
+    }
+
+    fn try_write(&mut self, slices: &[IoSlice<'_>]) -> io::Result<usize> {
+        #[cfg(feature = "websocket")]
+        if let Some(framing) = &mut self.framing {
+            return framing.write(&mut self.tcp, slices);
+        }
+        self.tcp.try_write(slices)
+    }
+
+    fn assume_writable(&mut self) {
+        self.tcp.assumed_writable = true;
+    }
+
+    fn remote_address(&self) -> Option<SocketAddr> {
+        #[cfg(feature = "websocket")]
+        if let Some(client) = self.framing.as_ref().and_then(|framing| framing.forwarded) {
+            return Some(client);
+        }
+        self.tcp.socket.peer_addr().ok()
+    }
+
+    fn shut(&mut self) -> io::Result<()> {
+        #[cfg(feature = "websocket")]
+        if let Some(framing) = &mut self.framing {
+            framing.close(&mut self.tcp);
+        }
+        self.tcp.shut()
+    }
+}
+
+/// A non-blocking TCP stream.
+#[derive(Debug)]
+struct Tcp {
     socket: TcpStream,
     /// Whether writes ignore tokio's cached readiness, until one of them blocks.
     assumed_writable: bool,
 }
 
-impl Stream {
-    fn new(socket: TcpStream) -> Self {
-        Self {
-            socket,
-            assumed_writable: false,
-        }
-    }
-
-    /// Waits for readiness, which may be spurious.
-    pub(crate) async fn ready(&self, interest: Interest) -> io::Result<Ready> {
-        self.socket.ready(interest).await
-    }
-
+impl Tcp {
     /// Calls `read`, which takes up to `limit` bytes, if the socket is readable.
     fn read(&self, limit: usize, read: impl FnOnce() -> io::Result<usize>) -> io::Result<usize> {
         let mut bytes = 0;
@@ -51,7 +125,7 @@ impl Stream {
     }
 }
 
-impl Socket for Stream {
+impl Socket for Tcp {
     fn try_read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         self.read(into.len(), || self.socket.try_read(into))
     }
@@ -70,14 +144,6 @@ impl Socket for Stream {
         let written = SockRef::from(&self.socket).send_vectored(slices);
         self.assumed_writable = written.is_ok();
         written
-    }
-
-    fn assume_writable(&mut self) {
-        self.assumed_writable = true;
-    }
-
-    fn remote_address(&self) -> Option<SocketAddr> {
-        self.socket.peer_addr().ok()
     }
 
     fn shut(&mut self) -> io::Result<()> {
@@ -103,14 +169,12 @@ pub(crate) type Failed = (&'static str, Option<TlsFault>);
 
 /// Completes the TLS handshake, if there is a session. Cancelling drops the connection.
 pub(crate) async fn open(
-    stream: TcpStream,
+    stream: Stream,
     session: Option<Session>,
     permit: Option<ConnectionPermit>,
     clock: &Clock,
 ) -> Result<Connected, Failed> {
-    // Frames are already batched, so Nagle's algorithm would only add delay.
-    stream.set_nodelay(true).ok();
-    let transport = Transport::new(Stream::new(stream), session, permit);
+    let transport = Transport::new(stream, session, permit);
     let mut connecting = Connecting::new(transport, clock.now());
     loop {
         let opened = connecting.step(clock.now());

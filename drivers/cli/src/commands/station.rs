@@ -85,6 +85,7 @@ impl RunningStation {
         let station = Arc::new(station);
         reports.attach(&station);
         keyfile::log_identity(station.id(), key_file.as_deref());
+        settings.websocket.log_address(&station);
         #[cfg(unix)]
         open_files::raise_limit(settings.limits.links);
         if let Some(monitor) = monitor {
@@ -168,7 +169,9 @@ fn with_addresses(
     builder: StationServerBuilder,
     settings: &StationPart,
 ) -> Result<StationServerBuilder, Failure> {
-    let builder = builder
+    let builder = settings
+        .websocket
+        .add_to(builder)?
         .listen(settings.listen.as_deref().unwrap_or(DEFAULT_LISTEN))
         .map_err(|error| {
             Failure::usage(format!(

@@ -148,10 +148,13 @@ impl AdmissionSettings {
 
     /// Whether other hosts can reach a realm that admits everybody.
     pub(crate) fn is_exposed(&self, address: SocketAddr) -> bool {
+        !address.ip().to_canonical().is_loopback() && self.has_open_realms()
+    }
+
+    pub(crate) fn has_open_realms(&self) -> bool {
         let mut rules = BTreeMap::from([(None, Admission::Open)]);
         rules.extend(self.admit.iter().cloned());
-        !address.ip().to_canonical().is_loopback()
-            && rules.values().any(|who| *who == Admission::Open)
+        rules.values().any(|who| *who == Admission::Open)
     }
 }
 

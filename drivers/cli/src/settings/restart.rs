@@ -18,6 +18,15 @@ pub(crate) fn changed_keys(old: &StationPart, new: &StationPart) -> Vec<String> 
         ("listen", listen(old) != listen(new)),
         ("key", old.key != new.key),
         ("metrics", old.metrics != new.metrics),
+        ("websocket", old.websocket.address != new.websocket.address),
+        (
+            "websocket_origins",
+            old.websocket.origins != new.websocket.origins,
+        ),
+        (
+            "trusted_proxies",
+            old.websocket.proxies != new.websocket.proxies,
+        ),
         ("mesh_name", old.mesh_name != new.mesh_name),
         ("data", old.admission.data != new.admission.data),
         ("keep", ages(old) != ages(new)),

@@ -16,6 +16,7 @@ use super::readers::{
     Limit, addresses, bounds, file_path, frame, limits, placeholder_key, report_error,
     report_setting,
 };
+use super::websocket::WebSocketSettings;
 use crate::files::keyfile;
 use crate::files::tomlfile::{Context, Section};
 use crate::values::{parse, realm};
@@ -55,6 +56,7 @@ pub(crate) struct StationPart {
     pub(crate) listen: Option<String>,
     pub(crate) key: Option<PathBuf>,
     pub(crate) metrics: Option<SocketAddr>,
+    pub(crate) websocket: WebSocketSettings,
     pub(crate) peers: Vec<String>,
     pub(crate) mesh_name: Option<String>,
     pinned: Vec<RealmId>,
@@ -76,7 +78,9 @@ impl StationPart {
                 .err();
             report_error(context, &section.key("listen"), refused);
         }
-        report_error(context, &section.key("metrics"), part.port_conflict());
+        if let Some((key, why)) = part.port_conflict() {
+            context.report(&section.key(key), why);
+        }
         report_error(context, &section.key("backbone"), part.backbone_conflict());
         for (key, why) in part.mistaken_rules() {
             context.report(&section.key(key), why);
@@ -98,6 +102,7 @@ impl StationPart {
         self.listen = section.text("listen", context);
         self.key = file_path(section, "key", folder, context, |file| keyfile::load(file));
         self.metrics = parsed(section, "metrics", context, parse::socket_address);
+        self.websocket = WebSocketSettings::read(section, context);
         core.set(
             "probe_every",
             section.duration("probe_every", context),
@@ -138,15 +143,22 @@ impl StationPart {
         self.connection_limits = connection_limits(section, context);
     }
 
-    /// Why the station cannot listen on both of its addresses.
-    fn port_conflict(&self) -> Option<&'static str> {
+    /// The key of an address on which the station cannot listen beside its others, and the reason.
+    fn port_conflict(&self) -> Option<(&'static str, String)> {
         let listen = ListenAddress::parse(self.listen.as_deref().unwrap_or(DEFAULT_LISTEN));
-        let (a, b) = (listen.ok()?.socket, self.metrics?);
+        let listen = ("listen", listen.ok().map(|listen| listen.socket));
+        let metrics = ("metrics", self.metrics);
+        let websocket = ("websocket", self.websocket.address);
         let covers = |a: SocketAddr, b: SocketAddr| {
             a.ip() == b.ip() || (a.ip().is_unspecified() && (a.is_ipv6() || b.is_ipv4()))
         };
-        (a.port() == b.port() && a.port() != 0 && (covers(a, b) || covers(b, a)))
-            .then_some("station.listen has the same port. choose another")
+        let pairs = [(listen, metrics), (listen, websocket), (metrics, websocket)];
+        pairs.into_iter().find_map(|((other, a), (key, b))| {
+            let (a, b) = (a?, b?);
+            let why = format!("station.{other} has the same port. choose another");
+            (a.port() == b.port() && a.port() != 0 && (covers(a, b) || covers(b, a)))
+                .then_some((key, why))
+        })
     }
 
     /// The rules that cannot do what they say, as their key and the reason.

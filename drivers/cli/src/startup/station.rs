@@ -67,8 +67,12 @@ pub(crate) fn warn_of_rules(settings: &StationPart, station: &StationServer) {
     for (key, why) in settings.admission.idle_permissions() {
         log(format_args!("warning: {key}: {why}"));
     }
-    let address = station.local_addr();
-    if settings.admission.is_exposed(address) {
+    let listeners = [Some(station.local_addr()), station.websocket_addr()];
+    let mut listeners = listeners.into_iter().flatten();
+    let exposed = listeners.find(|address| settings.admission.is_exposed(*address));
+    let is_proxied = !settings.websocket.proxies.is_empty() && station.websocket_addr().is_some();
+    let proxy = (is_proxied && settings.admission.has_open_realms()).then(|| "the proxy".into());
+    if let Some(address) = exposed.map(|address| address.to_string()).or(proxy) {
         log(format_args!(
             "warning: anyone who can reach {address} may subscribe and publish in the open realms. restrict them with --admit"
         ));

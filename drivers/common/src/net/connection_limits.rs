@@ -188,7 +188,27 @@ impl ConnectionLimiter {
         handshaking: bool,
         now: Instant,
     ) -> Result<ConnectionPermit, LimitReached> {
-        let host = Host::of(from);
+        self.acquire_for(Host::of(from), from, handshaking, now)
+    }
+
+    /// Like [`acquire`](Self::acquire), for a proxy that names its client later. Until
+    /// [`ConnectionPermit::transfer`], only the totals limit the connection.
+    #[doc(hidden)]
+    pub fn acquire_for_proxy(
+        &self,
+        from: IpAddr,
+        now: Instant,
+    ) -> Result<ConnectionPermit, LimitReached> {
+        self.acquire_for(Host::Proxy, from, true, now)
+    }
+
+    fn acquire_for(
+        &self,
+        host: Host,
+        from: IpAddr,
+        handshaking: bool,
+        now: Instant,
+    ) -> Result<ConnectionPermit, LimitReached> {
         let mut state = lock(&self.0);
         state.free(now);
         state.enter(host, from, handshaking)?;
@@ -245,6 +265,27 @@ impl ConnectionPermit {
             lock(&self.state).finish_handshake(self.host);
         }
     }
+
+    /// Counts the connection against the address of a proxy's client.
+    ///
+    /// # Errors
+    /// The limit that the client has reached. The permit is unchanged.
+    #[doc(hidden)]
+    pub fn transfer(&mut self, client: IpAddr, now: Instant) -> Result<(), LimitReached> {
+        let (host, mut state) = (Host::of(client), lock(&self.state));
+        state.free(now);
+        if let Some(limit) = state.reached_address_limit(host, self.handshaking) {
+            state.count(limit, client);
+            return Err(limit);
+        }
+        state.add(host, self.handshaking);
+        if self.handshaking {
+            state.finish_handshake(self.host);
+        }
+        state.leave(std::mem::replace(&mut self.host, host));
+        self.lingers = now.saturating_add(LINGER);
+        Ok(())
+    }
 }
 
 impl Drop for ConnectionPermit {
@@ -261,6 +302,8 @@ impl Drop for ConnectionPermit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Host {
     Loopback(IpAddr),
+    /// Any trusted proxy, before it has named its client.
+    Proxy,
     V4(u32),
     /// The first 64 bits.
     V6(u64),
@@ -320,28 +363,38 @@ impl State {
             self.count(limit, from);
             return Err(limit);
         }
+        self.add(host, handshaking);
+        Ok(())
+    }
+
+    fn add(&mut self, host: Host, handshaking: bool) {
         let open = self.hosts.entry(host).or_default();
         open.all += 1;
         open.handshaking += usize::from(handshaking);
         self.status.open += 1;
         self.status.handshakes += usize::from(handshaking);
-        Ok(())
     }
 
     /// The limit that one more connection would exceed. Per-address limits come first, because they
     /// are more specific.
     fn reached_limit(&self, host: Host, handshaking: bool) -> Option<LimitReached> {
-        let limits = &self.limits;
-        let open = self.hosts.get(&host).filter(|_| self.is_bounded(host));
-        let open = open.copied().unwrap_or_default();
-        if open.all >= limits.links_per_address {
-            Some(LimitReached::AddressLinks)
-        } else if handshaking && open.handshaking >= limits.handshakes_per_address {
-            Some(LimitReached::AddressHandshakes)
+        if let Some(limit) = self.reached_address_limit(host, handshaking) {
+            Some(limit)
         } else if self.status.open >= self.links {
             Some(LimitReached::Links)
-        } else if handshaking && self.status.handshakes >= limits.handshakes {
+        } else if handshaking && self.status.handshakes >= self.limits.handshakes {
             Some(LimitReached::Handshakes)
+        } else {
+            None
+        }
+    }
+
+    fn reached_address_limit(&self, host: Host, handshaking: bool) -> Option<LimitReached> {
+        let open = self.hosts.get(&host).filter(|_| self.is_bounded(host))?;
+        if open.all >= self.limits.links_per_address {
+            Some(LimitReached::AddressLinks)
+        } else if handshaking && open.handshaking >= self.limits.handshakes_per_address {
+            Some(LimitReached::AddressHandshakes)
         } else {
             None
         }
@@ -371,7 +424,11 @@ impl State {
 
     /// Whether per-address limits apply.
     fn is_bounded(&self, host: Host) -> bool {
-        self.limits.bound_loopback || !matches!(host, Host::Loopback(_))
+        match host {
+            Host::Loopback(_) => self.limits.bound_loopback,
+            Host::Proxy => false,
+            Host::V4(_) | Host::V6(_) => true,
+        }
     }
 
     fn finish_handshake(&mut self, host: Host) {

@@ -19,7 +19,7 @@ use super::*;
 use crate::verifier::Verifier;
 use crate::{NodeKey, Tls};
 
-fn secret(part: u8) -> SecretKey {
+pub(crate) fn secret(part: u8) -> SecretKey {
     SecretKey::from_seed([part; 32])
 }
 
@@ -33,7 +33,7 @@ fn pair() -> (Session, Session) {
     (node.dial(station.id()).unwrap(), station.accept().unwrap())
 }
 
-fn sent(session: &mut Session) -> Vec<u8> {
+pub(crate) fn sent(session: &mut Session) -> Vec<u8> {
     let mut bytes = Vec::new();
     while session.wants_write() {
         session.write_to(&mut bytes).unwrap();
@@ -42,7 +42,7 @@ fn sent(session: &mut Session) -> Vec<u8> {
 }
 
 /// Exchanges bytes until both sides are idle. Returns each side's fault and plaintext.
-fn carry(left: &mut Session, right: &mut Session) -> [(Option<TlsFault>, Vec<u8>); 2] {
+pub(crate) fn carry(left: &mut Session, right: &mut Session) -> [(Option<TlsFault>, Vec<u8>); 2] {
     let mut ends = [(None, Vec::new()), (None, Vec::new())];
     let (near, far) = ends.split_at_mut(1);
     let hand_over = |bytes: &[u8], to: &mut Session, end: &mut (Option<TlsFault>, Vec<u8>)| {
@@ -64,7 +64,7 @@ fn carry(left: &mut Session, right: &mut Session) -> [(Option<TlsFault>, Vec<u8>
 }
 
 /// The fault that each side reports for a failed handshake.
-fn faults(left: &mut Session, right: &mut Session) -> [Option<TlsFault>; 2] {
+pub(crate) fn faults(left: &mut Session, right: &mut Session) -> [Option<TlsFault>; 2] {
     carry(left, right).map(|(fault, _)| fault)
 }
 

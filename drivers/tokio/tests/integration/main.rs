@@ -22,6 +22,8 @@ mod publishing;
 mod shortcuts;
 mod sockets;
 mod tls;
+#[cfg(feature = "websocket")]
+mod websocket;
 
 // Tests start in alphabetical order, and these include the longest timeouts.
 mod black_box_tcp {

@@ -13,6 +13,7 @@ use crate::settings::backbone::BackboneSettings;
 use crate::settings::config::Config;
 use crate::settings::keep::KeepSettings;
 use crate::settings::station::StationPart;
+use crate::settings::websocket::WebSocketSettings;
 use crate::terminal::exit::Failure;
 use crate::values::parse;
 
@@ -53,6 +54,8 @@ pub(crate) struct StationArgs {
     #[arg(long, value_name = "HOST:PORT", value_parser = parse::socket_address)]
     metrics: Option<SocketAddr>,
     #[command(flatten)]
+    pub(crate) websocket: WebSocketSettings,
+    #[command(flatten)]
     pub(crate) admission: AdmissionSettings,
     #[command(flatten)]
     pub(crate) keep: KeepSettings,
@@ -75,6 +78,7 @@ impl StationArgs {
         settings.key = self.key.or(settings.key);
         settings.listen = self.listen.or(settings.listen);
         settings.metrics = self.metrics.or(settings.metrics);
+        settings.websocket.override_with(self.websocket)?;
         if let Some(ring) = self.ring {
             settings.limits.ring_items = usize::try_from(ring).unwrap_or(usize::MAX);
         }
