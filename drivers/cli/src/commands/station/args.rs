@@ -14,6 +14,7 @@ use crate::settings::backbone::BackboneSettings;
 use crate::settings::config::Config;
 use crate::settings::keep::KeepSettings;
 use crate::settings::station::StationPart;
+use crate::settings::websocket::WebSocketSettings;
 use crate::terminal::exit::Failure;
 use crate::values::names::Names;
 use crate::values::parse;
@@ -55,6 +56,8 @@ pub(crate) struct StationArgs {
     #[arg(long, value_name = "HOST:PORT", value_parser = parse::socket_address)]
     metrics: Option<SocketAddr>,
     #[command(flatten)]
+    pub(crate) websocket: WebSocketSettings,
+    #[command(flatten)]
     pub(crate) admission: AdmissionSettings,
     #[command(flatten)]
     pub(crate) keep: KeepSettings,
@@ -83,6 +86,7 @@ impl StationArgs {
         settings.key = self.key.or(settings.key);
         settings.listen = self.listen.or(settings.listen);
         settings.metrics = self.metrics.or(settings.metrics);
+        settings.websocket.override_with(self.websocket)?;
         if let Some(ring) = self.ring {
             settings.limits.ring_items = usize::try_from(ring).unwrap_or(usize::MAX);
         }
