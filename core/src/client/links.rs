@@ -394,6 +394,7 @@ impl PublishSink for Links {
                 link,
                 on_backbone_since: on_backbone.then(|| connection.since().mono),
                 carries_batches: connection.link.capabilities() & capability::BATCH != 0,
+                owes_since: connection.state.unanswered.owes_since(),
                 is_overdue,
                 is_unresponsive: is_overdue || self.unresponsive.contains(&station),
                 unanswered: connection.state.unanswered.len(),

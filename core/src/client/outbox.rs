@@ -4,6 +4,7 @@
 //! another link after a lost one, or after a passing refusal.
 
 mod buffers;
+mod carriers;
 mod pauses;
 mod publisher;
 mod reassign;
@@ -16,6 +17,7 @@ mod unsettled;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use self::carriers::Carriers;
 use self::pauses::Pauses;
 use self::publisher::Publisher;
 use self::signing::{PendingBatch, SinglySigned};
@@ -46,12 +48,13 @@ pub(super) struct SendContext<'a> {
 pub(super) struct Outbox {
     node: NodeId,
     unsettled: Arena<Ticket, Unsettled>,
-    /// One entry for each link that a publication waits for, by rank and then by insertion. Without
-    /// resending, all ranks are 0.
+    /// One entry for each link that a publication waits for, by rank and then by insertion. An
+    /// ordered publication has one entry for all its carriers. Without resending, all ranks are 0.
     needs_link: VecDeque<(u64, Ticket)>,
     /// The rank of the newest publication.
     last_rank: u64,
     pauses: Pauses,
+    carriers: Carriers,
     publishers: Arena<PublisherId, Publisher>,
     timers: Timers,
     batch: PendingBatch,
@@ -78,6 +81,7 @@ impl Outbox {
             needs_link: VecDeque::new(),
             last_rank: 0,
             pauses: Pauses::default(),
+            carriers: Carriers::default(),
             publishers: Arena::default(),
             timers: Timers::default(),
             batch: PendingBatch::default(),
@@ -129,7 +133,9 @@ impl Outbox {
             }
         }
         self.settle_if_answered(cx, ticket);
-        self.reassign(cx);
+        if !self.needs_link.is_empty() {
+            self.reassign(cx);
+        }
     }
 
     /// Sends a publication again with a single signature. The station also turns back the rest of
@@ -162,6 +168,8 @@ impl Outbox {
                 self.handle_answer(cx, link, ticket, Outcome::Unknown);
             }
         }
+        // The recall has also freed the places of settled publications.
+        self.reassign(cx);
     }
 
     /// Moves the unanswered publications of a lost link to other links. The last `unsent` of them
@@ -302,8 +310,8 @@ impl Outbox {
             self.timers.insert(deadline, ticket);
         } else {
             self.settle(cx, ticket);
-            self.reassign(cx);
         }
+        self.reassign(cx);
     }
 
     fn end_pauses(&mut self, cx: &mut SendContext<'_>) {

@@ -103,6 +103,8 @@ pub(super) struct LinkLoad {
     pub(super) carries_batches: bool,
     /// When the link was established, if its station is on a backbone.
     pub(super) on_backbone_since: Option<Instant>,
+    /// When the oldest unanswered publication became the oldest.
+    pub(super) owes_since: Option<Instant>,
     /// Whether an answer is overdue on this link.
     pub(super) is_overdue: bool,
     /// Whether an answer is overdue, or the station lost its last link that way and has not

@@ -1,5 +1,6 @@
 //! What a resending client sends to scripted stations, and what it reports.
 
+mod failover;
 mod network;
 
 use tidings::code::{CloseReason, OutcomeCode, PublishRefusal};
@@ -17,12 +18,12 @@ const OTHER_TOPIC: &str = "weather/other";
 const ROUTED: Outcome = Outcome::Routed { subscribers: 1 };
 const NONE: [u64; 0] = [];
 
-/// A client that resends for 100 s, and the far ends of its two stations.
+/// A client that resends for 100 s, and the far ends of its three stations.
 struct Publisher {
     client: Client,
-    links: [Option<Far>; 2],
+    links: [Option<Far>; 3],
     /// The request id, the number and the `tbs` of each unanswered `publish`, by station.
-    requests: [Vec<(u64, u64, Vec<u8>)>; 2],
+    requests: [Vec<(u64, u64, Vec<u8>)>; 3],
     ms: u64,
 }
 
@@ -30,8 +31,8 @@ impl Publisher {
     fn new(adjust: impl FnOnce(ClientConfig) -> ClientConfig) -> Self {
         let config = ClientConfig::new(signer(1)).resend_for(secs(100));
         Self {
-            client: client(adjust(config.station(None).station(None))),
-            links: [None, None],
+            client: client(adjust(config.station(None).station(None).station(None))),
+            links: [None, None, None],
             requests: Default::default(),
             ms: 0,
         }
@@ -154,15 +155,16 @@ fn a_second_lost_link_keeps_the_oldest_first() {
     let mut publisher = Publisher::new(|config| config.limits(window(2)).replication_factor(1));
     publisher.connect(0);
     publisher.connect(1);
-    publisher.publish(4);
-    assert_eq!([publisher.sent(0), publisher.sent(1)], [[1, 3], [2, 4]]);
-    publisher.cut(1);
-    publisher.cut(0);
-    publisher.connect(0);
+    publisher.publish(2);
     assert_eq!(publisher.sent(0), [1, 2]);
-    publisher.answer(0, 1, None);
+    publisher.cut(0);
+    assert_eq!(publisher.sent(1), [1, 2]);
+    publisher.cut(1);
+    publisher.connect(0);
     assert_eq!(publisher.request(on(TOPIC)), Err(Refusal::WouldBlock));
-    publisher.answer(0, 1, None);
+    assert_eq!(publisher.sent(0), [1, 2]);
+    publisher.answer(0, 2, None);
+    publisher.publish(2);
     assert_eq!(publisher.sent(0), [3, 4]);
 }
 

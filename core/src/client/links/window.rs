@@ -53,6 +53,11 @@ impl PublishWindow {
         self.has_backlog |= self.len() >= BACKLOG;
     }
 
+    /// When the oldest publication became the oldest.
+    pub(super) fn owes_since(&self) -> Option<Instant> {
+        (!self.unanswered.is_empty()).then_some(self.pace.oldest_since)
+    }
+
     pub(super) fn contains(&self, id: u64) -> bool {
         self.position(id).is_some()
     }

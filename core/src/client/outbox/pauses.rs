@@ -1,6 +1,7 @@
 //! The links that have given a passing refusal, and the sequences that wait to try them again.
 
 use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
 
 use crate::LinkId;
 use crate::client::types::LinkLoad;
@@ -15,25 +16,31 @@ pub(super) struct Pauses {
     /// Each entry stems from a refused publication, and lasts until the next retry at least.
     paused: BTreeSet<Pause>,
     retry_at: Option<Instant>,
-    /// The links that have accepted nothing since their last passing refusal.
-    refusing: BTreeSet<LinkId>,
+    /// The links that have accepted nothing since their last passing refusal, by the time of that.
+    refusing: Vec<LinkId>,
 }
 
 impl Pauses {
     pub(super) fn handle_refused(&mut self, now: Instant, link: LinkId, epoch: u64) {
         self.paused.insert((link, epoch));
-        self.refusing.insert(link);
+        self.forgive(link);
+        self.refusing.push(link);
         self.retry_at
             .get_or_insert_with(|| now.saturating_add(RETRY_AFTER));
     }
 
     /// Stops avoiding a link that has accepted a publication or has ended.
     pub(super) fn forgive(&mut self, link: LinkId) {
-        self.refusing.remove(&link);
+        self.refusing.retain(|refusing| *refusing != link);
     }
 
     pub(super) fn contains(&self, link: LinkId, epoch: u64) -> bool {
         self.paused.contains(&(link, epoch))
+    }
+
+    /// Orders the refusing links by their last refusal, so that a client tries them in turn.
+    pub(super) fn refusal_order(&self, link: LinkId) -> Option<usize> {
+        self.refusing.iter().position(|refusing| *refusing == link)
     }
 
     /// Moves the refusing links behind the others. Overdue links stay last.

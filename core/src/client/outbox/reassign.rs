@@ -1,24 +1,28 @@
 //! Finds links for the publications that have lost one, were refused by one, or never had one.
+//!
+//! An *ordered* publication goes to every carrier, so that none of them gets a newer one first. Any
+//! other publication gets one link for each that it has lost.
 
 use alloc::collections::BTreeSet;
 
 use super::pauses::Pauses;
 use super::unsettled::Unsettled;
 use super::{Outbox, SendContext};
+use crate::Ticket;
 use crate::action::Outcome;
-use crate::client::config::ClientConfig;
 use crate::client::types::LinkLoad;
 use crate::code::PublishRefusal;
-use crate::{LinkId, Ticket};
 
 impl Outbox {
-    /// Queues a publication for one more link.
+    /// Queues a publication for one more link. An ordered one is queued at most once.
     pub(super) fn request_link(&mut self, ticket: Ticket) {
-        let Some(unsettled) = self.unsettled.get_mut(ticket) else {
+        let Some(rank) = self
+            .unsettled
+            .get_mut(ticket)
+            .and_then(Unsettled::need_link)
+        else {
             return;
         };
-        unsettled.links_needed += 1;
-        let rank = unsettled.resend.map_or(0, |resend| resend.rank);
         let index = self.needs_link.partition_point(|(other, _)| *other <= rank);
         self.needs_link.insert(index, (rank, ticket));
     }
@@ -31,14 +35,42 @@ impl Outbox {
             .any(|unsettled| unsettled.outgoing.epoch == epoch && unsettled.is_stranded())
     }
 
-    /// Sends the publications that need a link on any link that has room now.
+    /// Chooses the carriers again, and sends the publications that need a link.
     pub(crate) fn reassign(&mut self, cx: &mut SendContext<'_>) {
+        if cx.config.resend_for.is_some() {
+            self.review_carriers(cx);
+        }
+        self.send_waiting(cx);
+    }
+
+    /// Queues every ordered publication if there is a new carrier.
+    fn review_carriers(&mut self, cx: &SendContext<'_>) {
+        cx.links.by_load(&mut self.loads);
+        let (now, copies) = (cx.now.mono, cx.config.replication_factor);
+        if !self
+            .carriers
+            .review(now, &mut self.loads, &self.pauses, copies)
+        {
+            return;
+        }
+        for (ticket, unsettled) in self.unsettled.iter_mut() {
+            if unsettled.is_ordered()
+                && let Some(rank) = unsettled.need_link()
+            {
+                self.needs_link.push_back((rank, ticket));
+            }
+        }
+        let waiting = self.needs_link.make_contiguous();
+        waiting.sort_by_key(|(rank, _)| *rank);
+    }
+
+    /// Sends the publications that need a link, as far as the links have room now.
+    fn send_waiting(&mut self, cx: &mut SendContext<'_>) {
         if self.needs_link.is_empty() {
             return;
         }
         self.sign_batch(cx);
         cx.links.by_load(&mut self.loads);
-        self.pauses.sort(&mut self.loads);
         // The sequences in which an older publication has found no link.
         let mut blocked = BTreeSet::new();
         self.needs_link.retain(|&(_, ticket)| {
@@ -49,45 +81,71 @@ impl Outbox {
             if blocked.contains(&epoch) {
                 return true;
             }
-            let Some(link) = replacement(unsettled, &self.loads, &self.pauses, cx.config) else {
-                if unsettled.is_stranded() && fits_no_link(unsettled, &self.loads) {
-                    unsettled.decide(Outcome::Refused(PublishRefusal::TooLarge));
-                    self.timers.cancel(unsettled.deadline, ticket);
-                    unsettled.deadline = cx.now.mono;
-                    self.timers.insert(unsettled.deadline, ticket);
-                } else if unsettled.is_stranded() {
-                    blocked.insert(epoch);
-                }
-                return true;
+            let is_served = if unsettled.is_ordered() {
+                self.carriers.sort(&mut self.loads);
+                send_to_carriers(cx, (ticket, unsettled), &mut self.loads, &self.pauses)
+            } else {
+                cx.links.by_load(&mut self.loads);
+                self.pauses.sort(&mut self.loads);
+                let mut loads = self.loads.iter_mut();
+                loads.any(|load| offer(cx, (ticket, unsettled), load, &self.pauses))
             };
-            unsettled.links_needed -= 1;
-            unsettled.add_link(link);
-            cx.links.send(cx.now.mono, link, ticket, cx.actions);
-            cx.links.by_load(&mut self.loads);
-            self.pauses.sort(&mut self.loads);
-            false
+            if is_served {
+                unsettled.links_needed -= 1;
+            } else if unsettled.is_stranded() && fits_no_link(unsettled, &self.loads) {
+                unsettled.decide(Outcome::Refused(PublishRefusal::TooLarge));
+                self.timers.cancel(unsettled.deadline, ticket);
+                unsettled.deadline = cx.now.mono;
+                self.timers.insert(unsettled.deadline, ticket);
+            } else if unsettled.is_stranded() {
+                blocked.insert(epoch);
+            }
+            !is_served
         });
     }
 }
 
-/// Chooses a link for a waiting publication, and signs it singly if that link needs it.
-fn replacement(
-    unsettled: &mut Unsettled,
-    loads: &[LinkLoad],
+/// Offers an ordered publication to each carrier that lacks it. Returns whether none needs it any
+/// more. If a carrier cannot read a publication of this length, the next link replaces it.
+fn send_to_carriers(
+    cx: &mut SendContext<'_>,
+    (ticket, unsettled): (Ticket, &mut Unsettled),
+    ranked: &mut [LinkLoad],
     pauses: &Pauses,
-    config: &ClientConfig,
-) -> Option<LinkId> {
-    let len = unsettled.outgoing.single_len;
-    let load = loads.iter().find(|load| {
-        load.unanswered < config.limits.publish_window
-            && len <= load.max_len
-            && !unsettled.has_tried(load.link)
-            && !pauses.contains(load.link, unsettled.outgoing.epoch)
-    })?;
-    if !load.fits_batched(len) {
-        unsettled.outgoing.sign_singly(&*config.signer.0).ok()?;
+) -> bool {
+    if !unsettled.is_resending() {
+        return true;
     }
-    unsettled.outgoing.signed().map(|_| load.link)
+    let len = unsettled.outgoing.single_len;
+    let fitting = ranked.iter_mut().filter(|load| len <= load.max_len);
+    let mut all_have_it = true;
+    for load in fitting.take(cx.config.replication_factor) {
+        all_have_it &=
+            unsettled.has_tried(load.link) || offer(cx, (ticket, unsettled), load, pauses);
+    }
+    all_have_it && !unsettled.is_stranded()
+}
+
+/// Sends a waiting publication if the link can take it, and signs it singly if the link needs that.
+fn offer(
+    cx: &mut SendContext<'_>,
+    (ticket, unsettled): (Ticket, &mut Unsettled),
+    load: &mut LinkLoad,
+    pauses: &Pauses,
+) -> bool {
+    let (len, signer) = (unsettled.outgoing.single_len, &*cx.config.signer.0);
+    let can_take = load.unanswered < cx.config.limits.publish_window
+        && len <= load.max_len
+        && !unsettled.has_tried(load.link)
+        && !pauses.contains(load.link, unsettled.outgoing.epoch)
+        && (load.fits_batched(len) || unsettled.outgoing.sign_singly(signer).is_ok())
+        && unsettled.outgoing.signed().is_some();
+    if can_take {
+        load.unanswered += 1;
+        unsettled.add_link(load.link);
+        cx.links.send(cx.now.mono, load.link, ticket, cx.actions);
+    }
+    can_take
 }
 
 /// Whether there are links, and the publication is too long for all of them.

@@ -111,11 +111,17 @@ impl Outbox {
         Unsettled::new(cx.now.mono, outgoing, request.publisher, resend)
     }
 
-    /// Chooses one link for an anycast, and otherwise up to `replication_factor`.
+    /// Chooses one link for an anycast, and otherwise up to `replication_factor`. A resending
+    /// client chooses its carriers.
     pub(super) fn choose_links(&mut self, cx: &SendContext<'_>, request: &Publish) {
         let (links, copies) = (&mut self.loads, cx.config.replication_factor);
         cx.links.by_load(links);
-        self.pauses.sort(links);
+        if cx.config.resend_for.is_some() && !request.one {
+            self.carriers.sort(links);
+            links.truncate(copies);
+        } else {
+            self.pauses.sort(links);
+        }
         // The full window of an unresponsive station must not block the other stations.
         let window = cx.config.limits.publish_window;
         let counts = |load: &LinkLoad| !load.is_unresponsive || load.unanswered < window;
@@ -209,14 +215,16 @@ impl Outbox {
         })
     }
 
-    /// Queues a publication on the chosen links. If it `must_wait`, `reassign` finds its links.
+    /// Queues a publication on the chosen links. If it `must_wait`, or a carrier cannot take it
+    /// now, `reassign` sends it later.
     fn send(
         &mut self,
         cx: &mut SendContext<'_>,
         mut unsettled: Unsettled,
         must_wait: bool,
     ) -> Ticket {
-        let Outgoing { epoch, route, .. } = unsettled.outgoing;
+        let (epoch, is_ordered) = (unsettled.outgoing.epoch, unsettled.is_ordered());
+        let mut sent = 0;
         let ticket = self.unsettled.insert_with(|ticket| {
             self.timers.insert(unsettled.deadline, ticket);
             if unsettled.outgoing.object.is_none() {
@@ -224,18 +232,15 @@ impl Outbox {
             }
             for load in &self.loads {
                 if !must_wait && !self.pauses.contains(load.link, epoch) {
+                    sent += 1;
                     unsettled.add_link(load.link);
                     cx.links.send(cx.now.mono, load.link, ticket, cx.actions);
                 }
             }
             unsettled
         });
-        if must_wait {
-            let copies = match route {
-                Route::One => 1,
-                _ => cx.config.replication_factor,
-            };
-            (0..copies).for_each(|_| self.request_link(ticket));
+        if must_wait || is_ordered && sent < self.carriers.len(cx.config.replication_factor) {
+            self.request_link(ticket);
         }
         ticket
     }

@@ -139,8 +139,23 @@ impl Unsettled {
         self.is_resending() && self.awaiting().next().is_none()
     }
 
-    fn is_resending(&self) -> bool {
+    pub(super) fn is_resending(&self) -> bool {
         self.resend.is_some() && !self.is_decided
+    }
+
+    /// Whether the publication may be sent many times, and must keep its place in its sequence.
+    pub(super) fn is_ordered(&self) -> bool {
+        self.resend.is_some() && self.outgoing.route == Route::All
+    }
+
+    /// Counts one more link to wait for, and returns the rank of that wait. Returns `None` for an
+    /// ordered publication that already waits.
+    pub(super) fn need_link(&mut self) -> Option<u64> {
+        if self.is_ordered() && self.links_needed > 0 {
+            return None;
+        }
+        self.links_needed += 1;
+        Some(self.resend.map_or(0, |resend| resend.rank))
     }
 
     /// A link whose station still holds the sequence, although resending has ended. The station
@@ -176,9 +191,8 @@ impl Unsettled {
 
     /// Records a link's answer. Returns whether it is a passing refusal that calls for a resend.
     pub(super) fn handle_answer(&mut self, link: LinkId, outcome: Outcome) -> bool {
-        let may_resend = self.resend.is_some() && self.outgoing.route == Route::All;
         let passing = match outcome {
-            Outcome::Refused(reason) if may_resend => {
+            Outcome::Refused(reason) if self.is_ordered() => {
                 resend::is_passing(reason, self.is_in_doubt).then_some(reason)
             }
             _ => None,
