@@ -191,6 +191,9 @@ impl ClientConfig {
 
     /// Sets the greatest epoch that this key has used, as returned by `Client::last_epoch` in an
     /// earlier run. Default: 0.
+    ///
+    /// If a snapshot can turn back both this value and the clock, pass the greater of the two plus
+    /// up to a million at random. The drivers do that with an epoch file.
     #[must_use]
     pub fn last_epoch(mut self, epoch: u64) -> Self {
         self.last_epoch = epoch;

@@ -31,6 +31,11 @@ pub(crate) fn top_up(mix: impl FnOnce(&[u8])) {
     }
 }
 
+/// A random number below `bound`, or 0 if the operating system has no randomness.
+pub(crate) fn below(bound: u64) -> u64 {
+    getrandom::u64().map_or(0, |number| number % bound)
+}
+
 fn random() -> Result<Zeroizing<[u8; 32]>, StartError> {
     let mut bytes = Zeroizing::new([0; 32]);
     getrandom::fill(&mut *bytes).map_err(|_| StartError::NoRandomness)?;

@@ -272,3 +272,24 @@ fn a_service_takes_the_last_value_back_from_a_later_run_of_its_key() {
     site.restart("--keep demo");
     site.assert_reads("--last", "30", 0);
 }
+
+#[test]
+fn a_resuming_reader_gets_the_lines_of_a_publisher_that_returned_to_a_snapshot() {
+    let mut site = Site::new();
+    site.restart("--keep demo=7d");
+    let key = site.commands.key(&site.folder, 1);
+    let epochs = site.folder.join(format!("{key}.epoch"));
+    // The stored epoch is ahead of the clock, so the time of a run does not affect its epoch.
+    let snapshot = "4000000000000000\n";
+    let mut published = 0;
+    // A run may begin above or below the runs that the snapshot has undone.
+    for runs in [1, 1, 4, 1, 1] {
+        fs::write(&epochs, snapshot).unwrap();
+        for _ in 0..runs {
+            published += 1;
+            site.publish(&format!("a --key {key}"), &published.to_string());
+            let flags = "--since start --resume positions";
+            site.assert_reads(flags, &published.to_string(), 0);
+        }
+    }
+}

@@ -11,10 +11,12 @@ use std::time::Duration;
 use tidings::{Publish, Refusal, Refused, WallMs};
 
 use crate::requests::NodeHandle;
-use crate::{Clock, StateFile, StateFileError};
+use crate::{Clock, StateFile, StateFileError, random};
 
 /// Microseconds reserved beyond the needed epoch, so that new topics cost one write per 10 s.
 const AHEAD: u64 = 10_000_000;
+/// A run begins up to this many microseconds after its clock or its stored epoch.
+const SPREAD: u64 = 1_000_000;
 /// The exclusive upper bound of epochs.
 const LIMIT: u64 = 1 << 53;
 /// The most bytes read from the file.
@@ -181,11 +183,15 @@ impl EpochFile {
 
     /// Opens the file for a starting node and advances it. Without that, two processes that start
     /// together would read the same number and publish under the same epoch.
+    ///
+    /// A snapshot turns back both the file and the clock, so the run also skips a random number of
+    /// epochs. A subscriber would otherwise take its publications for copies of an earlier run's.
     pub(crate) fn claim(path: PathBuf, wall: WallMs) -> Result<Self, EpochFileError> {
         let mut file = Self::open(path)?;
-        let clock = wall.as_millis().saturating_mul(1000);
-        match file.update(|stored| ahead_of(stored.max(clock))) {
-            Ok(stored) => file.kept = Mutex::new(stored),
+        let (clock, skipped) = (wall.as_millis().saturating_mul(1000), random::below(SPREAD));
+        let start = |stored: u64| stored.max(clock).saturating_add(skipped).min(LIMIT - 1);
+        match file.update(|stored| ahead_of(start(stored))) {
+            Ok(stored) => file.kept = Mutex::new(start(stored)),
             // The node can still subscribe.
             Err(error) => tracing::warn!(target: "tidings", "{error}"),
         }
@@ -352,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_that_start_together_begin_ten_seconds_apart() {
+    fn runs_that_start_together_begin_ten_to_eleven_seconds_apart() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("key.epoch");
         EpochFile::create(&path).unwrap();
@@ -361,6 +367,24 @@ mod tests {
                 .unwrap()
                 .kept()
         };
-        assert_eq!([start(), start(), start()], [0, 15_000_000, 25_000_000]);
+        let [first, second, third] = [start(), start(), start()];
+        assert!((5_000_000..6_000_000).contains(&first), "{first}");
+        for step in [second - first, third - second] {
+            assert!((10_000_000..11_000_000).contains(&step), "{step}");
+        }
+    }
+
+    #[test]
+    fn runs_from_one_snapshot_begin_at_different_epochs() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        // The stored epoch is behind the clock, and then ahead of it.
+        for snapshot in ["0\n", "9000000\n"] {
+            let starts = [(); 3].map(|()| {
+                std::fs::write(&file, snapshot).unwrap();
+                let claimed = EpochFile::claim(file.path().into(), WallMs::new(5_000));
+                claimed.unwrap().kept()
+            });
+            assert_ne!(starts, [starts[0]; 3]);
+        }
     }
 }

@@ -115,7 +115,8 @@ async fn only_a_publication_touches_the_epoch_file_and_its_epoch_follows_the_sto
     fs::write(epoch_file(&key), format!("{stored}\n")).unwrap();
     node.send(TOPIC, &2).await.unwrap();
     let fact = reader.next_fact().await.unwrap().unwrap();
-    assert_eq!((fact.epoch(), fact.seq()), (Some(stored + 1), 1));
+    let skipped = fact.epoch().unwrap() - stored;
+    assert!((1..=1_000_000).contains(&skipped) && fact.seq() == 1);
     let now_stored = fs::read_to_string(epoch_file(&key)).unwrap();
     assert!(now_stored.trim().parse::<u64>().unwrap() > stored);
 }

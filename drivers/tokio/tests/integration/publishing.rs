@@ -83,9 +83,10 @@ async fn nothing_is_published_under_an_epoch_that_cannot_be_written_down() {
     let station = station().start().await.unwrap();
     let writer = up(node(3, &station).epoch_file(&file)).await;
     std::fs::remove_dir_all(&folder).unwrap();
+    let before = writer.last_epoch();
     let refused = writer.publish(numbered("epochs/a", 0)).await.unwrap_err();
     assert!(matches!(refused.reason, Refusal::EpochNotKept { .. }));
-    assert_eq!(writer.last_epoch(), 0);
+    assert_eq!(writer.last_epoch(), before);
     // The retry succeeds once the file is writable.
     std::fs::create_dir_all(&folder).unwrap();
     std::fs::write(&file, "0\n").unwrap();
