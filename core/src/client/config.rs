@@ -66,6 +66,8 @@ pub struct ClientConfig {
     pub(crate) allow_local: bool,
     pub(crate) replication_factor: usize,
     pub(crate) resend_for: Option<Duration>,
+    /// Limits the backoff before a dial, and before a subscription is requested again.
+    pub(crate) max_retry_wait: Duration,
     pub(crate) order_timeout: Duration,
     pub(crate) max_frame: u32,
     pub(crate) probe_every: Duration,
@@ -89,6 +91,7 @@ impl ClientConfig {
             allow_local: false,
             replication_factor: 2,
             resend_for: None,
+            max_retry_wait: Duration::MAX,
             order_timeout: Duration::from_millis(250),
             max_frame: DEFAULT_MAX_FRAME,
             probe_every: PROBE_EVERY,
@@ -152,6 +155,15 @@ impl ClientConfig {
             Some(_) => self,
             None => self.resend_for(duration),
         }
+    }
+
+    /// Returns to a station within 10 s of its recovery. The default backoff grows to 30 s.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn retry_promptly(mut self) -> Self {
+        // The rest is for the connection and the handshakes.
+        self.max_retry_wait = Duration::from_secs(8);
+        self
     }
 
     /// Sets how long a missing fact is awaited after a later one has arrived, from 1 ms to 1

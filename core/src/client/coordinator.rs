@@ -102,6 +102,7 @@ impl Client {
             upstream: Upstream::new(
                 config.stations.len(),
                 config.probe_every,
+                config.max_retry_wait,
                 seed.fork("asking"),
             ),
             duplicates: Duplicates::new(limits, &mut tables),

@@ -16,11 +16,11 @@ use crate::code::DiagnosticCode;
 use crate::crypto::Signer;
 use crate::error::{LinkError, Misuse};
 use crate::link::answer_timer::ReadClock;
-use crate::link::connection::{Connections, Ending, PendingOutput};
+use crate::link::connection::{Connection, Connections, Ending, PendingOutput};
 use crate::link::dialler::{DialState, Dialler};
 use crate::link::{Binding, LinkSettings};
 use crate::rng::{Entropy, Seed};
-use crate::time::{Instant, Now, soonest};
+use crate::time::{Duration, Instant, Now, soonest};
 use crate::wire::capability::{self, RUNS};
 use crate::wire::{Frame, Role, Route, RunWriter, max_object, publish_head};
 use crate::{LinkId, StationRef, Ticket};
@@ -85,6 +85,25 @@ pub(super) struct Links {
     pub(super) dialler: Dialler,
     /// Stations that lost a link over an unanswered publication and have answered none since.
     unresponsive: BTreeSet<StationRef>,
+    resend_for: Option<Duration>,
+}
+
+/// How long a client that is held back waits for the answer to a probe.
+const PROBE_MARGIN: Duration = Duration::from_secs(10);
+
+/// Until when a station may hold a resending client's oldest publication (WIRE.md section 9.10).
+/// It must keep answering probes meanwhile.
+fn held_until(connection: &Connection<ClientLink>, resend_for: Duration) -> Option<Instant> {
+    let link = &connection.link;
+    // A backbone has no rings, so its stations wait for no subscriber.
+    let bits = link.capabilities() & (capability::CREDIT | capability::CHECKED_POSITIONS);
+    let since = connection.state.unanswered.owes_since()?;
+    let heard = link
+        .answered()
+        .map_or_else(|| connection.since(), |a| a.heard)
+        .mono;
+    let alive = heard.saturating_add(link.probe_every() + PROBE_MARGIN);
+    (bits == capability::CREDIT).then(|| alive.min(since.saturating_add(resend_for)))
 }
 
 impl Links {
@@ -111,7 +130,9 @@ impl Links {
         Self {
             connections: Connections::new(settings, config.limits.answers),
             unresponsive: BTreeSet::new(),
-            dialler: Dialler::new(now, &config.stations, seed, actions),
+            dialler: Dialler::new(now, &config.stations, seed, actions)
+                .with_max_wait(config.max_retry_wait),
+            resend_for: config.resend_for,
         }
     }
 
@@ -333,11 +354,11 @@ impl Links {
             connections.find(|(_, c)| c.state.unanswered.poll_timeout() == due)?;
         let clock = ReadClock::of(connection, now.mono);
         let probe_every = connection.link.probe_every();
-        if !connection
-            .state
-            .unanswered
-            .handle_timeout(clock, probe_every)
-        {
+        let held_until = self
+            .resend_for
+            .and_then(|time| held_until(connection, time));
+        let window = &mut connection.state.unanswered;
+        if !window.handle_timeout(clock, probe_every, held_until) {
             return None;
         }
         self.unresponsive.insert(connection.state.station);

@@ -125,11 +125,18 @@ pub(super) struct Upstream {
     stations: usize,
     /// How long a station may owe a frame.
     timeout: Duration,
+    /// The longest wait after a passing refusal.
+    max_retry_wait: Duration,
     jitter: Rng,
 }
 
 impl Upstream {
-    pub(super) fn new(stations: usize, probe_every: Duration, jitter: Rng) -> Self {
+    pub(super) fn new(
+        stations: usize,
+        probe_every: Duration,
+        max_retry_wait: Duration,
+        jitter: Rng,
+    ) -> Self {
         Self {
             subscriptions: Arena::default(),
             by_filter: BTreeMap::new(),
@@ -140,6 +147,7 @@ impl Upstream {
             events: VecDeque::new(),
             stations,
             timeout: station_timeout(probe_every),
+            max_retry_wait,
             jitter,
         }
     }

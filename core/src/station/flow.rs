@@ -27,7 +27,7 @@ pub(super) use self::fences::Cause;
 use self::fences::Fences;
 use self::parked::Parked;
 use self::patience::{EXEMPTION, FAIRNESS_MARGIN, RETRY_INTERVAL};
-pub(super) use self::patience::{is_reading, may_pause_feed};
+pub(super) use self::patience::{is_reading, is_slow, may_pause_feed};
 pub(super) use self::waiters::Wait;
 use self::waiters::Waiters;
 use super::types::{Queue, SubscriberLag};

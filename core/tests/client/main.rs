@@ -22,6 +22,7 @@ mod pump;
 mod reading;
 mod refusals;
 mod resending;
+mod retries;
 mod runs;
 mod signature_checks;
 mod sources;

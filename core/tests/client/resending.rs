@@ -180,6 +180,29 @@ fn a_missing_answer_is_not_final() {
 }
 
 #[test]
+fn a_station_that_may_hold_publications_back_must_answer_probes() {
+    let mut publisher = Publisher::new(|config| config);
+    let config = ClientConfig::new(signer(1)).resend_for(secs(100));
+    publisher.client = crate::common::probing_client(config.station(None));
+    let far = Far::answer_as(
+        &mut publisher.client,
+        at(0),
+        signer(100),
+        StationRef(0),
+        |link| {
+            link.capabilities = tidings::wire::capability::CREDIT;
+        },
+    );
+    publisher.links[0] = Some(far);
+    publisher.publish(1);
+    assert_eq!(publisher.sent(0), [1]);
+    for (wait, end) in [(39_999, None), (1, Some(CloseReason::LivenessLost))] {
+        publisher.wait(wait);
+        assert_eq!(publisher.client.status().links[0].last_end, end);
+    }
+}
+
+#[test]
 fn without_a_link_a_window_is_queued_and_then_publishing_blocks() {
     let adjust = |config: ClientConfig| config.limits(window(3)).batches(Batches::Sign);
     let mut publisher = Publisher::new(adjust);

@@ -141,7 +141,14 @@ impl PublishWindow {
     }
 
     /// Runs the check that is due, and returns whether the link must end.
-    pub(super) fn handle_timeout(&mut self, clock: ReadClock, probe_every: Duration) -> bool {
+    ///
+    /// Before `held_until`, the station may be holding the publication back for a subscriber.
+    pub(super) fn handle_timeout(
+        &mut self,
+        clock: ReadClock,
+        probe_every: Duration,
+        held_until: Option<Instant>,
+    ) -> bool {
         self.timer = self.timer.and_then(|(mut timer, due)| {
             if !self.is_overdue
                 && let Some(next) = timer.check(clock, due, OVERDUE_AFTER)
@@ -149,7 +156,8 @@ impl PublishWindow {
                 return Some((timer, next));
             }
             self.is_overdue = true;
-            let next = timer.check(clock, due, station_timeout(probe_every))?;
+            let next = timer.check(clock, due, station_timeout(probe_every));
+            let next = next.or_else(|| held_until.filter(|until| *until > clock.now))?;
             Some((timer, next))
         });
         self.timer.is_none()

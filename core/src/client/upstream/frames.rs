@@ -137,7 +137,10 @@ impl Upstream {
             reason,
             BadFilter | NotAllowed | NotKept | NotPermitted | Purged
         );
-        let wait = refusal.backoff.after(Duration::ZERO, needs_operator);
+        let mut wait = refusal.backoff.after(Duration::ZERO, needs_operator);
+        if !needs_operator {
+            wait = wait.min(self.max_retry_wait);
+        }
         self.timers
             .insert(now.mono.saturating_add(wait), Timer::Retry(id, link));
         let event = UpstreamEvent::Refused {

@@ -19,6 +19,7 @@ impl Station {
     /// The request behind the last [`Diagnostic`](crate::diagnostic::Diagnostic) with this code.
     ///
     /// `None` unless that diagnostic reports the refusal of a node's publication or subscription.
+    /// `NearLimit` with the reason `slow_subscriber` names the subscription that holds publishers.
     pub fn reported_refusal(&self, code: DiagnosticCode) -> Option<&RefusedRequest> {
         self.reports.reported_refusal(code)
     }

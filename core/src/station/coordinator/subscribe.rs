@@ -228,6 +228,8 @@ impl Station {
         if let Some(id) = self.links.cursor(link, frame.id)
             && let Some(cursor) = self.subscriptions.get_mut(id)
             && cursor.credit.raise(frame.limits)
+            // Credit that admits nothing is no sign of reading.
+            && cursor.credit.is_left()
         {
             if cursor.is_starved {
                 self.wake(id);

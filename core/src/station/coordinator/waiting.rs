@@ -80,10 +80,19 @@ impl Station {
             input.publication.bytes.len(),
         );
         let is_reading = |read_at| flow::is_reading(now.mono, read_at);
-        let ring = self.logs.rings.overruns_paced(topic, length, is_reading)?;
+        let (ring, reader) = self.logs.rings.overruns_paced(topic, length, is_reading)?;
         let waits = self.config.waits_for_subscribers()
             && self.links.resends(link)
             && self.links.has_credit(link);
+        let is_slow = |read_at| flow::is_slow(now.mono, read_at);
+        if waits
+            && self.logs.rings.take_slow(reader, is_slow)
+            && let Some(cursor) = self.subscriptions.get(reader)
+        {
+            self.reports.name_topic(Some(cursor.filter()));
+            let code = DiagnosticCode::NearLimit;
+            self.report_refusal(now, cursor.link, code, "slow_subscriber");
+        }
         waits.then_some(Queue::Topic(ring))
     }
 

@@ -10,6 +10,8 @@ pub(super) const MAX_DEFERRAL: Duration = Duration::from_secs(3);
 pub(super) const FAIRNESS_MARGIN: Duration = Duration::from_millis(500);
 /// How long publishers wait for a paced subscriber that shows no sign of reading.
 const MAX_SILENCE: Duration = Duration::from_secs(10);
+/// The silence after which the station names a paced subscriber for which publishers wait.
+const REPORTED_SILENCE: Duration = Duration::from_secs(2);
 /// The longest wait of a node's anycast. One read can contain more publications than a subscriber's
 /// queue, so even an idle worker needs a moment.
 pub(super) const MAX_ANYCAST_WAIT: Duration = Duration::from_secs(1);
@@ -25,6 +27,11 @@ pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// Whether publishers wait for a paced subscriber that was last seen to read at `read_at`.
 pub(in crate::station) fn is_reading(now: Instant, read_at: Instant) -> bool {
     now < read_at.saturating_add(MAX_SILENCE)
+}
+
+/// Whether the operator should hear of a paced subscriber that was last seen to read at `read_at`.
+pub(in crate::station) fn is_slow(now: Instant, read_at: Instant) -> bool {
+    now >= read_at.saturating_add(REPORTED_SILENCE)
 }
 
 /// Whether a peer's feed with this lag may wait. A pause delays every topic in the feed.

@@ -277,32 +277,44 @@ impl Rings {
     }
 
     /// The ring in which appending `length` bytes to `topic` would overrun a paced subscriber of
-    /// that topic. `is_reading` judges a subscriber by the time of its last sign of reading.
+    /// that topic, and that subscriber. `is_reading` judges the time of its last sign of reading.
     pub(in crate::station) fn overruns_paced(
         &mut self,
         topic: TopicId,
         length: usize,
         is_reading: impl Fn(Instant) -> bool,
-    ) -> Option<TopicId> {
+    ) -> Option<(TopicId, CursorId)> {
         let (excess, largest) = self.excess(length);
         let own = self
             .overruns(topic, length, (excess, largest))
             .then_some(topic);
         // The byte budget evicts from the largest ring, which the same subscriber may read.
         let largest = largest.map(|(_, id)| id);
-        own.into_iter().chain(largest).find(|ring| {
+        own.into_iter().chain(largest).find_map(|ring| {
             let mut losers = self
                 .logs
-                .get(*ring)
+                .get(ring)
                 .into_iter()
                 .flat_map(|log| log.overrun_readers(excess));
-            losers.any(|id| {
-                let reader = self.readers.get(id);
+            let loser = losers.find(|id| {
+                let reader = self.readers.get(*id);
                 reader.is_some_and(|reader| {
                     reader.read_at.is_some_and(&is_reading) && reader.reads(topic)
                 })
-            })
+            });
+            Some((ring, loser?))
         })
+    }
+
+    /// Returns `true` once for each silence of a paced subscriber that `is_slow` finds too long.
+    pub(in crate::station) fn take_slow(
+        &mut self,
+        id: CursorId,
+        is_slow: impl Fn(Instant) -> bool,
+    ) -> bool {
+        let reader = self.readers.get_mut(id);
+        let slow = reader.filter(|reader| reader.read_at.is_some_and(&is_slow));
+        slow.is_some_and(|reader| !core::mem::replace(&mut reader.is_reported, true))
     }
 
     /// Records that a subscriber has raised its credit.

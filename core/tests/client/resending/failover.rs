@@ -90,7 +90,7 @@ fn play(rng: &mut Rng) {
     let copies = 1 + rng.below(2) as usize;
     let mut publisher = connected_to(1, copies, 1 + rng.below(8) as usize);
     let (mut stations, mut published) = (Stations::default(), 0);
-    // The client would close a link after 30 s without an answer.
+    // The run ends long before the client stops resending.
     while publisher.ms < 24_000 {
         let station = rng.below(3) as usize;
         match (rng.below(40), publisher.links[station].is_some()) {

@@ -1,12 +1,15 @@
 //! Subscriptions that pace their stations, and the publishers that wait for them.
 
+use tidings::code::DiagnosticCode;
 use tidings::wire::{self, CreditLimits, Frame, Pace};
 use tidings::{
     Intake, OnFull, Outcome, SlowSubscribers, Sources, Station, StationConfig, Subscribe, WallMs,
 };
 
-use super::net::{MeshNet, Reader, limits, member};
-use crate::common::{Fact, Far, NOTHING, TOPIC, at, open, realm, secs, signer, station};
+use super::net::{MeshNet, Reader, id, limits, member};
+use crate::common::{
+    Fact, Far, NOTHING, TOPIC, at, counter, move_to, open, realm, secs, signer, station,
+};
 
 pub(super) fn numbers(range: impl IntoIterator<Item = u64>) -> Vec<String> {
     range.into_iter().map(|seq| seq.to_string()).collect()
@@ -299,6 +302,68 @@ fn no_credit_and_absurd_credit_leave_a_station_within_its_limits() {
         for line in station.memory().lines {
             assert!(line.used <= line.capacity, "{line:?}");
         }
+    }
+}
+
+#[test]
+fn credit_that_admits_nothing_holds_no_publisher() {
+    use wire::capability::{CREDIT, FLOW_CONTROL, RESEND};
+    for raises_bytes in [true, false] {
+        let credit = |raised| CreditLimits {
+            items: if raises_bytes { 0 } else { raised },
+            bytes: if raises_bytes { raised } else { 0 },
+        };
+        let config = StationConfig::new(signer(100));
+        let station = &mut station(config.limits(limits(|limits| limits.ring_items = 20)));
+        let mut subscriber = silent_subscriber(station, credit(1));
+        let mut publisher =
+            Far::dial_with(station, at(0), signer(7), CREDIT | FLOW_CONTROL | RESEND);
+        for seq in 1..=30 {
+            let object = Fact::numbered(seq).sign(&signer(7));
+            let taken = publisher.publish(station, at(0), seq, &object);
+            assert_eq!(taken, Ok(Intake::Open));
+        }
+        for (ms, admitted) in [(5000, 20), (9900, 20), (14_000, 30)] {
+            move_to(station, at(ms));
+            assert_eq!(counter(&station.status().counters, "admitted"), admitted);
+            let (id, limits) = (1, credit(ms));
+            let frame = Frame::Credit(wire::Credit { id, limits });
+            assert_eq!(subscriber.frame(station, at(ms), &frame), Ok(Intake::Open));
+        }
+    }
+}
+
+#[test]
+fn a_station_names_the_subscriber_for_which_publishers_wait() {
+    let mut mesh = small_rings();
+    let [node, publisher] = [(); 2].map(|()| resending(&mut mesh));
+    subscribed(&mut mesh, node, pausing(1));
+    mesh.publish(publisher, 50);
+    let named = |mesh: &MeshNet| {
+        let request = mesh.stations[0].reported_refusal(DiagnosticCode::NearLimit)?;
+        Some((request.node, request.topic.clone()?))
+    };
+    mesh.run(1500);
+    assert_eq!(named(&mesh), None);
+    mesh.run(1000);
+    assert_eq!(named(&mesh), Some((id(node), TOPIC.into())));
+}
+
+#[test]
+fn publishers_that_are_held_back_keep_their_links() {
+    let mut mesh = small_rings();
+    let node = resending(&mut mesh);
+    let reader = subscribed(&mut mesh, node, pausing(1));
+    let publishers = [(); 8].map(|()| resending(&mut mesh));
+    mesh.publish(publishers[0], 21);
+    for publisher in publishers {
+        mesh.publish(publisher, 2);
+    }
+    // The publishers take turns, so each gets an answer every 64 s.
+    read_slowly(&mut mesh, reader, 17, 8000);
+    assert_eq!(mesh.outcomes, [Outcome::Routed { subscribers: 1 }; 37]);
+    for publisher in publishers {
+        assert_eq!(mesh.client(publisher).status().links[0].links, 1);
     }
 }
 

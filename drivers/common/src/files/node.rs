@@ -322,6 +322,7 @@ impl NodeConfig {
         );
         config
             .order_timeout(self.order_timeout.unwrap_or(ORDER_TIMEOUT))
+            .retry_promptly()
             .limits(self.limits.clone())
     }
 }

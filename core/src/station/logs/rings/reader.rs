@@ -26,6 +26,8 @@ pub(super) struct Reader {
     pub(super) waiting: bool,
     /// The subscriber's last sign of reading. `None` unless it is always paced.
     pub(super) read_at: Option<Instant>,
+    /// Whether the operator has been told of the silence since `read_at`.
+    pub(super) is_reported: bool,
     /// The reader slot in each topic, sorted by topic.
     slots: Vec<(TopicId, u32)>,
     /// The oldest unread publication. A cursor with one topic never uses the heap.
@@ -52,7 +54,7 @@ impl Reader {
     #[inline]
     pub(super) fn mark_active(&mut self, now: Instant) {
         if let Some(read_at) = &mut self.read_at {
-            *read_at = now;
+            (*read_at, self.is_reported) = (now, false);
         }
     }
 

@@ -33,6 +33,9 @@ impl ReportLog {
             DiagnosticCode::DeliveryResumed => "service resumed",
             DiagnosticCode::FactsDropped => "publication not admitted",
             DiagnosticCode::RecordRefused => "record refused or not stored",
+            DiagnosticCode::NearLimit if report.reason == "slow_subscriber" => {
+                "publishers wait for a subscriber"
+            }
             DiagnosticCode::NearLimit => "limit nearly reached",
             DiagnosticCode::ClockJumped if !report.reason.is_empty() => CLOCK_WARNING,
             _ => return,

@@ -64,6 +64,7 @@ impl Target {
             Kind::File(file) => open(NodeConfig::load(file)?)?,
             Kind::Settings(settings) => *settings,
         };
+        let settings = settings.configure(tidings::ClientConfig::retry_promptly);
         Ok(settings.configure(|config| config.resend_by_default(NodeConfig::RESEND_FOR)))
     }
 }
