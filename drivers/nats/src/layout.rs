@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use async_nats::jetstream::ErrorCode;
-use async_nats::jetstream::stream::{Config, DiscardPolicy, RetentionPolicy, StorageType};
+use async_nats::jetstream::stream::{
+    ClusterInfo, Config, DiscardPolicy, Info, PersistenceMode, RetentionPolicy, StorageType,
+};
 use tidings::{RealmId, topic};
 
 /// The start of every stream's description. Any change to the stored data needs a new number.
@@ -138,6 +140,16 @@ impl Wanted {
         !self.holds_records
     }
 
+    /// Whether a cluster has only one copy of a kept realm.
+    pub(crate) fn lacks_replicas(&self, found: &Info) -> bool {
+        // A lone leaf node names a cluster after itself.
+        let is_cluster =
+            |cluster: &ClusterInfo| cluster.name.is_some() && cluster.name != cluster.leader;
+        self.age.is_some()
+            && found.config.num_replicas == 1
+            && found.cluster.as_ref().is_some_and(is_cluster)
+    }
+
     /// Another configuration to try, after JetStream has refused one with `code`.
     pub(crate) fn adapt(&self, refused: &Config, code: ErrorCode) -> Option<Config> {
         let mut config = refused.clone();
@@ -191,6 +203,8 @@ impl Wanted {
         let (age, drops_old) = (self.config.max_age, found.discard == DiscardPolicy::Old);
         if found.storage != StorageType::File {
             Some("create it again with file storage".into())
+        } else if found.persist_mode == Some(PersistenceMode::Async) {
+            Some("create it again without persist_mode async".into())
         } else if !found.max_age.is_zero() && found.max_age < age {
             Some(format!(
                 "raise its max_age to {} hours",

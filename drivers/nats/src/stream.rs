@@ -29,6 +29,8 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 const PROBLEM_LIFE: Duration = Duration::from_secs(30);
 /// An upper bound for what a stream stores besides a message's payload, in bytes.
 const MESSAGE_OVERHEAD: i64 = 256;
+const ONE_REPLICA: &str =
+    "a kept realm has one replica, so one lost disk erases it; raise the stream's replicas to 3";
 
 /// Spaces out repeated warnings.
 #[derive(Debug, Default)]
@@ -77,9 +79,15 @@ impl Stream {
                     if let Some(conflict) = stream.wanted.conflict(&info.config) {
                         return Err(BackboneError::Incompatible { name, conflict });
                     }
-                    let age = info.config.max_age;
+                    let (age, is_single) =
+                        (info.config.max_age, stream.wanted.lacks_replicas(&info));
                     match stream.prepare(info).await {
-                        Ok(max_message) => return Ok((stream, max_message, age)),
+                        Ok(max_message) => {
+                            if is_single {
+                                tracing::warn!(stream = name, "{ONE_REPLICA}");
+                            }
+                            return Ok((stream, max_message, age));
+                        }
                         Err(fault) => fault,
                     }
                 }

@@ -10,6 +10,8 @@ use tidings::Item;
 use crate::common::{Station, publish_to, run, stderr, stdout};
 use crate::nats::{Nats, log_stream};
 use crate::nodes::{realm, request, subscribe};
+use crate::settings::config;
+use crate::watched::Watched;
 
 fn publish(station: &Station, topic: &str, lines: &str) {
     let (code, log) = publish_to(topic, &["--station", &station.address], lines.as_bytes());
@@ -153,4 +155,33 @@ async fn keep_opens_a_stream_of_layout_1_and_changes_only_its_age() {
         ..stream.cached_info().config.clone()
     };
     assert_eq!(nats.config(&log_stream()).await, expected);
+}
+
+#[test]
+fn keep_alone_names_the_realm_of_a_backbone() {
+    let Some(nats) = Nats::start("") else { return };
+    let station = Station::start(&["--backbone", &nats.url(), "--keep", "demo=7d"]);
+    publish(&station, "demo/a", "1\n");
+    assert_eq!(read(&station, &["--since", "start"]).0, "1\n");
+}
+
+#[test]
+fn a_station_warns_once_if_a_cluster_keeps_one_replica_of_a_kept_realm() {
+    let (Some(cluster), Some(lone)) = (Nats::cluster(), Nats::start("")) else {
+        return;
+    };
+    let (one, keep) = (config("replicas = 1"), "--keep=demo=7d");
+    let cases: [(&Nats, &[&str], usize); 5] = [
+        (&cluster[0], &[&one], 0),
+        // The stream exists by now, and keeps its one replica.
+        (&cluster[1], &[keep], 1),
+        (&cluster[1], &[keep, &one, "--backbone-name=new"], 1),
+        (&cluster[2], &[keep, "--backbone-name=three"], 0),
+        (&lone, &[keep], 0),
+    ];
+    for (nats, flags, warnings) in cases {
+        let station = Watched::start(&nats.url(), flags);
+        publish(&station, "demo/a", "1\n");
+        assert_eq!(station.log().matches("one replica").count(), warnings);
+    }
 }

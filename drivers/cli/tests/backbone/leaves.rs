@@ -45,7 +45,9 @@ async fn a_lone_leaf_node_is_not_taken_for_a_cluster() {
     let Some(leaf) = Nats::start_plain(&settings()[1]) else {
         return;
     };
-    publish(&connect(&leaf.station(&[])).await, 0..1).await;
+    let station = Watched::start(&leaf.url(), &["--keep=demo"]);
+    publish(&connect(&station).await, 0..1).await;
+    assert!(!station.log().contains("one replica"));
     assert_eq!(leaf.config(&log_stream()).await.num_replicas, 1);
     fails_at(
         &leaf.url(),

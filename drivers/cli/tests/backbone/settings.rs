@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-use async_nats::jetstream::stream::Config;
+use async_nats::jetstream::stream::{Config, PersistenceMode};
 
 use crate::common::{folder, publish, run, stderr};
 use crate::nats::{LONG_RECORDS, Nats, log_stream, program};
@@ -206,6 +206,21 @@ async fn a_record_stream_that_can_discard_is_refused() {
     station.complains("can discard revocations");
     nats.edit(LONG_RECORDS, |config| *config = original).await;
     station.reports("200 OK");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_record_stream_that_acknowledges_before_it_writes_is_refused() {
+    let Some(nats) = Nats::start("") else { return };
+    nats.station(&[]);
+    let (mut config, jetstream) = (nats.config(LONG_RECORDS).await, nats.jetstream().await);
+    config.persist_mode = Some(PersistenceMode::Async);
+    jetstream.delete_stream(LONG_RECORDS).await.unwrap();
+    jetstream.create_stream(config).await.unwrap();
+    match nats.config(LONG_RECORDS).await.persist_mode {
+        Some(_) => fails_at(&nats.url(), &[], "without persist_mode async"),
+        // A server before 2.12 ignores the setting, so the stream is safe.
+        None => assert_eq!(publish(&nats.station(&[]), &[], "hello").0, 0),
+    }
 }
 
 #[test]

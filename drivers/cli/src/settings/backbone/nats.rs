@@ -83,11 +83,13 @@ impl BackboneSettings {
         table.end(context);
         // Flags may supply the servers and the realms.
         if !settings.servers.is_empty() && !settings.realms.is_empty() {
-            report_error(context, &station.key("backbone"), settings.build().err());
+            let checked = settings.build().and_then(|backbone| backbone.check());
+            report_error(context, &station.key("backbone"), checked.err());
         }
         settings
     }
 
+    /// The result is not checked, because kept realms are added later.
     pub(crate) fn build(&self) -> Result<Backbone, BackboneError> {
         let backbone = Backbone::new(&self.servers)?.batch_signatures(self.batch_signatures);
         let mut backbone = self.realms.iter().copied().fold(backbone, Backbone::realm);
@@ -109,7 +111,7 @@ impl BackboneSettings {
         if let Some((certificate, key)) = &self.connection.client_certificate {
             backbone = backbone.client_certificate(certificate, key);
         }
-        backbone.check().map(|()| backbone)
+        Ok(backbone)
     }
 }
 
