@@ -2,6 +2,7 @@
 //!
 //! A [`pipeline::Pipeline`] runs the [`commands::Commands`] of any system. The command's test
 //! `faults` plays the [`scripts`] against tidings, and `benches/e2e` also against other brokers.
+//! [`mixed`] draws overlapping faults from a seed.
 #![cfg(unix)]
 #![allow(
     missing_docs,
@@ -11,6 +12,7 @@
 )]
 
 pub mod commands;
+pub mod mixed;
 pub mod output;
 pub mod party;
 pub mod pipeline;

@@ -100,11 +100,16 @@ impl Party {
         assert!(self.logs(text), "{text:?} is not in: {}", self.log());
     }
 
-    /// Sends a signal and waits for the end.
-    pub fn stop(&mut self, signal: Signal) -> Ended {
+    /// Sends a signal, unless the process has ended.
+    pub fn signal(&mut self, signal: Signal) {
         if !self.has_ended() {
             kill_process(Pid::from_raw(self.id() as i32).unwrap(), signal).unwrap();
         }
+    }
+
+    /// Sends a signal and waits for the end.
+    pub fn stop(&mut self, signal: Signal) -> Ended {
+        self.signal(signal);
         self.wait()
     }
 

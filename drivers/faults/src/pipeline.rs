@@ -1,4 +1,4 @@
-//! A publisher, one or two servers and a subscriber, with a relay on each link.
+//! A publisher, up to three servers and a subscriber, with a relay on each link.
 
 use std::io::{BufWriter, Write};
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ use tokio::net::TcpSocket;
 use crate::commands::Commands;
 use crate::output::{Output, Received};
 use crate::party::{Ended, Party, Signal};
-use crate::relay::Relay;
+use crate::relay::{Gate, Relay};
 
 /// Missing lines count as lost when no new line has arrived for this long.
 const SILENCE: Duration = Duration::from_secs(75);
@@ -25,6 +25,20 @@ pub enum Layout {
     Across,
     /// Two meshed servers. The publisher and the subscriber know both.
     Failover,
+    /// Three meshed servers. The publisher knows the first two, and the subscriber the last two.
+    Three,
+}
+
+impl Layout {
+    /// The servers that the publisher knows, and those that the subscriber knows.
+    pub fn known(self) -> [Range<usize>; 2] {
+        match self {
+            Self::Lone => [0..1, 0..1],
+            Self::Across => [0..1, 1..2],
+            Self::Failover => [0..2, 0..2],
+            Self::Three => [0..2, 1..3],
+        }
+    }
 }
 
 pub struct Pipeline {
@@ -33,13 +47,14 @@ pub struct Pipeline {
     pub servers: Vec<Party>,
     pub publisher_link: Relay,
     pub subscriber_link: Relay,
+    /// Has one gate for each dialling server and each server that it dials, in that order.
     pub peer_link: Relay,
     pub output: Output,
     pub folder: PathBuf,
     /// The servers' own addresses, which bypass the relays.
     pub addresses: Vec<SocketAddr>,
     commands: Box<dyn Commands>,
-    layout: Layout,
+    pub layout: Layout,
     input: Option<Sender<Range<u64>>>,
     /// How many lines the publishers were given.
     pub lines: u64,
@@ -67,7 +82,7 @@ impl Tally {
 impl Pipeline {
     /// Starts the servers and the subscriber, and waits until they are ready.
     pub fn start(commands: Box<dyn Commands>, folder: PathBuf, layout: Layout) -> Self {
-        let servers = 0..if layout == Layout::Lone { 1 } else { 2 };
+        let servers = 0..layout.known()[1].end;
         let ports: Vec<_> = servers.clone().map(|_| reserve_port()).collect();
         let addresses: Vec<_> = ports.iter().flat_map(TcpSocket::local_addr).collect();
         let party = |name: &str| Party::new(folder.join(format!("{name}.log")));
@@ -78,7 +93,7 @@ impl Pipeline {
             servers: servers.clone().map(server).collect(),
             publisher_link: Relay::start(&addresses),
             subscriber_link: Relay::start(&addresses),
-            peer_link: Relay::start(&addresses),
+            peer_link: Relay::start(&addresses.repeat(addresses.len())),
             output: Output::default(),
             folder,
             addresses,
@@ -104,13 +119,23 @@ impl Pipeline {
 
     pub fn spawn_server(&mut self, index: usize) {
         let own = (index, self.addresses[index]);
-        let peers = targets(&self.peer_link, |peer| peer != index);
+        let count = self.servers.len();
+        let mut peers = targets(&self.peer_link.addresses[index * count..], 0..count);
+        peers.remove(index);
         self.servers[index].start(self.commands.server(&self.folder, own, &peers));
     }
 
+    /// The gates between a server and its peers.
+    pub fn peer_gates(&self, server: usize) -> impl Iterator<Item = &Gate> {
+        let (count, gates) = (self.servers.len(), &self.peer_link.gates);
+        (0..count).flat_map(move |peer| {
+            [server * count + peer, peer * count + server].map(|at| &gates[at])
+        })
+    }
+
     pub fn start_subscriber(&mut self) {
-        let is_known = |index| self.layout != Layout::Across || index == 1;
-        let servers = targets(&self.subscriber_link, is_known);
+        let [_, known] = self.layout.known();
+        let servers = targets(&self.subscriber_link.addresses, known);
         let command = self.commands.subscriber(&self.folder, &servers);
         self.output.follow(self.subscriber.start_piped(command));
     }
@@ -122,8 +147,8 @@ impl Pipeline {
 
     /// Starts a publisher that sends at most `rate` lines a second.
     pub fn start_publisher(&mut self, rate: Option<u32>) {
-        let is_known = |index| self.layout != Layout::Across || index == 0;
-        let servers = targets(&self.publisher_link, is_known);
+        let [known, _] = self.layout.known();
+        let servers = targets(&self.publisher_link.addresses, known);
         let command = self.commands.publisher(&self.folder, &servers, rate);
         let mut pipe = BufWriter::new(self.publisher.start(command));
         let (input, ranges) = channel::<Range<u64>>();
@@ -186,9 +211,8 @@ impl Pipeline {
     }
 }
 
-fn targets(relay: &Relay, is_wanted: impl Fn(usize) -> bool) -> Vec<(usize, SocketAddr)> {
-    let all = relay.addresses.iter().copied().enumerate();
-    all.filter(|(index, _)| is_wanted(*index)).collect()
+fn targets(addresses: &[SocketAddr], known: Range<usize>) -> Vec<(usize, SocketAddr)> {
+    known.map(|index| (index, addresses[index])).collect()
 }
 
 fn reserve_port() -> TcpSocket {

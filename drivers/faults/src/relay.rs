@@ -17,11 +17,31 @@ pub enum Frozen {
     Both,
 }
 
+/// The switches for the connections to one target.
+#[derive(Clone)]
+pub struct Gate {
+    frozen: watch::Sender<Frozen>,
+    resets: watch::Sender<()>,
+}
+
+impl Gate {
+    /// Freezes or thaws the connections, including those that are still to come.
+    pub fn freeze(&self, directions: Frozen) {
+        self.frozen.send_replace(directions);
+    }
+
+    /// Resets the connections, which loses their waiting bytes. New connections work.
+    pub fn reset(&self) {
+        self.resets.send_replace(());
+        self.freeze(Frozen::Neither);
+    }
+}
+
 pub struct Relay {
     /// Where to connect for each of the targets.
     pub addresses: Vec<SocketAddr>,
-    frozen: watch::Sender<Frozen>,
-    resets: watch::Sender<()>,
+    /// The gate of each target.
+    pub gates: Vec<Gate>,
     _runtime: Runtime,
 }
 
@@ -29,35 +49,35 @@ impl Relay {
     pub fn start(targets: &[SocketAddr]) -> Self {
         let mut builder = Builder::new_multi_thread();
         let runtime = builder.worker_threads(1).enable_all().build().unwrap();
-        let (frozen, resets) = (watch::Sender::new(Frozen::Neither), watch::Sender::new(()));
-        let mut addresses = Vec::new();
+        let (mut addresses, mut gates) = (Vec::new(), Vec::new());
         for &target in targets {
             let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
             addresses.push(listener.local_addr().unwrap());
-            let (state, signal) = (frozen.clone(), resets.clone());
+            let (frozen, resets) = (watch::Sender::new(Frozen::Neither), watch::Sender::new(()));
+            let gate = Gate { frozen, resets };
+            gates.push(gate.clone());
             runtime.spawn(async move {
                 while let Ok((node, _)) = listener.accept().await {
-                    tokio::spawn(serve(node, target, state.subscribe(), signal.subscribe()));
+                    let (frozen, resets) = (gate.frozen.subscribe(), gate.resets.subscribe());
+                    tokio::spawn(serve(node, target, frozen, resets));
                 }
             });
         }
         Self {
             addresses,
-            frozen,
-            resets,
+            gates,
             _runtime: runtime,
         }
     }
 
-    /// Freezes or thaws all connections, including those that are still to come.
+    /// Freezes or thaws every gate.
     pub fn freeze(&self, directions: Frozen) {
-        self.frozen.send_replace(directions);
+        self.gates.iter().for_each(|gate| gate.freeze(directions));
     }
 
-    /// Resets all connections, which loses their waiting bytes. New connections work.
+    /// Resets every gate.
     pub fn reset(&self) {
-        self.resets.send_replace(());
-        self.freeze(Frozen::Neither);
+        self.gates.iter().for_each(Gate::reset);
     }
 }
 

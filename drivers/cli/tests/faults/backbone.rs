@@ -6,7 +6,7 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::checks::{assert_complete, assert_only_late, assert_only_repeated, faults, in_memory};
+use crate::checks::{assert_complete, assert_only_repeated, faults, in_memory};
 use crate::commands::{Commands, Targets, Tidings};
 use crate::common::folder;
 use crate::nats::Nats;
@@ -71,12 +71,11 @@ fn on_cluster(fault: &Fault, divisor: u32) -> Option<Tally> {
     Some(pipeline.finish())
 }
 
-// A station that rejoins can overtake the lines that the other one has yet to append.
 faults! {
     [#[ignore = "starts a cluster, and takes up to a minute"] on_cluster,]
-    killing_a_station_loses_nothing: SERVER_KILLED / 2 => assert_only_late;
-    stopping_a_station_loses_nothing: SERVER_STOPPED / 2 => assert_only_late;
-    publishing_before_a_station_starts_loses_nothing: SERVER_LATE / 1 => assert_only_late;
+    killing_a_station_loses_nothing: SERVER_KILLED / 2 => assert_complete;
+    stopping_a_station_loses_nothing: SERVER_STOPPED / 2 => assert_complete;
+    publishing_before_a_station_starts_loses_nothing: SERVER_LATE / 1 => assert_complete;
     resetting_the_publishers_link_loses_nothing: PUBLISHER_RESET / 1 => assert_complete;
     freezing_the_publishers_link_loses_nothing: PUBLISHER_FROZEN / 1 => assert_complete;
     resetting_the_subscribers_link_loses_nothing: SUBSCRIBER_RESET / 1 => assert_complete;
@@ -85,16 +84,15 @@ faults! {
     an_absence_under_load_loses_nothing: BUSY_ABSENCE / 1 => assert_complete;
     a_slow_reader_loses_nothing: SLOW_READER / 4 => assert_complete;
     overlapping_faults_lose_nothing: MESH / 2 => assert_complete;
-    overlapping_faults_with_failover_lose_nothing: MESH_WITH_FAILOVER / 2 => assert_only_late;
+    overlapping_faults_with_failover_lose_nothing: MESH_WITH_FAILOVER / 2 => assert_complete;
 }
 
 /// A station without NATS also withdraws its subscriptions, which the subscriber reports.
-#[track_caller]
-fn assert_outage_lost_nothing(mut tally: Tally) {
+pub(crate) fn forget_draining(mut tally: Tally) -> Tally {
     tally.received.losses.retain(|loss| {
         loss.notice != "subscription_refused" || !loss.line.contains(r#""reason":"draining""#)
     });
-    assert_only_late(&tally);
+    tally
 }
 
 fn publish_for(pipeline: &mut Pipeline, seconds: u64) {
@@ -114,7 +112,7 @@ fn a_minute_without_nats_loses_nothing() {
     sleep(Duration::from_secs(60));
     pipeline.servers[0].wait_for_log("backbone_unavailable");
     cluster.iter_mut().for_each(|nats| nats.restart(|_| ()));
-    assert_outage_lost_nothing(pipeline.finish());
+    assert_complete(&forget_draining(pipeline.finish()));
 }
 
 #[test]
@@ -130,7 +128,7 @@ fn killing_each_nats_server_in_turn_loses_nothing() {
         nats.restart(|_| ());
         sleep(Duration::from_secs(10));
     }
-    assert_outage_lost_nothing(pipeline.finish());
+    assert_complete(&forget_draining(pipeline.finish()));
 }
 
 #[test]
@@ -164,5 +162,5 @@ fn cut_off_each_station(commands: Tidings) {
         relay.reset();
         pipeline.servers[index].wait_for_log("backbone_available");
     }
-    assert_outage_lost_nothing(pipeline.finish());
+    assert_complete(&forget_draining(pipeline.finish()));
 }

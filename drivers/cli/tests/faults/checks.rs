@@ -63,10 +63,17 @@ pub(crate) fn publish(pipeline: &mut Pipeline, lines: Range<u64>) {
 
 /// Reads all history with a new subscriber that knows these stations.
 pub(crate) fn replay(pipeline: &Pipeline, stations: &[usize]) -> (Received, Ended) {
-    let (commands, folder) = (kept(), &pipeline.folder);
     let address = |&index: &usize| (index, pipeline.addresses[index]);
     let stations: Vec<_> = stations.iter().map(address).collect();
-    let at = commands.each(folder, "--station", &stations);
+    replay_at(
+        pipeline,
+        &kept().each(&pipeline.folder, "--station", &stations),
+    )
+}
+
+/// Like [`replay`], with the flags that name the stations.
+pub(crate) fn replay_at(pipeline: &Pipeline, at: &str) -> (Received, Ended) {
+    let (commands, folder) = (kept(), &pipeline.folder);
     let line = format!("sub demo/lines --from open --json --since start --until-now {at}");
     let (mut subscriber, mut output) = (Party::new(folder.join("replay.log")), Output::default());
     output.follow(subscriber.start_piped(commands.command(folder, &line)));

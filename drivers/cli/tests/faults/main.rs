@@ -17,11 +17,13 @@ mod history;
 mod kept;
 mod library;
 mod memory;
+mod mixed;
 #[allow(dead_code, reason = "the test `backbone` uses the rest")]
 #[path = "../backbone/nats.rs"]
 mod nats;
 mod pausing;
 mod publisher;
+mod replicated;
 mod storage;
 
 use tidings_faults::{commands, output, party, pipeline, relay, scripts};
