@@ -16,6 +16,9 @@ def file_checks(release: Release) -> Iterator[Check]:
     old = release.command
     yield "the kept log of a stopped station", partial(check_log, old, Process.stop)
     yield "the kept log of a killed station", partial(check_log, old, Process.kill)
+    if release.version == "0.1.2":
+        for name, end in [("stopped", Process.stop), ("killed", Process.kill)]:
+            yield f"it refuses format 2 of a {name} station", partial(check_refusal, old, end)
     yield "a signed export", partial(check_export, old)
     yield "the folders of up and invite, with periods.keys", partial(check_up, old)
 
@@ -46,6 +49,21 @@ def check_log(released: Path, end: Callable[[Process], None]) -> None:
         scene.start(CURRENT, f"{read} --last --until-now").expect(stdout=f"{LINES[-1]}old\n")
         scene.run(CURRENT, f"pub demo/other -m new {at}")
         scene.start(CURRENT, f"{read} {EXPORT}").expect(stdout=f"{ALL}old\nnew\n")
+
+
+def check_refusal(released: Path, end: Callable[[Process], None]) -> None:
+    """A release that knows only format 1 names format 2, and leaves the log whole."""
+    with Scene() as scene:
+        # A killed station leaves the new version in the write-ahead log alone.
+        for binary, ending in [(released, Process.stop), (CURRENT, end)]:
+            station = scene.station(binary, KEEP)
+            scene.run(binary, f"pub demo/lines input {station.flag}")
+            ending(station)
+        refusing = scene.station(released, KEEP)
+        refusing.expect(code=2)
+        refusing.wait_for("has format 2, which this release cannot read")
+        at = scene.station(CURRENT, KEEP).flag
+        scene.start(CURRENT, f"sub demo/lines --from open {EXPORT} {at}").expect(stdout=ALL + ALL)
 
 
 def check_export(released: Path) -> None:

@@ -15,6 +15,9 @@
 //! `log-v1/` holds the first format of a kept realm. `NODE` published 1, 2 and 3 on `demo/a`, and
 //! then x on `demo/b`.
 //!
+//! `log-v2/` holds that log in the second format. `NODE` then published 4 to 300 on `demo/a` in
+//! batches, which the log has as packs.
+//!
 //! `up-v1/` holds the first folder of `tidings up`, without the station's stores. Its member
 //! `alice` pulled one key of `demo/acme`, and six seconds later one of `demo/acme/pay`.
 //!
@@ -32,7 +35,9 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use common::{Running, Station, Subscriber, folder, run, stderr, stdout, tidings, wait_until};
+use common::{
+    Running, Station, Subscriber, folder, numbers, run, stderr, stdout, tidings, wait_until,
+};
 use serde_json::Value;
 use tidings::distributor::DistributorConfig;
 use tidings::{Client, ClientConfig, Instant, KeyId, Now, Turn, WallMs};
@@ -224,10 +229,22 @@ fn signed_facts_keep_their_proof() {
     );
 }
 
-/// The station runs on mio, because the command's tests of kept realms all use tokio.
 #[test]
 fn a_kept_log_keeps_its_entries_and_its_last_values() {
-    let files = Files::of("log-v1");
+    assert_log("log-v1", "1\n2\n3\nx\n", "3\nx\n");
+}
+
+#[test]
+fn a_kept_log_keeps_its_packs_and_the_entries_before_them() {
+    let all = format!("1\n2\n3\nx\n{}", numbers(4, 301));
+    assert_log("log-v2", &all, "x\n300\n");
+}
+
+/// The station runs on mio, because the command's tests of kept realms all use tokio.
+fn assert_log(set: &str, all: &str, last_values: &str) {
+    let files = Files::of(set);
+    let checked = run(&["data", "check", &files.path("")]);
+    assert!(checked.status.success(), "{}", stdout(&checked));
     let store = LogStore::open(&files.0, RealmId::of_name("demo")).unwrap();
     let mut retention = Retention::default();
     retention.age = Duration::from_secs(100 * 365 * 86_400);
@@ -239,14 +256,14 @@ fn a_kept_log_keeps_its_entries_and_its_last_values() {
         let sub = ["sub", "demo/**", "--from", NODE, "--until-now", start];
         stdout(&run(&[&sub[..], &["--station", &address]].concat()))
     };
-    assert_eq!(read("--since=start"), "1\n2\n3\nx\n");
-    assert_eq!(read("--last"), "3\nx\n");
+    assert_eq!(read("--since=start"), all);
+    assert_eq!(read("--last"), last_values);
 
     let published = run(&["pub", "demo/b", "-m", "y", "--station", &address]);
     assert!(published.status.success(), "{}", stderr(&published));
     station.close();
     let store = LogStore::open(&files.0, RealmId::of_name("demo")).unwrap();
-    assert!(store.contents().extent.last > 4);
+    assert!(store.contents().extent.last > all.lines().count() as u64);
 }
 
 #[test]
