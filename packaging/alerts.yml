@@ -66,7 +66,7 @@ groups:
         expr: increase(tidings_faults_total{reason=~"expired|not_yet_valid"}[5m]) > 0
         annotations:
           summary: Publications are out of date. Check the clocks of the station and its publishers.
-      # This one needs a scrape of tidings record renew --metrics.
+      # This one needs a scrape of tidings up or tidings record renew, with --metrics.
       - alert: TidingsGrantsEnding
         expr: tidings_grants_ending > 0
         annotations:

@@ -79,6 +79,57 @@ fn only_the_organisations_valid_grant_to_the_signer_of_the_call_counts() {
 }
 
 #[test]
+fn a_membership_extends_only_the_organisations_own_full_grant() {
+    let restricted = "plant/acme/hr";
+    for extends in [false, true] {
+        let site = &mut site(|config| {
+            config
+                .extend_grants(extends)
+                .restrict(restricted, Restriction::Refusing)
+        });
+        let age = |grant: &mut Grant<'_>| {
+            grant.not_before = grant.not_before.saturating_sub(400 * 1440 * MINUTE);
+            grant.expires_at = grant.expires_at.saturating_sub(400 * 1440 * MINUTE);
+        };
+        let full = grant(site, ORG, age);
+        let shorter = grant(site, ORG, |grant| {
+            age(grant);
+            grant.expires_at = grant.expires_at.saturating_sub(1);
+        });
+        let proof = grant(site, ORG, |grant| {
+            age(grant);
+            (grant.audience, grant.depth) = (site.id(7), 1);
+        });
+        let passed_on = grant(site, 7, |grant| {
+            age(grant);
+            grant.proof = Some(&proof[..]);
+        });
+        let realms = grant(site, REALM, |grant| {
+            age(grant);
+            grant.capability = Capability::Subscribe { prefix: restricted };
+        });
+        for (prefix, token) in [
+            (PREFIX, &shorter),
+            (PREFIX, &passed_on),
+            (restricted, &realms),
+            (restricted, &full),
+        ] {
+            assert_eq!(pull(site, group(prefix, token)), Err(NotAuthorized));
+        }
+        let expected = |extended| {
+            if extends {
+                extended
+            } else {
+                Err(NotAuthorized)
+            }
+        };
+        assert_eq!(pull(site, group(PREFIX, &full)), expected(GRANTED));
+        site.revoke(READER);
+        assert_eq!(pull(site, group(PREFIX, &full)), expected(Err(NotAMember)));
+    }
+}
+
+#[test]
 fn a_chain_needs_depth_and_ends_with_a_removed_delegator() {
     let site = &mut site(|config| config);
     let first = grant(site, ORG, |grant| {

@@ -34,6 +34,14 @@ fn run_minutes(site: &mut Deployment, minutes: u64) {
 
 /// Calls the distributor without a keyring, and returns the ids of the periods.
 fn ask(site: &mut Deployment, which: KeySelector) -> Result<Vec<[u8; 8]>, CallError> {
+    ask_at(site, "acme/group_keys_v1", which)
+}
+
+fn ask_at(
+    site: &mut Deployment,
+    procedure: &str,
+    which: KeySelector,
+) -> Result<Vec<[u8; 8]>, CallError> {
     let token = &site
         .grant(READER)
         .sign(&site.signer(Deployment::ORG_KEY))
@@ -44,12 +52,7 @@ fn ask(site: &mut Deployment, which: KeySelector) -> Result<Vec<[u8; 8]>, CallEr
         token,
     }
     .encode();
-    let call = Call::new(
-        Deployment::realm(),
-        site.id(DISTRIBUTOR),
-        "acme/group_keys_v1",
-        body,
-    );
+    let call = Call::new(Deployment::realm(), site.id(DISTRIBUTOR), procedure, body);
     let call = site.with(READER, |client, now| client.call(now, &call))?;
     site.run_ms(1);
     let answer = site
@@ -262,4 +265,18 @@ fn departed_members_leave_no_state_behind() {
         memory.line("calls").unwrap().bytes < 2048,
         "only the service remains"
     );
+}
+
+#[test]
+fn a_kept_key_goes_only_to_members_and_only_for_history() {
+    let site = &mut site(|config| config.keep_keys(secs(86_400)));
+    let first = ask(site, KeySelector::Current).unwrap()[0];
+    run_minutes(site, 90);
+    let second = ask(site, KeySelector::Current).unwrap()[0];
+    let (history, old) = ("acme/group_key_history_v1", KeySelector::One(first));
+    let refusal = |reason: &str| Err(CallError::Failed(reason.into()));
+    assert_eq!(ask(site, old), refusal("period_expired"));
+    assert_eq!(ask_at(site, history, old), Ok(vec![first, second]));
+    site.revoke(READER);
+    assert_eq!(ask_at(site, history, old), refusal("not_a_member"));
 }

@@ -68,13 +68,11 @@ fn a_publisher_learns_of_a_new_restriction_within_a_minute() {
 }
 
 #[test]
-fn an_advertisement_from_a_clock_that_was_ahead_is_superseded_in_time() {
+fn an_advertisement_from_a_clock_that_was_ahead_is_superseded_at_once() {
     let site = &mut site(|config| config);
     site.step_clock(DISTRIBUTOR, 30_000);
     restart(site, |config| config);
     site.step_clock(DISTRIBUTOR, -30_000);
     restart(site, |config| config);
-    assert!(status(site).ready.is_err());
-    site.run_ms(33_000);
     assert_eq!(status(site).ready, Ok(()));
 }

@@ -2,6 +2,7 @@
 #![allow(dead_code, reason = "each test file uses its own part")]
 
 pub(crate) mod raw_publisher;
+pub(crate) mod shifted_clock;
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;

@@ -137,6 +137,11 @@ impl Publisher {
 
     /// Publishes a text on `demo/acme/a` now, sealed under this period or in the clear.
     pub(crate) fn publish(&mut self, period: Option<&KeyPeriod>, text: &str) {
+        self.publish_at(wall(), period, text);
+    }
+
+    /// Like `publish`, at the time of a station whose clock is shifted.
+    pub(crate) fn publish_at(&mut self, wall: u64, period: Option<&KeyPeriod>, text: &str) {
         self.seq += 1;
         let mut payload = Vec::new();
         wire::cbor::Writer::new(&mut payload).text(text);
@@ -146,7 +151,7 @@ impl Publisher {
             publisher: self.id(),
             epoch: Some(self.epoch),
             seq: self.seq,
-            published_at: WallMs::new(wall()),
+            published_at: WallMs::new(wall),
             ttl_ms: None,
             one: false,
             body: Body::Payload(&payload),

@@ -38,6 +38,8 @@ pub(crate) fn is_available(command: &str) -> bool {
 pub(crate) struct Site {
     pub(crate) station: Station,
     pub(crate) folder: PathBuf,
+    /// Applies to every process.
+    pub(crate) environment: Vec<(&'static str, String)>,
 }
 
 impl Site {
@@ -45,6 +47,7 @@ impl Site {
         Self {
             station: Station::start(&[]),
             folder: folder("site"),
+            environment: Vec::new(),
         }
     }
 
@@ -101,6 +104,7 @@ impl Site {
         let logs = folder("process");
         let log = |name| File::create(logs.join(name)).unwrap();
         command.current_dir(&self.folder).env("HOME", &self.folder);
+        command.envs(self.environment.iter().cloned());
         command
             .stdin(Stdio::piped())
             .stdout(log("out"))

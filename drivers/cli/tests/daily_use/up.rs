@@ -1,6 +1,8 @@
 //! A realm in one folder: `tidings up` and `tidings invite`.
 
 mod accidents;
+mod invitations;
+mod unattended;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

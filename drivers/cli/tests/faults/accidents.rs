@@ -44,10 +44,7 @@ impl Site {
         let environment = &mut site.commands.environment;
         environment.push(("FAKETIME_NO_CACHE", "1".into()));
         Some((site, move |offset: &str| {
-            // A process must never find the file empty.
-            let next = clock.with_extension("next");
-            fs::write(&next, offset).unwrap();
-            fs::rename(next, &clock).unwrap();
+            crate::common::shifted_clock::set(&clock, offset)
         }))
     }
 

@@ -19,20 +19,8 @@ use crate::pipeline::{Layout, Pipeline, Tally};
 
 /// Shifts the wall clock of every process by the offset in the returned file, such as `+1d`.
 pub(crate) fn shift_clocks(commands: &mut Tidings, folder: &Path) -> Option<PathBuf> {
-    let arch = std::env::consts::ARCH;
-    // Debian installs the library there.
-    let library = format!("/usr/lib/{arch}-linux-gnu/faketime/libfaketimeMT.so.1");
-    if !fs::exists(&library).unwrap() {
-        eprintln!("not run: install libfaketime");
-        return None;
-    }
-    let clock = folder.join("clock");
-    fs::write(&clock, "+0").unwrap();
-    commands.environment = vec![
-        ("LD_PRELOAD", library),
-        ("FAKETIME_TIMESTAMP_FILE", clock.display().to_string()),
-        ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
-    ];
+    let (environment, clock) = crate::common::shifted_clock::environment(folder)?;
+    commands.environment = environment;
     Some(clock)
 }
 
