@@ -392,8 +392,17 @@ impl Groups {
         self.expire(now, id)
     }
 
+    /// Pulls the current key at once, because a jump of the clock may have left the group none.
+    pub(super) fn handle_clock_jump(&mut self, now: Now, id: GroupId) -> Option<KeyUpdate> {
+        let joined = self.joined.get_mut(id)?;
+        if joined.group.pulls {
+            joined.keyring.pull_now(now);
+        }
+        self.expire(now, id)
+    }
+
     /// Expires a group's keys and requests by whichever clock is ahead.
-    pub(super) fn expire(&mut self, now: Now, id: GroupId) -> Option<KeyUpdate> {
+    fn expire(&mut self, now: Now, id: GroupId) -> Option<KeyUpdate> {
         self.cancel_requests(|request| request.deadline <= now.mono);
         let joined = self.joined.get_mut(id)?;
         joined.keyring.handle_timeout(now);

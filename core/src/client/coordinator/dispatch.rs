@@ -440,7 +440,7 @@ impl Client {
             self.links.connections.probe_all(now, &mut self.actions);
             self.distribution.renew_soon(now.mono);
             for id in self.groups.ids() {
-                if let Some(update) = self.groups.expire(now, id) {
+                if let Some(update) = self.groups.handle_clock_jump(now, id) {
                     self.apply_key_update(update);
                 }
             }

@@ -178,9 +178,19 @@ impl Publisher {
         });
         frame.encode_framed(&mut out);
         self.stream.write_all(&out).unwrap();
-        let body = self.read();
-        let answer = Frame::decode(&body, Phase::Established);
-        assert!(matches!(answer, Ok(Frame::Published(_))), "{answer:?}");
+        loop {
+            let body = self.read();
+            match Frame::decode(&body, Phase::Established) {
+                Ok(Frame::Published(_)) => return,
+                // A station probes its links when its clock has jumped.
+                Ok(Frame::Ping(nonce)) => {
+                    out.clear();
+                    Frame::Pong(nonce).encode_framed(&mut out);
+                    self.stream.write_all(&out).unwrap();
+                }
+                other => panic!("{other:?}"),
+            }
+        }
     }
 }
 

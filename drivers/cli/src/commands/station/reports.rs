@@ -28,7 +28,7 @@ pub(super) struct ReportLog {
     shut_out: Arc<Mutex<ShutOut>>,
 }
 
-/// The former members whose subscriptions are refused. The table of names limits their number.
+/// The former members whose requests are refused. The table of names limits their number.
 #[derive(Default)]
 struct ShutOut {
     logged: BTreeSet<NodeId>,
@@ -96,8 +96,7 @@ impl ReportLog {
             handle.with(|station, _| station.reported_refusal(report.code).cloned())
         });
         let node = request.as_ref().map(|request| request.node);
-        let is_shut_out = report.code == DiagnosticCode::RegistrationRefused
-            && report.reason == SubscribeRefusal::NotAllowed.text();
+        let is_shut_out = report.reason == SubscribeRefusal::NotAllowed.text();
         if is_shut_out && node.is_some_and(|node| self.sums_up(node)) {
             return;
         }

@@ -83,10 +83,7 @@ impl MemberLog {
                 json!({ "code": code, "node": node.to_string(), "name": self.names.get(node) });
             log_event(Level::INFO, message, fields);
         }
-        match is_current {
-            true => self.known.insert(node, record),
-            false => self.known.remove(&node),
-        };
+        self.known.insert(node, record);
     }
 }
 

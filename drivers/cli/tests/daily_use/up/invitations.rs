@@ -87,7 +87,7 @@ fn a_node_opens_an_invitation_as_text_and_as_a_file() {
         node.unwrap().send("demo/acme/news", text).unwrap();
     };
     send(tidings_mio::Node::open(&json), "text");
-    site.write("bob.json", crate::site::utf16(&json, u16::to_le_bytes));
+    site.write("bob.json", crate::site::windows(&json));
     send(
         tidings_mio::Node::open(site.folder.join("bob.json")),
         "file",

@@ -153,29 +153,25 @@ fn sealed_traffic_resumes_after_a_sleep_and_after_a_step_back() {
 fn lapsed_members_cost_one_summary_and_top_marks_their_links() {
     let Some(site) = shifted() else { return };
     let service = up(&site, "--metrics 127.0.0.1:0");
-    invite(&site, &["alice", "bob"]);
+    invite(&site, &["alice", "bob", "carol"]);
     let _reader = sub(&site, "alice", "").awaits("carried by");
-    shift(&site, "+40d");
-    let service = service
-        .awaits("cannot renew")
-        .awaits("former members keep trying");
-    let http = between(&service.err(), "http://", "/metrics");
-    let top = format!("top {http}");
+    invite(&site, &["--revoke alice"]);
+    let service = service.awaits("former members keep trying");
+    let top = format!("top {}", between(&service.err(), "http://", "/metrics"));
     wait_until(|| site.start(&top).exits(0).out().contains("not admitted: "));
-    shift(&site, "+41d");
-    std::thread::sleep(Duration::from_secs(11));
+    // Each step starts a round of the renewal, and the station reports every ten seconds.
+    for day in 40..46 {
+        shift(&site, &format!("+{day}d"));
+        std::thread::sleep(Duration::from_secs(2));
+    }
     let log = service.err();
-    let lines = |part| {
-        log.lines()
-            .filter(|line| line.contains(part) && line.contains("alice ("))
-            .count()
-    };
+    let lines = |part| log.lines().filter(|line| line.contains(part)).count();
+    let parts = ["cannot renew member", "; node alice (", "keep trying"];
+    assert_eq!(parts.map(lines), [1; 3], "{log}");
     assert_eq!(
-        ["cannot renew", "subscription refused", "keep trying"].map(lines),
-        [1; 3],
-        "{log}"
+        ["bob", "carol"].map(|name| state(&site, name)),
+        ["lapsed"; 2]
     );
-    assert_eq!(state(&site, "bob"), "lapsed");
 }
 
 #[test]
