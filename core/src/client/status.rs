@@ -130,7 +130,7 @@ pub struct GroupStatus {
     pub waiting: usize,
     /// The counters of the group's keyring.
     pub stats: KeyringStats,
-    /// Whether the distributor has said that it [extends](crate::grant::Grant::is_extendable) grants.
+    /// Whether the distributor [extends](crate::grant::Grant::is_extendable) grants, by its answer.
     pub extends_grants: bool,
 }
 

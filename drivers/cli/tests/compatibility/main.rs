@@ -21,6 +21,9 @@
 //! `up-v1/` holds the first folder of `tidings up`, without the station's stores. Its member
 //! `alice` pulled one key of `demo/acme`, and six seconds later one of `demo/acme/pay`.
 //!
+//! `invitation-v1/` holds the first output of `invite --json`, and the key store of its realm. That
+//! store keeps its one key for 30 days.
+//!
 //! `writing-v1/` holds the first journal of `sub --resume`, and the output of the run that was
 //! killed while it wrote the line `interrupted`.
 #![cfg(unix)]
@@ -41,7 +44,7 @@ use common::{
 use serde_json::Value;
 use tidings::distributor::DistributorConfig;
 use tidings::{Client, ClientConfig, Instant, KeyId, Now, Turn, WallMs};
-use tidings_common::files::KeyStore;
+use tidings_common::files::{KeyStore, NodeConfig};
 use tidings_common::{ClientRef, Distributor, RemovedFile, generate_key, generate_seeds};
 use tidings_tokio::{EpochFile, LogStore, RealmId, RecordStore, RecordStoreError, Retention};
 
@@ -283,13 +286,53 @@ fn a_folder_of_up_keeps_its_station_and_its_members() {
     assert!(stdout(&revoked).starts_with(&line), "{}", stderr(&revoked));
 }
 
+#[test]
+fn an_invitation_keeps_its_key_and_its_grant() {
+    const CAROL: &str = "14103adef88df3e8865b99d9297500f48f033b67baa522f4cbb1e1704ac95f5f";
+    let config = NodeConfig::load(Files::of("invitation-v1").path("invitation.json")).unwrap();
+    // This fails unless the grant is for the invitation's key.
+    let (client, _) = config.client().unwrap();
+    assert_eq!(client.id().to_string(), CAROL);
+    assert_eq!(config.group.as_deref(), Some("demo/acme"));
+}
+
+/// Starts the distributor of `demo/acme` on the key store in `folder`. Its clocks stand at `now`.
+fn distributor(files: &Files, folder: &str, now: Now) -> (Distributor, Arc<Mutex<Client>>) {
+    let realm = RealmId::of_name("demo");
+    let config = ClientConfig::new(generate_key().unwrap()).station(None);
+    let config = config.trust(realm, KeyId::new([1; 32])).build().unwrap();
+    let (seed, entropy) = generate_seeds().unwrap();
+    let client = Arc::new(Mutex::new(Client::new(config, seed, entropy, now)));
+    let shared = Arc::clone(&client);
+    let removed = RemovedFile::new(files.path("distributor.key.removed"));
+    removed.create().unwrap();
+    let (distributor, _) = Distributor::start_with_store(
+        ClientRef::new(move |visit| visit(&mut shared.lock().unwrap(), now)),
+        DistributorConfig::new(realm, "acme"),
+        removed,
+        KeyStore::open(files.path(folder)).unwrap(),
+    )
+    .unwrap();
+    (distributor, client)
+}
+
+#[test]
+fn a_key_store_remembers_how_long_it_keeps_its_keys() {
+    let (files, now) = (
+        Files::of("invitation-v1"),
+        Now::new(Instant::ORIGIN, WallMs::new(0)),
+    );
+    let status = distributor(&files, "", now).0.status().unwrap();
+    assert_eq!((status.keys, status.keep_keys.as_secs()), (1, 30 * 86_400));
+}
+
 /// The distributor runs until just after the first key has ended, so it rewrites the second. It
 /// starts over an hour earlier, because it wipes nothing by a time that has not held for that long.
 #[test]
 fn a_key_store_keeps_its_keys_and_their_ends() {
     const FIRST_END: u64 = 1_798_268_424_140;
     const SECOND_KEY: &str = "40656b13d7c0c2e1037a65d082b954e53fea2c1c7d82303f126df3b1d2901fad";
-    let (files, realm) = (Files::of("up-v1"), RealmId::of_name("demo"));
+    let files = Files::of("up-v1");
     let at = |millis| {
         Now::new(
             Instant::from_millis(millis),
@@ -297,18 +340,7 @@ fn a_key_store_keeps_its_keys_and_their_ends() {
         )
     };
     let (now, later) = (at(0), at(70 * 60_000 + 1));
-    let config = ClientConfig::new(generate_key().unwrap()).station(None);
-    let config = config.trust(realm, KeyId::new([1; 32])).build().unwrap();
-    let (seed, entropy) = generate_seeds().unwrap();
-    let client = Arc::new(Mutex::new(Client::new(config, seed, entropy, now)));
-    let shared = Arc::clone(&client);
-    let (distributor, _) = Distributor::start_with_store(
-        ClientRef::new(move |visit| visit(&mut shared.lock().unwrap(), now)),
-        DistributorConfig::new(realm, "acme"),
-        RemovedFile::new(files.path("distributor.key.removed")),
-        KeyStore::open(files.path("data")).unwrap(),
-    )
-    .unwrap();
+    let (distributor, client) = distributor(&files, "data", now);
     assert_eq!(distributor.status().unwrap().keys, 2);
     while client.lock().unwrap().handle_timeout(later) == Turn::More {}
     assert_eq!(distributor.status().unwrap().keys, 1);

@@ -77,7 +77,7 @@ impl Cluster {
         Some((Self { servers, links }, pipeline))
     }
 
-    /// Waits until each of the three streams has a leader, and this many followers that are current.
+    /// Waits until each of the three streams has a leader, and this many current followers.
     fn wait_for_followers(&self, asked: usize, followers: usize) {
         let runtime = tokio::runtime::Runtime::new().unwrap();
         let jetstream = runtime.block_on(self.servers[asked].jetstream());

@@ -84,7 +84,7 @@ impl Renewal {
 
     /// Runs `prepare` and a round after each interval. Without an interval, it returns at once.
     ///
-    /// A sleep of the host or a jump of its clock ends an interval, because records may have lapsed.
+    /// A sleep of the host or a jump of its clock ends an interval, since records may have lapsed.
     pub(crate) async fn repeat(&mut self, mut prepare: impl FnMut()) {
         while let Some(every) = self.lapses.every {
             let (due, (started, wall)) = (Instant::now() + every, self.last_round);

@@ -52,7 +52,7 @@ impl ReportLog {
         self.station.get_or_init(|| Arc::downgrade(station));
     }
 
-    /// Returns whether a former member's refusal is left to the summary, and logs that if it is due.
+    /// Returns whether a former member's refusal is left to the summary, and logs a due summary.
     fn sums_up(&self, node: NodeId) -> bool {
         let mut shut_out = self.shut_out.lock().unwrap_or_else(PoisonError::into_inner);
         if self.names.get(node).is_none() || shut_out.logged.insert(node) {

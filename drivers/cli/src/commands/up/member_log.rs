@@ -70,20 +70,27 @@ impl MemberLog {
             old.is_tombstone() != record.is_tombstone() || is_reissued && !is_renewable
         });
         if is_current && is_new {
-            let (who, end) = (
-                self.names.show(node),
-                format::utc(record.expires_at().as_millis()),
-            );
-            let (code, message) = match (record.is_tombstone(), is_renewable) {
-                (true, _) => ("member_revoked", format!("revoked {who}")),
-                (false, true) => ("member_admitted", format!("admitted {who}")),
-                (false, false) => ("member_admitted", format!("admitted {who} until {end}")),
-            };
-            let fields =
-                json!({ "code": code, "node": node.to_string(), "name": self.names.get(node) });
-            log_event(Level::INFO, message, fields);
+            let end = format::utc(record.expires_at().as_millis());
+            match (record.is_tombstone(), is_renewable) {
+                (false, true) => self.log("admitted", node, ""),
+                (false, false) => self.log("admitted", node, &format!(" until {end}")),
+                (true, _) => {
+                    // The invitation and the revocation fell between two readings of the list.
+                    if !self.known.contains_key(&node) && self.names.get(node).is_some() {
+                        self.log("admitted", node, "");
+                    }
+                    self.log("revoked", node, "");
+                }
+            }
         }
         self.known.insert(node, record);
+    }
+
+    fn log(&self, verb: &str, node: NodeId, detail: &str) {
+        let (code, name) = (format!("member_{verb}"), self.names.get(node));
+        let fields = json!({ "code": code, "node": node.to_string(), "name": name });
+        let who = self.names.show(node);
+        log_event(Level::INFO, format_args!("{verb} {who}{detail}"), fields);
     }
 }
 

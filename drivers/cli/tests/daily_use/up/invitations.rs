@@ -36,7 +36,7 @@ fn the_list_and_the_log_name_each_member() {
         .awaits("admitted guest (");
     assert!(!service.err().contains("admitted alice"));
     publish(&site, "eve", "-m no").exits(4);
-    service.awaits("; node eve (");
+    let service = service.awaits("; node eve (");
 
     let rows = list(&site);
     let rows = rows
@@ -46,6 +46,10 @@ fn the_list_and_the_log_name_each_member() {
         Vec::from_iter(rows),
         [("alice", false), ("eve", true), ("guest", true)]
     );
+    for line in ["invite team brief", "invite team --revoke brief"] {
+        site.start(line).exits(0);
+    }
+    service.awaits("revoked brief (").logged("admitted brief (");
     let text = site.start("invite team --list").exits(0).out();
     assert!(
         text.starts_with(&format!("alice  {}  active   -\n", id("alice"))),
