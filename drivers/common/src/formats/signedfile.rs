@@ -5,8 +5,9 @@
 
 use std::path::Path;
 
-use tidings::WallMs;
-use tidings::grant::Grant;
+use tidings::crypto::Profile;
+use tidings::grant::{Grant, MAX_GRANTS};
+use tidings::{NodeId, WallMs};
 
 use super::{FileError, textfile};
 
@@ -57,6 +58,52 @@ pub fn read_tagged(
         return Err(refuse("it is empty. ask the issuer for a new copy"));
     }
     Ok(objects)
+}
+
+/// Reads the grants that are valid for `node` now. Fails if there are none.
+pub fn read_grants(file: &Path, node: NodeId, now: WallMs) -> Result<Vec<Vec<u8>>, FileError> {
+    let grants = select_grants(&read(file, GRANT)?, node, now, false);
+    grants.map_err(|why| FileError::new(format!("cannot use {}: {why}", file.display())))
+}
+
+/// Returns the grants that are valid for `node` now, or the reason why there are none.
+///
+/// With `may_extend`, an expired grant that is extendable counts too, unless a valid one permits
+/// the same.
+pub(crate) fn select_grants(
+    all: &[Vec<u8>],
+    node: NodeId,
+    now: WallMs,
+    may_extend: bool,
+) -> Result<Vec<Vec<u8>>, String> {
+    let (mut grants, mut expired, mut why) = (Vec::new(), Vec::new(), String::new());
+    for bytes in all {
+        let verified = match may_extend {
+            true => Grant::verify_extended(bytes, Profile::ED25519, now),
+            false => Grant::verify(bytes, Profile::ED25519, now),
+        };
+        match verified.map(|chain| chain.grant) {
+            Ok(Grant { audience, .. }) if audience != node => {
+                why = format!("the grant is for node {audience}. use that node's --key");
+            }
+            Ok(grant) if now < grant.expires_at => grants.push((grant, bytes)),
+            Ok(grant) => expired.push((grant, bytes)),
+            Err(error) => why = error.to_string(),
+        }
+    }
+    for (grant, bytes) in expired.into_iter().rev() {
+        let mut scopes = grants.iter().map(|(own, _)| (own.realm, own.capability));
+        if grants.len() < MAX_GRANTS && scopes.all(|own| own != (grant.realm, grant.capability)) {
+            grants.push((grant, bytes));
+        }
+    }
+    match grants.len() {
+        0 => Err(why),
+        1..=MAX_GRANTS => Ok(grants.into_iter().map(|(_, bytes)| bytes.clone()).collect()),
+        count => Err(format!(
+            "it has {count} valid grants for this node. keep at most {MAX_GRANTS}"
+        )),
+    }
 }
 
 /// Whether `grant` is in the last quarter of its life.
