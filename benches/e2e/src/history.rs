@@ -17,7 +17,7 @@ use crate::client::node::Sender;
 use crate::client::{Publisher, REALM};
 use crate::load::{Load, LoadName};
 use crate::message::{Ledger, payload, percentiles};
-use crate::process::{cpu, peak_memory};
+use crate::process::{cpu, folder_bytes, peak_memory};
 use crate::{Result, report};
 use tidings_faults::commands::Tidings;
 use tidings_faults::party::{Ended, Party, Signal};
@@ -88,7 +88,8 @@ fn measure(commands: &Tidings, count: u64) -> Result<Column> {
         filling,
     );
     add("Station MiB, by quarter of the filling", memory.join(", "));
-    add("Disk, MiB", report::grouped(site.disk_bytes()? >> 20));
+    let disk_bytes = folder_bytes(&site.folder.path().join("data"))?;
+    add("Disk, MiB", report::grouped(disk_bytes >> 20));
 
     site.station.stop(Signal::KILL);
     add("Ready after SIGKILL, ms", millis(site.start_station()?));
@@ -182,11 +183,6 @@ impl<'a> Site<'a> {
 
     fn memory(&self) -> Result<String> {
         Ok(format!("{:.0}", peak_memory(&[self.station.id()])?))
-    }
-
-    fn disk_bytes(&self) -> Result<u64> {
-        let files = fs::read_dir(self.folder.path().join("data"))?;
-        files.map(|file| Ok(file?.metadata()?.len())).sum()
     }
 
     /// Publishes these numbers at full speed. The topics take turns.

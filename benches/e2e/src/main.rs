@@ -5,6 +5,7 @@
 
 mod backbone;
 mod client;
+mod disk;
 mod faults;
 mod history;
 mod job;
@@ -64,6 +65,8 @@ struct Args {
 enum Other {
     /// Fill a kept realm, and measure restarts and replays
     History(history::Args),
+    /// Compare the bytes on disk of a kept realm and of JetStream
+    Disk(disk::Args),
     /// Play everyday faults against each system, and count the lost and repeated lines
     Faults(faults::Args),
     /// Compare a backbone's station without subscribers with the publisher's station
@@ -90,6 +93,7 @@ fn run(args: Args) -> Result<()> {
     let command = || Result::Ok(Programs::new(args.tidings.clone(), None)?.tidings);
     match &args.other {
         Some(Other::History(history)) => return history::run(history, command()?),
+        Some(Other::Disk(disk)) => return disk::run(disk, command()?),
         Some(Other::Faults(faults)) => return faults::run(faults, command()?),
         Some(Other::Backbone(backbone)) => return backbone::run(backbone, command()?),
         Some(Other::Lines(client)) => return faults::run_client(client),

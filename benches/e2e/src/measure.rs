@@ -40,21 +40,30 @@ impl Sample {
 /// Fails unless every subscriber receives every message.
 pub(crate) fn run(system: System, load: Load, programs: &Programs) -> Result<Sample> {
     let mut servers = Servers::new()?;
-    let sample = servers.start(system, programs).and_then(|()| {
-        let job = |role| Job {
-            role,
-            system,
-            load,
-            address: servers.address.clone(),
-            command: programs.tidings.clone(),
-        };
-        let roles = (0..load.subscribers)
-            .map(|_| Role::Subscriber)
-            .chain([Role::Publisher]);
-        let workers = roles.map(|role| Worker::start(&job(role)));
-        transfer(load, &servers.ids(), workers.collect::<Result<_>>()?)
-    });
+    let started = servers.start(system, programs);
+    let sample = started.and_then(|()| carry(system, load, programs, &servers));
     sample.map_err(|error| format!("{error}. the server's log follows\n{}", servers.log()).into())
+}
+
+/// Like [`run`], on servers that have started.
+pub(crate) fn carry(
+    system: System,
+    load: Load,
+    programs: &Programs,
+    servers: &Servers,
+) -> Result<Sample> {
+    let job = |role| Job {
+        role,
+        system,
+        load,
+        address: servers.address.clone(),
+        command: programs.tidings.clone(),
+    };
+    let roles = (0..load.subscribers)
+        .map(|_| Role::Subscriber)
+        .chain([Role::Publisher]);
+    let workers = roles.map(|role| Worker::start(&job(role)));
+    transfer(load, &servers.ids(), workers.collect::<Result<_>>()?)
 }
 
 /// A publisher or subscriber that has connected.

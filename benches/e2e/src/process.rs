@@ -2,11 +2,12 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::Duration;
 
-use rustix::process::{Resource, getrlimit, setrlimit};
+use rustix::process::{Pid, Resource, Signal, getrlimit, kill_process, setrlimit};
 
 use crate::Result;
 
@@ -50,6 +51,13 @@ impl Process {
     pub(crate) fn signal(&mut self) -> Result<()> {
         let input = self.child.stdin.as_mut().expect("the input is piped");
         Ok(input.write_all(b"\n")?)
+    }
+
+    /// Sends SIGTERM, and waits for the end.
+    pub(crate) fn stop(mut self) -> Result<()> {
+        kill_process(Pid::from_child(&self.child), Signal::TERM)?;
+        self.child.wait()?;
+        Ok(())
     }
 }
 
@@ -100,6 +108,19 @@ pub(crate) fn tcp_bytes(processes: &[u32]) -> Result<[f64; 2]> {
                     .map_or(Ok(0.0), |(_, rest)| first_number(rest))?;
             }
         }
+    }
+    Ok(bytes)
+}
+
+/// The size of the files in a folder and below it.
+pub(crate) fn folder_bytes(folder: &Path) -> Result<u64> {
+    let mut bytes = 0;
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        bytes += match entry.metadata()? {
+            found if found.is_dir() => folder_bytes(&entry.path())?,
+            found => found.len(),
+        };
     }
     Ok(bytes)
 }

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use crate::Result;
 use crate::client::REALM;
 use crate::load::System;
-use crate::process::{Process, STARTUP};
+use crate::process::{Process, STARTUP, folder_bytes};
 
 /// The builds of the `tidings` command.
 pub(crate) struct Programs {
@@ -101,6 +101,16 @@ impl Servers {
 
     pub(crate) fn ids(&self) -> Vec<u32> {
         self.processes.iter().map(Process::id).collect()
+    }
+
+    /// Lets the servers end in order.
+    pub(crate) fn stop(&mut self) -> Result<()> {
+        self.processes.drain(..).try_for_each(Process::stop)
+    }
+
+    /// The size of the servers' files.
+    pub(crate) fn disk_bytes(&self) -> Result<u64> {
+        folder_bytes(self.folder.path())
     }
 
     /// What the servers have written to standard error.
