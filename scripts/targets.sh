@@ -1,4 +1,4 @@
-# Shared by .ci/run and the `run` scripts for C, Python, firmware and WebAssembly.
+# Shared by .ci/run and the `run` scripts for C, Python, JavaScript, firmware and WebAssembly.
 # They source this file from the root of the repository.
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
@@ -16,9 +16,11 @@ build_workspace() {
 }
 
 # cross TRIPLE STD_CRATES CARGO_ARGUMENT...: runs cargo for another target. Without a prebuilt
-# standard library for it, Debian's compiler builds STD_CRATES from source.
+# standard library for it, Debian's compiler builds STD_CRATES from source. The Cargo profile is
+# $cross_profile, by default release.
 cross() {
-    local command=(cargo "${@:3}" --locked --release --target "$1" --target-dir "$target/cross")
+    local command=(cargo "${@:3}" --locked --profile "${cross_profile:-release}" --target "$1"
+        --target-dir "$target/cross")
     if [ -d "$(rustc --print target-libdir --target "$1")" ]; then
         "${command[@]}"
         return

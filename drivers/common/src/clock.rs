@@ -1,8 +1,9 @@
 //! The operating system's clocks, as the core takes them.
 
-use std::time::{Duration, Instant as Host};
+use std::time::Duration;
 
 use tidings::{Instant, Now, WallMs};
+use web_time::Instant as Host;
 
 /// Monotonic time since the driver started, and wall time. Dates before 1970 read as 1970.
 ///
@@ -36,7 +37,7 @@ impl Clock {
     reason = "the driver's one place that reads the host's date"
 )]
 fn wall() -> WallMs {
-    let since = std::time::SystemTime::now().duration_since(std::time::SystemTime::UNIX_EPOCH);
+    let since = web_time::SystemTime::now().duration_since(web_time::UNIX_EPOCH);
     let millis = since.map(|since| since.as_millis()).unwrap_or_default();
     WallMs::new(u64::try_from(millis).unwrap_or(u64::MAX))
 }

@@ -19,7 +19,7 @@ mod grants;
 #[cfg(feature = "files")]
 mod group_keys;
 #[cfg(feature = "files")]
-mod key;
+pub(crate) mod key;
 #[cfg(feature = "files")]
 mod key_store;
 #[cfg(feature = "files")]

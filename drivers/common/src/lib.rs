@@ -71,10 +71,10 @@ pub use self::{
     net::link_io::LinkTask,
     net::link_log::LinkLog,
     net::peers::PeerTable,
-    net::tcp,
     net::transport::{
         MAX_READ, ReadResult, Socket, Transport, WriteResult, dial_failure, would_block,
     },
+    net::websocket_address::WebSocketAddress,
     node::calls::{ClientRef, OutgoingCall},
     node::requests,
     node::resolver::ResolverThread,
@@ -82,3 +82,6 @@ pub use self::{
     settings::{NodeParts, StationParts},
     store::store_threads::{StoreMessage, StoreThreads, Stores},
 };
+#[cfg(not(target_family = "wasm"))]
+#[doc(hidden)]
+pub use net::tcp;

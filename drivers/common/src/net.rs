@@ -9,5 +9,7 @@ pub(crate) mod link_io;
 pub(crate) mod link_log;
 pub(crate) mod peers;
 mod ready_queue;
+#[cfg(not(target_family = "wasm"))]
 pub mod tcp;
 pub(crate) mod transport;
+pub(crate) mod websocket_address;

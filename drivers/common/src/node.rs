@@ -13,5 +13,14 @@ pub(crate) mod static_resolver;
 #[cfg(feature = "files")]
 mod steps;
 
+pub use error::link_failure;
 #[cfg(feature = "files")]
 pub use steps::*;
+
+/// The contents of a node's files, for a driver that stores them itself.
+#[cfg(feature = "files")]
+pub mod stored {
+    pub use crate::files::checkpoint_file::{checkpoint_text, parse_checkpoint};
+    pub use crate::files::epoch::{ahead_of, first_epoch, parse_epoch};
+    pub use crate::files::key::parse_key;
+}

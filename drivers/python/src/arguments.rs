@@ -5,7 +5,7 @@ use std::time::Duration;
 use pyo3::prelude::*;
 use pyo3::types::{PyDelta, PyString};
 use tidings::{NodeId, RealmId, Sources};
-use tidings_common::formats::realm;
+use tidings_common::formats::{parse, realm};
 
 use crate::errors::InvalidArgument;
 
@@ -40,14 +40,7 @@ pub(crate) fn sources(value: &Bound<'_, PyAny>) -> PyResult<Sources> {
         let ids = ids.map(|id| node(id?.extract().map_err(|_| invalid())?));
         return Ok(Sources::Nodes(ids.collect::<PyResult<_>>()?));
     };
-    match text.to_str()? {
-        "open" => Ok(Sources::Open),
-        "members" => Ok(Sources::Members),
-        text => match text.strip_prefix("org:") {
-            Some(name) => Ok(Sources::Org(name.to_owned())),
-            None => Err(invalid()),
-        },
-    }
+    parse::named_sources(text.to_str()?).ok_or_else(invalid)
 }
 
 pub(crate) fn node(id: &str) -> PyResult<NodeId> {

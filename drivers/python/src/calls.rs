@@ -1,15 +1,13 @@
 //! Calls and services.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 use tidings::RealmId;
 use tidings::call::{Call, CallError};
-use tidings_common::node::Driver;
-use tidings_common::requests::{NodeHandle, OpenService};
-use tidings_common::{OutgoingCall, timeouts};
+use tidings_common::node::{self as steps, Driver};
+use tidings_common::requests::OpenService;
 use tidings_mio::{IncomingCall, Node};
 
 use crate::errors::{Closed, Failure};
@@ -19,12 +17,7 @@ use crate::step::{Step, until};
 /// The step that sends a request and waits for the reply.
 pub(crate) fn call(node: &Owned<Node>, call: Call) -> PyResult<Step> {
     Step::new(node, |node| async move {
-        let call = OutgoingCall::start(node.client_ref(), &call)?;
-        let reply = until(&node, || {
-            let reply = node.poll_client(|client, _| client.poll_reply(call.id()));
-            reply.or_else(|| node.is_closed().then_some(Err(CallError::Closed)))
-        });
-        Ok(reply.await?)
+        Ok(until(&node, steps::call(&node, &call)?).await?)
     })
 }
 
@@ -32,14 +25,7 @@ pub(crate) fn call(node: &Owned<Node>, call: Call) -> PyResult<Step> {
 pub(crate) fn serve(node: &Owned<Node>, realm: RealmId, procedure: String) -> PyResult<Step> {
     Step::new(node, |node| async move {
         let service = OpenService::start(&node, realm, &procedure)?;
-        let began = Instant::now();
-        let accepted = until(&node, || {
-            let accepted = node.poll_client(|client, _| service.poll_accepted(client));
-            let is_over = node.is_closed() || began.elapsed() >= timeouts::STATION;
-            accepted.or_else(|| is_over.then_some(()))
-        });
-        accepted.await;
-        service.status()?;
+        until(&node, steps::service_accepted(&service)).await?;
         Ok(Service {
             service: Arc::new(Owned::new(service)),
             node: Owned::new(node),
@@ -130,11 +116,7 @@ impl Request {
     fn answer(&self, send: impl FnOnce(IncomingCall) -> Result<(), CallError>) -> PyResult<bool> {
         let text = "the request is answered already; call `reply` or `fail` once";
         let call = self.call.lock()?.take();
-        match send(call.ok_or_else(|| Closed::new_err(text))?) {
-            Ok(()) => Ok(true),
-            // A caller that has given up must not end the loop of a service.
-            Err(CallError::TimedOut | CallError::NoStation | CallError::Closed) => Ok(false),
-            Err(error) => Err(Failure::from(error).into()),
-        }
+        let answered = send(call.ok_or_else(|| Closed::new_err(text))?);
+        Ok(steps::is_answer_sent(answered).map_err(Failure::from)?)
     }
 }

@@ -2,9 +2,9 @@
 
 use pyo3::import_exception;
 use pyo3::prelude::*;
-use tidings::Refusal;
 use tidings::call::CallError as Call;
-use tidings_mio::{NodeError, StartError, WaitError};
+use tidings_common::node::{ErrorKind, call_failure};
+use tidings_mio::{NodeError, StartError};
 
 use crate::notice::Notice;
 
@@ -59,38 +59,21 @@ impl From<tidings_mio::files::FileError> for Failure {
 /// `stations` has the addresses by which a notice names the node's stations.
 pub(crate) fn node_error(error: NodeError, stations: &[String]) -> PyErr {
     let text = error.to_string();
-    match error {
-        NodeError::Refused(Refusal::Closed) | NodeError::Wait(WaitError::Ended) => {
-            Closed::new_err(CLOSED)
-        }
-        NodeError::Refused(Refusal::TooLarge { .. } | Refusal::BadPayload(_))
-        | NodeError::Payload(_) => PayloadError::new_err((text, "payload")),
-        NodeError::Refused(
-            Refusal::BadFilter(_)
-            | Refusal::BadOrg
-            | Refusal::BadTopic(_)
-            | Refusal::NoSources
-            | Refusal::SystemTopic
-            | Refusal::TtlTooLong,
-        )
-        | NodeError::Address(_)
-        | NodeError::BadPosition(_)
-        | NodeError::NoRealm
-        | NodeError::NotResuming
-        | NodeError::Start(StartError::Config(_))
-        | NodeError::UnknownMembers => InvalidArgument::new_err(text),
-        NodeError::Refused(reason) if reason.is_passing() => Unreachable::new_err(text),
-        NodeError::Unreachable(_) | NodeError::Wait(_) => Unreachable::new_err(text),
-        NodeError::Refused(_) | NodeError::StationRefused(_) => Refused::new_err(text),
-        NodeError::Delayed(_) => Delayed::new_err(text),
-        NodeError::File(_) => FileError::new_err(text),
-        NodeError::NotAccepted(failed) => {
+    match (ErrorKind::of(&error), error) {
+        (_, NodeError::NotAccepted(failed)) => {
             let reason = failed.reason.map(|reason| reason.text());
             NotAccepted::new_err((text, failed.refused, failed.unknown, reason))
         }
-        NodeError::PossibleLoss(notice) => {
+        (_, NodeError::PossibleLoss(notice)) => {
             PossibleLoss::new_err((text, Notice::new(&notice, stations)))
         }
+        (ErrorKind::Closed, _) => Closed::new_err(CLOSED),
+        (ErrorKind::Delayed, _) => Delayed::new_err(text),
+        (ErrorKind::File, _) => FileError::new_err(text),
+        (ErrorKind::InvalidArgument, _) => InvalidArgument::new_err(text),
+        (ErrorKind::Payload, _) => PayloadError::new_err((text, "payload")),
+        (ErrorKind::Refused, _) => Refused::new_err(text),
+        (ErrorKind::Unreachable, _) => Unreachable::new_err(text),
         _ => Error::new_err(text),
     }
 }
@@ -98,19 +81,11 @@ pub(crate) fn node_error(error: NodeError, stations: &[String]) -> PyErr {
 impl From<Call> for Failure {
     fn from(error: Call) -> Self {
         let text = error.to_string();
-        let (reason, detail) = match error {
-            Call::AlreadyServed | Call::BadProcedure | Call::BadTimeout | Call::TooLarge => {
-                return Self(InvalidArgument::new_err(text));
-            }
-            Call::Closed => return Self(Closed::new_err(text)),
-            Call::Failed(detail) => ("failed", Some(detail)),
-            Call::NoResponder => ("no_responder", None),
-            Call::Busy => ("busy", None),
-            Call::NoStation => ("no_station", None),
-            Call::PublishRefused(_) | Call::SubscribeRefused(_) => ("refused", None),
-            Call::TimedOut => ("timed_out", None),
-            _ => ("bad_reply", None),
-        };
-        Self(CallError::new_err((text, reason, detail)))
+        Self(match (call_failure(&error), error) {
+            (Err(ErrorKind::Closed), _) => Closed::new_err(text),
+            (Err(_), _) => InvalidArgument::new_err(text),
+            (Ok(reason), Call::Failed(detail)) => CallError::new_err((text, reason, Some(detail))),
+            (Ok(reason), _) => CallError::new_err((text, reason, None::<String>)),
+        })
     }
 }

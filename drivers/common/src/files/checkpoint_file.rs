@@ -90,18 +90,23 @@ impl CheckpointFile {
         if self.checkpoint() == Some(checkpoint) {
             return Ok(());
         }
-        let content = Content {
-            form: FORM.into(),
-            realm: self.realm.to_string(),
-            filter: self.filter.clone(),
-            positions: base16ct::lower::encode_string(checkpoint),
-        };
-        let line = serde_json::to_string(&content).expect("strings can be encoded") + "\n";
+        let line = checkpoint_text(self.realm, &self.filter, checkpoint);
         let replaced = self.file.replace(line.as_bytes());
         replaced.map_err(|error| cannot_save(&self.path, error))?;
         self.checkpoint = Some(checkpoint.to_vec());
         Ok(())
     }
+}
+
+/// The content of a checkpoint file.
+pub fn checkpoint_text(realm: RealmId, filter: &str, checkpoint: &[u8]) -> String {
+    let content = Content {
+        form: FORM.into(),
+        realm: realm.to_string(),
+        filter: filter.to_owned(),
+        positions: base16ct::lower::encode_string(checkpoint),
+    };
+    serde_json::to_string(&content).expect("strings can be encoded") + "\n"
 }
 
 fn read(path: &Path, realm: RealmId, filter: &str) -> Result<Option<Vec<u8>>, String> {
@@ -112,7 +117,15 @@ fn read(path: &Path, realm: RealmId, filter: &str) -> Result<Option<Vec<u8>>, St
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(format!("{error}. check the path and its permissions")),
     }
-    let text = str::from_utf8(&bytes)
+    parse_checkpoint(&bytes, realm, filter).map(Some)
+}
+
+/// Reads the content of a checkpoint file.
+///
+/// # Errors
+/// It is malformed, or belongs to another realm or filter. The message names the next step.
+pub fn parse_checkpoint(bytes: &[u8], realm: RealmId, filter: &str) -> Result<Vec<u8>, String> {
+    let text = str::from_utf8(bytes)
         .ok()
         .filter(|text| !text.contains('\0'));
     let text = text.ok_or_else(|| {
@@ -135,7 +148,7 @@ fn read(path: &Path, realm: RealmId, filter: &str) -> Result<Option<Vec<u8>>, St
         ));
     }
     match base16ct::mixed::decode_vec(saved.positions) {
-        Ok(positions) if !positions.is_empty() => Ok(Some(positions)),
+        Ok(positions) if !positions.is_empty() => Ok(positions),
         _ => Err(malformed()),
     }
 }

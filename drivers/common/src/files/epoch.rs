@@ -183,13 +183,9 @@ impl EpochFile {
 
     /// Opens the file for a starting node and advances it. Without that, two processes that start
     /// together would read the same number and publish under the same epoch.
-    ///
-    /// A snapshot turns back both the file and the clock, so the run also skips a random number of
-    /// epochs. A subscriber would otherwise take its publications for copies of an earlier run's.
     pub(crate) fn claim(path: PathBuf, wall: WallMs) -> Result<Self, EpochFileError> {
         let mut file = Self::open(path)?;
-        let (clock, skipped) = (wall.as_millis().saturating_mul(1000), random::below(SPREAD));
-        let start = |stored: u64| stored.max(clock).saturating_add(skipped).min(LIMIT - 1);
+        let start = first_epoch(wall);
         match file.update(|stored| ahead_of(start(stored))) {
             Ok(stored) => file.kept = Mutex::new(start(stored)),
             // The node can still subscribe.
@@ -236,7 +232,17 @@ impl EpochFile {
     }
 }
 
-fn ahead_of(epoch: u64) -> u64 {
+/// Returns the function from the stored epoch to the one after which a run begins.
+///
+/// A snapshot turns back both the file and the clock, so the run also skips a random number of
+/// epochs. A subscriber would otherwise take its publications for copies of an earlier run's.
+pub fn first_epoch(wall: WallMs) -> impl Fn(u64) -> u64 {
+    let (clock, skipped) = (wall.as_millis().saturating_mul(1000), random::below(SPREAD));
+    move |stored| stored.max(clock).saturating_add(skipped).min(LIMIT - 1)
+}
+
+/// The bound to store for an epoch that a publication needs.
+pub fn ahead_of(epoch: u64) -> u64 {
     epoch.saturating_add(AHEAD).min(LIMIT - 1)
 }
 
@@ -245,11 +251,19 @@ fn read(path: &Path) -> Result<u64, EpochFileError> {
     File::open(path)
         .and_then(|file| file.take(MAX_BYTES).read_to_end(&mut bytes))
         .map_err(|error| StateFileError::Io(error.kind()))?;
+    parse_epoch(&bytes)
+}
+
+/// Reads the content of an epoch file.
+///
+/// # Errors
+/// It holds no epoch.
+pub fn parse_epoch(bytes: &[u8]) -> Result<u64, EpochFileError> {
     if let [0xff, 0xfe, ..] | [0xfe, 0xff, ..] = bytes[..] {
         return Err(EpochFileError::Utf16);
     }
     // A truncated number would be a smaller one, so the line ending is required.
-    String::from_utf8_lossy(&bytes)
+    String::from_utf8_lossy(bytes)
         .trim_start_matches('\u{feff}')
         .strip_suffix('\n')
         .and_then(|line| line.trim().parse().ok())

@@ -55,15 +55,19 @@ pub fn key_text(seed: &[u8; 32]) -> Zeroizing<String> {
 pub fn load_key(file: impl AsRef<Path>) -> Result<SecretKey, FileError> {
     let file = file.as_ref();
     let text = read_secret(file, "key", "keygen", MAX_BYTES)?;
-    let refuse =
-        |why: &str| FileError::new(format!("cannot use key file {}: {why}", file.display()));
-    let digits = text
-        .trim()
-        .strip_prefix(HEAD)
-        .ok_or_else(|| refuse("it is not a tidings key. name the file keygen wrote"))?;
-    let seed = unhex(digits).ok_or_else(|| {
-        refuse("its key is not 64 hex digits. the file was truncated or edited: restore it")
-    })?;
+    parse_key(&text)
+        .map_err(|why| FileError::new(format!("cannot use key file {}: {why}", file.display())))
+}
+
+/// Reads the content of a key file.
+///
+/// # Errors
+/// The reason and the next step.
+pub fn parse_key(text: &str) -> Result<SecretKey, &'static str> {
+    let digits = text.trim().strip_prefix(HEAD);
+    let digits = digits.ok_or("it is not a tidings key. name the file keygen wrote")?;
+    let seed = unhex(digits)
+        .ok_or("its key is not 64 hex digits. the file was truncated or edited: restore it")?;
     Ok(SecretKey::from_seed(*seed))
 }
 

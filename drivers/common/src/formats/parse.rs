@@ -112,6 +112,15 @@ pub fn node_id(text: &str) -> Result<NodeId, String> {
     id.map_err(|_| "a node id is 64 hex digits".to_owned())
 }
 
+/// The sources `open`, `members` or `org:NAME`.
+pub fn named_sources(text: &str) -> Option<tidings::Sources> {
+    match text {
+        "open" => Some(tidings::Sources::Open),
+        "members" => Some(tidings::Sources::Members),
+        _ => Some(tidings::Sources::Org(text.strip_prefix("org:")?.to_owned())),
+    }
+}
+
 /// The id of a realm's or an organisation's key.
 pub fn key_id(text: &str) -> Result<KeyId, String> {
     KeyId::from_hex(text.trim()).map_err(|_| "a key id is 64 hex digits".to_owned())

@@ -76,7 +76,7 @@ impl NodeError {
 }
 
 /// The code of the last failure of a link.
-pub(crate) fn link_failure(link: &LinkStatus) -> Option<&'static str> {
+pub fn link_failure(link: &LinkStatus) -> Option<&'static str> {
     link.dial_failure.or_else(|| Some(link.last_error?.text()))
 }
 

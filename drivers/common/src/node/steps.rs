@@ -3,6 +3,7 @@
 //! A call that waits is a *step*: a closure that returns `None` until it has a result. The driver
 //! repeats it after every change of the node, and at least every [`TICK`].
 
+mod bindings;
 mod grants;
 mod log;
 mod position;
@@ -19,6 +20,7 @@ use std::time::Duration;
 use tidings::{Client, Group, Now, Publish, RealmId, Refused};
 use tidings_tls::TlsFaults;
 
+pub use self::bindings::{ErrorKind, call, call_failure, is_answer_sent, service_accepted};
 use self::grants::Follower;
 pub use self::grants::join_with_grants;
 pub use self::log::{Log, Subject};
@@ -80,7 +82,11 @@ pub struct Context {
 }
 
 impl Context {
-    fn realm_of(&self, topic: &str) -> Result<RealmId, NodeError> {
+    /// The realm of a topic or a filter.
+    ///
+    /// # Errors
+    /// [`NodeError::NoRealm`].
+    pub fn realm_of(&self, topic: &str) -> Result<RealmId, NodeError> {
         let realm = self.realm.or_else(|| RealmId::of_topic(topic));
         realm.ok_or(NodeError::NoRealm)
     }

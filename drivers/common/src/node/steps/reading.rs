@@ -82,6 +82,15 @@ impl Reading {
         let position = node.poll_client(|client, _| client.checkpoint(self.id()));
         position.or(Err(NodeError::NotResuming))
     }
+
+    /// The position of the last commit, for a driver that stores it in no file.
+    ///
+    /// # Errors
+    /// The reader does not resume.
+    pub fn committed(&self, node: &impl Driver) -> Result<Vec<u8>, NodeError> {
+        let position = node.poll_client(|client, _| self.rules.committed(client));
+        position.or(Err(NodeError::NotResuming))
+    }
 }
 
 fn node_error(error: ReadError) -> NodeError {

@@ -1,8 +1,9 @@
 //! The clock of a step that waits.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tidings::reader::PATIENCE;
+use web_time::Instant;
 
 use super::{Driver, Subject};
 use crate::formats::times;

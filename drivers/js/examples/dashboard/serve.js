@@ -1,0 +1,72 @@
+// Serves the dashboard in `site`, beside a private realm and two publishers of sample readings.
+// Usage: node serve.js [PORT]. It runs $TIDINGS, or else the tidings command on the PATH.
+
+import { once } from "node:events";
+import { readdirSync, readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { extname } from "node:path";
+import { text } from "node:stream/consumers";
+
+import { Realm } from "./realm.js";
+import { publishReadings } from "./sensors.js";
+
+const TYPES = new Map([
+  [".css", "text/css"],
+  [".html", "text/html; charset=utf-8"],
+  [".js", "text/javascript"],
+  [".wasm", "application/wasm"],
+]);
+
+/**
+ * The files of a folder, by their paths on the site.
+ * @param {string} prefix
+ * @param {URL} folder
+ * @returns {[string, URL][]}
+ */
+function files(prefix, folder) {
+  const names = readdirSync(folder, { recursive: true, encoding: "utf8" });
+  const served = names.filter((name) => TYPES.has(extname(name)));
+  return served.map((name) => [prefix + name.replaceAll("\\", "/"), new URL(name, folder)]);
+}
+
+const site = new Map([
+  ["/", new URL("site/index.html", import.meta.url)],
+  ...files("/", new URL("site/", import.meta.url)),
+  ...files("/tidings/", new URL(".", import.meta.resolve("tidings"))),
+]);
+
+const server = createServer().listen(Number(process.argv[2] ?? 8400), "127.0.0.1");
+await once(server, "listening");
+const { port } = /** @type {import("node:net").AddressInfo} */ (server.address());
+const origin = `http://127.0.0.1:${port}`;
+
+const realm = await Realm.start(origin);
+for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit());
+await publishReadings(() => realm.invite());
+
+/**
+ * Admits the page with this id. A real site must check the user's login first.
+ * @param {import("node:http").IncomingMessage} request
+ * @returns {Promise<string | undefined>}
+ */
+async function admit(request) {
+  if (request.headers.origin !== origin || request.headers["content-length"] !== "64") return;
+  const id = await text(request);
+  return /^[0-9a-f]{64}$/.test(id) ? realm.invite("--id", id, "--for", "8h") : undefined;
+}
+
+server.on("request", (request, response) => {
+  const file = site.get(request.url ?? "");
+  if (file) {
+    response.setHeader("Content-Type", TYPES.get(extname(file.pathname)) ?? "");
+    response.end(readFileSync(file));
+  } else if (request.method === "POST" && request.url === "/invitation") {
+    admit(request).then(
+      (invitation) => response.writeHead(invitation ? 200 : 403).end(invitation),
+      (error) => response.writeHead(500).end(String(error)),
+    );
+  } else {
+    response.writeHead(404).end();
+  }
+});
+console.log(`open ${origin}/ in a browser. Ctrl-C stops everything.`);

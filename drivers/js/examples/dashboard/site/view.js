@@ -1,0 +1,152 @@
+// The page's elements. Topics and payloads come from other nodes, so they go only into textContent.
+
+import { Series, SPAN_MS } from "./series.js";
+
+const MAX_TOPICS = 48;
+const MAX_PUBLISHERS = 48;
+const MAX_NOTICES = 50;
+const MAX_TEXT = 80;
+const COLOURS = 6;
+const LINK_TEXTS = { up: "Link up", connecting: "Connecting", down: "Link down" };
+
+/** @type {Map<string, {card: HTMLElement, series: Series}>} */
+const topics = new Map();
+/** @type {Map<string, {row: HTMLTableRowElement, count: number}>} */
+const publishers = new Map();
+/** The times in which facts may be missing. @type {[number, number][]} */
+let gaps = [];
+let losses = 0;
+
+/** @param {import("tidings").Link[]} links */
+export function showLinks(links) {
+  const link = links.find(({ state }) => state === "up") ?? links[0];
+  if (!link) return;
+  const badge = find("#link");
+  badge.dataset.state = link.state;
+  badge.textContent = LINK_TEXTS[link.state] + (link.reason ? `: ${link.reason}` : "");
+}
+
+/** @param {import("tidings").Fact} fact */
+export function showFact(fact) {
+  const colour = countPublisher(fact);
+  const topic = topics.get(fact.topic) ?? addTopic(fact.topic);
+  // A late fact is older than the one that the card shows.
+  if (!topic || fact.late) return;
+  const { value, unit } = reading(fact.payload);
+  if (typeof value === "number") topic.series.add(fact.publishedAt.getTime(), value);
+  topic.card.dataset.colour = colour;
+  find("output", topic.card).textContent = String(value).slice(0, MAX_TEXT);
+  find(".unit", topic.card).textContent = unit.slice(0, MAX_TEXT);
+  const seal = fact.sealed ? "sealed" : "not sealed";
+  find(".source", topic.card).textContent =
+    `${fact.publisher.slice(0, 8)} · ${seal} · #${fact.seq}`;
+}
+
+/** @param {import("tidings").Notice} notice */
+export function showNotice(notice) {
+  const item = document.createElement("li");
+  item.classList.toggle("loss", notice.isLoss);
+  item.append(element("time", clock(new Date())), element("b", notice.notice));
+  item.append(element("span", notice.text));
+  find("#notices").prepend(item);
+  find("#notices").children[MAX_NOTICES]?.remove();
+  if (notice.notice === "subscription_refused") showFailure(`No more facts arrive: ${notice.text}`);
+  if (notice.notice === "resumed") find("#failure").hidden = true;
+  if (!notice.isLoss) return;
+  losses += 1;
+  find("#losses").dataset.state = "down";
+  find("#losses").textContent = `${losses} possible ${losses === 1 ? "loss" : "losses"}`;
+  const to = notice.to?.getTime() ?? Date.now();
+  gaps.push([notice.from?.getTime() ?? to - 500, to]);
+}
+
+/** @param {string} text */
+export function showFailure(text) {
+  find("#failure").textContent = text;
+  find("#failure").hidden = false;
+}
+
+/**
+ * A sample reading has a value and a unit. Any other payload is shown as it is.
+ * @param {import("tidings").Payload} payload
+ * @returns {{value: number | string, unit: string}}
+ */
+function reading(payload) {
+  const { value, unit } = /** @type {{value?: unknown, unit?: unknown}} */ (payload ?? {});
+  if (typeof value === "number") return { value, unit: typeof unit === "string" ? unit : "" };
+  if (typeof payload === "number" || typeof payload === "string")
+    return { value: payload, unit: "" };
+  /** @type {(key: string, part: unknown) => unknown} */
+  const plain = (_, part) =>
+    typeof part === "bigint" ? String(part) : part instanceof Map ? [...part] : part;
+  return { value: JSON.stringify(payload, plain), unit: "" };
+}
+
+/** @param {string} name */
+function addTopic(name) {
+  if (topics.size >= MAX_TOPICS) return showFailure(`Only ${MAX_TOPICS} topics are shown.`);
+  const template = /** @type {HTMLTemplateElement} */ (find("#topic"));
+  const card = /** @type {HTMLElement} */ (find("article", template.content).cloneNode(true));
+  find("h2", card).textContent = name.replace("demo/acme/", "");
+  const topic = { card, series: new Series() };
+  topics.set(name, topic);
+  const sorted = [...topics].sort(([one], [other]) => one.localeCompare(other));
+  find("#topics").replaceChildren(...sorted.map(([, { card }]) => card));
+  return topic;
+}
+
+/**
+ * Returns the publisher's colour.
+ * @param {import("tidings").Fact} fact
+ */
+function countPublisher({ publisher, publishedAt }) {
+  let known = publishers.get(publisher);
+  if (!known && publishers.size >= MAX_PUBLISHERS) {
+    showFailure(`Only ${MAX_PUBLISHERS} publishers are listed.`);
+    return "";
+  }
+  if (!known) {
+    known = { row: document.createElement("tr"), count: 0 };
+    known.row.title = publisher;
+    known.row.dataset.colour = String(publishers.size % COLOURS);
+    publishers.set(publisher, known);
+    find("#publishers").append(known.row);
+  }
+  known.count += 1;
+  const texts = [`${publisher.slice(0, 16)}…`, String(known.count), clock(publishedAt)];
+  known.row.replaceChildren(...texts.map((text) => element("td", text)));
+  return known.row.dataset.colour;
+}
+
+function draw() {
+  const now = Date.now();
+  gaps = gaps.filter(([, to]) => to > now - SPAN_MS).slice(-MAX_NOTICES);
+  for (const { card, series } of topics.values()) {
+    const plot = series.plot(now, gaps);
+    find(".line", card).setAttribute("d", plot.line);
+    find(".gaps", card).setAttribute("d", plot.gaps);
+    find(".range", card).textContent = plot.range;
+  }
+}
+setInterval(draw, 200);
+
+/**
+ * @param {string} selector
+ * @param {ParentNode} parent
+ */
+function find(selector, parent = document) {
+  return /** @type {HTMLElement} */ (parent.querySelector(selector));
+}
+
+/**
+ * @param {string} tag
+ * @param {string} text
+ */
+function element(tag, text) {
+  return Object.assign(document.createElement(tag), { textContent: text });
+}
+
+/** @param {Date} time */
+function clock(time) {
+  return time.toLocaleTimeString("en-GB");
+}

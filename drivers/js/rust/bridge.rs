@@ -1,0 +1,54 @@
+//! What the module imports from `src/bridge.ts`. None of these functions throws.
+
+use js_sys::Array;
+use wasm_bindgen::prelude::*;
+
+#[wasm_bindgen(raw_module = "./bridge.js")]
+extern "C" {
+    #[wasm_bindgen(js_name = newFact)]
+    pub(crate) fn new_fact(
+        topic: &JsValue,
+        payload: JsValue,
+        cbor: &[u8],
+        publisher: &JsValue,
+        epoch: Option<f64>,
+        seq: f64,
+        published_at: f64,
+        flags: u8,
+    ) -> JsValue;
+
+    /// `line` is that of `tidings sub --json`.
+    #[wasm_bindgen(js_name = newNotice)]
+    pub(crate) fn new_notice(line: &str, text: &str, is_loss: bool) -> JsValue;
+
+    /// `items` alternates between keys and values.
+    #[wasm_bindgen(js_name = newMap)]
+    pub(crate) fn new_map(items: Array) -> JsValue;
+
+    /// `details` alternates between names and values.
+    #[wasm_bindgen(js_name = newError)]
+    pub(crate) fn new_error(code: &str, message: &str, details: Array) -> JsValue;
+
+    pub(crate) fn warn(text: &str);
+}
+
+#[wasm_bindgen]
+extern "C" {
+    /// The sockets of a node, by the index of their station. No method throws.
+    #[wasm_bindgen(typescript_type = "import(\"./bridge.js\").Sockets")]
+    pub type Sockets;
+
+    #[wasm_bindgen(method)]
+    pub(crate) fn dial(this: &Sockets, station: usize);
+
+    /// `bytes` is valid only during the call.
+    #[wasm_bindgen(method)]
+    pub(crate) fn write(this: &Sockets, station: usize, bytes: &[u8]);
+
+    #[wasm_bindgen(method, js_name = hangUp)]
+    pub(crate) fn hang_up(this: &Sockets, station: usize);
+
+    /// The bytes that the socket has accepted and not yet sent.
+    #[wasm_bindgen(method)]
+    pub(crate) fn backlog(this: &Sockets, station: usize) -> usize;
+}

@@ -1,0 +1,86 @@
+//! Calls and services.
+
+use js_sys::Uint8Array;
+use tidings::call::{Call, CallError};
+use tidings_common::IncomingCall;
+use tidings_common::formats::{parse, realm};
+use tidings_common::node::{self as steps, Driver as _};
+use tidings_common::requests::OpenService;
+use wasm_bindgen::prelude::*;
+
+use crate::driver::Driver;
+use crate::errors::Failure;
+use crate::node::{Node, duration};
+use crate::step::{Step, until};
+
+/// The step that sends a request and waits for the reply.
+#[wasm_bindgen]
+pub fn call(
+    node: &Node,
+    realm: &str,
+    target: &str,
+    procedure: &str,
+    body: Vec<u8>,
+    timeout: Option<f64>,
+) -> Result<Step, Failure> {
+    let realm = realm::parse(realm).map_err(Failure::invalid)?;
+    let target = parse::node_id(target).map_err(Failure::invalid)?;
+    let (node, mut call) = (node.0.clone(), Call::new(realm, target, procedure, body));
+    if let Some(millis) = timeout {
+        call = call.timeout(duration(millis));
+    }
+    Ok(Step::new(async move {
+        let reply = until(steps::call(&node, &call)?).await?;
+        Ok(Uint8Array::from(&reply[..]).into())
+    }))
+}
+
+/// Freeing it ends the service.
+#[wasm_bindgen]
+pub struct Service(OpenService<Driver>);
+
+#[wasm_bindgen]
+impl Service {
+    /// The step whose result is a service that a station has accepted.
+    pub fn start(node: &Node, realm: &str, procedure: &str) -> Result<Step, Failure> {
+        let realm = realm::parse(realm).map_err(Failure::invalid)?;
+        let service = OpenService::start(&node.0, realm, procedure)?;
+        Ok(Step::new(async move {
+            until(steps::service_accepted(&service)).await?;
+            Ok(Self(service).into())
+        }))
+    }
+
+    pub fn take(&self) -> Option<Request> {
+        let node = self.0.node();
+        let request = node.lock_client(|client| self.0.poll_request(client))?;
+        Some(Request(self.0.incoming(request)))
+    }
+}
+
+/// Freeing it unanswered fails the call.
+#[wasm_bindgen]
+pub struct Request(IncomingCall);
+
+#[wasm_bindgen]
+impl Request {
+    pub fn caller(&self) -> String {
+        self.0.caller().to_string()
+    }
+
+    pub fn body(&self) -> Vec<u8> {
+        self.0.body().to_vec()
+    }
+
+    pub fn reply(self, body: &[u8]) -> Result<bool, Failure> {
+        is_sent(self.0.reply(body))
+    }
+
+    pub fn fail(self, text: &str) -> Result<bool, Failure> {
+        is_sent(self.0.fail(text))
+    }
+}
+
+fn is_sent(answered: Result<(), CallError>) -> Result<bool, Failure> {
+    Ok(steps::is_answer_sent(answered)?)
+}

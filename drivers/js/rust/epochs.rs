@@ -1,0 +1,48 @@
+//! The epochs of a stored key. `src/key.ts` reads and writes them, under a lock.
+
+use tidings::{Client, WallMs};
+use tidings_common::EpochFileError;
+use tidings_common::node::stored::{ahead_of, first_epoch, parse_epoch};
+
+#[derive(Debug, Default)]
+pub(crate) struct Epochs {
+    /// The epoch that a publication waits for.
+    wanted: Option<u64>,
+    /// The last bound that went to the store.
+    reserved: Option<u64>,
+}
+
+impl Epochs {
+    pub(crate) fn want(&mut self, epoch: u64) {
+        self.wanted = Some(epoch);
+    }
+
+    pub(crate) fn is_wanted(&self) -> bool {
+        self.wanted.is_some()
+    }
+
+    /// Returns the text that must replace `stored`. The client skips the epochs of other runs.
+    pub(crate) fn reserve(
+        &mut self,
+        client: &mut Client,
+        wall: WallMs,
+        stored: &str,
+    ) -> Result<String, EpochFileError> {
+        let stored = parse_epoch(stored.as_bytes())?;
+        let mut needed = self.wanted.unwrap_or_default();
+        if self.reserved != Some(stored) {
+            let first = first_epoch(wall)(stored);
+            client.skip_epochs(first);
+            needed = needed.max(first);
+        }
+        let upto = ahead_of(needed).max(stored);
+        self.reserved = Some(upto);
+        Ok(format!("{upto}\n"))
+    }
+
+    /// The store has the last reservation.
+    pub(crate) fn confirm(&mut self, client: &mut Client) {
+        self.wanted = None;
+        client.epochs_kept(self.reserved.unwrap_or_default());
+    }
+}

@@ -1,0 +1,25 @@
+//! The WebAssembly module of the npm package `tidings`.
+//!
+//! It runs the core's pump, and the steps of `tidings_common::node`. The TypeScript in `src` owns the
+//! sockets and the timers, and polls the steps.
+
+#![cfg(feature = "bindings")]
+#![allow(
+    missing_debug_implementations,
+    unnameable_types,
+    unreachable_pub,
+    reason = "wasm-bindgen exports only `pub` items, and no Rust program uses them"
+)]
+
+mod bridge;
+mod calls;
+mod driver;
+mod epochs;
+mod errors;
+mod key;
+mod links;
+mod node;
+mod payload;
+mod reader;
+mod step;
+mod target;

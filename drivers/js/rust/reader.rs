@@ -1,0 +1,190 @@
+//! Readers. `tidings_common::node` has their steps, and `src/position.ts` stores their positions.
+
+use std::fmt::Display;
+
+use js_sys::{Array, Uint8Array};
+use tidings::{Delivery, Item, NodeId, Notice, Sources, Start, WallMs};
+use tidings_common::formats::parse;
+use tidings_common::node::{Driver as _, Reading, stored};
+use tidings_common::requests::{NodeHandle, SubscriptionReader};
+use tidings_common::{NodeError, Read};
+use wasm_bindgen::prelude::*;
+
+use crate::bridge::{new_fact, new_notice};
+use crate::driver::Driver;
+use crate::errors::Failure;
+use crate::node::Node;
+use crate::payload::Value;
+use crate::step::{Step, until};
+
+/// Freeing it unsubscribes.
+#[wasm_bindgen]
+pub struct Reader {
+    node: Driver,
+    reading: Reading,
+    topic: LastText<String>,
+    publisher: LastText<NodeId>,
+}
+
+/// A value of the last fact, and its string. Most facts repeat it, and a new string is costly.
+struct LastText<T>(Option<T>, JsValue);
+
+impl<T: Display> LastText<T> {
+    fn new() -> Self {
+        Self(None, JsValue::UNDEFINED)
+    }
+
+    fn of<V: ToOwned<Owned = T> + ?Sized>(&mut self, value: &V) -> &JsValue
+    where
+        T: PartialEq<V>,
+    {
+        if self.0.as_ref().is_none_or(|last| last != value) {
+            self.1 = self.0.insert(value.to_owned()).to_string().into();
+        }
+        &self.1
+    }
+}
+
+#[wasm_bindgen]
+impl Reader {
+    /// The step whose result is a reader that a station has accepted.
+    ///
+    /// `since` is `"start"`, `"last"` or Unix milliseconds. `position` is `null` in the first run
+    /// of a reader that resumes.
+    pub fn start(
+        node: &Node,
+        filter: &str,
+        from: JsValue,
+        since: JsValue,
+        until_now: bool,
+        position: JsValue,
+    ) -> Result<Step, Failure> {
+        let mut read = Read::new(&node.0, filter, sources(&from)?);
+        read = match (since.as_f64(), since.as_string().as_deref()) {
+            (Some(millis), _) => read.since(Start::Time(WallMs::new(millis as u64))),
+            (_, Some("start")) => read.since(Start::Oldest),
+            (_, Some("last")) => read.last(),
+            _ => read,
+        };
+        if !position.is_undefined() {
+            read = read.resume_from(position.dyn_ref().map(Uint8Array::to_vec).as_deref());
+        }
+        let starting = if until_now { read.until_now() } else { read }.subscribe()?;
+        let (node, reading) = (starting.node, starting.reading);
+        node.lock().pump.hold_items(reading.id(), true);
+        let mut reader = Self {
+            node,
+            reading,
+            topic: LastText::new(),
+            publisher: LastText::new(),
+        };
+        Ok(Step::new(async move {
+            until(reader.reading.accepted(&reader.node, None)).await?;
+            Ok(reader.into())
+        }))
+    }
+
+    /// Takes the next item. Returns `undefined` if there is none yet, and `null` at the end.
+    pub fn take(&mut self, facts_only: bool) -> Result<JsValue, Failure> {
+        loop {
+            let Some(next) = self.node.lock_client(|client| self.reading.poll(client)) else {
+                return Ok(JsValue::UNDEFINED);
+            };
+            let stations = self.node.stations();
+            let item = match next? {
+                None => return Ok(JsValue::NULL),
+                Some(Item::Notice(found)) if !facts_only => return Ok(notice(&found, stations)),
+                Some(item) => self.reading.fact(item),
+            };
+            if let Some(delivery) = item.map_err(|error| Failure::of(error, stations))? {
+                return self.fact(&delivery);
+            }
+        }
+    }
+
+    pub fn commit(&self) -> Result<(), Failure> {
+        Ok(self.reading.commit(&self.node)?)
+    }
+
+    /// Commits, and returns the position.
+    pub fn position(&self) -> Result<Vec<u8>, Failure> {
+        Ok(self.reading.position(&self.node)?)
+    }
+
+    /// The position of the last commit, as the content of a position file.
+    pub fn committed(&self, filter: &str) -> Result<String, Failure> {
+        let realm = self.node.context().realm_of(filter)?;
+        let position = self.reading.committed(&self.node)?;
+        Ok(stored::checkpoint_text(realm, filter, &position))
+    }
+
+    /// The position in `text`, which is the store's entry `name`.
+    #[wasm_bindgen(js_name = storedPosition)]
+    pub fn stored_position(
+        node: &Node,
+        filter: &str,
+        name: &str,
+        text: &str,
+    ) -> Result<Vec<u8>, Failure> {
+        let realm = node.0.context().realm_of(filter)?;
+        let position = stored::parse_checkpoint(text.as_bytes(), realm, filter);
+        position.map_err(|why| Failure::stored(name, why))
+    }
+}
+
+impl Reader {
+    fn fact(&mut self, fact: &Delivery) -> Result<JsValue, Failure> {
+        let Value(payload) = fact.decode().map_err(NodeError::Payload)?;
+        let flags = [fact.late(), fact.historic(), fact.sealed(), fact.anycast()];
+        Ok(new_fact(
+            self.topic.of(fact.topic()),
+            payload,
+            fact.payload(),
+            self.publisher.of(&fact.publisher()),
+            fact.epoch().map(|epoch| epoch as f64),
+            fact.seq() as f64,
+            fact.published_at().as_millis() as f64,
+            flags
+                .into_iter()
+                .rev()
+                .fold(0, |bits, flag| bits << 1 | u8::from(flag)),
+        ))
+    }
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        let id = self.reading.id();
+        self.node.lock().pump.hold_items(id, false);
+        let rest = SubscriptionReader::new(id);
+        self.node.with_client(|client, now| rest.close(client, now));
+    }
+}
+
+fn sources(value: &JsValue) -> Result<Sources, Failure> {
+    let invalid = || {
+        Failure::invalid(r#"sources must be "open", "members", "org:NAME" or an array of node ids"#)
+    };
+    if let Some(ids) = value.dyn_ref::<Array>() {
+        let id = |id: JsValue| {
+            parse::node_id(&id.as_string().ok_or_else(invalid)?).map_err(Failure::invalid)
+        };
+        return Ok(Sources::Nodes(
+            ids.iter().map(id).collect::<Result<_, _>>()?,
+        ));
+    }
+    let text = value.as_string();
+    text.as_deref()
+        .and_then(parse::named_sources)
+        .ok_or_else(invalid)
+}
+
+pub(crate) fn notice(notice: &Notice, stations: &[String]) -> JsValue {
+    let mut line = Vec::new();
+    tidings_json::write_notice(&mut line, notice, stations);
+    new_notice(
+        &String::from_utf8_lossy(&line),
+        &notice.to_string(),
+        notice.is_loss(),
+    )
+}

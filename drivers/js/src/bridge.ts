@@ -1,0 +1,65 @@
+/** What the WebAssembly module imports. `rust/bridge.rs` declares it. Nothing here may throw. */
+
+import { TidingsError, type ErrorCode } from "./errors.js";
+import { Cbor, type Fact, type Notice, type Payload } from "./items.js";
+
+export { warn } from "./errors.js";
+export type { Sockets } from "./sockets.js";
+
+/** The last time that a `Date` can hold. */
+const LAST_DATE = 8.64e15;
+
+// The bytes of a fact are views of the module's memory, and valid only during the call.
+export function newFact(
+  topic: string,
+  payload: Payload,
+  cbor: Uint8Array,
+  publisher: string,
+  epoch: number | undefined,
+  seq: number,
+  publishedAt: number,
+  flags: number,
+): Fact {
+  return {
+    topic,
+    payload,
+    cbor: new Cbor(cbor),
+    publisher,
+    epoch,
+    seq,
+    publishedAt: date(publishedAt),
+    late: (flags & 1) !== 0,
+    historic: (flags & 2) !== 0,
+    sealed: (flags & 4) !== 0,
+    anycast: (flags & 8) !== 0,
+  };
+}
+
+export function newNotice(line: string, text: string, isLoss: boolean): Notice {
+  const fields = Object.entries(JSON.parse(line) as object).map(([name, value]): unknown[] => [
+    name.replace(/_(.)/g, (_, letter: string) => letter.toUpperCase()),
+    name === "from" || name === "to" ? date(value as number) : value,
+  ]);
+  return { ...(Object.fromEntries(fields) as Notice), isLoss, text };
+}
+
+export function newMap(items: unknown[]): unknown {
+  const entries = pairs(items);
+  // Unlike an assignment, `fromEntries` makes `__proto__` an own property.
+  const hasTextKeys = entries.every(([key]) => typeof key === "string");
+  return hasTextKeys ? Object.fromEntries(entries) : new Map(entries);
+}
+
+export function newError(code: ErrorCode, message: string, details: unknown[]): TidingsError {
+  return new TidingsError(code, message, Object.fromEntries(pairs(details)) as object);
+}
+
+function pairs(items: unknown[]): [unknown, unknown][] {
+  const entries: [unknown, unknown][] = [];
+  for (let at = 0; at < items.length; at += 2) entries.push([items[at], items[at + 1]]);
+  return entries;
+}
+
+function date(millis: number): Date {
+  return new Date(Math.min(millis, LAST_DATE));
+}

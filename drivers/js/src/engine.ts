@@ -1,0 +1,152 @@
+/** Gives a node its turns: after a call, on a socket's event, at its deadline, and on page events. */
+
+import { closed, messageOf, TidingsError } from "./errors.js";
+import { NextTask, onPageEvents } from "./host.js";
+import * as native from "./native.js";
+import { Sockets, type SocketEvent } from "./sockets.js";
+import type { Link, WebSocketConstructor } from "./types.js";
+import { Waiters, type Attempt } from "./waiters.js";
+
+/** A loop over ready items lets the event loop run this often, so that the links stay up. */
+const YIELD_MS = 20;
+
+export class Engine {
+  #node: native.Node | undefined;
+  /** Why `#node` is gone. */
+  #end: () => TidingsError = () => closed("node");
+  readonly #stations: string[];
+  readonly #sockets: Sockets;
+  readonly #waiters = new Waiters();
+  readonly #nextTask: NextTask;
+  readonly #stopPageEvents: () => void;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #timerAt = Infinity;
+  /** When the next turn was requested. */
+  #requestedAt: number | undefined;
+  /** The number of waiting steps. They have timeouts, which only a poll notices. */
+  #steps = 0;
+  /** Runs after each turn. */
+  onTurn: (() => void) | undefined;
+
+  /** Takes over `node`. */
+  constructor(node: native.Node, target: native.Target, WebSocket?: WebSocketConstructor) {
+    this.#stations = target.addresses();
+    this.#sockets = new Sockets(target.urls(), WebSocket, (station, event) => {
+      this.#turn({ station, event });
+    });
+    this.#node = node;
+    this.#nextTask = new NextTask(() => {
+      this.#requestedAt = undefined;
+      this.#turn();
+    });
+    this.#stopPageEvents = onPageEvents(() => this.#turn());
+  }
+
+  get node(): native.Node {
+    if (!this.#node) throw this.#end();
+    return this.#node;
+  }
+
+  get isRunning(): boolean {
+    return this.#node !== undefined;
+  }
+
+  links(): Link[] {
+    const states = this.#node?.links() as [Link["state"], string | undefined][] | undefined;
+    return this.#stations.map((station, index) => {
+      const [state, reason] = states?.[index] ?? ["down", "closed"];
+      return reason === undefined ? { station, state } : { station, state, reason };
+    });
+  }
+
+  /** Requests a turn in a later task, so that the publications of this one form a batch. */
+  wake(): void {
+    if (this.#requestedAt !== undefined || !this.#node) return;
+    this.#requestedAt = performance.now();
+    this.#nextTask.request();
+  }
+
+  /** Whether a call must wait for the next turn, although it might have a result. */
+  get mustYield(): boolean {
+    return this.#requestedAt !== undefined && performance.now() - this.#requestedAt > YIELD_MS;
+  }
+
+  /** Calls `attempt` now and after every turn, until it has a result. */
+  until<T>(attempt: Attempt<T>, signal?: AbortSignal): T | Promise<T> {
+    signal?.throwIfAborted();
+    const result = this.mustYield ? undefined : attempt();
+    if (result === undefined && !this.#node) throw this.#end();
+    this.wake();
+    return result === undefined ? this.#waiters.add(attempt, signal) : result;
+  }
+
+  /** Polls a step until it has a result, and frees it. `prepare` runs before each poll. */
+  async run<T>(step: native.Step, signal?: AbortSignal, prepare?: () => void): Promise<T> {
+    this.#steps += 1;
+    try {
+      return await this.until(() => (prepare?.(), step.poll() as T | undefined), signal);
+    } finally {
+      this.#steps -= 1;
+      step.free();
+    }
+  }
+
+  /** Settles every publication and closes the links. That takes up to a second. */
+  async close(): Promise<void> {
+    this.#node?.close();
+    this.#turn();
+    await this.until(() => (this.#node ? undefined : null));
+  }
+
+  #turn(input?: { station: number; event: SocketEvent }): void {
+    const node = this.#node;
+    if (!node) return;
+    let wait: number | undefined;
+    try {
+      if (input) deliver(node, input.station, input.event);
+      wait = node.turn(this.#sockets);
+    } catch (error) {
+      const message = `the node has failed (${messageOf(error)}); report this, and open a new one`;
+      this.#end = () => new TidingsError("internal", message, {}, error);
+      return this.#stop();
+    }
+    if (wait === undefined) {
+      this.#stop();
+      return node.free();
+    }
+    // A call that has ended may have given credit or have published.
+    if (this.#waiters.retry()) this.wake();
+    this.#setTimer(this.#steps > 0 ? Math.min(wait, native.tickMs()) : wait);
+    this.onTurn?.();
+  }
+
+  /** An earlier timer stays, because an extra turn costs less than a new timer in every turn. */
+  #setTimer(wait: number): void {
+    const at = performance.now() + wait;
+    if (at >= this.#timerAt - 1) return;
+    clearTimeout(this.#timer);
+    this.#timerAt = at;
+    this.#timer = setTimeout(() => {
+      this.#timerAt = Infinity;
+      this.#turn();
+    }, Math.ceil(wait));
+  }
+
+  #stop(): void {
+    this.#node = undefined;
+    clearTimeout(this.#timer);
+    this.#requestedAt = undefined;
+    this.#nextTask.close();
+    this.#stopPageEvents();
+    this.#sockets.hangUpAll();
+    this.#waiters.retry();
+    this.#waiters.rejectAll(this.#end());
+    this.onTurn?.();
+  }
+}
+
+function deliver(node: native.Node, station: number, event: SocketEvent): void {
+  if (event.kind === "received") node.received(station, event.bytes);
+  else if (event.kind === "opened") node.opened(station);
+  else node.ended(station, event.reason);
+}

@@ -1,0 +1,211 @@
+/// <reference lib="esnext.disposable" preserve="true" />
+
+import { bytes, checkOptions, flag, millis, text } from "./arguments.js";
+import type { Engine } from "./engine.js";
+import { closed } from "./errors.js";
+import { Cbor } from "./items.js";
+import type { StoredKey } from "./key.js";
+import * as native from "./native.js";
+import { Outbox } from "./outbox.js";
+import { Parts } from "./parts.js";
+import { encodable } from "./payload.js";
+import { Reader, type ReadOptions } from "./reader.js";
+import { Service } from "./service.js";
+import type { Store } from "./store.js";
+import type { Abortable, Link } from "./types.js";
+
+/** A longer timer would fire at once. */
+const MAX_TIMER_MS = 2 ** 31 - 1;
+
+export interface SendOptions extends Abortable {
+  /** Delivers the publication to one subscriber only. */
+  anycast?: boolean | undefined;
+  /** How long the publication stays valid, in milliseconds. At most an hour. */
+  ttl?: number | undefined;
+}
+
+export interface CallOptions extends Abortable {
+  /** How long to wait for the reply, in milliseconds. */
+  timeout?: number | undefined;
+}
+
+export interface CloseOptions {
+  /** How long to wait for outcomes, in milliseconds. Default: a minute. */
+  timeout?: number | undefined;
+}
+
+/** A station's acceptance. */
+export interface Accepted {
+  /** `false` if nobody had subscribed, and the station does not keep the realm. */
+  readonly routed: boolean;
+  /** The highest number of matching subscriptions at any one station. */
+  readonly subscribers: number;
+}
+
+/** A running node, from `open`. Under Node, it keeps the process alive until {@link close}. */
+export class Node implements AsyncDisposable {
+  /** The node's id, as 64 hex digits. */
+  readonly id: string;
+  readonly #engine: Engine;
+  readonly #store: Store;
+  readonly #key: StoredKey | undefined;
+  readonly #outbox: Outbox;
+  readonly #parts = new Parts();
+  /** The number of `send` calls without an outcome. */
+  #sending = 0;
+  #closing: Promise<void> | undefined;
+
+  /** @internal */
+  constructor(engine: Engine, store: Store, key: StoredKey | undefined) {
+    this.id = engine.node.id();
+    this.#engine = engine;
+    this.#store = store;
+    this.#key = key;
+    this.#outbox = new Outbox(engine, key);
+  }
+
+  /** The state of the link to each station. */
+  get links(): Link[] {
+    return this.#engine.links();
+  }
+
+  /**
+   * Publishes a value, and waits until a station has accepted it. It waits out an absent station.
+   *
+   * It rejects with `not_accepted` if the publication was refused or its outcome is unknown. After
+   * any other error, nothing was sent. An aborted call may have sent.
+   */
+  async send(topic: string, payload: unknown, options: SendOptions = {}): Promise<Accepted> {
+    const offered = this.#offer(topic, payload, options, false);
+    this.#sending += 1;
+    try {
+      const outcome = (await offered) as native.Step;
+      const subscribers = await this.#engine.run<number | null>(outcome, options.signal);
+      return { routed: subscribers !== null, subscribers: subscribers ?? 0 };
+    } finally {
+      this.#sending -= 1;
+      if (this.#closing) this.#engine.wake();
+    }
+  }
+
+  /**
+   * Like {@link send}, but waits only for room, so that publications share signatures and frames.
+   * {@link flush} or {@link close} reports the outcomes. After an error, nothing was sent.
+   */
+  async submit(topic: string, payload: unknown, options: SendOptions = {}): Promise<void> {
+    await this.#offer(topic, payload, options, true);
+  }
+
+  /** Waits for the outcome of everything submitted so far. Each failure is reported once. */
+  async flush(options: Abortable = {}): Promise<void> {
+    checkOptions(options, ["signal"]);
+    this.#checkOpen();
+    await this.#flush(options.signal);
+  }
+
+  /** Returns a reader once a station has accepted it. */
+  async read(filter: string, options: ReadOptions): Promise<Reader> {
+    this.#checkOpen();
+    return Reader.start(
+      this.#engine,
+      this.#parts,
+      this.#store,
+      text("the filter", filter),
+      options,
+    );
+  }
+
+  /** Sends an encrypted request to the node with the id `target`, and returns the reply. */
+  async call(
+    realm: string,
+    target: string,
+    procedure: string,
+    body: Uint8Array = new Uint8Array(),
+    options: CallOptions = {},
+  ): Promise<Uint8Array> {
+    checkOptions(options, ["timeout", "signal"]);
+    this.#checkOpen();
+    const step = native.call(
+      this.#engine.node,
+      text("the realm", realm),
+      text("the target", target),
+      text("the procedure", procedure),
+      bytes("the body", body),
+      millis("timeout", options.timeout),
+    );
+    return this.#engine.run(step, options.signal);
+  }
+
+  /** Offers a procedure, and returns once a station passes its calls on. The signal closes it. */
+  async serve(realm: string, procedure: string, options: Abortable = {}): Promise<Service> {
+    checkOptions(options, ["signal"]);
+    this.#checkOpen();
+    const [engine, { signal }] = [this.#engine, options];
+    const step = native.Service.start(
+      engine.node,
+      text("the realm", realm),
+      text("the procedure", procedure),
+    );
+    return new Service(engine, this.#parts, await engine.run(step, signal), signal);
+  }
+
+  /**
+   * Waits for the outcomes of all publications, and closes the node with its readers and services.
+   * It rejects like {@link flush}, and the node is closed all the same.
+   */
+  async close(options: CloseOptions = {}): Promise<void> {
+    checkOptions(options, ["timeout"]);
+    const timeout = millis("timeout", options.timeout) ?? native.finishMs();
+    return (this.#closing ??= this.#close(timeout));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #close(timeout: number): Promise<void> {
+    const [engine, failures] = [this.#engine, [] as unknown[]];
+    const patience = new AbortController();
+    const timer = setTimeout(() => patience.abort(), Math.min(timeout, MAX_TIMER_MS));
+    const note = (error: unknown) => {
+      if (error !== patience.signal.reason) failures.push(error);
+    };
+    const { signal } = patience;
+    const settle = async () => {
+      await engine.until(() => (this.#sending === 0 ? null : undefined), signal);
+      await this.#flush(signal);
+    };
+    await settle().catch(note);
+    clearTimeout(timer);
+    // Closing settles the remaining publications as unknown, and this flush counts them.
+    const remaining = this.#flush(undefined, false);
+    await Promise.all([remaining.catch(note), engine.close().catch(note)]);
+    failures.push(...(await this.#parts.close()));
+    await this.#key?.close();
+    if (failures.length > 0) throw failures[0];
+  }
+
+  async #flush(signal: AbortSignal | undefined, afterOffers = true): Promise<void> {
+    if (afterOffers) await this.#outbox.drained(signal);
+    await this.#engine.run(this.#engine.node.flush(), signal);
+  }
+
+  #checkOpen(): void {
+    if (this.#closing) throw closed("node");
+  }
+
+  #offer(topic: string, payload: unknown, options: SendOptions, isSubmission: boolean) {
+    checkOptions(options, ["anycast", "ttl", "signal"]);
+    this.#checkOpen();
+    const isEncoded = payload instanceof Cbor;
+    const step = this.#engine.node.offer(
+      text("the topic", topic),
+      isEncoded ? payload : encodable(payload),
+      isEncoded,
+      flag("anycast", options.anycast),
+      millis("ttl", options.ttl),
+      isSubmission,
+    );
+    return this.#outbox.offer(step, options.signal);
+  }
+}

@@ -1,0 +1,119 @@
+import { checkOptions, millis, text } from "./arguments.js";
+import { Engine } from "./engine.js";
+import { invalid } from "./errors.js";
+import { nodeProcess } from "./host.js";
+import { StoredKey } from "./key.js";
+import { load, type WasmSource } from "./load.js";
+import * as native from "./native.js";
+import { Node } from "./node.js";
+import type { Store } from "./store.js";
+import { browserStore } from "./stores/browser.js";
+import { fileStore } from "./stores/files.js";
+import type { Abortable, Link, WebSocketConstructor } from "./types.js";
+
+/** A station's address, or the output of `tidings invite --json`, as text or parsed. */
+export type Target = string | { readonly tidings_invitation: number };
+
+export interface OpenOptions extends Abortable {
+  /**
+   * The name of the node's key in the store. The first use creates the key, unless the target is
+   * an invitation. Default: the invitation's key, or else a fresh one.
+   */
+  key?: string | undefined;
+  /** Where keys and positions are kept. Default: IndexedDB in a browser, and files under Node. */
+  store?: Store | undefined;
+  /** How long to wait for a station and to resend, in milliseconds. Default: five minutes. */
+  resendFor?: number | undefined;
+  /** Is called with the links whenever one changes, also while `open` waits. */
+  onLinks?: ((links: Link[]) => void) | undefined;
+  /** Default: the global one. Under Node, passing it selects an invitation's WebSocket address. */
+  WebSocket?: WebSocketConstructor | undefined;
+  /** The file `tidings.wasm`, if it is not beside the scripts. Only the first `open` uses it. */
+  wasm?: WasmSource | undefined;
+}
+
+const OPTIONS = ["key", "store", "resendFor", "onLinks", "WebSocket", "wasm", "signal"];
+
+/**
+ * Opens a node, and waits for its first link.
+ *
+ * A function as the target gets the node's id and returns its invitation, such as the output of
+ * `tidings invite --id ID --json`. The key then never leaves this host.
+ */
+export async function open(
+  target: Target | ((id: string) => Target | Promise<Target>),
+  options: OpenOptions = {},
+): Promise<Node> {
+  checkOptions(options, OPTIONS);
+  const { signal, onLinks } = options;
+  signal?.throwIfAborted();
+  await abortable(load(options.wasm), signal);
+  const process = nodeProcess();
+  const store = options.store ?? (process ? fileStore(process) : browserStore());
+  const key =
+    options.key === undefined ? undefined : new StoredKey(store, text("key", options.key));
+  const engine = await start(target, key, options);
+  if (onLinks) watchLinks(engine, onLinks);
+  try {
+    await engine.run(engine.node.connect(), signal);
+  } catch (error) {
+    await engine.close();
+    throw error;
+  }
+  return new Node(engine, store, key);
+}
+
+async function start(
+  target: Parameters<typeof open>[0],
+  stored: StoredKey | undefined,
+  options: OpenOptions,
+): Promise<Engine> {
+  const resendFor = millis("resendFor", options.resendFor);
+  const overWebSocket = options.WebSocket !== undefined || !nodeProcess();
+  let key: native.Key | undefined;
+  let parsed: native.Target | undefined;
+  try {
+    if (typeof target === "function") {
+      key = stored ? await stored.load(true) : native.Key.fresh();
+      target = await abortable(target(key.id()), options.signal);
+    }
+    parsed = new native.Target(targetText(target), overWebSocket);
+    key ??= await stored?.load(!parsed.isInvitation());
+    // The node takes the key over, also if it fails.
+    const own = key ?? parsed.key();
+    key = undefined;
+    const node = new native.Node(parsed, own, resendFor, stored !== undefined);
+    return new Engine(node, parsed, options.WebSocket);
+  } finally {
+    key?.free();
+    parsed?.free();
+  }
+}
+
+function targetText(target: unknown): string {
+  if (typeof target === "string") return target;
+  if (target instanceof Uint8Array) return new TextDecoder().decode(target);
+  if (typeof target === "object" && target !== null) return JSON.stringify({ ...target });
+  throw invalid("the target must be an address, an invitation, or a function that returns one");
+}
+
+function watchLinks(engine: Engine, onLinks: (links: Link[]) => void): void {
+  let last = "";
+  engine.onTurn = () => {
+    const links = engine.links();
+    const state = JSON.stringify(links);
+    // An exception of the program must not end the turn.
+    if (state !== last) queueMicrotask(() => onLinks(links));
+    last = state;
+  };
+}
+
+function abortable<T>(result: T | Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const abort = () => reject(signal?.reason as Error);
+    signal?.addEventListener("abort", abort);
+    if (signal?.aborted) abort();
+    const remove = () => signal?.removeEventListener("abort", abort);
+    void Promise.resolve(result).then(resolve, reject).finally(remove);
+  });
+}

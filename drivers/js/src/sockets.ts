@@ -1,0 +1,136 @@
+/** The socket to each station. It moves bytes, and the module has everything else. */
+
+import { invalid, messageOf, warn } from "./errors.js";
+import { nodeProcess } from "./host.js";
+import type { WebSocketConstructor } from "./types.js";
+
+const SUBPROTOCOL = "tidings.1";
+/** How long a closed TCP socket may take to send its last bytes. */
+const LINGER_MS = 1000;
+const TCP_FAILURES: Partial<Record<string, string>> = {
+  EAI_AGAIN: "unknown_host",
+  ECONNREFUSED: "connection_refused",
+  EHOSTUNREACH: "unreachable",
+  ENETUNREACH: "unreachable",
+  ENOTFOUND: "unknown_host",
+};
+
+/** Something that has happened on a socket. */
+export type SocketEvent =
+  { kind: "opened" } | { kind: "received"; bytes: Uint8Array } | { kind: "ended"; reason: string };
+
+type Report = (event: SocketEvent) => void;
+
+interface Socket {
+  write(bytes: Uint8Array<ArrayBuffer>): void;
+  backlog(): number;
+  close(): void;
+}
+
+/** The module calls these methods. None of them throws, or reports an event before it returns. */
+export class Sockets {
+  readonly #dials: ((report: Report) => Socket | undefined)[];
+  readonly #sockets: (Socket | undefined)[] = [];
+  readonly #report: (station: number, event: SocketEvent) => void;
+
+  /** Fails if this host cannot open one of the URLs. */
+  constructor(
+    urls: string[],
+    WebSocket: WebSocketConstructor | undefined,
+    report: (station: number, event: SocketEvent) => void,
+  ) {
+    this.#dials = urls.map((url) =>
+      url.startsWith("tcp:") ? tcp(url) : webSocket(url, WebSocket),
+    );
+    this.#report = report;
+  }
+
+  dial(station: number): void {
+    const socket = this.#dials[station]?.((event) => {
+      if (this.#sockets[station] === socket) this.#report(station, event);
+    });
+    this.#sockets[station] = socket;
+  }
+
+  write(station: number, bytes: Uint8Array): void {
+    this.#sockets[station]?.write(bytes.slice());
+  }
+
+  backlog(station: number): number {
+    return this.#sockets[station]?.backlog() ?? 0;
+  }
+
+  hangUp(station: number): void {
+    const socket = this.#sockets[station];
+    this.#sockets[station] = undefined;
+    socket?.close();
+  }
+
+  hangUpAll(): void {
+    for (const station of this.#dials.keys()) this.hangUp(station);
+  }
+}
+
+function webSocket(url: string, given: WebSocketConstructor | undefined) {
+  const Constructor = (given ?? globalThis.WebSocket) as typeof WebSocket | undefined;
+  if (typeof Constructor !== "function") {
+    throw invalid("this host has no WebSocket; pass that of the package ws as option `WebSocket`");
+  }
+  let hasWarned = false;
+  return (report: Report): Socket | undefined => {
+    const end = () => report({ kind: "ended", reason: "websocket_failed" });
+    let socket: WebSocket;
+    try {
+      socket = new Constructor(url, SUBPROTOCOL);
+    } catch (error) {
+      // A browser refuses ws:// from an HTTPS page in this way.
+      if (!hasWarned) warn(`cannot open ${url}: ${messageOf(error)}`);
+      hasWarned = true;
+      queueMicrotask(end);
+      return undefined;
+    }
+    socket.binaryType = "arraybuffer";
+    socket.onopen = () => report({ kind: "opened" });
+    socket.onerror = socket.onclose = end;
+    socket.onmessage = ({ data }: MessageEvent<ArrayBuffer | string>) => {
+      if (typeof data === "string") end();
+      else report({ kind: "received", bytes: new Uint8Array(data) });
+    };
+    return {
+      write(bytes) {
+        if (socket.readyState === socket.OPEN) socket.send(bytes);
+      },
+      backlog: () => socket.bufferedAmount,
+      close: () => socket.close(),
+    };
+  };
+}
+
+function tcp(url: string) {
+  const net = nodeProcess()?.getBuiltinModule("node:net");
+  if (!net) {
+    throw invalid("a browser opens only ws:// and wss://; start the station with --websocket");
+  }
+  const colon = url.lastIndexOf(":");
+  const host = url.slice("tcp://".length, colon).replace(/^\[|\]$/g, "");
+  const port = Number(url.slice(colon + 1));
+  return (report: Report): Socket => {
+    const socket = net.connect({ host, port, noDelay: true });
+    let reason = "io";
+    socket.on("connect", () => report({ kind: "opened" }));
+    socket.on("data", (bytes) => report({ kind: "received", bytes }));
+    socket.on("error", ({ code }: NodeJS.ErrnoException) => {
+      reason = TCP_FAILURES[code ?? ""] ?? reason;
+    });
+    socket.on("close", () => report({ kind: "ended", reason }));
+    return {
+      write: (bytes) => void socket.write(bytes),
+      backlog: () => socket.writableLength,
+      close() {
+        if (socket.connecting) return void socket.destroy();
+        socket.end();
+        setTimeout(() => socket.destroy(), LINGER_MS).unref();
+      },
+    };
+  };
+}

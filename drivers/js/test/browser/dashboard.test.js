@@ -1,0 +1,44 @@
+import assert from "node:assert/strict";
+import { readdirSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { it } from "node:test";
+
+import { launch, profile } from "../support/browser.js";
+import { defer, PACKAGE, run, start, TIDINGS } from "../support/processes.js";
+import { opened } from "../support/stations.js";
+
+const MARKUP = "<img src=x onerror=alert(1)>";
+
+it("the dashboard shows last values, publishers, text as text, an outage and a gap", async (t) => {
+  const options = { cwd: PACKAGE, killSignal: "SIGTERM" };
+  const server = start(t, process.execPath, ["examples/dashboard/serve.js", "0"], options);
+  const browser = await launch();
+  defer(t, () => browser.close());
+  const [, folder, pid] = await server.expect(/runs in (\S+)\. .* kill -9 (\d+)/);
+  const [, url] = await server.expect(/open (\S+)/);
+  const member = await opened(t, await run(TIDINGS, ["invite", folder, "--json"]));
+  await member.send("demo/acme/<b>note", "older");
+  await member.send("demo/acme/<b>note", MARKUP);
+
+  const page = await (await profile(t, browser)).newPage();
+  await page.goto(url);
+  const note = page.locator("article", { hasText: "<b>note" });
+  assert.equal(await note.locator("output").textContent(), MARKUP);
+  assert.equal(await page.locator("img, article b").count(), 0);
+  await page.locator('.line[d*="L"]').nth(5).waitFor({ state: "attached" });
+  assert.equal(await page.locator("#publishers tr").count(), 3);
+  const row = page.locator(`tr[title="${member.id}"] td`);
+  assert.equal(await row.nth(1).textContent(), "1");
+  assert.deepEqual(await page.locator(".badge").allTextContents(), ["Nothing missed", "Link up"]);
+  assert.equal((await fetch(`${url}invitation`, { method: "POST", body: member.id })).status, 403);
+
+  // A station that has lost its log cannot say what the page has missed.
+  process.kill(Number(pid), "SIGKILL");
+  const logs = readdirSync(join(folder, "data")).filter((name) => name.includes(".sqlite"));
+  for (const name of logs) rmSync(join(folder, "data", name), { recursive: true });
+  await page.locator('#link:not([data-state="up"])').waitFor();
+  await page.locator("li.loss", { hasText: "gap" }).first().waitFor();
+  await page.locator('.gaps[d*="Z"]').first().waitFor({ state: "attached" });
+  assert.match(await page.locator("#losses").textContent(), /possible loss/);
+  await page.locator('#link[data-state="up"]').waitFor();
+});

@@ -1,0 +1,116 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+
+import { eventually, range } from "./support/processes.js";
+import { history, opened, payloads, realm, station, take } from "./support/stations.js";
+
+const isDown = (node) => eventually(() => node.links[0].state !== "up");
+
+describe("sending", { concurrency: 4 }, () => {
+  it("an acceptance says whether anybody has subscribed", async (t) => {
+    const node = await opened(t, (await station(t)).address);
+    assert.deepEqual(await node.send("live/a", 1), { routed: false, subscribers: 0 });
+    const reader = await node.read("live/a", { sources: "open" });
+    assert.deepEqual(await node.send("live/a", 2), { routed: true, subscribers: 1 });
+    await node.send("live/a", 3, { anycast: true, ttl: 60_000 });
+    const facts = (await take(reader, 2)).map((fact) => [fact.payload, fact.anycast]);
+    assert.deepEqual(facts.sort(), [
+      [2, false],
+      [3, true],
+    ]);
+  });
+
+  it("calls that nobody awaits keep their order beyond the window, and close waits", async (t) => {
+    const { address } = await station(t);
+    const [node, values] = [await opened(t, address), range(2500)];
+    const calls = values.map((at) =>
+      at % 500 ? node.submit("demo/a", at) : node.send("demo/a", at),
+    );
+    await node.close();
+    await Promise.all(calls);
+    assert.deepEqual(payloads(await history(await opened(t, address), "demo/a")), values);
+    await assert.rejects(node.send("demo/a", 0), { code: "closed" });
+  });
+
+  it("a value is sent as it was at the call", async (t) => {
+    const team = await realm(t);
+    const [node, value] = [await opened(t, await team.invite()), { bytes: new Uint8Array(1) }];
+    const sending = node.send("demo/acme/a", value);
+    value.bytes[0] = 1;
+    await sending;
+    assert.deepEqual(payloads(await history(node, "demo/**")), [{ bytes: new Uint8Array(1) }]);
+  });
+
+  it("a refusal reaches send, the next flush once, and close", async (t) => {
+    const { address } = await station(t, { flags: ["--may-publish", "demo/open=open"] });
+    const node = await opened(t, address);
+    const refusal = (refused) => ({ code: "not_accepted", refused, unknown: 0, reason: /\w/ });
+    await assert.rejects(node.send("demo/shut", 1), refusal(1));
+    await Promise.all(["shut", "open", "shut"].map((name) => node.submit(`demo/${name}`, 1)));
+    await assert.rejects(node.flush(), refusal(2));
+    await node.flush();
+    await node.submit("demo/shut", 1);
+    await assert.rejects(node.close(), refusal(1));
+  });
+
+  it("a close that runs out of time counts what has no answer", async (t) => {
+    const server = await station(t);
+    const node = await opened(t, server.address);
+    server.process.child.kill("SIGSTOP");
+    for (const at of range(3)) await node.submit("demo/a", at);
+    const sent = assert.rejects(node.send("demo/a", 3), { code: "not_accepted", unknown: 1 });
+    await assert.rejects(node.close({ timeout: 300 }), { code: "not_accepted", unknown: 3 });
+    await sent;
+  });
+
+  it("an aborted call that has waited in line sends nothing", async (t) => {
+    const server = await station(t);
+    const [node, aborting] = [await opened(t, server.address), new AbortController()];
+    await server.kill();
+    await isDown(node);
+    const before = range(2500).map((at) => node.submit("demo/a", at));
+    const aborted = node.submit("demo/a", "aborted", { signal: aborting.signal });
+    const after = node.submit("demo/a", 2500);
+    aborting.abort();
+    await assert.rejects(aborted, { name: "AbortError" });
+    await assert.rejects(node.send("demo/a", 0, { signal: aborting.signal }), {
+      name: "AbortError",
+    });
+    await server.start();
+    await Promise.all([...before, after, node.flush()]);
+    assert.deepEqual(payloads(await history(node, "demo/a")), range(2501));
+  });
+
+  it("a revoked member is told by its reader and by send", async (t) => {
+    const team = await realm(t);
+    const node = await opened(t, await team.invite());
+    const reader = await node.read("demo/acme/**", { sources: "members" });
+    await node.send("demo/acme/a", 1);
+    assert.equal((await take(reader, 1))[0].sealed, true);
+    await team.revoke(node.id);
+    await assert.rejects(take(reader, 1), { code: "refused", reason: "not_allowed" });
+    await assert.rejects(node.send("demo/acme/a", 2), { code: "not_accepted", refused: 1 });
+  });
+
+  it("a wrong call uses no number", async (t) => {
+    const node = await opened(t, (await station(t)).address);
+    for (const [topic, options] of [
+      ["demo/*"],
+      [""],
+      [7],
+      ["demo/\ud800"],
+      ["demo/a", { ttl: 7_200_000 }],
+      ["demo/a", { ttl: -1 }],
+      ["demo/a", { anycast: "yes" }],
+      ["demo/a", { signal: 1 }],
+      ["demo/a", null],
+    ]) {
+      await assert.rejects(node.send(topic, 1, options), { code: "invalid_argument" });
+    }
+    await node.send("demo/a", 1);
+    assert.deepEqual(
+      (await history(node, "demo/**")).map((fact) => fact.seq),
+      [1],
+    );
+  });
+});
