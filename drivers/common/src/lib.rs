@@ -75,6 +75,7 @@ pub use self::{
     net::transport::{
         MAX_READ, ReadResult, Socket, Transport, WriteResult, dial_failure, would_block,
     },
+    net::websocket_address::WebSocketAddress,
     node::calls::{ClientRef, OutgoingCall},
     node::requests,
     node::resolver::ResolverThread,

@@ -11,3 +11,4 @@ pub(crate) mod peers;
 mod ready_queue;
 pub mod tcp;
 pub(crate) mod transport;
+pub(crate) mod websocket_address;

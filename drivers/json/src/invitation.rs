@@ -17,6 +17,8 @@ const GRANT_HEAD: &str = "tidings-grant-v1 ";
 pub struct Invitation {
     /// The addresses of the stations.
     pub stations: Vec<String>,
+    /// The addresses of the stations' WebSocket listeners. It may be empty.
+    pub websocket: Vec<String>,
     /// Realms and their keys.
     pub trust: Vec<(RealmId, KeyId)>,
     /// The prefix of the sealed group. Its first segment is the realm.
@@ -49,9 +51,12 @@ impl Invitation {
                 .then_some(None)
                 .or_else(|| seed(key).map(Some))
         };
+        let addresses = |all: &Value| list(all, |one| Some(one.to_owned()));
         Ok(Self {
-            stations: field(&json, "stations", |all| {
-                list(all, |one| Some(one.to_owned()))
+            stations: field(&json, "stations", addresses)?,
+            websocket: field(&json, "websocket", |all| match all.is_null() {
+                true => Some(Vec::new()),
+                false => addresses(all),
             })?,
             trust: field(&json, "trust", |all| list(all, trust))?,
             group: field(&json, "group", |group| group.as_str().map(str::to_owned))?,
@@ -147,7 +152,7 @@ mod tests {
     #[test]
     fn an_error_names_the_field_and_never_shows_the_key() {
         let secret = example()["key"].as_str().unwrap().trim()[..60].to_owned();
-        for name in ["stations", "trust", "grant", "key"] {
+        for name in ["stations", "websocket", "trust", "grant", "key"] {
             for wrong in [json!(secret), json!([]), json!(""), json!(7)] {
                 let mut edited = example();
                 edited[name] = wrong;

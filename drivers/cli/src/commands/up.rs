@@ -26,6 +26,7 @@ use super::station::{RunningStation, StationArgs};
 use crate::settings::config::Config;
 use crate::settings::keep::{KeepKeys, age_text};
 use crate::settings::node_args::NodeArgs;
+use crate::settings::station::StationPart;
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
 use crate::terminal::signals::Shutdown;
@@ -39,6 +40,7 @@ const RENEW_EVERY: Duration = Duration::from_secs(60);
     mut_arg("config", |arg| arg.hide(true)),
     mut_arg("reload", |arg| arg.help("On SIGHUP, read peers, trust, admission and permissions from DIR/station.toml again")),
     mut_arg("listen", |arg| arg.help("Where to listen, in this run and later ones: tls://HOST:PORT, or tcp://HOST:PORT for this host only [default: tcp://127.0.0.1:7400]")),
+    mut_arg("websocket", |arg| arg.help("Also accept nodes over WebSocket, for browsers, in this run and later ones, such as on 127.0.0.1:7402")),
     mut_arg("key", |arg| arg.help("The station's key file [default: DIR/station.key]")),
     mut_arg("admit", |arg| arg.help("Who may subscribe and publish in a realm, or in all others; repeatable [default: members in the group's realm, and none elsewhere]"))
 )]
@@ -68,11 +70,8 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
         )));
     }
     let (realm, _lock) = setup::prepare(&folder, args.group.as_deref())?;
-    let saved = Config::load_or_default(Some(&config))?.station.listen;
-    let saved = saved.and_then(|listen| ListenAddress::parse(&listen).ok());
-    if let (Some(listen), Some(saved)) = (&mut flags.listen, saved) {
-        keep_port(listen, saved.socket.port());
-    }
+    let saved = Config::load_or_default(Some(&config))?.station;
+    keep_ports(&mut flags, &saved);
     flags.private_realm = Some(realm::name(None, &realm.group).to_owned());
     let metrics = flags.renewal.insert(RenewalMetrics::default()).clone();
     let (settings, mut stored) = (flags.clone().into_settings()?, Vec::new());
@@ -87,35 +86,24 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     };
     let server = station.server();
     let listen = server.address().replace(&format!("{}@", server.id()), "");
-    if ListenAddress::parse(&listen).ok() != saved {
+    if ListenAddress::parse(&listen).ok() != listen_address(&saved) {
         station_file::save_listen(&folder, &listen)?;
     }
-    if let Err(failure) = station_file::save_flags(&folder, &flags) {
+    let mut websocket = settings.websocket.clone();
+    websocket.address = server.websocket_addr();
+    if websocket != saved.websocket {
+        station_file::save_websocket(&folder, &websocket)?;
+    }
+    if let Err(failure) = station_file::save_flags(&folder, &flags, &saved) {
         log(format_args!("warning: {failure}"));
     }
     setup::save_address(&folder, &realm, &local_address(server))?;
-    let mut kept = server.status().kept.into_iter();
-    let kept = kept.find(|kept| kept.realm == realm.issuer.realm());
-    let stated = settings
-        .keep
-        .realms()
-        .get(realm::name(None, &realm.group))
-        .copied();
-    let log_age = kept
-        .map(|kept| kept.retention.age)
-        .or_else(|| stated.flatten());
+    let log_age = log_age(&realm, server, &settings);
+    let config = distributor_config(&realm, &settings, args.keep_keys, log_age);
     let grants = match settings.extend_grants {
         true => Grants::Extended,
         false => Grants::EndingInFolder,
     };
-    let mut config = DistributorConfig::new(realm.issuer.realm(), realm.org())
-        .extend_grants(settings.extend_grants);
-    match (args.keep_keys.or(settings.keep_keys), log_age) {
-        (Some(KeepKeys::For(time)), _) | (Some(KeepKeys::Log), Some(time)) => {
-            config = config.keep_keys(time)
-        }
-        _ => {}
-    }
     let lapses = Lapses::new(Some(RENEW_EVERY), grants, flags.names, metrics);
     let mut result = Ok(());
     let services = async {
@@ -126,6 +114,31 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     };
     station.serve(services).await;
     result.map(|()| Exit::Done)
+}
+
+/// How long the station keeps the realm's publications.
+fn log_age(realm: &Realm, server: &StationServer, settings: &StationPart) -> Option<Duration> {
+    let mut kept = server.status().kept.into_iter();
+    let kept = kept.find(|kept| kept.realm == realm.issuer.realm());
+    let name = realm::name(None, &realm.group);
+    kept.map(|kept| kept.retention.age)
+        .or_else(|| settings.keep.realms().get(name).copied().flatten())
+}
+
+fn distributor_config(
+    realm: &Realm,
+    settings: &StationPart,
+    keep_keys: Option<KeepKeys>,
+    log_age: Option<Duration>,
+) -> DistributorConfig {
+    let config = DistributorConfig::new(realm.issuer.realm(), realm.org())
+        .extend_grants(settings.extend_grants);
+    match (keep_keys.or(settings.keep_keys), log_age) {
+        (Some(KeepKeys::For(time)), _) | (Some(KeepKeys::Log), Some(time)) => {
+            config.keep_keys(time)
+        }
+        _ => config,
+    }
 }
 
 /// Runs the renewal and the distributor until a signal.
@@ -185,11 +198,22 @@ fn greeting(folder: &Folder, realm: &Realm, listen: &str) -> String {
     )
 }
 
-/// Replaces port 0 with the port of the last run, which the members' files name.
-fn keep_port(listen: &mut String, port: u16) {
-    if let Some(host) = listen.trim().strip_suffix(":0") {
-        *listen = format!("{host}:{port}");
+/// Replaces port 0 with the port of the last run, which the members' invitations name.
+fn keep_ports(flags: &mut StationArgs, saved: &StationPart) {
+    if let (Some(listen), Some(saved)) = (&mut flags.listen, listen_address(saved))
+        && let Some(host) = listen.trim().strip_suffix(":0")
+    {
+        *listen = format!("{host}:{}", saved.socket.port());
     }
+    if let (Some(address), Some(saved)) = (&mut flags.websocket.address, saved.websocket.address)
+        && address.port() == 0
+    {
+        address.set_port(saved.port());
+    }
+}
+
+fn listen_address(settings: &StationPart) -> Option<ListenAddress> {
+    ListenAddress::parse(settings.listen.as_deref()?).ok()
 }
 
 /// A folder with members and without records comes from a copy that left the data folder out.
@@ -223,13 +247,18 @@ fn store_revocations(realm: &Realm, data: &Path) -> Result<Vec<Record>, Failure>
 /// The address at which this host reaches the station.
 fn local_address(server: &StationServer) -> String {
     let bound = server.local_addr();
+    let local = reachable(bound).to_string();
+    server.address().replace(&bound.to_string(), &local)
+}
+
+/// Replaces an unspecified IP address with that of loopback.
+pub(super) fn reachable(bound: SocketAddr) -> SocketAddr {
     let ip = match bound {
-        _ if !bound.ip().is_unspecified() => return server.address(),
+        _ if !bound.ip().is_unspecified() => return bound,
         SocketAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
         SocketAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
     };
-    let local = SocketAddr::new(ip, bound.port()).to_string();
-    server.address().replace(&bound.to_string(), &local)
+    SocketAddr::new(ip, bound.port())
 }
 
 /// The first two segments also appear in rules such as `REALM=members`.

@@ -11,7 +11,7 @@ use crate::terminal::exit::Failure;
 use crate::terminal::stderr::log;
 use crate::values::parse;
 
-#[derive(Clone, Debug, Default, Args)]
+#[derive(Clone, Debug, Default, PartialEq, Args)]
 pub(crate) struct WebSocketSettings {
     /// Also accept nodes over WebSocket, for browsers, such as on 127.0.0.1:7402
     #[arg(id = "websocket", long, value_name = "HOST:PORT", value_parser = address)]

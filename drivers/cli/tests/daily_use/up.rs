@@ -3,6 +3,7 @@
 mod accidents;
 mod invitations;
 mod unattended;
+mod websocket;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -6,6 +6,8 @@ use super::folder::{Folder, Realm, write};
 use crate::commands::station::StationArgs;
 use crate::files::tomlfile::{self, quoted};
 use crate::settings::config::Config;
+use crate::settings::station::StationPart;
+use crate::settings::websocket::WebSocketSettings;
 use crate::terminal::exit::Failure;
 use crate::terminal::stderr::log;
 use crate::values::realm;
@@ -31,10 +33,30 @@ pub(super) fn save_listen(folder: &Folder, listen: &str) -> Result<(), Failure> 
     edit(folder, |station| station["listen"] = value(listen))
 }
 
+/// Saves the listener that invitations name, with its origins and its proxies.
+pub(super) fn save_websocket(folder: &Folder, used: &WebSocketSettings) -> Result<(), Failure> {
+    let Some(address) = used.address else {
+        return Ok(());
+    };
+    edit(folder, |station| {
+        station["websocket"] = value(address.to_string());
+        station["websocket_origins"] = value(Array::from_iter(&used.origins));
+        station["trusted_proxies"] = value(Array::from_iter(&used.proxies));
+    })?;
+    log(format_args!(
+        "saved the WebSocket listener in {} for later runs",
+        folder.station_file().display()
+    ));
+    Ok(())
+}
+
 /// Saves the flags without which a later run would open topics or erase history.
-pub(super) fn save_flags(folder: &Folder, flags: &StationArgs) -> Result<(), Failure> {
+pub(super) fn save_flags(
+    folder: &Folder,
+    flags: &StationArgs,
+    saved: &StationPart,
+) -> Result<(), Failure> {
     let file = folder.station_file();
-    let saved = Config::load_or_default(Some(&file))?.station;
     let permissions = &flags.admission.permissions;
     let mut lasting = permissions.missing_from(&saved.admission.permissions);
     let longer = flags.keep.longer_than(&saved.keep);

@@ -1,0 +1,112 @@
+//! Where an invited member reaches the station.
+
+use std::fmt::Display;
+use std::net::{Ipv6Addr, SocketAddr};
+
+use tidings_common::{StationAddress, WebSocketAddress};
+
+use crate::commands::up::reachable;
+use crate::terminal::exit::Failure;
+use crate::terminal::stderr::log;
+
+#[derive(Debug)]
+pub(super) struct Addresses {
+    pub(super) stations: Vec<String>,
+    pub(super) websocket: Option<WebSocketAddress>,
+}
+
+impl Addresses {
+    /// The first of `stations` is that of `up`, and `listener` is its WebSocket listener. `host`
+    /// replaces the host of each that other hosts can reach, or names a proxy for the listener.
+    pub(super) fn new(
+        mut stations: Vec<String>,
+        listener: Option<SocketAddr>,
+        host: Option<&str>,
+    ) -> Result<Self, Failure> {
+        let Ok(own) = StationAddress::parse(&stations[0]) else {
+            return Ok(Self {
+                stations,
+                websocket: None,
+            });
+        };
+        let url = match host.map(str::trim) {
+            None => {
+                let is_local = own.sockets.iter().any(|socket| socket.ip().is_loopback());
+                if own.secure && is_local {
+                    log(
+                        "warning: this invitation works only on this host. for another, invite with --host HOST, or change stations in its node.toml",
+                    );
+                }
+                listener.map(local_url)
+            }
+            Some(proxy) if WebSocketAddress::has_scheme(proxy) => match listener {
+                Some(_) => Some(proxy.to_owned()),
+                None => {
+                    return Err(refuse(
+                        "a proxy's address needs --json, and an up with --websocket HOST:PORT",
+                    ));
+                }
+            },
+            Some(host) => {
+                let (name, port) = split_host(host)?;
+                let public = listener.filter(|bound| !bound.ip().is_loopback());
+                match stations[0].split_once('@') {
+                    Some((id, endpoint)) if own.secure => {
+                        let port = port.or(endpoint.rsplit(':').next()).unwrap_or_default();
+                        stations[0] = format!("{id}@{name}:{port}");
+                        StationAddress::parse(&stations[0]).map_err(refuse)?;
+                    }
+                    _ if public.is_some() => {}
+                    _ if listener.is_some() => {
+                        return Err(refuse(
+                            "the station serves only this host. name a proxy as wss://HOST/PATH, or restart up with --listen tls://0.0.0.0:7400",
+                        ));
+                    }
+                    _ => {
+                        return Err(refuse(
+                            "the station serves only this host. restart up with --listen tls://0.0.0.0:7400",
+                        ));
+                    }
+                }
+                // A port belongs to the TLS listener, if there is one.
+                let port = port.filter(|_| !own.secure).map(str::to_owned);
+                public.map(|bound| {
+                    let port = port.unwrap_or_else(|| bound.port().to_string());
+                    format!("ws://{name}:{port}/")
+                })
+            }
+        };
+        let websocket = url.map(|url| WebSocketAddress::parse(&url, own.pin));
+        Ok(Self {
+            stations,
+            websocket: websocket.transpose().map_err(refuse)?,
+        })
+    }
+}
+
+fn local_url(bound: SocketAddr) -> String {
+    if bound.ip().is_unspecified() {
+        log(
+            "warning: this WebSocket address works only on this host. for another, invite with --host HOST",
+        );
+    }
+    format!("ws://{}/", reachable(bound))
+}
+
+/// Returns the name as an address has it, and the port if there is one.
+fn split_host(host: &str) -> Result<(String, Option<&str>), Failure> {
+    if host.contains(['/', '@', ',', ' ']) || host.is_empty() {
+        return Err(refuse(
+            "write only a name or an IP address, and perhaps a port",
+        ));
+    }
+    Ok(match (host.parse::<Ipv6Addr>(), host.rsplit_once(':')) {
+        (Ok(ip), _) => (format!("[{ip}]"), None),
+        (_, Some((name, port))) if !host.ends_with(']') => (name.to_owned(), Some(port)),
+        _ => (host.to_owned(), None),
+    })
+}
+
+fn refuse(why: impl Display) -> Failure {
+    Failure::usage(format!("cannot use --host: {why}"))
+}

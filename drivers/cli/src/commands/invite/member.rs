@@ -1,0 +1,289 @@
+//! Admits, renews and revokes the node that has a name.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use serde_json::json;
+use tidings::crypto::SecretKey;
+use tidings::record::{Statement, Subject};
+use tidings::{NodeId, WallMs};
+use tidings_common::StateFile;
+use tidings_common::files::key_text;
+use unicode_normalization::UnicodeNormalization;
+
+use super::addresses::Addresses;
+use super::grant_file;
+use crate::commands::membership::{self, DeliveryArgs, Issued};
+use crate::commands::up::folder::{Folder, Realm, read_id, unwritable, write};
+use crate::files::keyfile;
+use crate::terminal::exit::{Exit, Failure, print};
+use crate::terminal::format;
+use crate::terminal::stderr::log;
+use crate::values::parse;
+
+/// How long to wait for another command with the same name.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
+const KEY: &str = "node.key";
+const GRANT: &str = "node.grant";
+const CONFIG: &str = "node.toml";
+
+/// A name in a folder, which may or may not belong to a node yet.
+pub(super) struct Member {
+    folder: Folder,
+    realm: Realm,
+    name: String,
+    /// Stays after a revocation, so that the command can be repeated. `None` without a name.
+    id_file: Option<PathBuf>,
+    as_json: bool,
+}
+
+impl Member {
+    pub(super) fn new(
+        folder: Folder,
+        realm: Realm,
+        name: Option<String>,
+        as_json: bool,
+    ) -> Result<Self, Failure> {
+        let members = folder.members();
+        fs::create_dir_all(&members).map_err(|error| unwritable(&members, error))?;
+        let id_file = |name: &str| members.join(format!("{name}.id"));
+        // Keyboards and file systems differ in how they compose accents. An existing name stays.
+        let name = name.map(|name| match id_file(&name).exists() {
+            true => name,
+            false => name.nfc().collect(),
+        });
+        Ok(Self {
+            folder,
+            realm,
+            id_file: name.as_deref().map(id_file),
+            name: name.unwrap_or_else(|| "a node".into()),
+            as_json,
+        })
+    }
+
+    /// Keeps other commands away from this name, until the result is dropped.
+    pub(super) fn lock(&self) -> Result<impl Sized + use<>, Failure> {
+        let lock = self.id_file.as_deref().map(|file| {
+            let lock = StateFile::new(file).and_then(|state| state.lock(LOCK_TIMEOUT));
+            lock.map_err(|error| unwritable(file, error))
+        });
+        lock.transpose()
+    }
+
+    /// Fails if the name or the node is taken. A guest may be invited again under its own id.
+    pub(super) fn check_vacant(&self, id: Option<NodeId>) -> Result<(), Failure> {
+        let now = WallMs::new(format::now());
+        let is_taken = |node: Option<NodeId>| {
+            let listed = node
+                .map(|node| self.membership(node))
+                .transpose()?
+                .flatten();
+            let lasts =
+                |issued: Issued| issued.renew || node != id && now < issued.record.expires_at();
+            Ok::<_, Failure>(listed.is_some_and(lasts))
+        };
+        if is_taken(self.id()?)? {
+            return Err(self.refuse(
+                "invite",
+                "a member has this name. choose another, or add --renew or --revoke",
+            ));
+        }
+        if is_taken(id)? {
+            return Err(self.refuse("invite", "that node is already a member. check the --id"));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn print_invitation(
+        &self,
+        id: Option<NodeId>,
+        addresses: Addresses,
+        life: Option<Duration>,
+    ) -> Result<Exit, Failure> {
+        let seed = keyfile::random_seed()?;
+        let node = id.unwrap_or_else(|| SecretKey::from_seed(*seed).node_id());
+        let mut invitation = json!({
+            "tidings_invitation": 1,
+            "stations": addresses.stations,
+            "trust": [self.realm.issuer.public_name()],
+            "group": self.realm.group,
+            "grant": grant_file::text(&self.realm, None, node, life)?,
+        });
+        if let Some(address) = addresses.websocket {
+            invitation["websocket"] = json!([address.to_string()]);
+        }
+        if id.is_none() {
+            invitation["key"] = key_text(&seed).as_str().into();
+        }
+        self.save_id(node)?;
+        match self.admit(node, life).await? {
+            Exit::Done => print(&(format::printable_json(&invitation.to_string()) + "\n")),
+            refused => Ok(refused),
+        }
+    }
+
+    fn save_id(&self, node: NodeId) -> Result<(), Failure> {
+        let file = self.id_file.as_deref();
+        file.map_or(Ok(()), |file| write(file, &format!("{node}\n")))
+    }
+
+    pub(super) async fn invite(
+        &self,
+        id: Option<NodeId>,
+        stations: &[String],
+        life: Option<Duration>,
+    ) -> Result<Exit, Failure> {
+        let (name, home) = (&self.name, Path::new(&self.name));
+        if home.symlink_metadata().is_ok() {
+            return Err(self.refuse(
+                "invite",
+                &format!("./{name} exists, and is never overwritten. move it away"),
+            ));
+        }
+        // The member's folder appears whole or not at all.
+        let draft = tempfile::Builder::new().prefix(".tidings-").tempdir_in(".");
+        let draft = draft.map_err(|error| unwritable(home, error))?;
+        let node = match id {
+            Some(node) => node,
+            None => keyfile::generate(draft.path().join(KEY))?.node_id(),
+        };
+        write(
+            &draft.path().join(GRANT),
+            &grant_file::text(&self.realm, None, node, life)?,
+        )?;
+        let table = self.realm.node_table(stations);
+        let text = format!("{table}key = \"{KEY}\"\ngrant = \"{GRANT}\"\n");
+        write(&draft.path().join(CONFIG), &text)?;
+        self.save_id(node)?;
+        fs::rename(draft.path(), home).map_err(|error| unwritable(home, error))?;
+        drop(draft.keep());
+
+        let exit = self.admit(node, life).await?;
+        let next = match id {
+            Some(_) => format!("its owner adds the key as {KEY} and {KEY}.epoch"),
+            None => "it holds a secret key, so hand it over in private".to_owned(),
+        };
+        let (program, group) = (format::program(), &self.realm.group);
+        print(&format!(
+            "wrote {name}/. {next}. then, in two terminals:\n\n  \
+             {program} sub {group}/news --config {name}/{CONFIG} --from members\n\n  \
+             {program} pub {group}/news --config {name}/{CONFIG} -m hello\n\n"
+        ))
+        .map(|_| exit)
+    }
+
+    /// Also extends the membership, because its record lapses if `up` is stopped for long.
+    pub(super) async fn renew(&self) -> Result<Exit, Failure> {
+        let (node, home) = (self.known_id("renew")?, Path::new(&self.name));
+        let renewable = || match self.membership(node)? {
+            Some(listed) if listed.renew => Ok(listed.record),
+            Some(_) => Err(self.refuse(
+                "renew",
+                "its invitation ends by itself. invite it again with --id, without --renew",
+            )),
+            None => Err(self.refuse("renew", "it is no member. invite it again, without --renew")),
+        };
+        let extended = membership::extend(&self.realm.issuer, &renewable()?, self.delivery()).await;
+        // A station or another command may have brought a revocation meanwhile.
+        renewable()?;
+        let exit = match extended {
+            Err(failure) if failure.exit == Exit::NoStation => self.postpone("the admission"),
+            other => other?,
+        };
+        fs::create_dir_all(home).map_err(|error| unwritable(home, error))?;
+        let file = home.join(GRANT);
+        write(
+            &file,
+            &grant_file::text(&self.realm, Some(&file), node, None)?,
+        )?;
+        let name = &self.name;
+        print(&format!(
+            "wrote {name}/{GRANT}. replace the member's file with it\n"
+        ))
+        .map(|_| exit)
+    }
+
+    pub(super) async fn revoke(&self) -> Result<Exit, Failure> {
+        let node = self.known_id("revoke")?;
+        // An older copy of the folder could renew a member once the station has forgotten it.
+        let listed = self.membership(node);
+        let is_guest = matches!(listed, Ok(Some(Issued { renew: false, .. })));
+        let (tombstone, delivery) = (Statement::Tombstone(Subject::Member(node)), self.delivery());
+        let sent = membership::send(
+            &self.realm.issuer,
+            vec![tombstone],
+            None,
+            delivery.lasting(!is_guest),
+        )
+        .await;
+        let is_listed = matches!(self.membership(node), Ok(None));
+        if is_listed {
+            let (program, folder) = (format::program(), &self.folder);
+            log(format_args!(
+                "an older backup lets this member back in. make a new one with {program} data backup {folder} DEST"
+            ));
+        }
+        match sent {
+            Err(failure) if failure.exit == Exit::NoStation && is_listed => Err(Failure::new(
+                Exit::NoStation,
+                self.postponed("the revocation"),
+            )),
+            other => other,
+        }
+    }
+
+    async fn admit(&self, node: NodeId, life: Option<Duration>) -> Result<Exit, Failure> {
+        let (issuer, member) = (&self.realm.issuer, Statement::Member { node });
+        match membership::send(issuer, vec![member.clone()], life, self.delivery()).await {
+            Err(failure) if failure.exit == Exit::NoStation => {
+                membership::save(issuer, member, life)?;
+                Ok(self.postpone("the admission"))
+            }
+            other => other,
+        }
+    }
+
+    fn delivery(&self) -> DeliveryArgs {
+        DeliveryArgs::to(self.folder.operator_file(), self.as_json)
+    }
+
+    fn postpone(&self, what: &str) -> Exit {
+        log(self.postponed(what));
+        Exit::Done
+    }
+
+    fn postponed(&self, what: &str) -> String {
+        format!(
+            "no station answers. {what} takes effect when you start {} up {}",
+            format::program(),
+            self.folder
+        )
+    }
+
+    /// The listed record of a node, unless that is a tombstone.
+    fn membership(&self, node: NodeId) -> Result<Option<Issued>, Failure> {
+        let listed = self.realm.issuer.listed(&Subject::Member(node))?;
+        Ok(listed.filter(|issued| !issued.record.is_tombstone()))
+    }
+
+    /// The node that last had this name.
+    fn id(&self) -> Result<Option<NodeId>, Failure> {
+        self.id_file.as_deref().map_or(Ok(None), read_id)
+    }
+
+    /// The node of this name, or the one whose id stands in its place.
+    fn known_id(&self, verb: &str) -> Result<NodeId, Failure> {
+        let why = format!(
+            "nobody was invited by this name. {} invite {} --list shows the names",
+            format::program(),
+            self.folder
+        );
+        let node = self.id()?.or_else(|| parse::node_id(&self.name).ok());
+        node.ok_or_else(|| self.refuse(verb, &why))
+    }
+
+    fn refuse(&self, verb: &str, why: &str) -> Failure {
+        Failure::usage(format!("cannot {verb} {}: {why}", self.name))
+    }
+}
