@@ -8,6 +8,7 @@
 //! | Option | Effect |
 //! |---|---|
 //! | `--seed N`, `--seeds A..B`, `--count N` | Run one seed, a range, or the first N. |
+//! | `--accidents` | Simulate failing disks, damaged entries and clocks that jump. |
 //! | `--backbone` | Simulate stations on an external log that stalls, fails and rolls back. |
 //! | `--batches` | Mix hosts with and without batch signatures. |
 //! | `--kept` | Simulate kept realms, power cuts and readers of history. |
@@ -35,6 +36,7 @@ struct Args {
     seeds: std::ops::Range<u64>,
     step: u64,
     single: bool,
+    accidents: bool,
     mesh: bool,
     backbone: bool,
     kept: bool,
@@ -54,6 +56,7 @@ struct Args {
 impl Args {
     fn options(&self) -> Options {
         let mut options = Options::default();
+        options.accidents = self.accidents;
         options.mesh = self.mesh;
         options.backbone = self.backbone;
         options.kept = self.kept;
@@ -70,6 +73,7 @@ fn parse() -> Result<Args, String> {
         seeds: 0..2000,
         step: 1,
         single: false,
+        accidents: false,
         mesh: false,
         backbone: false,
         kept: false,
@@ -107,6 +111,7 @@ fn parse() -> Result<Args, String> {
             "--step" => args.step = number(&value()?)?.max(1),
             "--count" => args.seeds = 0..number(&value()?)?,
             "--threads" => args.threads = number(&value()?)?.max(1) as usize,
+            "--accidents" => args.accidents = true,
             "--backbone" => args.backbone = true,
             "--batches" => args.batches = true,
             "--kept" => args.kept = true,
@@ -197,7 +202,7 @@ fn check_seed(seed: u64, args: &Args) -> Outcomes {
 fn one(args: &Args) -> (Tally, u64) {
     let seed = args.seeds.start;
     let is_other = args.mesh || args.backbone || args.membership || args.kept || args.resending;
-    if !args.json && !is_other {
+    if !args.json && !is_other && !args.accidents {
         println!("seed {seed}, drawn {:#018x}", drawn(seed));
     }
     let outcome = check_seed(seed, args);

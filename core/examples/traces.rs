@@ -1,7 +1,7 @@
 //! Prints the trace hash of each of the first N simulator seeds (2,000 by default).
 //!
-//! Usage: `traces [--mesh | --backbone | --kept | --resending] [--batches] [N]`. The flags are
-//! those of the `sim` example.
+//! Usage: `traces [--mesh | --backbone | --kept | --resending | --accidents] [--batches] [N]`. The
+//! flags are those of the `sim` example.
 //!
 //! A refactoring must not change the output. Run this before and after, and compare with `diff`.
 
@@ -11,6 +11,7 @@ fn main() -> Result<(), String> {
     let (mut options, mut count) = (Options::default(), 2000);
     for word in std::env::args().skip(1) {
         match word.as_str() {
+            "--accidents" => options.accidents = true,
             "--backbone" => options.backbone = true,
             "--batches" => options.batches = true,
             "--kept" => options.kept = true,

@@ -12,6 +12,7 @@
 //! [`FAKE_PROFILE`] replaces signatures with a cheap hash. Machines that use it reject every other
 //! profile, and all other machines reject it.
 
+mod accidents;
 mod acts;
 mod batches;
 mod check;
@@ -96,16 +97,19 @@ pub struct Options {
     /// Such a run ignores `mesh`, and [`drawn`] does not describe it.
     pub backbone: bool,
     /// Whether the seed generates stations that keep the realm, power cuts and readers of history.
-    /// Such a run ignores the other kinds, and [`drawn`] does not describe it.
+    /// Only `accidents` wins over it, and [`drawn`] does not describe it.
     pub kept: bool,
     /// Whether the seed generates resending publishers, slow readers that pause, and short link
-    /// faults, which must lose nothing. Only `kept` wins over it, and [`drawn`] does not describe
-    /// it.
+    /// faults, which must lose nothing. Only `accidents` and `kept` win over it, and [`drawn`] does
+    /// not describe it.
     pub resending: bool,
     /// Whether all stations lack credit, as those of 0.1.1 do. Credit shows on the wire when a
     /// reader reads, so only such a run has the same trace under every [`Habit`]. The other kinds
     /// of run ignore this.
     pub without_credit: bool,
+    /// Whether the seed generates a kept realm whose disks fail or damage entries, and whose clocks
+    /// jump. It wins over all other kinds, and [`drawn`] does not describe it.
+    pub accidents: bool,
 }
 
 impl Options {
@@ -132,6 +136,9 @@ pub enum Habit {
 
 /// Runs one seed.
 pub fn run(seed: u64, options: &Options) -> Outcomes {
+    if options.accidents {
+        return accidents::run(seed, options);
+    }
     if options.kept || options.resending {
         return lossless::run(seed, options);
     }

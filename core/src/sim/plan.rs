@@ -325,4 +325,5 @@ faults! {
     LongAbsence = "minutes or days passed",
     ShortRetention = "short retention",
     WriteLost = "unsynced write lost",
+    ReadFailed = "read of a disk failed",
 }

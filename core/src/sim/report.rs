@@ -32,6 +32,8 @@ pub struct Tally {
     kept_runs: u64,
     /// How many of the runs had resending publishers and a realm in memory.
     resending_runs: u64,
+    /// How many of the runs had failing disks and jumping clocks.
+    accident_runs: u64,
     faults: Faults,
     notices: [u64; NoticeCode::ALL.len() + 1],
     gaps: [u64; GapReason::ALL.len() + 1],
@@ -68,6 +70,14 @@ impl Tally {
         }
     }
 
+    pub(super) fn of_accident_run() -> Self {
+        Self {
+            runs: 1,
+            accident_runs: 1,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn fault(&mut self, fault: Fault, times: u64) {
         self.faults.0[fault as usize] += times;
     }
@@ -92,6 +102,7 @@ impl Tally {
         self.backbone_runs += other.backbone_runs;
         self.kept_runs += other.kept_runs;
         self.resending_runs += other.resending_runs;
+        self.accident_runs += other.accident_runs;
         self.published += other.published;
         self.refused += other.refused;
         self.delivered += other.delivered;
@@ -162,7 +173,11 @@ impl Tally {
         if KEPT.contains(&event) {
             return self.kept_runs > 0;
         }
+        if ACCIDENTS.contains(&event) {
+            return self.accident_runs > 0;
+        }
         let others = self.mesh_runs + self.backbone_runs + self.kept_runs + self.resending_runs;
+        let others = others + self.accident_runs;
         (others == 0 || others < self.runs) && !OPTIONAL.contains(&event)
     }
 }
@@ -195,6 +210,9 @@ const KEPT: &[(&str, &str)] = &[
     ("notice", "caught_up"),
 ];
 
+/// Events that only runs with accidents produce.
+const ACCIDENTS: &[(&str, &str)] = &[("fault", Fault::ReadFailed.text()), ("gap", "damaged")];
+
 /// Events that a range of seeds is not required to produce.
 const OPTIONAL: &[(&str, &str)] = &[
     ("dropped", "conflict_full"),
@@ -202,8 +220,6 @@ const OPTIONAL: &[(&str, &str)] = &[
     ("dropped", "verify_full"),
     ("fault", Fault::ForgedPath.text()),
     ("fault", Fault::TurnedBack.text()),
-    // No simulated disk damages an entry. The command's fault tests do.
-    ("gap", "damaged"),
     // It needs a reader whose lookups or key requests fail. Only kept runs have readers.
     ("notice", "delayed"),
 ];

@@ -1,10 +1,11 @@
 //! Stations, nodes and their storage on one network. The world executes a scenario and records
 //! its history.
 //!
-//! [`mesh`](super::mesh) and [`lossless`](super::lossless) each draw scenarios, say when a run is
-//! over, and check its history. A new fault needs an [`Op`], its effect in [`World::apply`], and a
-//! scenario that draws it. The world itself checks the rules `credit`, `deadlines`, `memory`,
-//! `store` and `wire`.
+//! [`mesh`](super::mesh), [`lossless`](super::lossless) and [`accidents`](super::accidents) each
+//! draw scenarios, say when a run is over, and check its history.
+//!
+//! A new fault needs an [`Op`], its effect in [`World::apply`], and a scenario that draws it. The
+//! world itself checks the rules `credit`, `deadlines`, `memory`, `store` and `wire`.
 
 mod backbone;
 mod disk;
@@ -210,6 +211,8 @@ impl<'a> World<'a> {
             found.add("deadlines", || format!("host {host}: {how}"));
         }
         history.tally.fault(Fault::LogRead, self.stores.log_reads());
+        let failed_reads = self.stores.failed_reads();
+        history.tally.fault(Fault::ReadFailed, failed_reads);
         history.tally.owed = check(&history, &mut found);
         Outcomes {
             seed: self.scenario.seed,
@@ -316,6 +319,9 @@ impl<'a> World<'a> {
             Op::Suspend(host, mono_stops) => self.suspend(host, mono_stops),
             Op::Wake(host) => self.net.wake(host),
             Op::Pass(time, mono_stops) => self.pass(time, mono_stops),
+            Op::Jump(millis) => {
+                (0..self.net.hosts.len()).for_each(|host| self.net.step_host(host, millis));
+            }
             Op::Settle => self.wait_for(History::is_settled),
             Op::Crash(station, is_synced) => self.stop(station, is_synced),
             Op::Drain(station) => self.call(station, |station, now| station.drain(now)),

@@ -1,6 +1,7 @@
 //! Tests of the simulator. Each checker detects an injected bug, runs are deterministic, and a
 //! range of seeds passes.
 
+mod accidents;
 mod backbone;
 mod case;
 mod deadlines;

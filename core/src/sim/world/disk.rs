@@ -1,4 +1,4 @@
-//! The store of one station, with the time that its requests take.
+//! The store of one station, with the time that its requests take and their passing errors.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,6 +15,9 @@ pub(super) type Stored = Vec<(u64, Arc<str>, Rank)>;
 #[derive(Debug)]
 pub(super) struct Disk {
     pub(super) store: MemoryStore,
+    /// Whether seven of eight requests fail.
+    pub(super) is_failing: bool,
+    pub(super) failed_reads: u64,
     backup: Option<MemoryStore>,
     /// The request that is under way, and when it ends.
     pending: Option<(Instant, Request)>,
@@ -28,6 +31,8 @@ impl Disk {
         store.max_work = plan.store_work;
         Self {
             store,
+            is_failing: false,
+            failed_reads: 0,
             backup: None,
             pending: None,
             longest_ms: plan.store_ms,
@@ -56,6 +61,9 @@ impl Disk {
     pub(super) fn finish(&mut self) -> Option<(Event, Stored)> {
         let (_, request) = self.pending.take()?;
         let mut stored = Stored::new();
+        if self.is_failing && self.rng.below(8) > 0 {
+            return Some((self.fail(&request), stored));
+        }
         if let Request::Commit(commit) = &request
             && !self.store.is_full
         {
@@ -67,6 +75,17 @@ impl Disk {
             );
         }
         Some((self.store.serve(request), stored))
+    }
+
+    fn fail(&mut self, request: &Request) -> Event {
+        if let Request::Commit(_) = request {
+            return Event::Committed {
+                is_stored: false,
+                extent: self.store.contents().extent,
+            };
+        }
+        self.failed_reads += 1;
+        Event::ReadFailed
     }
 
     /// Drops the request that is under way. Returns whether it had entries to write.

@@ -54,7 +54,7 @@ impl Publication {
 #[derive(Clone, Copy, Debug)]
 pub(in crate::sim) struct Stored {
     pub(in crate::sim) station: usize,
-    number: u64,
+    pub(in crate::sim) number: u64,
     pub(in crate::sim) at: Instant,
     /// When the retention removed the entry.
     pub(in crate::sim) removed: Option<Instant>,

@@ -241,6 +241,8 @@ pub(in crate::sim) enum Op {
     Wake(usize),
     /// Lets time pass while every host is suspended. The flag stops their monotonic clocks.
     Pass(Duration, bool),
+    /// Moves the wall clocks of all hosts by this many milliseconds.
+    Jump(i64),
     /// Waits until the publishers have all their outcomes.
     Settle,
     /// Stops a station. The flag says whether the commit that is under way reaches its disk.
@@ -272,6 +274,10 @@ pub(in crate::sim) enum Condition {
 #[derive(Clone, Copy, Debug)]
 pub(in crate::sim) enum DiskOp {
     Full(bool),
+    /// Most reads and commits fail, and leave the contents as they are.
+    Failing(bool),
+    /// Makes the entry with this number unreadable, if there is one.
+    Damage(u64),
     BackUp,
     /// Replaces the contents with the backup, and restarts the station.
     Restore,
@@ -312,6 +318,7 @@ impl Op {
             Self::Suspend(_, true) => Fault::SleepNodeStands,
             Self::Suspend(_, false) => Fault::SleepNodeRuns,
             Self::Pass(..) => Fault::LongAbsence,
+            Self::Jump(_) => Fault::StepStation,
             Self::Crash(..) => Fault::CrashStation,
             Self::Drain(_) => Fault::Drain,
             Self::Remove(_) => Fault::PeerRemoved,

@@ -127,6 +127,8 @@ impl Stores {
         let disk = &mut self.disks[station];
         match op {
             DiskOp::Full(is_full) => disk.store.is_full = is_full,
+            DiskOp::Failing(is_failing) => disk.is_failing = is_failing,
+            DiskOp::Damage(number) => disk.store.damage(number),
             DiskOp::BackUp => disk.back_up(),
             DiskOp::Restore => {
                 return disk
@@ -143,6 +145,10 @@ impl Stores {
             Some(rollback) => Change::RolledBack(rollback),
             None => Change::AgedOut(log.first() - 1),
         })
+    }
+
+    pub(super) fn failed_reads(&self) -> u64 {
+        self.disks.iter().map(|disk| disk.failed_reads).sum()
     }
 
     pub(super) fn log_reads(&self) -> u64 {
