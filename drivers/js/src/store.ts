@@ -18,7 +18,7 @@ export interface Store {
 }
 
 /** How long to try for a lock. After a reload, the former page may still have it. */
-const LOCK_ATTEMPTS = 20;
+const LOCK_MS = 2000;
 const LOCK_PAUSE_MS = 100;
 
 /**
@@ -46,9 +46,11 @@ export class Entry {
 
   /** `advice` is the next step if the lock is taken. */
   async lock(advice: string): Promise<() => void> {
-    for (let attempt = 0; attempt < LOCK_ATTEMPTS; attempt++) {
+    for (const end = performance.now() + LOCK_MS; ;) {
+      const isLast = performance.now() >= end;
       const release = await this.#attempt("lock", () => this.#store.lock(this.name));
       if (release) return release;
+      if (isLast) break;
       await new Promise((resolve) => setTimeout(resolve, LOCK_PAUSE_MS));
     }
     throw this.error(`another tab, process or reader is using it; ${advice}`, { reason: "in_use" });

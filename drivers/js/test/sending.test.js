@@ -81,6 +81,19 @@ describe("sending", { concurrency: 4 }, () => {
     assert.deepEqual(payloads(await history(node, "demo/a")), range(2501));
   });
 
+  it("calls in line share the failure of one that has waited for keys in vain", async (t) => {
+    const [team, other] = [await realm(t), await station(t)];
+    const invitation = { ...JSON.parse(await team.invite()), stations: [other.address] };
+    const node = await opened(t, invitation, { resendFor: 3000 });
+    const calls = range(3).map((at) => node.send("demo/acme/a", at).catch((error) => error));
+    const errors = [...new Set(await Promise.all(calls))];
+    assert.deepEqual(
+      errors.map((error) => error.code),
+      ["unreachable"],
+    );
+    assert.deepEqual(await history(node, "demo/**"), []);
+  });
+
   it("a revoked member is told by its reader and by send", async (t) => {
     const team = await realm(t);
     const node = await opened(t, await team.invite());

@@ -110,6 +110,18 @@ describe("positions", { concurrency: 4 }, () => {
     assert.deepEqual(payloads(await take(again, 1)), [1]);
   });
 
+  it("closing the node saves the last commit", async (t) => {
+    const [{ address }, store] = [await station(t), memoryStore()];
+    const node = await opened(t, address, { store });
+    const reader = await node.read("demo/a", { ...OPEN, resume: "a" });
+    for (const at of range(3)) await node.send("demo/a", at);
+    await take(reader, 2);
+    reader.commit();
+    await node.close();
+    const next = await opened(t, address, { store });
+    assert.deepEqual(payloads(await history(next, "demo/a", { resume: "a" })), [2]);
+  });
+
   it("a program can keep the position as bytes", async (t) => {
     const node = await opened(t, (await station(t)).address);
     const reader = await node.read("demo/a", { ...OPEN, resumeFrom: undefined });

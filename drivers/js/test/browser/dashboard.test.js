@@ -29,7 +29,7 @@ it("the dashboard shows last values, publishers, text as text, an outage and a g
   assert.equal(await page.locator("#publishers tr").count(), 3);
   const row = page.locator(`tr[title="${member.id}"] td`);
   assert.equal(await row.nth(1).textContent(), "1");
-  assert.deepEqual(await page.locator(".badge").allTextContents(), ["Nothing missed", "Link up"]);
+  assert.deepEqual(await page.locator(".badge").allTextContents(), ["No loss reported", "Link up"]);
   assert.equal((await fetch(`${url}invitation`, { method: "POST", body: member.id })).status, 403);
 
   // A station that has lost its log cannot say what the page has missed.

@@ -13,7 +13,7 @@ import { blocks } from "../support/manual.js";
 import { defer, eventually, freePort, PACKAGE, run, scratch, start } from "../support/processes.js";
 import { opened, realm, station } from "../support/stations.js";
 
-/* global tidings, invite, node, states, reader */
+/* global tidings, invite, node, states */
 
 /** Runs the manual's configuration, which also serves the package. Returns the certificate. */
 async function nginx(t, port, upstream) {
@@ -45,8 +45,15 @@ async function nginx(t, port, upstream) {
   return readFileSync(join(folder, "example.com.pem"));
 }
 
+/** Does to a page's timers what a browser does to those of a hidden tab. */
+function throttleTimers() {
+  const { setTimeout } = globalThis;
+  globalThis.setTimeout = (call, wait = 0) =>
+    setTimeout(call, wait + 60_000 - ((Date.now() + wait) % 60_000));
+}
+
 describe("behind nginx", { concurrency: 2 }, () => {
-  it("the idle link of an HTTPS page stays up for five minutes", async (t) => {
+  it("the idle link of an HTTPS page stays up for five minutes, also with a timer a minute", async (t) => {
     const port = await freePort();
     const origin = `https://127.0.0.1:${port}`;
     const team = await realm(t, {
@@ -57,23 +64,26 @@ describe("behind nginx", { concurrency: 2 }, () => {
     defer(t, () => browser.close());
     const context = await profile(t, browser, { ignoreHTTPSErrors: true });
     await admit(context, team, "--host", `wss://127.0.0.1:${port}/tidings`);
-    const page = await visit(await context.newPage(), origin);
-    const sockets = [];
-    page.on("websocket", (socket) => sockets.push(socket.url()));
-    await page.evaluate(async () => {
-      const states = (globalThis.states = []);
-      globalThis.node = await tidings.open(invite, {
-        onLinks: ([link]) => states.push(link.state),
+    const staysUp = async (isHidden) => {
+      const [page, sockets] = [await visit(await context.newPage(), origin), []];
+      page.on("websocket", (socket) => sockets.push(socket.url()));
+      if (isHidden) await page.evaluate(throttleTimers);
+      await page.evaluate(async () => {
+        const states = (globalThis.states = []);
+        const onLinks = ([link]) => states.push(link.state);
+        globalThis.node = await tidings.open(invite, { onLinks });
       });
-    });
-    await sleep(305_000);
-    await page.evaluate(async () => {
-      globalThis.reader = await node.read("demo/acme/a", { sources: "members" });
-      await node.send("demo/acme/a", "awake");
-    });
-    assert.equal(await page.evaluate(async () => (await reader.nextFact()).payload), "awake");
-    assert.deepEqual(await page.evaluate(() => states), ["connecting", "up"]);
-    assert.deepEqual(sockets, [`wss://127.0.0.1:${port}/tidings`]);
+      await sleep(305_000);
+      const payload = await page.evaluate(async () => {
+        const reader = await node.read("demo/acme/a", { sources: [node.id] });
+        await node.send("demo/acme/a", "awake");
+        return (await reader.nextFact()).payload;
+      });
+      assert.equal(payload, "awake");
+      assert.deepEqual(await page.evaluate(() => states), ["connecting", "up"]);
+      assert.deepEqual(sockets, [`wss://127.0.0.1:${port}/tidings`]);
+    };
+    await Promise.all([staysUp(false), staysUp(true)]);
   });
 
   it("limits apply to the client's address, whatever it claims", async (t) => {

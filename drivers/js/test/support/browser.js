@@ -9,6 +9,7 @@ import { createServer } from "node:http";
 import { delimiter, extname, join } from "node:path";
 
 import { chromium } from "playwright-core";
+import WebSocket from "ws";
 
 import { defer, freePort, PACKAGE, PATIENCE } from "./processes.js";
 
@@ -25,24 +26,44 @@ export function launch(flags = []) {
 
 /** A browser profile. The test fails if one of its pages has an uncaught error. */
 export async function profile(t, browser, options = {}) {
-  return watched(t, await browser.newContext(options));
-}
-
-/** A profile in a browser of its own. Playwright keeps all others focused, so they never freeze. */
-export async function freezableProfile(t) {
-  const port = await freePort();
-  const browser = await launch([`--remote-debugging-port=${port}`]);
-  defer(t, () => browser.close());
-  const plain = await chromium.connectOverCDP(`http://127.0.0.1:${port}`, { noDefaults: true });
-  return watched(t, plain.contexts()[0]);
-}
-
-function watched(t, context) {
-  const errors = [];
+  const [context, errors] = [await browser.newContext(options), []];
   context.setDefaultTimeout(PATIENCE);
   context.on("weberror", (error) => errors.push(error.error()));
   defer(t, () => context.close().then(() => assert.deepEqual(errors, [])));
   return context;
+}
+
+/**
+ * A page in a browser of its own. `whileFrozen(body)` returns the page's new handle, because
+ * Playwright must detach meanwhile: it keeps its pages visible, and those never freeze.
+ */
+export async function freezablePage(t) {
+  const port = await freePort();
+  const browser = await launch([`--remote-debugging-port=${port}`]);
+  defer(t, () => browser.close());
+  const attach = () => chromium.connectOverCDP(`http://127.0.0.1:${port}`);
+  const attached = await attach();
+  const page = await attached.contexts()[0].newPage();
+  async function whileFrozen(body) {
+    const url = page.url();
+    await attached.close();
+    const targets = await (await fetch(`http://127.0.0.1:${port}/json/list`)).json();
+    const socket = new WebSocket(targets.find((one) => one.url === url).webSocketDebuggerUrl);
+    await once(socket, "open");
+    const enter = (state) => {
+      socket.send(
+        JSON.stringify({ id: 1, method: "Page.setWebLifecycleState", params: { state } }),
+      );
+      return once(socket, "message");
+    };
+    await enter("frozen");
+    await body();
+    await enter("active");
+    socket.close();
+    const [context] = (await attach()).contexts();
+    return context.pages().find((one) => one.url() === url);
+  }
+  return { page, whileFrozen };
 }
 
 /** Serves the files of a folder, and returns the origin. */

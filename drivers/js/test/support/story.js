@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { admit, freezableProfile, serveFiles, visit } from "./browser.js";
+import { admit, freezablePage, serveFiles, visit } from "./browser.js";
 import { eventually, range } from "./processes.js";
 import { history, opened, payloads, realm } from "./stations.js";
 
@@ -41,9 +41,9 @@ export async function story(t, frozenMs, flags = []) {
   const publish = async (count) => {
     for (const end = sent + count; sent < end; sent++) await sender.submit("demo/acme/in", sent);
   };
-  const context = await freezableProfile(t);
-  await admit(context, team);
-  const page = await context.newPage();
+  const freezable = await freezablePage(t);
+  let { page } = freezable;
+  await admit(page.context(), team);
   /** Waits for the last fact, and returns what the page has seen. */
   const caughtUp = async () => {
     await sender.flush();
@@ -76,15 +76,16 @@ export async function story(t, frozenMs, flags = []) {
   assert.ok(resumedAt >= 100 && resumedAt <= 300, `resumed at ${resumedAt}`);
   await page.evaluate(() => node.send("demo/acme/out", "after the reload"));
 
-  const session = await context.newCDPSession(page);
-  await session.send("Page.setWebLifecycleState", { state: "frozen" });
-  for (const end = Date.now() + frozenMs + 500; Date.now() < end; await sleep(500))
-    await publish(20);
-  await session.send("Page.setWebLifecycleState", { state: "active" });
+  page = await freezable.whileFrozen(async () => {
+    for (const end = Date.now() + frozenMs + 500; Date.now() < end; await sleep(500)) {
+      await publish(20);
+    }
+  });
   await publish(1);
   assert.deepEqual(await caughtUp(), range(sent - resumedAt, resumedAt));
   await page.evaluate(() => node.send("demo/acme/out", "after the freeze"));
-  await eventually(() => page.evaluate((least) => watch.longestPause >= least, frozenMs));
+  await page.evaluate(() => new Promise((resolve) => setTimeout(resolve, 200)));
+  assert.ok((await page.evaluate(() => watch.longestPause)) >= frozenMs, "the page has not frozen");
   assert.ok((await page.evaluate(() => watch.links)) > 1, "the station has kept a frozen link");
   t.diagnostic(
     `${sent} facts, resumed at ${resumedAt}: ${JSON.stringify(await page.evaluate(() => watch))}`,

@@ -47,7 +47,7 @@ export function showNotice(notice) {
   const item = document.createElement("li");
   item.classList.toggle("loss", notice.isLoss);
   item.append(element("time", clock(new Date())), element("b", notice.notice));
-  item.append(element("span", notice.text));
+  item.append(element("span", describe(notice)));
   find("#notices").prepend(item);
   find("#notices").children[MAX_NOTICES]?.remove();
   if (notice.notice === "subscription_refused") showFailure(`No more facts arrive: ${notice.text}`);
@@ -58,6 +58,16 @@ export function showNotice(notice) {
   find("#losses").textContent = `${losses} possible ${losses === 1 ? "loss" : "losses"}`;
   const to = notice.to?.getTime() ?? Date.now();
   gaps.push([notice.from?.getTime() ?? to - 500, to]);
+}
+
+/**
+ * The notice's text without its kind, and with times of day.
+ * @param {import("tidings").Notice} notice
+ */
+function describe({ notice, text, from, to }) {
+  const what = text.replace(`${notice}: `, "").replace(/; [^;]*\(Unix ms\)$/, "");
+  if (!from) return what;
+  return to ? `${what}, from ${clock(from)} to ${clock(to)}` : `${what}, since ${clock(from)}`;
 }
 
 /** @param {string} text */
