@@ -16,8 +16,21 @@ export function checkOptions(options: unknown, names: readonly string[]): void {
 }
 
 export function text(name: string, value: unknown): string {
-  if (typeof value === "string" && value.isWellFormed()) return value;
-  throw invalid(`${name} must be a string without lone surrogates`);
+  if (typeof value !== "string") throw invalid(`${name} must be a string`);
+  if (value.isWellFormed()) return value;
+  throw invalid(`${name} has a lone surrogate; remove it`);
+}
+
+/** The name of an entry in the store. */
+export function entryName(name: string, value: unknown): string {
+  if (value === "") throw invalid(`${name} is empty; choose a name, or leave the option out`);
+  return text(name, value);
+}
+
+export function checkStore(store: unknown): void {
+  const methods = store as Partial<Record<string, unknown>> | null;
+  if (["get", "set", "lock"].every((name) => typeof methods?.[name] === "function")) return;
+  throw invalid("store must be an object with the methods get, set and lock");
 }
 
 export function bytes(name: string, value: unknown): Uint8Array {

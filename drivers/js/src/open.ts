@@ -1,4 +1,4 @@
-import { checkOptions, millis, text } from "./arguments.js";
+import { checkOptions, checkStore, entryName, millis } from "./arguments.js";
 import { Engine } from "./engine.js";
 import { invalid } from "./errors.js";
 import { nodeProcess } from "./host.js";
@@ -46,12 +46,16 @@ export async function open(
 ): Promise<Node> {
   checkOptions(options, OPTIONS);
   const { signal, onLinks } = options;
+  if (onLinks !== undefined && typeof onLinks !== "function") {
+    throw invalid("onLinks must be a function");
+  }
+  if (options.store !== undefined) checkStore(options.store);
   signal?.throwIfAborted();
   await abortable(load(options.wasm), signal);
   const process = nodeProcess();
   const store = options.store ?? (process ? fileStore(process) : browserStore());
   const key =
-    options.key === undefined ? undefined : new StoredKey(store, text("key", options.key));
+    options.key === undefined ? undefined : new StoredKey(store, entryName("key", options.key));
   const engine = await start(target, key, options);
   if (onLinks) watchLinks(engine, onLinks);
   try {
@@ -93,8 +97,11 @@ async function start(
 function targetText(target: unknown): string {
   if (typeof target === "string") return target;
   if (target instanceof Uint8Array) return new TextDecoder().decode(target);
-  if (typeof target === "object" && target !== null) return JSON.stringify({ ...target });
-  throw invalid("the target must be an address, an invitation, or a function that returns one");
+  // A promise, a `Response` or a `URL` would look like an empty invitation.
+  const type = Object.prototype.toString.call(target).slice("[object ".length, -1);
+  if (type === "Object") return JSON.stringify(target);
+  const allowed = "an address as a string, an invitation, or a function that returns one";
+  throw invalid(`the target's type is ${type}; it must be ${allowed}`);
 }
 
 function watchLinks(engine: Engine, onLinks: (links: Link[]) => void): void {

@@ -1,6 +1,6 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
-import { bytes, checkOptions, flag, text } from "./arguments.js";
+import { bytes, checkOptions, entryName, flag } from "./arguments.js";
 import type { Engine } from "./engine.js";
 import { closed, invalid, TidingsError } from "./errors.js";
 import type { Fact, Notice } from "./items.js";
@@ -60,7 +60,7 @@ export class Reader implements AsyncIterable<Fact | Notice>, AsyncDisposable {
     if (resume !== undefined && position === null) throw invalid("pass resume or resumeFrom");
     if (resumeFrom !== undefined && resumeFrom !== null) position = bytes("resumeFrom", resumeFrom);
     signal?.throwIfAborted();
-    const entry = resume === undefined ? undefined : new Entry(store, text("resume", resume));
+    const entry = resume === undefined ? undefined : new Entry(store, entryName("resume", resume));
     const release = await entry?.lock("close that reader, or choose another name");
     let reader: Reader | undefined;
     try {

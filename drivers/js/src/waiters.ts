@@ -4,8 +4,11 @@
 export type Attempt<T> = () => T | undefined;
 
 interface Waiter {
-  attempt(): void;
-  reject(error: unknown): void;
+  /** Returns whether it has resolved the call. */
+  readonly attempt: () => boolean;
+  readonly reject: (error: unknown) => void;
+  readonly signal: AbortSignal | undefined;
+  readonly abort: () => void;
 }
 
 export class Waiters {
@@ -14,25 +17,18 @@ export class Waiters {
   /** Waits until `attempt` returns something or throws. After an abort, it is not called again. */
   add<T>(attempt: Attempt<T>, signal: AbortSignal | undefined): Promise<T> {
     return new Promise((resolve, reject) => {
-      const abort = () => waiter.reject(signal?.reason);
-      const remove = () => {
-        this.#all.delete(waiter);
-        signal?.removeEventListener("abort", abort);
-      };
       const waiter: Waiter = {
         attempt() {
           const result = attempt();
-          if (result === undefined) return;
-          remove();
-          resolve(result);
+          if (result !== undefined) resolve(result);
+          return result !== undefined;
         },
-        reject(error) {
-          remove();
-          reject(error);
-        },
+        reject,
+        signal,
+        abort: () => this.#fail(waiter, signal?.reason),
       };
       signal?.throwIfAborted();
-      signal?.addEventListener("abort", abort);
+      signal?.addEventListener("abort", waiter.abort);
       this.#all.add(waiter);
     });
   }
@@ -42,15 +38,25 @@ export class Waiters {
     const before = this.#all.size;
     for (const waiter of this.#all) {
       try {
-        waiter.attempt();
+        if (waiter.attempt()) this.#remove(waiter);
       } catch (error) {
-        waiter.reject(error);
+        this.#fail(waiter, error);
       }
     }
     return this.#all.size < before;
   }
 
   rejectAll(error: unknown): void {
-    for (const waiter of this.#all) waiter.reject(error);
+    for (const waiter of this.#all) this.#fail(waiter, error);
+  }
+
+  #fail(waiter: Waiter, error: unknown): void {
+    this.#remove(waiter);
+    waiter.reject(error);
+  }
+
+  #remove(waiter: Waiter): void {
+    this.#all.delete(waiter);
+    waiter.signal?.removeEventListener("abort", waiter.abort);
   }
 }

@@ -97,9 +97,14 @@ describe("links", { concurrency: 4 }, () => {
       ["ws://127.0.0.1:7402/", /no node id/],
       ["http://127.0.0.1:7402/", /unknown scheme/],
       [undefined, /must be an address/],
+      [Promise.resolve("tcp://127.0.0.1:1"), /type is Promise/],
+      [() => new Response(), /type is Response/],
       [{}, /no invitation/],
       ["tcp://127.0.0.1:1", /unknown option resend_for/, { resend_for: 1 }],
       ["tcp://127.0.0.1:1", /milliseconds/, { resendFor: "5m" }],
+      ["tcp://127.0.0.1:1", /must be a function/, { onLinks: true }],
+      ["tcp://127.0.0.1:1", /get, set and lock/, { store: new Map() }],
+      ["tcp://127.0.0.1:1", /key is empty/, { key: "" }],
     ]) {
       const error = await open(target, options).catch((error) => error);
       assert.equal(error.code, "invalid_argument", `${target}: ${error}`);

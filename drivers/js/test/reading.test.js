@@ -129,6 +129,7 @@ describe("reading", { concurrency: 4 }, () => {
       { ...OPEN, until_now: true },
       { ...OPEN, since: 5 },
       { ...OPEN, since: "start", last: true },
+      { ...OPEN, resume: "" },
       { ...OPEN, resume: "a", resumeFrom: null },
       { ...OPEN, resumeFrom: new Uint8Array(3) },
     ]) {
