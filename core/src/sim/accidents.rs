@@ -7,7 +7,7 @@
 mod check;
 mod draw;
 
-use self::check::{check_readers, check_retention, is_complete};
+use self::check::{check_readers, check_retention, is_complete, is_emptied};
 use super::world::World;
 use super::world::scenario::{Op, Scenario};
 use super::{Options, Outcomes, Tally};
@@ -33,6 +33,8 @@ pub(super) fn run(seed: u64, options: &Options) -> Outcomes {
         world.apply(Op::Pass(time, false));
         world.wait(5);
     }
+    // A slow disk removes only a few entries a second.
+    world.wait_for(is_emptied);
     world.finish(false, |history, found| {
         check_retention(history, found);
         check_readers(scenario, history, found)

@@ -2,6 +2,7 @@
 
 use tidings::sim::{Options, Sabotage};
 
+use crate::case::{ALL, passes_through};
 use crate::caught_with;
 
 fn accidents() -> Options {
@@ -22,5 +23,19 @@ fn each_rule_detects_its_bug() {
         let mut options = accidents();
         options.sabotage = Some(sabotage);
         caught_with(&options, &[rule]);
+    }
+}
+
+#[test]
+fn a_resumed_reader_is_told_of_facts_from_a_start_under_a_clock_that_was_behind() {
+    for seed in [258, 1098] {
+        let steps = [
+            "- Restart",
+            "- Jump(-",
+            "s0 stored",
+            "q0 resumed",
+            "q0 gap expired",
+        ];
+        passes_through(accidents(), seed, ALL, &steps);
     }
 }

@@ -1,7 +1,8 @@
 //! Checks that a failed request and a wrong clock cost no entry.
 //!
-//! A reader may miss a publication for two causes only, and must be told of it: the entry is
-//! damaged, or its date lies in the reader's future.
+//! A reader may miss a publication for three causes only, and must be told of it: the entry is
+//! damaged, its date lies in the reader's future, or it is dated long before the reader's
+//! interruption. `docs/history.md` states all three.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -32,6 +33,12 @@ pub(super) fn check_retention(history: &History, found: &mut Findings) {
             }
         }
     }
+}
+
+/// Whether the retention has removed every entry.
+pub(super) fn is_emptied(history: &History) -> bool {
+    let mut entries = history.publications.iter().flat_map(|made| &made.stored);
+    entries.all(|stored| stored.removed.is_some())
 }
 
 /// Checks the publishers and the readers. Returns the number of owed deliveries.
@@ -153,10 +160,12 @@ impl<'a> Reader<'a> {
         let delivered = self.delivered();
         let has_gap = self.notices().any(is_damage_gap);
         let has_drop = self.notices().any(is_date_drop);
+        let has_expiry = self.notices().any(is_expiry_gap);
         let missing = self.owed().filter(move |(number, made)| {
             !(delivered.contains(number)
                 || has_gap && is_damaged(self.history, made)
-                || has_drop && self.may_be_early(made))
+                || has_drop && self.may_be_early(made)
+                || (has_expiry || has_drop) && self.may_be_misdated(made))
         });
         missing.map(|(number, _)| number)
     }
@@ -171,21 +180,40 @@ impl<'a> Reader<'a> {
         is_behind(offset_before(self.history, from)) || own.any(is_behind)
     }
 
+    /// Whether the reader was interrupted after it had run under a clock that was far ahead of the
+    /// one that dated `made`.
+    fn may_be_misdated(&self, made: &Publication) -> bool {
+        let earlier = offsets(self.history).filter(|(at, _)| (self.started..=made.at).contains(at));
+        let dated = offset_before(self.history, made.at);
+        let mut own = earlier.map(|(_, ahead)| ahead);
+        let is_ahead = |own: i64| own - dated > SKEW_MS as i64;
+        let is_interrupted = |notice: &Notice| matches!(notice, Notice::Interrupted { .. });
+        self.notices().any(is_interrupted)
+            && (is_ahead(offset_before(self.history, self.started)) || own.any(is_ahead))
+    }
+
     fn has_cause(&self, notice: &Notice) -> bool {
         // A station cannot know the topic of a damaged entry.
         let mut all = self.history.publications.iter();
         let has_damage = all.any(|made| is_damaged(self.history, made));
         let has_early = self.owed().any(|(_, made)| self.may_be_early(made));
+        let has_misdated = self.owed().any(|(_, made)| self.may_be_misdated(made));
         match notice {
             Notice::CaughtUp | Notice::Interrupted { .. } | Notice::Resumed { .. } => true,
-            Notice::Skipped { .. } => has_damage || has_early,
-            _ => has_damage && is_damage_gap(notice) || has_early && is_date_drop(notice),
+            Notice::Skipped { .. } => has_damage || has_early || has_misdated,
+            _ if is_expiry_gap(notice) => has_misdated,
+            _ if is_date_drop(notice) => has_early || has_misdated,
+            _ => has_damage && is_damage_gap(notice),
         }
     }
 }
 
 fn is_damage_gap(notice: &Notice) -> bool {
     matches!(notice, Notice::Gap { reason, .. } if *reason == GapReason::Damaged)
+}
+
+fn is_expiry_gap(notice: &Notice) -> bool {
+    matches!(notice, Notice::Gap { reason, .. } if *reason == GapReason::Expired)
 }
 
 fn is_date_drop(notice: &Notice) -> bool {

@@ -67,6 +67,8 @@ pub(super) struct Reader {
     began: WallMs,
     /// A link without `batch` is not owed the batch-signed entries up to this number.
     joined: u64,
+    /// Whether the subscription continues from a position in this log.
+    is_resumed: bool,
 }
 
 impl Reader {
@@ -93,6 +95,7 @@ impl Reader {
                 WallMs::new(0)
             },
             joined: 0,
+            is_resumed: beginning.counted.is_some(),
         }
     }
 
@@ -280,12 +283,8 @@ impl Reader {
                 match self.floor_above(to, &publication, out.now.wall) {
                     None => self.write_publication(to, entry, &publication, log, out),
                     Some(floor) => {
-                        // A node's publication was valid when it was stored. If that was after the
-                        // floor, it is dated by a clock that was behind, and the reader wants it.
                         let stored = log.times.wall_of(entry.stored_at);
-                        if publication.via == Via::Direct
-                            && (floor..=out.now.wall).contains(&stored)
-                        {
+                        if self.is_misdated(&publication, (stored, floor), log, out.now.wall) {
                             self.losses
                                 .add(to, OpenLoss::one(stored, SkipReason::Expired), out);
                         }
@@ -340,6 +339,24 @@ impl Reader {
             .floor()
             .filter(|floor| self.last_values.is_none() && !Freshness::at(now).is_early(*floor));
         floor.filter(|floor| Freshness::at(*floor).is_expired(publication.expires_at))
+    }
+
+    /// Whether the subscriber lacks a publication that had expired at its floor. A node's
+    /// publication was valid when it was stored, so it then has the date of a clock that was behind.
+    fn is_misdated(
+        &self,
+        publication: &StoredPublication<'_>,
+        (stored, floor): (WallMs, WallMs),
+        log: View<'_>,
+        now: WallMs,
+    ) -> bool {
+        // Only another station can raise a floor above the entries that follow a position.
+        let is_only_source = self.is_peer() || log.horizon.is_none();
+        // A station that starts under such a clock takes its log's last time, which is too early.
+        let is_estimate = stored <= now && Freshness::at(stored).is_expired(publication.expires_at);
+        let is_later =
+            (floor..=now).contains(&stored) || self.is_resumed && (is_only_source || is_estimate);
+        publication.via == Via::Direct && is_later
     }
 
     fn wants(&self, to: &Cursor, entry: &Entry, publication: &StoredPublication<'_>) -> bool {
