@@ -37,7 +37,7 @@ pub(crate) fn run(args: &Args, tidings: PathBuf) -> Result<()> {
         let [own, peer] = SYSTEMS.map(|system| bytes_per_message(system, load, &programs));
         let (own, peer) = (own?, peer?);
         table += &format!("| {} | {own:.0} | {peer:.0} |\n", name.title());
-        missed = missed.or(target.filter(|target| own > *target));
+        missed = missed.or_else(|| target.filter(|target| own > *target));
     }
     println!("\n## {TITLE}\n\n{table}");
     if let Some(page) = &args.write {
