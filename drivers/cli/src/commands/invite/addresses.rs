@@ -52,7 +52,8 @@ impl Addresses {
                 let public = listener.filter(|bound| !bound.ip().is_loopback());
                 match stations[0].split_once('@') {
                     Some((id, endpoint)) if own.secure => {
-                        let port = port.or(endpoint.rsplit(':').next()).unwrap_or_default();
+                        let port = port.or_else(|| endpoint.rsplit(':').next());
+                        let port = port.unwrap_or_default();
                         stations[0] = format!("{id}@{name}:{port}");
                         StationAddress::parse(&stations[0]).map_err(refuse)?;
                     }
