@@ -53,7 +53,7 @@ impl Node {
     pub fn connect(&self) -> Step {
         let node = self.0.clone();
         Step::new(async move {
-            until(steps::connect(&node)?).await?;
+            until(steps::first_link(&node)).await?;
             Ok(JsValue::NULL)
         })
     }

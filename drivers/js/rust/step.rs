@@ -8,9 +8,11 @@ use wasm_bindgen::prelude::*;
 
 use crate::errors::Failure;
 
+type Call = Pin<Box<dyn Future<Output = Result<JsValue, Failure>>>>;
+
 /// Makes progress only when it is polled. Freeing it cancels the call.
 #[wasm_bindgen]
-pub struct Step(Option<Pin<Box<dyn Future<Output = Result<JsValue, Failure>>>>>);
+pub struct Step(Option<Call>);
 
 impl Step {
     pub(crate) fn new(call: impl Future<Output = Result<JsValue, Failure>> + 'static) -> Self {

@@ -137,8 +137,13 @@ pub fn connect(
     if let Some((group, grants)) = node.context().grant.clone() {
         join_with_grants(node, group, grants)?;
     }
+    Ok(first_link(node))
+}
+
+/// The step of [`connect`], for a driver that has no threads and joins its group itself.
+pub fn first_link(node: &impl Driver) -> impl FnMut() -> Option<Result<(), NodeError>> {
     let (mut wait, limit) = (Wait::default(), wait::patience(node));
-    Ok(move || {
+    move || {
         let Some(error) = wait::unreachable(node) else {
             return Some(Ok(()));
         };
@@ -147,7 +152,7 @@ pub fn connect(
         }
         let is_over = wait.is_over(limit, || wait::log_stations(node, limit));
         (is_over || has_wrong_addresses(node)).then_some(Err(error))
-    })
+    }
 }
 
 /// Whether every station has answered in a way that no later attempt changes.
