@@ -263,7 +263,7 @@ impl Node {
             self.shared().poll(|state, now| {
                 let ticket =
                     state.client(|client| requests::publish(client, now, request, kept))?;
-                state.tickets.insert(ticket, None);
+                state.published(ticket);
                 Ok(ticket)
             })
         };
@@ -383,6 +383,32 @@ mod tests {
 
     use super::*;
     use crate::{StationServer, StationSettings};
+
+    #[test]
+    fn a_caller_that_awaits_each_outcome_writes_its_publications_itself() {
+        let settings = StationSettings::new(key(1)).listen("tcp://127.0.0.1:0");
+        let station = StationServer::start(settings.unwrap()).unwrap();
+        let node = Node::start(
+            NodeSettings::new(key(2))
+                .station(&station.address())
+                .unwrap(),
+        );
+        let node = node.unwrap();
+        node.connected(1, TIMEOUT).unwrap();
+        let first = node.publish(numbered("one/by/one", 0));
+        assert_eq!(first.unwrap(), Outcome::NoSubscriber);
+
+        // The node's thread cannot run while this one holds the lock.
+        let mut state = node.shared().lock();
+        let now = state.driver.connections.now();
+        let writes = [1, 2].map(|number| {
+            let (before, request) = (state.driver.io().writes, numbered("one/by/one", number));
+            let ticket = state.client(|client| client.publish(now, request));
+            state.published(ticket.unwrap());
+            (state.driver.io().writes - before, state.is_due())
+        });
+        assert_eq!(writes, [(1, false), (0, true)]);
+    }
 
     #[test]
     fn publish_sleeps_while_the_window_is_full() {

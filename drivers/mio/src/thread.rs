@@ -27,6 +27,10 @@ pub(crate) struct State<M> {
     pub(crate) tickets: BTreeMap<Ticket, Option<Outcome>>,
     /// Whom to wake when a ticket has its outcome.
     pub(crate) ticket_wakers: BTreeMap<Ticket, task::Waker>,
+    /// Whether the last outcome was the only one that a caller awaited.
+    in_lockstep: bool,
+    /// An action that a caller's own steps have produced. The thread takes it first.
+    deferred: Option<Action>,
     /// The stores of a station's kept realms.
     pub(crate) stores: StoreThreads,
     /// Set while the thread is polling or about to poll, with its deadline.
@@ -45,6 +49,26 @@ impl State<Client> {
     pub(crate) fn client<R>(&mut self, call: impl FnOnce(&mut Client) -> R) -> R {
         self.driver.connections.take(call, |_| true)
     }
+
+    /// Keeps the outcome of a new publication for its `Pending`.
+    ///
+    /// A caller that awaits each outcome has nothing to batch. It signs and writes the publication
+    /// itself, which saves one wake-up of the thread.
+    pub(crate) fn published(&mut self, ticket: Ticket) {
+        self.tickets.insert(ticket, None);
+        if !std::mem::take(&mut self.in_lockstep) || self.deferred.is_some() || self.ended {
+            return;
+        }
+        for _ in 0..STEPS {
+            match self.driver.step() {
+                Step::Hand(Action::Progress { .. }) => continue,
+                Step::Hand(action) => self.deferred = Some(action),
+                Step::Nothing => {}
+                _ => continue,
+            }
+            return;
+        }
+    }
 }
 
 impl<M: Hosted> State<M> {
@@ -55,16 +79,23 @@ impl<M: Hosted> State<M> {
         }
     }
 
+    /// Whether the thread has work now.
+    pub(crate) fn is_due(&self) -> bool {
+        self.driver.connections.is_due() || self.deferred.is_some() || self.driver.is_closed()
+    }
+
     /// Takes one step. Outcomes arrive by the hundred and are cheap, so they do not count as steps.
     fn step(&mut self) -> Step {
         // The step polls the actions that this queues.
         let poll_stores = |machine: &mut M| machine.poll_stores(&self.stores);
         self.driver.connections.take(poll_stores, |()| true);
         loop {
-            match self.driver.step() {
+            let deferred = self.deferred.take().map(Step::Hand);
+            match deferred.unwrap_or_else(|| self.driver.step()) {
                 Step::Hand(Action::Settle { ticket, outcome }) => {
                     if let Some(waiting) = self.tickets.get_mut(&ticket) {
                         *waiting = Some(outcome);
+                        self.in_lockstep = self.tickets.len() == 1;
                     }
                     if let Some(waker) = self.ticket_wakers.remove(&ticket) {
                         self.wake_after_turn(&waker);
@@ -107,6 +138,8 @@ impl<M: Hosted + Send + 'static> Shared<M> {
                 driver,
                 tickets: BTreeMap::new(),
                 ticket_wakers: BTreeMap::new(),
+                in_lockstep: false,
+                deferred: None,
                 stores: StoreThreads::default(),
                 asleep: None,
                 turns: 0,
@@ -149,9 +182,8 @@ impl<M: Hosted + Send + 'static> Shared<M> {
         let Some(until) = state.asleep else {
             return;
         };
-        let connections = &state.driver.connections;
-        let sooner = connections.deadline();
-        if connections.is_due() || sooner.is_some_and(|at| until.is_none_or(|until| at < until)) {
+        let sooner = state.driver.connections.deadline();
+        if state.is_due() || sooner.is_some_and(|at| until.is_none_or(|until| at < until)) {
             state.asleep = None;
             // If waking fails, the thread still runs at its deadline.
             self.waker.wake().ok();
@@ -270,7 +302,10 @@ impl<M: Hosted + Send + 'static> Shared<M> {
         }
         self.end_turn(self.lock());
         let mut state = self.lock();
-        let timeout = state.driver.timeout();
+        let timeout = match state.deferred {
+            Some(_) => Some(Duration::ZERO),
+            None => state.driver.timeout(),
+        };
         state.asleep = Some(state.driver.connections.deadline());
         (!state.driver.is_closed()).then_some(timeout)
     }
