@@ -8,7 +8,7 @@ const WINDOW = 1000;
 
 /**
  * @typedef {"receive" | "pipelined" | "awaited"} Role
- * @typedef {(role: Role, address: string, count: number, start: () => void) => Promise<void>} Client
+ * @typedef {(role: Role, address: string, count: number, start: () => unknown) => Promise<void>} Client
  * A client calls `start` once it is connected, and returns after the last message.
  */
 
@@ -32,7 +32,7 @@ function check(payload, number) {
 export async function tidings(role, address, count, start) {
   const node = await (await import("tidings")).open(address);
   const reader = role === "receive" ? await node.read(TOPIC, { sources: "open" }) : undefined;
-  start();
+  await start();
   for (let number = 0; number < count; number++) {
     if (reader) check((await reader.nextFact())?.payload, number);
     else if (role === "pipelined") await node.submit(TOPIC, message(number));

@@ -58,10 +58,12 @@ async function cpu(scope, name, roles, count) {
 }
 
 /**
- * The facts that a page receives in a second, while a process publishes as fast as it can.
+ * The facts that a page receives in a second. With `isLive`, a process meanwhile publishes them as
+ * fast as it can. Otherwise they wait at the station.
  * @param {Scope} scope
+ * @param {boolean} isLive
  */
-async function pageRate(scope) {
+async function pageRate(scope, isLive) {
   const origin = await serveFiles(scope, PACKAGE);
   const server = await station(scope, { flags: ["--keep", "bench", "--websocket-origin", origin] });
   const browser = await launch();
@@ -73,7 +75,8 @@ async function pageRate(scope) {
     content: '{"imports":{"tidings":"/dist/index.js"}}',
   });
   await page.exposeFunction("publish", async () => {
-    await startClient(scope, "tidings", "pipelined", server.address, STREAMED);
+    const publisher = await startClient(scope, "tidings", "pipelined", server.address, STREAMED);
+    if (!isLive) await publisher.expect(/micros/);
   });
   return page.evaluate(`(async () => {
     const { tidings } = await import("/bench/clients.js");
@@ -100,8 +103,8 @@ function spread(values, digits) {
 
 /** For each client, the rounds' figures for receiving, pipelined and awaited publishing. */
 const micros = { nats: /** @type {number[][]} */ ([]), tidings: /** @type {number[][]} */ ([]) };
-const rates = [];
-for (let round = 0; round < Number(process.argv[2] ?? 5); round++) {
+const [live, stored] = /** @type {[number[], number[]]} */ ([[], []]);
+for (let round = 0; round < Number(process.argv[2] ?? 3); round++) {
   for (const [name, rounds] of Object.entries(micros)) {
     const streamed = await scoped((scope) => cpu(scope, name, ["receive", "pipelined"], STREAMED));
     rounds.push([
@@ -109,7 +112,8 @@ for (let round = 0; round < Number(process.argv[2] ?? 5); round++) {
       ...(await scoped((scope) => cpu(scope, name, ["awaited"], AWAITED))),
     ]);
   }
-  rates.push(Number(await scoped(pageRate)));
+  live.push(Number(await scoped((scope) => pageRate(scope, true))));
+  stored.push(Number(await scoped((scope) => pageRate(scope, false))));
 }
 console.log("| 256 B | CPU, µs | nats.js, µs | Ratio |\n|---|--:|--:|--:|");
 for (const [at, role] of ["Receiving", "`submit`", "`send`"].entries()) {
@@ -121,5 +125,8 @@ for (const [at, role] of ["Receiving", "`submit`", "`send`"].entries()) {
     `| ${role} | ${median(own).toFixed(1)} | ${median(peer).toFixed(1)} | ${spread(ratios, 2)} |`,
   );
 }
-console.log(`Chromium receives ${spread(rates, 0)} facts a second. The target is ${PAGE_TARGET}.`);
-process.exitCode = median(rates) >= PAGE_TARGET ? 0 : 1;
+console.log(`Chromium receives ${spread(stored, 0)} waiting facts a second.`);
+console.log(
+  `Beside their publisher, it receives ${spread(live, 0)}. The target is ${PAGE_TARGET}.`,
+);
+process.exitCode = median(live) >= PAGE_TARGET ? 0 : 1;
