@@ -13,7 +13,6 @@
 use alloc::collections::VecDeque;
 
 use super::types::{Fact, Fingerprint, LaneKey, Salt, Scope};
-use crate::PublicationHash;
 use crate::code::ObjectFault;
 use crate::collections::TableKey;
 use crate::collections::interner::{self, Interner};
@@ -23,6 +22,7 @@ use crate::notice::Notice;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now, WallMs};
 use crate::wire::{Freshness, Identity, NUMBER_LIMIT, Object, Publication};
+use crate::{NodeId, PublicationHash};
 
 /// A stream is fast if it brings [`BURST_ENTRIES`] facts within this time.
 const BURST_TIME: Duration = Duration::from_secs(5);
@@ -75,10 +75,12 @@ pub(super) struct Duplicates {
     dedup: HeapDedup,
     /// Each sequence has an upper bound on the `published_at` of its evicted entries.
     sequences: Interner<SequenceKey, WallMs>,
-    /// The latest entries of batch-signed facts, each with the end of its [`BURST_TIME`].
+    /// The latest entries of publishers that batch, each with the end of its [`BURST_TIME`].
     burst: VecDeque<(Instant, EntryRef)>,
-    /// A wrapping count of batch-signed facts.
+    /// A wrapping count of those entries.
     batched: usize,
+    /// The publisher of the latest batch. It signs singly whenever a publication is ready alone.
+    batcher: Option<NodeId>,
     /// The latest `published_at` of any remembered publication.
     newest: WallMs,
     /// Whether the previous new publication was wanted. If so, the next one is hashed before it is
@@ -94,6 +96,7 @@ impl Duplicates {
             sequences: Interner::new(limits.lanes.saturating_mul(2), rng),
             burst: VecDeque::new(),
             batched: 0,
+            batcher: None,
             newest: WallMs::new(0),
             hash_first: false,
             warned: false,
@@ -197,6 +200,9 @@ impl Duplicates {
             return false;
         };
         if fact.delivery.is_batched {
+            self.batcher = Some(fact.key.publisher);
+        }
+        if self.batcher == Some(fact.key.publisher) {
             self.batched = self.batched.wrapping_add(1);
             if self.burst.len() == BURST_ENTRIES && self.batched.is_multiple_of(PREFETCHED) {
                 for (_, old) in self.burst.range(..PREFETCHED) {

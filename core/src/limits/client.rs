@@ -23,8 +23,9 @@ pub struct ClientLimits {
     /// table grows as needed. Readers get a `Warning` at 80 %. At the limit, entries that the lanes
     /// have passed are evicted. If there are none, the fact is `Dropped { dedup_full }`.
     ///
-    /// Above about 3,300 batch-signed facts per second, only their latest 16,384 entries are kept
-    /// once the lanes have passed them. A conflict with an evicted entry counts as a duplicate.
+    /// If publishers that batch bring more than about 3,300 facts per second, only their latest
+    /// 16,384 entries are kept once the lanes have passed them. A conflict with an evicted entry
+    /// counts as a duplicate.
     pub dedup_entries: usize,
     /// Bytes of publications that wait for reordering, for a lookup or for the reader. Default 64
     /// MiB. One publisher may use a quarter. Notices count against the length of their stream

@@ -243,6 +243,26 @@ fn a_fast_stream_keeps_few_entries_and_its_old_copies_stay_duplicates() {
 }
 
 #[test]
+fn the_single_signatures_of_a_fast_stream_leave_with_its_batches() {
+    let mut node = reader(Batches::Accept, Verification::Here);
+    let single = |n: u64| [Fact::numbered(100 * n + 100).sign(&signer(7))];
+    for n in 0..170 {
+        send(&mut node, &batch(100 * n + 1..=100 * n + 99));
+        send(&mut node, &single(n));
+        assert_eq!(node.words().len(), 100);
+    }
+    let lines = node.client.memory().lines;
+    let dedup = lines.iter().find(|line| line.name == "dedup");
+    assert_eq!(dedup.map(|line| line.used), Some(16_384));
+    send(&mut node, &single(0));
+    node.time(at(20_000));
+    assert_eq!(
+        (node.words().len(), node.faults(ObjectFault::Duplicate)),
+        (0, 1)
+    );
+}
+
+#[test]
 fn a_number_that_is_reused_after_a_fast_stream_is_a_conflict() {
     let mut node = reader(Batches::Accept, Verification::Here);
     for n in 0..166 {
