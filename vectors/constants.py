@@ -108,6 +108,7 @@ class K:
     credit_active_ms = 10_000
     mesh_label = b"TIDINGS-MESH-ID-V1"
     mesh_accepted_bytes = 512
+    mesh_outstanding_peers = 8
     mesh_answer_ms = 1000
     mesh_sync_ms = 5000
     mesh_hole_ms = 120_000

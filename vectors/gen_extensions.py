@@ -10,7 +10,7 @@ from model_frames import FRAMES, travels
 from model_station import Json
 
 CREDIT, HISTORY = 128, 256
-RULES, RUNS = 512, 1024
+RULES, RUNS, PEER_LOGS = 512, 1024, 2048
 PACED: Json = {
     "id": 1,
     "bytes": 65_536,
@@ -45,6 +45,9 @@ EXAMPLES: dict[str, tuple[int, Json]] = {
     "credit": (CREDIT, {"id": 1, "bytes": 131_072, "items": 128}),
     "caught_up": (CREDIT, {"id": 1}),
     "replayed": (CREDIT | HISTORY, {"id": 1}),
+    "outstanding": (PEER_LOGS, {"id": 1, "peers": bytes(range(32))}),
+    "log_sync": (PEER_LOGS, {"id": 2}),
+    "log_end": (PEER_LOGS, {"id": 2}),
 }
 
 
@@ -58,7 +61,7 @@ def family() -> Family:
         body, invalid = enc(frame(kind, **fields)), enc(frame(kind, x=1))
         # An entry has no bit above 5 unless its frame needs one, so that fewer can be omitted.
         all_bits = 63 if bit < CREDIT else 511 | bit
-        without = {CREDIT: 0, CREDIT | HISTORY: CREDIT, RULES: 63, RUNS: 63}.get(bit, 63 ^ bit)
+        without = {CREDIT: 0, CREDIT | HISTORY: CREDIT}.get(bit, 63 & ~bit)
         f.accept(kind, given(bit, "open", body), known=True)
         f.accept(f"{kind}_with_all_bits", given(all_bits, "open", body), known=True)
         f.accept(f"{kind}_without_its_bit", given(without, "open", body), known=False)
@@ -74,6 +77,12 @@ def family() -> Family:
     for name, answer in answers.items():
         f.accept(name, given(8, "open", enc(answer)), known=True)
     credit_and_history(f)
+    for count in (0, 8, 9):
+        listed = given(PEER_LOGS, "open", enc(frame("outstanding", id=1, peers=bytes(32 * count))))
+        if count <= 8:
+            f.accept(f"outstanding_{count}_peers", listed, known=True)
+        else:
+            f.refuse(f"outstanding_{count}_peers", listed, "bad_field")
     return f
 
 

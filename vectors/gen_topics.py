@@ -233,6 +233,7 @@ def positions():
     yes("joined_and_some_came", lanes=[{**lane, "seq": 9, "untold": [1, 2, 4, 4, 6, 8]}])
     yes("untold_to_the_edge", lanes=[{**lane, "untold": [1, 5]}])
     yes("untold_as_many_as_there_may_be", lanes=[{**lane, "seq": 99, "untold": full}])
+    yes("untold_more", lanes=[{**lane, "seq": 99, "untold": full, "untold_more": [33, 40, 99, 99]}])
     yes("untold_the_highest", lanes=[{**lane, "seq": 2**53 - 1, "untold": [2**53 - 1, 2**53 - 1]}])
     no("lanes_out_of_order", "bad_field", lanes=[second, lane])
     no("lanes_topics_out_of_order", "bad_field", lanes=[{**lane, "topic": "b"}, {**lane, "topic": "aa"}])
@@ -259,6 +260,10 @@ def positions():
         ("untold_overlaps", {"untold": [1, 2, 2, 4]}),
         ("untold_touches", {"untold": [1, 2, 3, 4]}),
         ("untold_one_too_many", {"seq": 99, "untold": [*full, 90, 90]}),
+        ("untold_more_empty", {"seq": 99, "untold": full, "untold_more": []}),
+        ("untold_more_too_soon", {"seq": 99, "untold": full[2:], "untold_more": [90, 90]}),
+        ("untold_more_touches", {"seq": 99, "untold": full, "untold_more": [32, 32]}),
+        ("untold_more_above_the_edge", {"seq": 99, "untold": full, "untold_more": [90, 100]}),
         ("topic_empty", {"topic": ""}),
         ("topic_with_a_star", {"topic": "a/*"}),
         ("topic_bytes", {"topic": b"a"}),

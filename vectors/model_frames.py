@@ -220,6 +220,12 @@ FRAMES = {
     "credit": {"id": (YES, an_id), "bytes": (YES, uint), "items": (YES, uint)},
     "caught_up": {"id": (YES, an_id)},
     "replayed": {"id": (YES, an_id)},
+    "outstanding": {
+        "id": (YES, an_id),
+        "peers": (YES, lambda v: type(v) is bytes and len(v) % K.peer_bytes == 0 and len(v) // K.peer_bytes <= K.mesh_outstanding_peers),
+    },
+    "log_sync": {"id": (YES, an_id)},
+    "log_end": {"id": (YES, an_id)},
 }
 FRAMES["interest_single"] = dict(FRAMES["interest"])
 
@@ -228,6 +234,7 @@ CAPABILITY |= dict.fromkeys(("publish_run", "event_run", "published_run"), 1024)
 CAPABILITY |= dict.fromkeys(("subscribe_paced", "credit", "caught_up"), 128)
 CAPABILITY |= dict.fromkeys(("put_record", "record_stored", "find_records", "records"), 8)
 CAPABILITY["rules"] = 512
+CAPABILITY |= dict.fromkeys(("outstanding", "log_sync", "log_end"), 2048)
 
 
 def tied(kind, body):
@@ -490,22 +497,29 @@ def answerer_reads(frames, own, limits, binding):
 def is_lane(value):
     return (
         type(value) is dict
-        and set(value) == {"seq", "epoch", "topic", "untold", "publisher"}
+        and set(value) - {"untold_more"} == {"seq", "epoch", "topic", "untold", "publisher"}
         and is_uint(value["seq"])
         and is_untold(value["untold"], value["seq"])
+        and ("untold_more" not in value or continues(value["untold"], value["untold_more"], value["seq"]))
         and is_uint(value["epoch"], K.epoch_low)
         and is_topic(value["topic"])
         and is_bytes(value["publisher"], K.id_bytes)
     )
 
 
-def is_untold(value, seq):
+def continues(untold, more, seq):
+    """Whether `more` has further ranges after a full `untold`."""
+    is_full = len(untold) == 2 * K.untold_ranges
+    return is_full and type(more) is list and len(more) > 0 and is_untold(untold + more, seq, len(more))
+
+
+def is_untold(value, seq, further=0):
     """Whether these are ranges up to `seq`, first and last by turns, which rise and do not touch."""
     if type(value) is not list or not all(is_uint(one, K.untold_low) for one in value):
         return False
     firsts, lasts = value[0::2], value[1::2]
     return (
-        len(firsts) == len(lasts) <= K.untold_ranges
+        len(firsts) == len(lasts) <= K.untold_ranges + further
         and all(first <= last for first, last in zip(firsts, lasts))
         and all(next_one - last >= K.untold_apart for last, next_one in zip(lasts, firsts[1:]))
         and all(last <= seq for last in lasts)

@@ -353,6 +353,9 @@ closed_set! {
         Delayed = 16, "delayed",
             "publications have waited `waited_ms` for a key or a lookup, and are not lost; local only",
             "see the reason";
+        Outstanding = 17, "outstanding",
+            "the publications of the station `peer` have not arrived for `waited_ms`, and are not lost; local only",
+            "start that station or restore its link, or remove it from the peers";
     }
 }
 

@@ -191,6 +191,17 @@ pub enum Notice {
         /// The time since the first failure.
         waited: Duration,
     },
+    /// In a kept mesh, the stream may lack what another station has accepted. That is no loss: the
+    /// facts follow when the stations reach each other, and `CaughtUp` waits for them.
+    ///
+    /// The notice comes after 2 s. While `CaughtUp` waits, it repeats after 10 s and then every
+    /// five minutes.
+    Outstanding {
+        /// The station whose publications may be missing so far.
+        peer: NodeId,
+        /// The time since the subscription's stations have lacked them.
+        waited: Duration,
+    },
 }
 
 impl Notice {
@@ -205,6 +216,7 @@ impl Notice {
             Self::Gap { .. } => NoticeCode::Gap,
             Self::Interrupted { .. } => NoticeCode::Interrupted,
             Self::Lagged { .. } => NoticeCode::Lagged,
+            Self::Outstanding { .. } => NoticeCode::Outstanding,
             Self::Restarted { .. } => NoticeCode::Restarted,
             Self::Resumed { .. } => NoticeCode::Resumed,
             Self::Resynced { .. } => NoticeCode::Resynced,
@@ -232,6 +244,7 @@ impl Notice {
             | Self::Delayed { .. }
             | Self::Ended { .. }
             | Self::Interrupted { .. }
+            | Self::Outstanding { .. }
             | Self::Restarted { .. }
             | Self::Resumed { .. }
             | Self::SubscriptionRefused { .. }
@@ -320,6 +333,13 @@ impl fmt::Display for Notice {
                 write!(
                     f,
                     "the reader missed {missed} fact(s) and {notices} notice(s)"
+                )
+            }
+            Self::Outstanding { peer, waited } => {
+                let seconds = waited.as_secs();
+                write!(
+                    f,
+                    "waiting {seconds} s for the publications of station {peer}"
                 )
             }
             Self::Restarted { greater: true, .. } => f.write_str("a new epoch began"),

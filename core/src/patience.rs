@@ -1,9 +1,13 @@
-//! How long the facts of a subscription wait for a key or a lookup whose request has failed.
+//! How long the facts of a subscription wait for a key or a lookup whose request has failed,
+//! and how long a reader waits for a peer.
 
 use crate::time::{Duration, Instant};
 
 /// After this time, a wait ends in a notice.
 pub const PATIENCE: Duration = Duration::from_secs(300);
+
+/// How long a reader that ends after the history waits for a peer's part of it.
+pub const PEER_PATIENCE: Duration = Duration::from_secs(10);
 
 /// The time between a failed request and its repetition.
 pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(2);

@@ -6,8 +6,8 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::task::Poll;
 
-use crate::code::SubscribeRefusal;
-pub use crate::patience::PATIENCE;
+use crate::code::{NoticeCode, SubscribeRefusal};
+pub use crate::patience::{PATIENCE, PEER_PATIENCE};
 use crate::{Client, Item, Misuse, Notice, SubscriptionId};
 
 /// Why a reader cannot return the next fact. It can read on after all but `Closed`.
@@ -16,7 +16,8 @@ use crate::{Client, Item, Misuse, Notice, SubscriptionId};
 pub enum ReadError {
     /// The node was closed before the reader had the history that it waits for.
     Closed,
-    /// Facts have waited five minutes for a key or a lookup, for this reason.
+    /// Facts have waited five minutes for a key or a lookup, for this reason. Or a reader that
+    /// ends after the history has waited 10 s for a peer, and the reason is `outstanding`.
     Delayed(&'static str),
     /// Publications may be missing.
     Loss(Box<Notice>),
@@ -100,12 +101,21 @@ impl Reader {
     /// Passes over a harmless notice.
     ///
     /// # Errors
-    /// The notice reports a loss, a refusal that leaves no carrier, or a delay of five minutes.
+    /// The notice reports a loss, a refusal that leaves no carrier, or a long delay.
     pub fn check(&self, client: &Client, notice: Box<Notice>) -> Result<(), ReadError> {
         match *notice {
             _ if notice.is_loss() => Err(ReadError::Loss(notice)),
             Notice::Delayed { reason, waited } if waited >= PATIENCE => {
                 Err(ReadError::Delayed(reason))
+            }
+            Notice::Outstanding { waited, .. }
+                if self.until_now
+                    && waited >= PEER_PATIENCE
+                    && client
+                        .subscription(self.id)
+                        .is_some_and(|of| of.outstanding > 0) =>
+            {
+                Err(ReadError::Delayed(NoticeCode::Outstanding.text()))
             }
             Notice::SubscriptionRefused { .. } => match self.acceptance(client) {
                 Acceptance::Accepted | Acceptance::Pending => Ok(()),

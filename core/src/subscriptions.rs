@@ -10,6 +10,7 @@ mod delays;
 mod discarded;
 mod drops;
 mod grace;
+mod holes;
 mod lane_map;
 mod lanes;
 mod marks;

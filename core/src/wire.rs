@@ -29,9 +29,9 @@ pub(crate) use fields::MAX_UNREPORTED;
 pub use frames::{
     Challenge, Checkpoint, Connect, Credit, CreditLimits, Event, FeedOpen, FindRecords, Frame,
     Goodbye, Hello, History, Interest, InterestAck, InterestEntries, InterestEntry, MAX_DETAIL,
-    Opener, Pace, Phase, Position, Progress, Publish, Published, PublishedRun, PutRecord,
-    RecordStored, Records, Refused, ResumeOutcome, Role, Route, Skipped, Subscribe, SubscribePaced,
-    Subscribed, VERSION, Via,
+    Opener, Outstanding, Pace, Phase, Position, Progress, Publish, Published, PublishedRun,
+    PutRecord, RecordStored, Records, Refused, ResumeOutcome, Role, Route, Skipped, Subscribe,
+    SubscribePaced, Subscribed, VERSION, Via,
 };
 pub use framing::{
     DEFAULT_MAX_FRAME, FrameFault, FrameSplit, HANDSHAKE_CAP, MAX_HEAD, MAX_MAX_FRAME,

@@ -83,7 +83,15 @@ fn values<const N: usize>(tree: Tree, keys: [&str; N]) -> Option<[Tree; N]> {
     values?.try_into().ok()
 }
 
-fn lane(tree: Tree) -> Option<Lane> {
+fn lane(mut tree: Tree) -> Option<Lane> {
+    let Tree::Map(entries) = &mut tree else {
+        return None;
+    };
+    let more = match entries.pop_if(|(key, _)| *key == Tree::Text("untold_more".into())) {
+        Some((_, Tree::Array(more))) if !more.is_empty() => more,
+        Some(_) => return None,
+        None => Vec::new(),
+    };
     match values(tree, ["publisher", "topic", "epoch", "seq", "untold"])? {
         [
             Tree::Bytes(publisher),
@@ -92,17 +100,18 @@ fn lane(tree: Tree) -> Option<Lane> {
             Tree::Integer(seq @ 0..EXACT),
             Tree::Array(ranges),
         ] if publisher.len() == 32 && topic::fault(&topic, false).is_none() => {
-            Some((publisher, topic, epoch, seq, untold(ranges, seq)?))
+            Some((publisher, topic, epoch, seq, untold(ranges, more, seq)?))
         }
         _ => None,
     }
 }
 
 /// Decodes alternating first and last numbers into ascending, non-adjacent ranges.
-fn untold(numbers: Vec<Tree>, seq: i64) -> Option<Vec<(i64, i64)>> {
-    if numbers.len() % 2 == 1 || numbers.len() > 32 {
+fn untold(mut numbers: Vec<Tree>, more: Vec<Tree>, seq: i64) -> Option<Vec<(i64, i64)>> {
+    if numbers.len() > 32 || numbers.len() < 32 && !more.is_empty() {
         return None;
     }
+    numbers.extend(more);
     let mut ranges = Vec::new();
     let mut before = -1;
     for range in numbers.chunks(2) {

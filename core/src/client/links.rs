@@ -121,7 +121,8 @@ impl Links {
                 | capability::RULES
                 | capability::CHECKED_POSITIONS
                 | capability::CREDIT
-                | capability::HISTORY,
+                | capability::HISTORY
+                | capability::PEER_LOGS,
             max_frame: config.max_frame,
             allow_local: config.allow_local,
             probe_every: config.probe_every,

@@ -5,11 +5,12 @@
 //! [`UpstreamEvent`]s, which the caller drains afterwards.
 //!
 //! `request` asks a station, `frames` handles what it sends, and `pacing` grants credit. `history`
-//! decides which station replays what.
+//! decides which station replays what, and `peers` whose part of a kept realm is outstanding.
 
 mod frames;
 mod history;
 mod pacing;
+mod peers;
 mod request;
 mod station;
 
@@ -21,6 +22,7 @@ use alloc::vec::Vec;
 use self::history::HistoryPlan;
 use self::pacing::Pacing;
 pub(super) use self::pacing::Room;
+use self::peers::AwaitedPeers;
 use self::request::Request;
 pub(super) use self::station::{Sender, Target};
 use super::types::{MAX_RESUMED_STATIONS, Scope, StationOffset, UpstreamId};
@@ -50,7 +52,7 @@ pub(super) enum UpstreamEvent {
         limit: Option<u64>,
         repeated: bool,
     },
-    /// The readers get this `Gap`, `Interrupted` or `Resumed`.
+    /// The readers get this `Gap`, `Interrupted`, `Outstanding` or `Resumed`.
     Notice(Notice),
     /// A station holds publications back in a replay or for lack of credit, or no longer does.
     Replay { running: bool },
@@ -69,6 +71,7 @@ enum Timer {
     Answer(LinkId, u64),
     Continuity(UpstreamId),
     Tick(UpstreamId),
+    Peers(UpstreamId),
 }
 
 #[derive(Debug)]
@@ -85,6 +88,7 @@ struct UpstreamSubscription {
     scope: Scope,
     pacing: Pacing,
     history: Option<HistoryPlan>,
+    awaited: AwaitedPeers,
     continuity: Carriers,
     /// The mesh that last accepted the subscription, for each configured station.
     meshes: Vec<Option<[u8; 32]>>,
@@ -252,6 +256,7 @@ impl Upstream {
             scope,
             pacing: Pacing::new(request),
             history: start.map(HistoryPlan::new),
+            awaited: AwaitedPeers::default(),
             continuity,
             meshes: vec![None; self.stations],
             requests: BTreeMap::new(),
@@ -278,6 +283,7 @@ impl Upstream {
         let removed = self.subscriptions.remove(id)?;
         self.timers.cancel(removed.timer, Timer::Continuity(id));
         self.timers.cancel(removed.pacing.tick, Timer::Tick(id));
+        self.timers.cancel(removed.awaited.timer, Timer::Peers(id));
         self.watched.remove(&id);
         self.by_filter.retain(|_, other| *other != id);
         let requests = removed
@@ -332,6 +338,7 @@ impl Upstream {
             self.announce_replay(now, id);
         }
         self.continuity_changed(id, event);
+        self.review_peers(now, id);
         self.review_history(now, id);
     }
 
@@ -388,6 +395,10 @@ impl Upstream {
                 self.subscriptions.get_mut(id)?.pacing.tick = None;
                 self.events.push_back((id, UpstreamEvent::Tick));
             }
+            Timer::Peers(id) => {
+                self.subscriptions.get_mut(id)?.awaited.timer = None;
+                self.report_peers(now, id);
+            }
             Timer::Answer(link, request) => {
                 let id = self.find(link, request)?;
                 let state = self.subscriptions.get_mut(id)?.requests.get_mut(&link)?;
@@ -418,6 +429,7 @@ impl Upstream {
                 + s.readers.capacity() * size_of::<SubscriptionId>()
                 + s.continuity.memory()
                 + size_of_val(&*s.meshes)
+                + s.peers_memory()
                 + (s.requests.len() + s.refusals.len()) * 256
         });
         each.sum::<usize>() + self.subscriptions.memory()

@@ -48,6 +48,16 @@ struct TrackedEpoch {
     last_seen: Instant,
 }
 
+/// What the caller knows about the current offer.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Knowledge {
+    /// Deduplication has not seen the fact. A number that is known to be delivered is a copy. Any
+    /// other one below the edge is delivered as late.
+    pub(crate) by_number: bool,
+    /// The number was passed without its fact, even if the lane has no room to remember that.
+    pub(crate) is_open: bool,
+}
+
 /// The queue that holds the next item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Source {
@@ -106,8 +116,7 @@ pub struct Lane<T, S> {
     active_until: Instant,
     until: WallMs,
     resync: bool,
-    /// Whether only its number can show that the current offer is a copy.
-    by_number: bool,
+    knowledge: Knowledge,
     stats: LaneStats,
     due: Option<Instant>,
     front: Option<Source>,
@@ -141,7 +150,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             active_until: Instant::ORIGIN,
             until: WallMs::new(0),
             resync: config.forgotten,
-            by_number: false,
+            knowledge: Knowledge::default(),
             stats: LaneStats::default(),
             due: None,
             front: None,
@@ -393,20 +402,25 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
     ) -> OfferResult<T> {
         let at = self.gap_clock.at(self.clock);
         let seq = offer.seq;
+        let Knowledge { by_number, is_open } = self.knowledge;
         // The lane has only a summary of an older epoch, but that still shows which were delivered.
-        let copy_possible = match self.by_number {
+        let copy_possible = match by_number {
             true => self.greatest() != Some(index) && !self.orders[index].history().lost,
             false => offer.copy_possible,
         };
-        if self.orders[index].history().would_overflow(seq) {
+        let is_open = is_open && self.orders[index].history().may_be_open(seq);
+        if !is_open && self.orders[index].history().would_overflow(seq) {
             if !self.orders[index].has_room() || !self.has_notice_room(1) {
                 return OfferResult::Busy(item);
             }
             self.notify(LaneNotice::Resynced { epoch });
         }
-        let result = match self.with_order(index, |order| order.offer(at, seq, copy_possible, item))
-        {
-            OfferResult::Conflict(item) if self.by_number => OfferResult::Duplicate(item),
+        let result = self.with_order(index, |order| match is_open {
+            true => order.deliver_late(seq, item),
+            false => order.offer(at, seq, copy_possible, item),
+        });
+        let result = match result {
+            OfferResult::Conflict(item) if by_number => OfferResult::Duplicate(item),
             result => result,
         };
         match result {
@@ -553,12 +567,17 @@ impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
         Self::build([Order::growing(order), Order::growing(order)], config)
     }
 
-    /// Like `offer`, for a fact that deduplication has not seen. A number that is known to be
-    /// delivered is a copy. Any other one below the edge is delivered as late.
-    pub(crate) fn offer_by_number(&mut self, now: Now, offer: Offer, item: T) -> OfferResult<T> {
-        self.by_number = true;
+    /// Like `offer`, with what the caller knows about the fact.
+    pub(crate) fn offer_with(
+        &mut self,
+        now: Now,
+        offer: Offer,
+        knowledge: Knowledge,
+        item: T,
+    ) -> OfferResult<T> {
+        self.knowledge = knowledge;
         let result = self.offer(now, offer, item);
-        self.by_number = false;
+        self.knowledge = Knowledge::default();
         result
     }
 

@@ -159,6 +159,11 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Order<
         if self.history.is_delivered(seq) {
             return OfferResult::Conflict(item);
         }
+        self.deliver_late(seq, item)
+    }
+
+    /// Releases a fact whose number is at or below the edge.
+    pub(crate) fn deliver_late(&mut self, seq: u64, item: T) -> OfferResult<T> {
         if self.free() == 0 {
             return OfferResult::Busy(item);
         }

@@ -192,7 +192,9 @@ const KEPT: &[(&str, &str)] = &[
     ("fault", Fault::LongAbsence.text()),
     ("fault", Fault::ShortRetention.text()),
     ("fault", Fault::WriteLost.text()),
+    ("gap", "damaged"),
     ("notice", "caught_up"),
+    ("notice", "outstanding"),
 ];
 
 /// Events that a range of seeds is not required to produce.
@@ -202,8 +204,6 @@ const OPTIONAL: &[(&str, &str)] = &[
     ("dropped", "verify_full"),
     ("fault", Fault::ForgedPath.text()),
     ("fault", Fault::TurnedBack.text()),
-    // No simulated disk damages an entry. The command's fault tests do.
-    ("gap", "damaged"),
     // It needs a reader whose lookups or key requests fail. Only kept runs have readers.
     ("notice", "delayed"),
 ];

@@ -299,6 +299,7 @@ impl StationConfig {
             | capability::RULES
             | bit(self.has_credit, capability::CREDIT)
             | bit(self.batch_signatures, capability::BATCH | capability::RUNS)
+            | bit(!self.kept.is_empty(), capability::PEER_LOGS)
             | bit(self.backbone.is_some(), capability::CHECKED_POSITIONS)
             | bit(
                 self.kept.len() + self.history.len() > 0,

@@ -313,17 +313,18 @@ impl Station {
         self.mesh.dialler.close();
         self.drain_deadline = Some(now.mono.saturating_add(DRAIN_TIMEOUT));
         for link in self.links.ids() {
+            self.end_logs(link);
             self.close_if_flushed(now, link);
         }
     }
 
     fn close_if_flushed(&mut self, now: Now, link: LinkId) {
-        let is_starved = |id| {
+        let has_more = |id| {
             self.subscriptions
                 .get(id)
-                .is_some_and(|found| found.is_starved)
+                .is_some_and(|found| found.is_starved || found.owes_end)
         };
-        if self.links.is_flushed(link) && !self.links.cursors(link).any(is_starved) {
+        if self.links.is_flushed(link) && !self.links.cursors(link).any(has_more) {
             self.end_link(now, link, Ending::Local(CloseReason::Draining));
         }
     }

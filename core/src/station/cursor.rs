@@ -15,6 +15,7 @@ pub(super) struct Support {
     pub(super) needs_single: bool,
     pub(super) checked_positions: bool,
     pub(super) history: bool,
+    pub(super) peer_logs: bool,
     /// Whether another station reads the log of a kept realm.
     pub(super) is_peer: bool,
 }
@@ -66,6 +67,8 @@ pub(super) struct Cursor {
     pub(super) is_starved: bool,
     /// Whether the station has sent `subscribed`.
     pub(super) is_accepted: bool,
+    /// Whether this station leaves, and has yet to send `log_end` to the peer that reads its log.
+    pub(super) owes_end: bool,
     /// Whether the cursor is waiting for a turn on its link.
     pub(super) queued: bool,
     pub(super) progress_due: bool,

@@ -152,6 +152,12 @@ impl Mesh {
         Some([peer.link, self.dialler.remove(peer.station, undialled)])
     }
 
+    /// A removed peer whose wait ends by `at`.
+    pub(super) fn leaving(&self, at: Instant) -> Option<NodeId> {
+        let is_due = |peer: &&Peer| peer.leaves_at.is_some_and(|end| end <= at);
+        self.peers.iter().find(is_due).map(|peer| peer.id)
+    }
+
     /// Starts to use an established link. If the peer now has two, returns the one to close.
     ///
     /// A link is `preferred` if the station with the lower id dialled it. If the link is used,
@@ -210,7 +216,9 @@ impl Mesh {
             return false;
         };
         peer.detach(now.mono);
-        if core::mem::take(&mut peer.dial_postponed) {
+        if peer.leaves_at.is_some() {
+            peer.leaves_at = Some(now.mono);
+        } else if core::mem::take(&mut peer.dial_postponed) {
             self.dials.push_back(station);
         }
         true
@@ -400,7 +408,8 @@ impl Mesh {
             complete_until: peer.horizon().wall,
             last_error: peer.last_error,
         };
-        self.peers.iter().map(status).collect()
+        let listed = self.peers.iter().filter(|peer| peer.leaves_at.is_none());
+        listed.map(status).collect()
     }
 
     /// Adds the mesh's lines. `interests` is the most filters that the station can record.

@@ -43,6 +43,7 @@ impl Subscriptions {
             catch_up: paced.map_or(CatchUp::Done, |_| CatchUp::Behind),
             is_starved: false,
             is_accepted: false,
+            owes_end: false,
             queued: false,
             progress_due: false,
             progress_at,

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 use super::topics::Topics;
 use super::types::{Fact, LaneKey, Load};
 use crate::delivery::{Delivery, PolicyCheck};
-use crate::inbound::lane::{Lane, LaneConfig, LaneItem, OfferResult, OrderSlot};
+use crate::inbound::lane::{Knowledge, Lane, LaneConfig, LaneItem, OfferResult, OrderSlot};
 use crate::notice::{Item, Notice, SequenceId};
 use crate::time::{Duration, Instant, Now};
 
@@ -47,12 +47,14 @@ impl ActiveLane {
         })
     }
 
-    pub(super) fn offer(&mut self, now: Now, fact: &Fact) -> OfferResult<Delivery> {
+    /// `is_open` says that the subscription has passed the fact's number without delivering it.
+    pub(super) fn offer(&mut self, now: Now, fact: &Fact, is_open: bool) -> OfferResult<Delivery> {
         let item = fact.delivery.clone();
-        let result = match item.historic {
-            true => self.machine.offer_by_number(now, fact.offer, item),
-            false => self.machine.offer(now, fact.offer, item),
+        let knowledge = Knowledge {
+            by_number: item.historic,
+            is_open,
         };
+        let result = self.machine.offer_with(now, fact.offer, knowledge, item);
         if matches!(result, OfferResult::Taken) {
             self.bytes += fact.delivery.weight();
             self.sealed += usize::from(fact.delivery.needs_group());

@@ -8,7 +8,8 @@
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
-use super::types::{Fact, MAX_RESUMED_STATIONS, StationOffset};
+use super::holes::find;
+use super::types::{Fact, MAX_RESUMED_STATIONS, Sequence, StationOffset};
 use crate::NodeId;
 use crate::inbound::continuity::read_by;
 use crate::inbound::epoch_guess::EpochGuess;
@@ -182,8 +183,8 @@ fn covers(lanes: Option<&Vec<LanePosition>>, fact: &Fact) -> bool {
         ..
     } = fact.offer;
     lanes.into_iter().flatten().any(|lane| {
-        let is_open = |(first, last): &(u64, u64)| (*first..=*last).contains(&seq);
-        let is_covered = lane.epoch == epoch && seq <= lane.seq && !lane.untold.iter().any(is_open);
+        let is_covered =
+            lane.epoch == epoch && seq <= lane.seq && find(&lane.untold, seq).is_none();
         is_covered && *lane.topic == *fact.delivery.topic() && !anycast
     })
 }
@@ -207,9 +208,6 @@ pub(super) fn must_be_read_first(item: &Item) -> bool {
     }
 }
 
-/// A publisher, a topic and an epoch.
-type Sequence<'a> = (NodeId, &'a str, u64);
-
 /// Collects the lane positions of one commit.
 #[derive(Debug, Default)]
 pub(super) struct LanePositions<'a> {
@@ -222,7 +220,7 @@ impl<'a> LanePositions<'a> {
     /// left out.
     pub(super) fn add(&mut self, sequence: Sequence<'a>, seq: u64, unreported: &[(u64, u64)]) {
         let (publisher, topic, epoch) = sequence;
-        let cbor_items = self.cbor_items + LanePosition::ITEMS + 2 * unreported.len();
+        let cbor_items = self.cbor_items + LanePosition::items(unreported.len());
         if epoch != 0 && !EpochGuess::made_up(epoch) && cbor_items <= MAX_CBOR_ITEMS {
             let position = LanePosition {
                 publisher,

@@ -13,6 +13,7 @@ use core::mem;
 
 use super::active_lane::ActiveLane;
 use super::checkpoint::{Checkpoints, LanePositions};
+use super::holes::Holes;
 use super::lane_map::LaneMap;
 use super::shared::{Context, Shared, Timer};
 use super::topics::Topics;
@@ -204,12 +205,18 @@ impl Lanes {
     pub(super) fn positions<'a>(
         &self,
         checkpoints: &'a Checkpoints,
+        holes: Option<&Holes>,
         topics: &'a Topics,
     ) -> LanePositions<'a> {
         let mut positions = checkpoints.saved_positions();
         for (key, covered) in self.coverage() {
             let sequence = (key.publisher, topics.name(key.topic), covered.epoch);
-            positions.add(sequence, covered.edge, covered.unreported.as_slice());
+            let open = holes.and_then(|holes| holes.of(sequence));
+            let mut open = open.cloned().unwrap_or_default();
+            for (first, last) in covered.unreported.as_slice() {
+                open.insert(*first, *last);
+            }
+            positions.add(sequence, covered.edge, open.as_slice());
         }
         positions
     }

@@ -9,25 +9,22 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::checkpoint::LanePositions;
+use super::holes::{MAX_HOLES, MAX_SEQUENCES, Ranges, merge};
 use super::withheld::Withheld;
 use crate::NodeId;
-use crate::collections::RangeSet;
 use crate::notice::{Item, Notice};
 use crate::time::{Now, WallMs};
-use crate::wire::{LanePosition, MAX_UNREPORTED};
-
-/// The most sequences, which still fit into one position. A quarter of them then give way.
-const MAX_SEQUENCES: usize = 8192;
+use crate::wire::LanePosition;
 
 /// How long copies are expected for a sequence of an earlier run, or one that had only a notice.
 const ASSUMED_LIFE_MS: u64 = 15 * 60_000;
 
 /// The numbers of one sequence that the reader has had.
-#[derive(Clone, Copy, Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Mark {
     edge: u64,
     /// The numbers up to `edge` that a later run still delivers.
-    holes: RangeSet<MAX_UNREPORTED>,
+    holes: Ranges,
 }
 
 impl Mark {
@@ -43,7 +40,7 @@ impl Mark {
         self.reach(seq.saturating_sub(1));
         match seq > self.edge {
             true => self.edge = seq,
-            false => _ = self.holes.remove(seq),
+            false => self.holes.remove(seq),
         }
     }
 }
@@ -63,9 +60,11 @@ struct Sequence {
 
 #[derive(Debug, Default)]
 pub(super) struct Marks {
-    /// The sequences of each publisher and epoch, sorted by topic.
-    sequences: BTreeMap<(NodeId, u64), Vec<Sequence>>,
+    /// The sequences of each epoch and publisher, sorted by topic.
+    sequences: BTreeMap<(u64, NodeId), Vec<Sequence>>,
     len: usize,
+    /// The number of holes in all `read` marks.
+    holes: usize,
     generation: u64,
     /// The queue position behind the last item taken.
     taken: u64,
@@ -77,11 +76,12 @@ impl Marks {
         let mut marks = Self::default();
         let until = now.wall.saturating_add(ASSUMED_LIFE_MS);
         for lane in earlier {
-            let mark = marks.change((lane.publisher, lane.epoch), &lane.topic, until);
-            mark.edge = lane.seq;
-            for (first, last) in &lane.untold {
-                mark.holes.insert(*first, *last);
-            }
+            marks.change((lane.epoch, lane.publisher), &lane.topic, until, |mark| {
+                mark.edge = lane.seq;
+                for (first, last) in &lane.untold {
+                    mark.holes.insert(*first, *last);
+                }
+            });
         }
         marks.commit();
         marks
@@ -96,9 +96,8 @@ impl Marks {
         match item {
             Item::Fact(fact) => {
                 if let Some(epoch) = fact.epoch().filter(|_| !fact.anycast()) {
-                    let key = (fact.publisher(), epoch);
-                    let mark = self.change(key, fact.topic(), fact.expires_at());
-                    mark.pass(fact.seq());
+                    let (key, until) = ((epoch, fact.publisher()), fact.expires_at());
+                    self.change(key, fact.topic(), until, |mark| mark.pass(fact.seq()));
                 }
             }
             Item::Notice(notice) => {
@@ -114,20 +113,30 @@ impl Marks {
         let until = now.wall.saturating_add(ASSUMED_LIFE_MS);
         match notice {
             // A peer's backlog can still bring these numbers.
-            Notice::Skipped { of, last, .. } => self
-                .change((of.publisher, of.epoch), &of.topic, until)
-                .reach(*last),
+            Notice::Skipped { of, last, .. } => {
+                self.change((of.epoch, of.publisher), &of.topic, until, |mark| {
+                    mark.reach(*last)
+                })
+            }
             Notice::Unopened {
                 of, seq, reason, ..
-            } if !withheld.keeps(*reason) => self
-                .change((of.publisher, of.epoch), &of.topic, until)
-                .pass(*seq),
+            } if !withheld.keeps(*reason) => {
+                self.change((of.epoch, of.publisher), &of.topic, until, |mark| {
+                    mark.pass(*seq)
+                })
+            }
             _ => {}
         }
     }
 
     #[inline]
-    fn change(&mut self, key: (NodeId, u64), topic: &str, until: WallMs) -> &mut Mark {
+    fn change(
+        &mut self,
+        key: (u64, NodeId),
+        topic: &str,
+        until: WallMs,
+        change: impl FnOnce(&mut Mark),
+    ) {
         if self.len >= MAX_SEQUENCES {
             self.evict_oldest();
         }
@@ -150,28 +159,36 @@ impl Marks {
         });
         let sequence = &mut topics[at];
         if sequence.generation != self.generation {
-            (sequence.committed, sequence.generation) = (sequence.read, self.generation);
+            (sequence.committed, sequence.generation) = (sequence.read.clone(), self.generation);
         }
         (sequence.end, sequence.until) = (self.taken, sequence.until.max(until));
-        &mut sequence.read
+        self.holes -= sequence.read.holes.len();
+        change(&mut sequence.read);
+        self.holes += sequence.read.holes.len();
+        if self.holes > MAX_HOLES {
+            let all = self.sequences.values_mut().flatten();
+            self.holes = merge(all.map(|sequence| &mut sequence.read.holes), self.holes);
+        }
     }
 
     /// Forgets the quarter that was read longest ago. The station offsets pass those first.
     #[cold]
     fn evict_oldest(&mut self) {
         let all = self.sequences.iter();
-        let ages = all.flat_map(|((_, epoch), topics)| topics.iter().map(|s| (s.end, *epoch)));
+        let ages = all.flat_map(|((epoch, _), topics)| topics.iter().map(|s| (s.end, *epoch)));
         let mut ages: Vec<_> = ages.collect();
         let (_, &mut limit, _) = ages.select_nth_unstable(self.len / 4);
         self.retain(|epoch, sequence| (sequence.end, epoch) > limit);
     }
 
     fn retain(&mut self, keep: impl Fn(u64, &Sequence) -> bool) {
-        self.sequences.retain(|(_, epoch), topics| {
+        self.sequences.retain(|(epoch, _), topics| {
             topics.retain(|sequence| keep(*epoch, sequence));
             !topics.is_empty()
         });
         self.len = self.sequences.values().map(Vec::len).sum();
+        let all = self.sequences.values().flatten();
+        self.holes = all.map(|sequence| sequence.read.holes.len()).sum();
     }
 
     #[inline]
@@ -194,7 +211,7 @@ impl Marks {
     /// The lane positions at the last commit.
     pub(super) fn positions(&self) -> Vec<LanePosition> {
         let mut positions = LanePositions::default();
-        for ((publisher, epoch), topics) in &self.sequences {
+        for ((epoch, publisher), topics) in &self.sequences {
             for sequence in topics {
                 let mark = match sequence.generation == self.generation {
                     true => &sequence.committed,
@@ -211,6 +228,9 @@ impl Marks {
 
     pub(super) fn memory(&self) -> usize {
         let sequences = self.sequences.values().flatten();
-        sequences.map(|s| 2 * size_of_val(s) + s.topic.len()).sum()
+        let holes = |s: &Sequence| s.read.holes.memory() + s.committed.holes.memory();
+        sequences
+            .map(|s| 2 * size_of_val(s) + s.topic.len() + holes(s))
+            .sum()
     }
 }

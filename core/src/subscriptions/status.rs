@@ -41,4 +41,7 @@ pub struct SubscriptionStatus {
     pub expired: u64,
     /// The number of facts that wait for a lookup, for a key, or for room in the queue.
     pub waiting: usize,
+    /// The number of stations whose part of a kept realm is
+    /// [outstanding](crate::Notice::Outstanding).
+    pub outstanding: usize,
 }

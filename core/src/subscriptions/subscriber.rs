@@ -9,6 +9,7 @@ use core::mem;
 use super::checkpoint::{Checkpoints, must_be_read_first};
 use super::delays::DelayNotices;
 use super::discarded::DiscardedNumbers;
+use super::holes::Holes;
 use super::lanes::Lanes;
 use super::marks::Marks;
 use super::shared::{Context, Shared};
@@ -45,6 +46,8 @@ pub(crate) struct Subscriber {
     checkpoints: Option<Box<Checkpoints>>,
     /// Present if the positions follow the reader instead of the lanes.
     marks: Option<Box<Marks>>,
+    /// Present if the subscription asks for history and has every number delivered.
+    holes: Option<Holes>,
     withheld: Withheld,
     delays: DelayNotices,
     pub(super) refused: Option<(SubscribeRefusal, Option<u64>)>,
@@ -66,6 +69,7 @@ impl Subscriber {
     ) -> Self {
         let saved = request.resume.as_ref();
         let marked = saved.filter(|_| request.is_reading && request.mode == Mode::Ordered);
+        let has_holes = request.history.is_some() && request.mode != Mode::LatestOnly;
         Self {
             id,
             realm: request.realm,
@@ -82,6 +86,7 @@ impl Subscriber {
             blocked: VecDeque::new(),
             checkpoints: saved.map(|saved| Box::new(Checkpoints::new(now, saved))),
             marks: marked.map(|saved| Box::new(Marks::new(now, saved.lanes()))),
+            holes: has_holes.then(|| Holes::new(saved.map_or(&[], |saved| saved.lanes()))),
             withheld: Withheld::new(request.history.is_some()),
             delays: DelayNotices::default(),
             refused: None,
@@ -130,7 +135,15 @@ impl Subscriber {
             lane.pass_over(cx.now, epoch, self.discarded.take_before(fact));
         }
         let was_new = !lane.has_position() && lane.machine.poll_timeout().is_none();
-        match lane.offer(cx.now, fact) {
+        let holes = self
+            .holes
+            .as_mut()
+            .filter(|holes| holes.contains(&fact.delivery));
+        let result = lane.offer(cx.now, fact, holes.is_some());
+        if let Some(holes) = holes.filter(|_| !matches!(result, OfferResult::Busy(_))) {
+            holes.remove(&fact.delivery);
+        }
+        match result {
             // The lane reports a conflict itself.
             OfferResult::Taken | OfferResult::Conflict(_) => {}
             OfferResult::Duplicate(_) => cx.host.count_fault(ObjectFault::Duplicate),
@@ -300,6 +313,9 @@ impl Subscriber {
             };
             if let Item::Fact(fact) = &item {
                 self.withheld.remove(fact);
+            }
+            if let Some(holes) = &mut self.holes {
+                holes.handle_item(&item);
             }
             self.stream.push(cx, item);
         }
@@ -493,7 +509,7 @@ impl Subscriber {
         if let Some(checkpoints) = &mut self.checkpoints {
             let positions = self
                 .lanes
-                .positions(checkpoints, &cx.shared.topics)
+                .positions(checkpoints, self.holes.as_ref(), &cx.shared.topics)
                 .finish();
             checkpoints.save(&positions);
         }
@@ -549,7 +565,9 @@ impl Subscriber {
         let checkpoints = self.checkpoints.as_mut().ok_or(Misuse::NotCommitting)?;
         let (stations, _) =
             checkpoints.stations_before(queue.places().start, wall_time(cx, self.id));
-        let mut lanes = self.lanes.positions(checkpoints, &cx.shared.topics);
+        let mut lanes = self
+            .lanes
+            .positions(checkpoints, self.holes.as_ref(), &cx.shared.topics);
         queue.held().for_each(|item| lanes.exclude(item));
         self.withheld.exclude_from(&mut lanes);
         Ok(Positions::new(lanes.finish(), stations).encode())
@@ -603,6 +621,7 @@ impl Subscriber {
             replaying: false,
             expired: self.expired,
             waiting: self.lanes.waiting().items,
+            outstanding: 0,
         }
     }
 
@@ -611,6 +630,7 @@ impl Subscriber {
         self.stream.memory()
             + self.discarded.memory()
             + self.withheld.memory()
+            + self.holes.as_ref().map_or(0, Holes::memory)
             + self.marks.as_ref().map_or(0, |marks| marks.memory())
             + self.blocked.capacity() * size_of::<LaneId>()
             + self.filter.capacity()

@@ -25,3 +25,5 @@ pub const HISTORY: u64 = 1 << 8;
 pub const RULES: u64 = 1 << 9;
 /// Frames that stand for several others: `publish_run`, `event_run` and `published_run`.
 pub const RUNS: u64 = 1 << 10;
+/// The state of peers' logs in a kept mesh: the frames `outstanding`, `log_sync` and `log_end`.
+pub const PEER_LOGS: u64 = 1 << 11;

@@ -75,6 +75,11 @@ pub(super) fn bytes<'a, const N: usize>(value: Value<'a>) -> Option<&'a [u8; N]>
     value.array_of()
 }
 
+pub(super) fn peers(value: Value<'_>) -> Option<&[[u8; 32]]> {
+    let (peers, rest) = value.bytes()?.as_chunks();
+    (rest.is_empty() && peers.len() <= super::Outstanding::MAX_PEERS).then_some(peers)
+}
+
 pub(super) fn bitmap(value: Value<'_>) -> Option<&[u8]> {
     match value {
         Value::Bytes(bytes) if bytes.len() <= super::InterestAck::MAX_BYTES => Some(bytes),

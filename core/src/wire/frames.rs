@@ -347,6 +347,20 @@ pub struct Checkpoint {
     pub position: Position,
 }
 
+/// Names the peers whose publications a station's log may lack. It replaces any earlier list.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Outstanding<'a> {
+    /// The id of the [`Subscribe`].
+    pub id: u64,
+    /// The ids of at most 8 peers. With 8, there may be more.
+    pub peers: &'a [[u8; 32]],
+}
+
+impl Outstanding<'_> {
+    /// The frame fits into the smallest `max_frame`.
+    pub(crate) const MAX_PEERS: usize = 8;
+}
+
 /// Reports publications that the station will not send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Skipped {
@@ -487,6 +501,11 @@ pub enum Frame<'a> {
     /// Stands for several `publish` frames. `publication` holds the encoded run.
     PublishRun(Publish<'a>),
     PublishedRun(PublishedRun),
+    Outstanding(Outstanding<'a>),
+    /// Asks a peer for another `replayed` in the log that the request with this id reads.
+    LogSync(u64),
+    /// The sender leaves, and has sent all of the log that the request with this id reads.
+    LogEnd(u64),
 }
 
 #[cfg(feature = "alloc")]

@@ -24,13 +24,16 @@ pub struct LanePosition {
     /// there is none.
     pub seq: u64,
     /// Inclusive ranges in `1..=seq` that were neither delivered nor reported, because the node
-    /// joined mid-sequence. At most 16, ascending and not adjacent.
+    /// joined mid-sequence. They ascend and are not adjacent. A subscription to history also lists
+    /// its skipped numbers, and only it can have more than 16 ranges.
     pub untold: Vec<(u64, u64)>,
 }
 
 impl LanePosition {
-    /// The number of CBOR items in a lane with empty `untold`. Each range adds two.
-    pub(crate) const ITEMS: usize = 11;
+    /// The number of CBOR items in a lane whose `untold` has this many ranges.
+    pub(crate) fn items(ranges: usize) -> usize {
+        11 + 2 * (ranges + usize::from(ranges > MAX_UNREPORTED))
+    }
 
     fn order(&self) -> (&NodeId, &str, u64) {
         (&self.publisher, &self.topic, self.epoch)
@@ -146,14 +149,16 @@ impl Positions {
         let w = &mut Writer::new(&mut out);
         w.map(3).text("lanes").array(self.lanes.len());
         for lane in &self.lanes {
-            w.map(5).text("seq").unsigned(lane.seq);
+            let (untold, more) = lane.untold.split_at(lane.untold.len().min(MAX_UNREPORTED));
+            w.map(5 + usize::from(!more.is_empty()));
+            w.text("seq").unsigned(lane.seq);
             w.text("epoch").unsigned(lane.epoch);
             w.text("topic").text(&lane.topic);
-            w.text("untold").array(2 * lane.untold.len());
-            for (first, last) in &lane.untold {
-                w.unsigned(*first).unsigned(*last);
-            }
+            write_ranges(w.text("untold"), untold);
             w.text("publisher").bytes(lane.publisher.as_bytes());
+            if !more.is_empty() {
+                write_ranges(w.text("untold_more"), more);
+            }
         }
         w.text("version").unsigned(VERSION.into());
         w.text("stations").array(self.stations.len());
@@ -204,6 +209,13 @@ impl Positions {
     }
 }
 
+fn write_ranges(w: &mut Writer<'_, Vec<u8>>, ranges: &[(u64, u64)]) {
+    w.array(2 * ranges.len());
+    for (first, last) in ranges {
+        w.unsigned(*first).unsigned(*last);
+    }
+}
+
 /// An array whose items are well formed and strictly sorted.
 fn list<T>(
     value: Value<'_>,
@@ -225,22 +237,35 @@ fn items<T>(value: Value<'_>, read: fn(Value<'_>) -> Option<T>) -> Option<Vec<T>
         .collect()
 }
 
-/// Decodes and validates [`LanePosition::untold`].
-fn untold(value: Value<'_>, seq: u64) -> Option<Vec<(u64, u64)>> {
+fn ranges(value: Value<'_>) -> Option<Vec<(u64, u64)>> {
     let numbers = items(value, fields::id)?;
     let (ranges, []) = numbers.as_chunks() else {
         return None;
     };
-    let ranges: Vec<(u64, u64)> = ranges.iter().map(|[first, last]| (*first, *last)).collect();
-    let apart = ranges.is_sorted_by(|one, next| one.1.saturating_add(1) < next.0);
-    let rise = ranges.iter().all(|(first, last)| first <= last);
-    let below = ranges.last().is_none_or(|(_, last)| *last <= seq);
-    (apart && rise && below && ranges.len() <= MAX_UNREPORTED).then_some(ranges)
+    Some(ranges.iter().map(|[first, last]| (*first, *last)).collect())
+}
+
+/// Joins and validates the two parts of [`LanePosition::untold`].
+fn join(
+    mut all: Vec<(u64, u64)>,
+    more: Option<Vec<(u64, u64)>>,
+    seq: u64,
+) -> Option<Vec<(u64, u64)>> {
+    let fits = match &more {
+        Some(more) => all.len() == MAX_UNREPORTED && !more.is_empty(),
+        None => all.len() <= MAX_UNREPORTED,
+    };
+    all.extend(more.into_iter().flatten());
+    let apart = all.is_sorted_by(|one, next| one.1.saturating_add(1) < next.0);
+    let rise = all.iter().all(|(first, last)| first <= last);
+    let below = all.last().is_none_or(|(_, last)| *last <= seq);
+    (fits && apart && rise && below).then_some(all)
 }
 
 fn lane(value: Value<'_>) -> Option<LanePosition> {
     let mut entries = value.entries()?;
-    let (mut seq, mut epoch, mut topic, mut ranges, mut publisher) = (None, None, None, None, None);
+    let (mut seq, mut epoch, mut topic, mut publisher) = (None, None, None, None);
+    let (mut untold, mut more) = (None, None);
     while let Some(entry) = entries.next_entry() {
         match entry? {
             (b"seq", value) => seq = Some(fields::uint(value)?),
@@ -250,8 +275,8 @@ fn lane(value: Value<'_>) -> Option<LanePosition> {
                 check_topic(text).ok()?;
                 topic = Some(text.into());
             }
-            // `untold` sorts after `seq`, so `seq` is already known.
-            (b"untold", value) => ranges = Some(untold(value, seq?)?),
+            (b"untold", value) => untold = Some(ranges(value)?),
+            (b"untold_more", value) => more = Some(ranges(value)?),
             (b"publisher", value) => publisher = Some(NodeId::new(*value.array_of()?)),
             _ => return None,
         }
@@ -261,7 +286,7 @@ fn lane(value: Value<'_>) -> Option<LanePosition> {
         topic: topic?,
         epoch: epoch?,
         seq: seq?,
-        untold: ranges?,
+        untold: join(untold?, more, seq?)?,
     })
 }
 

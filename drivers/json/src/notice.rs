@@ -70,6 +70,10 @@ pub fn write_notice(out: &mut Vec<u8>, notice: &Notice, stations: &[String]) {
             }
             put_window(&mut object, *from, *to);
         }
+        Notice::Outstanding { peer, waited } => {
+            object.put_hex("peer", peer.as_bytes());
+            object.put("waited_ms", waited.as_millis() as u64);
+        }
         Notice::Restarted { of, greater } => {
             put_sequence(&mut object, of);
             object.put("greater", greater);

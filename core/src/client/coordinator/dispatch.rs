@@ -243,6 +243,7 @@ impl Client {
             Frame::Subscribed(wire::Subscribed { id, .. })
             | Frame::Refused(wire::Refused { id, .. })
             | Frame::Checkpoint(wire::Checkpoint { id, .. })
+            | Frame::Outstanding(wire::Outstanding { id, .. })
             | Frame::Progress(wire::Progress { id, .. })
             | Frame::Skipped(wire::Skipped { id, .. })
             | Frame::CaughtUp(id)
@@ -259,6 +260,8 @@ impl Client {
             | Frame::Interest(_)
             | Frame::InterestSingle(_)
             | Frame::InterestWanted
+            | Frame::LogEnd(_)
+            | Frame::LogSync(_)
             | Frame::Publish(_)
             | Frame::PutRecord(_)
             | Frame::Subscribe(_)

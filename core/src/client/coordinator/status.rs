@@ -71,6 +71,7 @@ impl Client {
         Some(SubscriptionStatus {
             carriers: self.upstream.carriers(id),
             interrupted_since: continuity.and_then(|c| c.interrupted_since()),
+            outstanding: self.upstream.outstanding(id),
             replaying: self.upstream.is_replaying(id),
             source_refused: self.admission.policies.refused_for(id),
             waiting: local.waiting + self.admission.deferred.load_of(id).items,

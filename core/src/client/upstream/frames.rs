@@ -38,6 +38,7 @@ impl Upstream {
                 .get_mut(id)
                 .and_then(|s| s.continuity.handle_checkpoint(from.link, frame.position)),
             Frame::Skipped(frame) => self.handle_skipped(now, id, from, frame),
+            Frame::Outstanding(frame) => self.handle_outstanding(now, id, from.link, frame),
             Frame::Replayed(_) => self.handle_replayed(now, id, from.link, false),
             Frame::CaughtUp(_) => self.handle_replayed(now, id, from.link, true),
             _ => None,
@@ -101,6 +102,7 @@ impl Upstream {
         let replaying = subscription.continuity.is_replaying();
         self.events.push_back((id, UpstreamEvent::Accepted(start)));
         self.continuity_changed(id, event);
+        self.review_peers(now, id);
         if replaying {
             self.announce_replay(now, id);
         } else {
@@ -318,7 +320,7 @@ impl Upstream {
             request.credit = None;
         }
         if let Some(plan) = &mut subscription.history {
-            plan.handle_replayed(request.mesh);
+            plan.handle_replayed();
         }
         self.review_history(now, id);
         Some(())

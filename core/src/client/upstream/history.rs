@@ -85,12 +85,13 @@ impl HistoryPlan {
         self.progress == Progress::Told
     }
 
-    pub(super) fn handle_replayed(&mut self, mesh: MeshId) {
+    pub(super) fn is_reading(&self) -> bool {
+        self.progress == Progress::Reading
+    }
+
+    pub(super) fn handle_replayed(&mut self) {
         if self.wants_last_values() {
             self.start = Start::Now;
-        }
-        if self.progress == Progress::Reading {
-            self.served.insert(mesh);
         }
     }
 
@@ -178,9 +179,15 @@ impl Upstream {
         let Some(subscription) = self.subscriptions.get_mut(id) else {
             return;
         };
+        let requests = subscription.requests.values();
+        let complete = requests.filter(|request| subscription.has_served(request));
+        let complete: BTreeSet<_> = complete.map(|request| request.mesh).collect();
         let Some(plan) = &mut subscription.history else {
             return;
         };
+        if plan.is_reading() {
+            plan.served.extend(complete);
+        }
         let retries = plan
             .waiting
             .keys()

@@ -1,10 +1,10 @@
 //! One subscription on one link, and the frame that requests it.
 
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 
 use super::history::{Decision, Terms};
 use super::{Room, Target, Timer, Upstream};
-use crate::LinkId;
 use crate::client::types::UpstreamId;
 use crate::code::SubscribeRefusal;
 use crate::credit::Credit;
@@ -12,6 +12,7 @@ use crate::inbound::continuity::Carrier;
 use crate::link::answer_timer::AnswerTimer;
 use crate::time::{Now, WallMs};
 use crate::wire::{self, Frame, Pace};
+use crate::{LinkId, NodeId};
 
 /// A pending or accepted subscription on one link.
 #[derive(Debug)]
@@ -21,7 +22,10 @@ pub(super) struct Request {
     pub(super) pending: Option<Now>,
     /// The wait for the answer, and after that for the next frame of the subscription.
     pub(super) timer: AnswerTimer,
+    pub(super) station: NodeId,
     pub(super) mesh: [u8; 32],
+    /// The peers that the station has named as outstanding. `None` if it names none ever.
+    pub(super) outstanding: Option<Vec<NodeId>>,
     /// The mesh id of the station, if it is on a backbone.
     pub(super) backbone: Option<[u8; 32]>,
     /// On a backbone, a snapshot of the carrier whose position was requested.
@@ -99,7 +103,9 @@ impl Upstream {
             id: request,
             pending: Some(now),
             timer: AnswerTimer::start(to.clock),
+            station: to.station,
             mesh: to.mesh,
+            outstanding: to.names_peers().then(Vec::new),
             backbone,
             predecessor: predecessor.map(Box::new),
             credit,

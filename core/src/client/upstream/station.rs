@@ -4,7 +4,7 @@ use crate::link::Peer;
 use crate::link::answer_timer::ReadClock;
 use crate::link::connection::Connection;
 use crate::time::Now;
-use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY};
+use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PEER_LOGS};
 use crate::{LinkId, NodeId, StationRef};
 
 /// The station that gets a request.
@@ -54,6 +54,10 @@ impl Target {
 
     pub(super) fn has_history(&self) -> bool {
         self.supports(CREDIT | HISTORY)
+    }
+
+    pub(super) fn names_peers(&self) -> bool {
+        self.supports(PEER_LOGS)
     }
 
     pub(super) fn has_batches(&self) -> bool {

@@ -83,6 +83,11 @@ impl History {
         self.covers(seq) && seq >= self.floor() && !self.is_missing(seq)
     }
 
+    /// Whether `seq` is decided, and this run is not known to have delivered it.
+    pub(crate) fn may_be_open(&self, seq: u64) -> bool {
+        self.covers(seq) && (Some(seq) <= self.delivered_before || !self.is_delivered(seq))
+    }
+
     /// Whether `seq` was delivered, skipped or closed.
     #[cfg(feature = "alloc")]
     pub(crate) fn is_accounted_for(&self, seq: u64) -> bool {

@@ -1,7 +1,16 @@
 //! Checks that every publication is routed, and reaches every reader once and in order.
 //!
 //! A loss needs a notice and a cause: a restored backup, a short retention, the expiry of a
-//! publication, or a checkpoint behind a skipped number.
+//! publication, or a checkpoint without history behind a skipped number.
+//!
+//! | Excuse | Required sign | Limit |
+//! |---|---|---|
+//! | `may_lose` | A notice that covers the publication | The retention, or a lost log (mesh.md) |
+//! | `is_closed` | `Skipped` | A position without history has no holes (history.md) |
+//! | `may_repeat` | `late` in a named mesh | An expired fact can arrive twice (history.md) |
+//! | `may_reorder` | `Skipped` or `late` | A fact can arrive late (history.md) |
+//! | `may_doubt` | `Gap` | Stations cannot vouch for each other (mesh.md) |
+//! | `is_traceless` | None is possible | No peer had read the lost entry (mesh.md) |
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -178,11 +187,8 @@ impl<'a> Reader<'a> {
     }
 
     fn is_owed(&self, made: &Publication) -> bool {
-        // A backup loses what only its station had. The reader cannot know unless it had read on.
-        let is_erased = made
-            .stored
-            .iter()
-            .any(|stored| stored.is_erased && made.is_admitted_by(stored.station));
+        // No station can report what a restored backup has taken from the only disk that had it.
+        let is_traceless = made.stored.iter().all(|stored| stored.is_erased);
         let has_begun = match self.plan.wants {
             Wants::Oldest => made.stored.iter().all(|stored| {
                 stored
@@ -195,7 +201,7 @@ impl<'a> Reader<'a> {
             }
         };
         let is_sent = made.is_routed() || !self.scenario.is_kept();
-        is_sent && has_begun && !is_erased && self.matches(made)
+        is_sent && has_begun && !(is_traceless && self.scenario.is_kept()) && self.matches(made)
     }
 
     fn owed(&self) -> impl Iterator<Item = (usize, &'a Publication)> {
@@ -324,11 +330,10 @@ impl<'a> Reader<'a> {
         starts.nth(1).is_some()
     }
 
-    /// Whether a checkpoint has closed the hole of a skipped publication. History keeps the newest
-    /// ones open.
+    /// Whether a checkpoint has closed the hole of a skipped publication. History keeps them open.
     fn is_closed(&self, made: &Publication) -> bool {
         self.has_resumed()
-            && (self.plan.wants == Wants::Nothing || self.has_many_holes())
+            && self.plan.wants == Wants::Nothing
             && self.notices().any(|notice| self.skips(notice, made))
     }
 
@@ -367,6 +372,7 @@ impl<'a> Reader<'a> {
                     self.history.passed > LIFETIME
                         || node.is_some_and(|node| self.may_reorder(*node))
                 }
+                Notice::Outstanding { .. } => self.scenario.stations.len() > 1,
                 Notice::CaughtUp => self.plan.wants != Wants::Nothing,
                 Notice::Interrupted { .. } | Notice::Resumed { .. } | Notice::Restarted { .. } => {
                     true
@@ -406,14 +412,14 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Checks that the first `count` entries have what all the reader's stations had at `start`.
+    /// Checks that the first `count` entries have what any station had acknowledged at `start`.
     fn check_history(&self, start: Instant, count: usize, found: &mut Findings) {
         let (index, all, delivered) = (
             self.index,
             &self.history.publications,
             self.delivered(count),
         );
-        let is_history = |made: &Publication| {
+        let is_local = |made: &Publication| {
             self.stations.iter().all(|station| {
                 let mut entries = made
                     .stored
@@ -425,10 +431,12 @@ impl<'a> Reader<'a> {
             })
         };
         for (number, made) in all.iter().enumerate() {
-            if delivered.contains(&number) || !self.matches(made) || !is_history(made) {
+            if delivered.contains(&number) || !self.matches(made) {
                 continue;
             }
-            if self.is_owed(made)
+            let was_routed = made.outcomes.iter().any(|(at, _)| *at < start);
+            if (was_routed || is_local(made))
+                && self.is_owed(made)
                 && !(self.may_lose() && self.is_reported(made) || self.is_closed(made))
             {
                 found.add("caught_up", || format!("q{index} got it before #{number}"));
@@ -440,7 +448,11 @@ impl<'a> Reader<'a> {
                 })
             };
             let is_first = self.accepted.is_some_and(|accepted| start <= accepted);
-            if self.plan.wants == Wants::Last && is_first && !delivered.iter().any(replaces) {
+            if self.plan.wants == Wants::Last
+                && is_first
+                && is_local(made)
+                && !delivered.iter().any(replaces)
+            {
                 found.add("caught_up", || {
                     format!("q{index} got it without a value as new as #{number}")
                 });

@@ -1,5 +1,7 @@
 //! Connects the mesh's exchange of kept logs to the logs, the subscriptions and the admission.
 
+use alloc::vec::Vec;
+
 use super::Station;
 use super::submission::Submission;
 use crate::action::Intake;
@@ -21,12 +23,16 @@ impl Station {
         realm: RealmId,
     ) -> Option<()> {
         let has_history = self.has_history(link);
+        let can_sync = self.links.connections.supports(link, capability::PEER_LOGS);
         let (peer, log) = (self.mesh.get_mut(station)?, self.logs.kept(&realm)?);
         if has_history {
-            let sources = log.is_writable().then_some(&mut log.sources)?;
-            let place = |id| sources.request(peer.id, (link, id));
-            self.links
-                .answer(link, &peer.exchange.request(realm, place)?);
+            let (id, request) = peer.exchange.request(realm, log.sources.place(peer.id)?);
+            self.links.answer(link, &request);
+            match log.is_writable() {
+                true => log.sources.handle_requested(peer.id, (link, id), can_sync),
+                // The position still shows the peer whether it has lost entries.
+                false => self.links.answer(link, &Frame::Unsubscribe(id)),
+            }
         } else if log.sources.fall_back(peer.id) {
             self.report_fallback(now, station);
         }
@@ -57,6 +63,7 @@ impl Station {
         match *frame {
             Frame::SubscribePaced(ref request) => self.serve_log(now, link, station, request),
             Frame::Unsubscribe(id) => self.handle_unsubscribe(now, link, id),
+            Frame::LogSync(id) => _ = self.handle_log_sync(link, id),
             _ => {
                 let id = log_request_id(frame)?;
                 return Some(self.read_log(now, (link, id), station, frame, proof));
@@ -97,6 +104,30 @@ impl Station {
         self.attach(now, id, request.resume);
     }
 
+    /// Lets another `replayed` follow the entries that a log has now. An unknown id is ignored.
+    fn handle_log_sync(&mut self, link: LinkId, request: u64) -> Option<()> {
+        let id = self.links.cursor(link, request)?;
+        let realm = self.subscriptions.get(id)?.realm();
+        self.logs.kept(realm)?.mark_replayed(id);
+        self.wake(id);
+        Some(())
+    }
+
+    /// Lets `log_end` follow the last entry of each log that a peer reads on this link.
+    pub(super) fn end_logs(&mut self, link: LinkId) {
+        for id in Vec::from_iter(self.links.cursors(link)) {
+            if let Some(cursor) = self.subscriptions.get_mut(id)
+                && cursor.support.is_peer
+                && cursor.support.peer_logs
+                && cursor.is_accepted
+                && let Some(log) = self.logs.kept(cursor.realm())
+            {
+                (cursor.owes_end, log.is_ending) = (true, true);
+                self.wake(id);
+            }
+        }
+    }
+
     /// Handles a frame of a log that this station has requested from a peer.
     fn read_log(
         &mut self,
@@ -118,7 +149,7 @@ impl Station {
         let Some(log) = found.filter(|_| !self.draining) else {
             return Ok(Intake::Open);
         };
-        let realm = log.realm();
+        let (realm, before) = (log.realm(), log.newest());
         let result = log.sources.handle_frame(now, peer, frame, sent_after)?;
         match (result, frame) {
             (FrameResult::Event(floor), Frame::Event(event)) => {
@@ -131,11 +162,17 @@ impl Station {
                 }
                 self.counts.peer_events_received += 1;
                 if let Some(log) = self.logs.kept(&realm) {
+                    let entry = Some(log.newest()).filter(|newest| *newest > before);
                     log.sources
-                        .finish_event(peer, event.offset, refusal.is_err());
+                        .finish_event(peer, event.offset, entry, refusal.is_err());
                 }
             }
             (FrameResult::FellBack, _) => self.report_fallback(now, station),
+            (_, Frame::Replayed(_)) if self.is_leaving(peer) => {
+                if !self.logs.kept.iter().any(|log| log.sources.awaits(peer)) {
+                    self.delete_peer(now, peer);
+                }
+            }
             _ => {}
         }
         Ok(Intake::Open)

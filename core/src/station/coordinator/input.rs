@@ -227,6 +227,8 @@ impl Station {
             Frame::CaughtUp(_)
             | Frame::Checkpoint(_)
             | Frame::Event(_)
+            | Frame::LogEnd(_)
+            | Frame::Outstanding(_)
             | Frame::Progress(_)
             | Frame::Published(_)
             | Frame::RecordStored(_)
@@ -236,7 +238,10 @@ impl Station {
             | Frame::SignSingly(_)
             | Frame::Skipped(_)
             | Frame::Subscribed(_) => return Err(LinkError::UnknownId),
-            Frame::Interest(_) | Frame::InterestSingle(_) | Frame::InterestWanted => {
+            Frame::Interest(_)
+            | Frame::InterestSingle(_)
+            | Frame::InterestWanted
+            | Frame::LogSync(_) => {
                 return Err(LinkError::UnexpectedFrame);
             }
             _ => self.handle_unknown(now, link, node, frame),

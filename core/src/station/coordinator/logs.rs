@@ -167,6 +167,7 @@ impl Station {
                     }
                 }
                 Effect::Unsubscribe(link, id) => self.links.answer(link, &Frame::Unsubscribe(id)),
+                Effect::Sync(link, id) => self.links.answer(link, &Frame::LogSync(id)),
                 Effect::Recovered(realm) => {
                     for (station, link) in self.mesh.linked().collect::<Vec<_>>() {
                         self.request_log(now, station, link, realm);

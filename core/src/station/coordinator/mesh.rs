@@ -17,10 +17,13 @@ use crate::station::types::{
     CursorId, Demand, FilterKey, Hole, MIN_PEER_FRAME, PeerLinks, Queue, Terms, WHOLE_REALM,
     new_run_id,
 };
-use crate::time::Now;
+use crate::time::{Duration, Now};
 use crate::wire::capability::MESH;
 use crate::wire::{Frame, Proof, ResumeOutcome, Role, Via};
 use crate::{LinkId, NodeId, StationRef};
+
+/// How long a removed peer keeps its link, so that the station can read the rest of its logs.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Checks that another station can act as a peer.
 pub(super) fn check_support(peer: &Peer) -> Result<(), &'static str> {
@@ -37,6 +40,12 @@ impl Station {
     /// The station has reached `limits.peers`, or one of its settings does not allow peers.
     pub fn add_peer(&mut self, now: Now, peer: NodeId) -> Result<bool, ConfigError> {
         let now = self.advance_clock(now);
+        // A removed peer gives up its place, to itself or at the limit.
+        while let Some(leaving) = self.mesh.leaving(now.mono.saturating_add(LEAVE_TIMEOUT))
+            && (self.is_leaving(peer) || self.config.check_peers(self.mesh.len() + 1).is_err())
+        {
+            self.delete_peer(now, leaving);
+        }
         if peer == self.id || self.mesh.find(peer).is_some() {
             return Ok(false);
         }
@@ -61,21 +70,46 @@ impl Station {
     /// Removes a peer and closes its link. Returns `false` if it was not listed.
     ///
     /// Subscribers receive a gap for the publications that may have been on their way.
+    ///
+    /// A kept realm has no gap if the station has all of the peer's log. The link stays up for at
+    /// most 2 s to establish that. A peer that has drained within the last hour needs no link.
     pub fn remove_peer(&mut self, now: Now, peer: NodeId) -> bool {
         let now = self.advance_clock(now);
-        let Some((station, links)) = self.mesh.find(peer).zip(self.mesh.remove(peer)) else {
+        let Some(station) = self.mesh.find(peer).filter(|_| !self.is_leaving(peer)) else {
             return false;
         };
+        let mut must_wait = false;
+        for log in &mut self.logs.kept {
+            must_wait |= log.sources.begin_removal(peer);
+        }
+        match self.mesh.link(station).zip(self.mesh.get_mut(station)) {
+            Some((link, leaving)) if must_wait => {
+                leaving.leaves_at = Some(now.mono.saturating_add(LEAVE_TIMEOUT));
+                self.end_logs(link);
+            }
+            _ => self.delete_peer(now, peer),
+        }
+        true
+    }
+
+    pub(super) fn is_leaving(&self, peer: NodeId) -> bool {
+        let found = self.mesh.find(peer).and_then(|peer| self.mesh.get(peer));
+        found.is_some_and(|peer| peer.leaves_at.is_some())
+    }
+
+    pub(super) fn delete_peer(&mut self, now: Now, peer: NodeId) {
+        let Some((station, links)) = self.mesh.find(peer).zip(self.mesh.remove(peer)) else {
+            return;
+        };
+        for log in &mut self.logs.kept {
+            log.sources.remove(now.wall, peer);
+        }
         for link in links.into_iter().flatten() {
             self.end_link(now, link, Ending::Local(CloseReason::Normal));
         }
         self.remove_queue(Queue::Feed(station));
         self.flow.reset_peer(station);
-        for log in &mut self.logs.kept {
-            log.sources.remove(peer);
-        }
         self.update_mesh(now);
-        true
     }
 
     /// The peer that a `Dial` or a diagnostic refers to. A removed peer's reference can be reused.
@@ -352,6 +386,9 @@ impl Station {
     }
 
     pub(super) fn mesh_timeout(&mut self, now: Now) {
-        self.mesh.handle_timeout(now, &mut self.links);
+        match self.mesh.leaving(now.mono) {
+            Some(peer) => self.delete_peer(now, peer),
+            None => self.mesh.handle_timeout(now, &mut self.links),
+        }
     }
 }

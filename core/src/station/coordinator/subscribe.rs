@@ -99,6 +99,7 @@ impl Station {
             needs_single: self.config.batch_signatures && !self.links.has_batches(link),
             checked_positions: supports(capability::CHECKED_POSITIONS),
             history: supports(capability::HISTORY),
+            peer_logs: supports(capability::PEER_LOGS),
             is_peer: self.links.station(link).is_some(),
         }
     }

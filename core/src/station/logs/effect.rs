@@ -22,6 +22,8 @@ pub(in crate::station) enum Effect {
     Forget(Bytes),
     /// Send `unsubscribe` with this id to a peer.
     Unsubscribe(LinkId, u64),
+    /// Send `log_sync` with this id to a peer.
+    Sync(LinkId, u64),
     /// Request the peers' logs of a realm, because the station can write again.
     Recovered(RealmId),
     /// Close a link whose publication may or may not be stored.

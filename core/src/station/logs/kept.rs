@@ -101,6 +101,8 @@ pub(in crate::station) struct KeptLog {
     tail: Tail,
     readers: Readers,
     pub(in crate::station) sources: Sources,
+    /// Whether a peer's cursor may wait for the last commit, to send `log_end`.
+    pub(in crate::station) is_ending: bool,
     outstanding: Option<Outstanding>,
     /// Commits and reads take turns.
     committed_last: bool,
@@ -125,7 +127,7 @@ impl KeptLog {
         let Contents { id, extent, state } = &stored.contents;
         let state = State::parse(state).unwrap_or_default();
         let is_commit_due = state.notes.retention.unwrap_or_default() != stored.retention;
-        let mut sources = Sources::new(state.sources, stored.retention.age);
+        let mut sources = Sources::new(now.mono, state.sources, extent.last, stored.retention.age);
         let newest = state.notes.times.wall_of(extent.last_at);
         sources
             .holes
@@ -152,6 +154,7 @@ impl KeptLog {
             tail: Tail::new(budget),
             readers: Readers::new(budget),
             sources,
+            is_ending: false,
             outstanding: None,
             committed_last: false,
             has_run_id: false,
@@ -173,6 +176,18 @@ impl KeptLog {
         self.status.is_writable
     }
 
+    /// The number of the newest entry, committed or not.
+    pub(in crate::station) fn newest(&self) -> u64 {
+        self.appends.last()
+    }
+
+    /// Lets a cursor send `replayed` after the entries that the log has now.
+    pub(in crate::station) fn mark_replayed(&mut self, id: CursorId) {
+        if let Some(reader) = self.readers.get_mut(id) {
+            reader.mark_replayed(self.extent.last);
+        }
+    }
+
     /// Lends out the readers, with what they see of the log.
     fn readers(&mut self) -> (&mut Readers, View<'_>) {
         let unread = || {
@@ -190,6 +205,8 @@ impl KeptLog {
                 .sources
                 .horizon()
                 .map(|peers| unread().fold(peers, WallMs::min)),
+            sources: &self.sources,
+            is_settled: self.appends.last() == self.extent.last,
         };
         (&mut self.readers, view)
     }
@@ -232,6 +249,11 @@ impl KeptLog {
         now: Now,
         effects: &mut Vec<Effect>,
     ) -> Option<Request> {
+        let is_settled = self.appends.last() == self.extent.last;
+        if self.sources.poll_rounds(is_settled, effects) {
+            let (readers, log) = self.readers();
+            readers.watch_peers(log, effects);
+        }
         while self.outstanding.is_none() {
             let has_changes = self.appends.has_work() || self.sources.is_dirty();
             let must_commit = self.is_commit_due || has_changes && self.is_writable();

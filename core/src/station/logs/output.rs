@@ -13,8 +13,8 @@ use crate::station::types::EventReader;
 use crate::time::{Duration, Now};
 use crate::verifier::Verifier;
 use crate::wire::{
-    Checkpoint, EVENT_REST, EventStart, Frame, NUMBER_LIMIT, Position, Progress, RunWriter,
-    Skipped, Via, event_head,
+    Checkpoint, EVENT_REST, EventStart, Frame, NUMBER_LIMIT, Outstanding, Position, Progress,
+    RunWriter, Skipped, Via, event_head,
 };
 
 /// The most bytes that one call appends. This amortises the lookup of the link.
@@ -239,6 +239,17 @@ impl<'a> Output<'a> {
     #[cold]
     pub(super) fn replayed(&mut self, cursor: &Cursor) {
         Frame::Replayed(cursor.id).encode_framed(self.frames());
+    }
+
+    #[cold]
+    pub(super) fn outstanding(&mut self, cursor: &Cursor, peers: &[[u8; 32]]) {
+        let id = cursor.id;
+        Frame::Outstanding(Outstanding { id, peers }).encode_framed(self.frames());
+    }
+
+    #[cold]
+    pub(super) fn log_end(&mut self, cursor: &Cursor) {
+        Frame::LogEnd(cursor.id).encode_framed(self.frames());
     }
 
     pub(super) fn checkpoint(&mut self, cursor: &Cursor, position: Position) {

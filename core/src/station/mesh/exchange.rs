@@ -20,17 +20,16 @@ pub(in crate::station) struct Exchange {
 }
 
 impl Exchange {
-    /// The request for the peer's log of a realm. `place` gets its id, and returns where it begins.
+    /// The request for the peer's log of a realm, and its id.
     pub(in crate::station) fn request(
         &mut self,
         realm: RealmId,
-        place: impl FnOnce(u64) -> Option<(Option<Position>, WallMs)>,
-    ) -> Option<Frame<'static>> {
-        let id = FEED_ID + self.requests + 1;
-        let (resume, since) = place(id)?;
+        (resume, since): (Option<Position>, WallMs),
+    ) -> (u64, Frame<'static>) {
         self.requests += 1;
+        let id = FEED_ID + self.requests;
         let (filter, most) = (WHOLE_REALM, NUMBER_LIMIT - 1);
-        Some(Frame::SubscribePaced(SubscribePaced {
+        let request = Frame::SubscribePaced(SubscribePaced {
             subscribe: Subscribe {
                 id,
                 realm,
@@ -44,7 +43,8 @@ impl Exchange {
             paced: Pace::Replay,
             since,
             history: Some(History::Since),
-        }))
+        });
+        (id, request)
     }
 
     /// Whether an id can belong to one of this station's requests.
@@ -62,7 +62,7 @@ pub(in crate::station) fn log_request_id(frame: &Frame<'_>) -> Option<u64> {
         Frame::Progress(progress) => progress.id,
         Frame::Skipped(skipped) => skipped.id,
         Frame::Checkpoint(checkpoint) => checkpoint.id,
-        Frame::CaughtUp(id) | Frame::Replayed(id) => *id,
+        Frame::CaughtUp(id) | Frame::LogEnd(id) | Frame::Replayed(id) => *id,
         _ => return None,
     };
     (id != FEED_ID).then_some(id)

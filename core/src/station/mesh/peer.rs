@@ -28,6 +28,8 @@ pub(in crate::station) struct Peer {
     pub(super) preferred_until: Option<Instant>,
     /// Whether a dial became due while the peer had a link.
     pub(super) dial_postponed: bool,
+    /// The peer was removed, and keeps its link until this time at most.
+    pub(in crate::station) leaves_at: Option<Instant>,
     pub(super) last_error: Option<&'static str>,
     pub(super) feed: Feed,
     pub(super) claims: Claims,
@@ -52,6 +54,7 @@ impl Peer {
             link: None,
             preferred_until: None,
             dial_postponed: false,
+            leaves_at: None,
             last_error: None,
             feed: Feed::new(limits),
             claims: Claims::default(),
@@ -230,6 +233,7 @@ impl Peer {
     pub(super) fn poll_timeout(&self) -> Instant {
         let timers = [
             self.discard_at,
+            self.leaves_at,
             self.reader.sync_deadline(),
             self.announcer.poll_timeout(),
         ];

@@ -2,16 +2,18 @@
 
 use super::{
     Challenge, Checkpoint, Connect, Credit, CreditLimits, Event, FeedOpen, FindRecords, Frame,
-    Goodbye, Hello, Interest, InterestAck, InterestEntries, Opener, Phase, Progress, Publish,
-    Published, PublishedRun, PutRecord, RecordStored, Records, Refused, Skipped, Subscribe,
-    SubscribePaced, Subscribed, VERSION, frequent,
+    Goodbye, Hello, Interest, InterestAck, InterestEntries, Opener, Outstanding, Phase, Progress,
+    Publish, Published, PublishedRun, PutRecord, RecordStored, Records, Refused, Skipped,
+    Subscribe, SubscribePaced, Subscribed, VERSION, frequent,
 };
 use crate::NodeId;
 use crate::RealmId;
 use crate::code::{OutcomeCode, SkipReason};
 use crate::error::LinkError;
 use crate::wire::NUMBER_LIMIT;
-use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, RECORDS, RULES, RUNS};
+use crate::wire::capability::{
+    BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PEER_LOGS, RECORDS, RULES, RUNS,
+};
 use crate::wire::cbor::{self, Entries, Reader, Value};
 use crate::wire::fields::{self as read, fields};
 
@@ -139,6 +141,9 @@ fn established<'a>(
         "event_run" if has(RUNS) => event_run(entries),
         "publish_run" if has(RUNS) => publish_run(entries),
         "published_run" if has(RUNS) => published_run(entries),
+        "outstanding" if has(PEER_LOGS) => outstanding(entries),
+        "log_sync" if has(PEER_LOGS) => only_id(entries).map(Frame::LogSync),
+        "log_end" if has(PEER_LOGS) => only_id(entries).map(Frame::LogEnd),
         "opener" | "challenge" | "connect" | "hello" => Err(LinkError::UnexpectedFrame),
         unknown => Ok(Frame::Unknown(unknown)),
     }
@@ -433,6 +438,14 @@ fn skipped(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
     require(frame.from >= frame.to)?;
     require(peer.is_some() == (frame.reason == SkipReason::PeerInterrupted))?;
     Ok(Frame::Skipped(frame))
+}
+
+fn outstanding(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+    fields!(entries; id: b"id" => read::id, peers: b"peers" => read::peers);
+    Ok(Frame::Outstanding(Outstanding {
+        id: required(id)?,
+        peers: required(peers)?,
+    }))
 }
 
 fn only_id(entries: Entries<'_>) -> Result<u64, LinkError> {

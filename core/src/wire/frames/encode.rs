@@ -31,7 +31,10 @@ impl Frame<'_> {
             Self::InterestIdle(_) => "interest_idle",
             Self::InterestSingle(_) => "interest_single",
             Self::InterestWanted => "interest_wanted",
+            Self::LogEnd(_) => "log_end",
+            Self::LogSync(_) => "log_sync",
             Self::Opener(_) => "opener",
+            Self::Outstanding(_) => "outstanding",
             Self::Ping(_) => "ping",
             Self::Pong(_) => "pong",
             Self::Progress(_) => "progress",
@@ -97,8 +100,15 @@ impl Frame<'_> {
             Self::Unsubscribe(id)
             | Self::SignSingly(id)
             | Self::CaughtUp(id)
+            | Self::LogEnd(id)
+            | Self::LogSync(id)
             | Self::Replayed(id) => {
                 w.map(3).text("id").unsigned(*id);
+                base(w, self.frame_type());
+            }
+            Self::Outstanding(frame) => {
+                w.map(4).text("id").unsigned(frame.id);
+                w.text("peers").bytes(frame.peers.as_flattened());
                 base(w, self.frame_type());
             }
             Self::Publish(frame) => {

@@ -35,7 +35,8 @@ pub enum NodeError {
     /// The bytes are not a reader's position.
     BadPosition(PositionsFault),
     /// Facts have waited five minutes for a key or a lookup. Holds the code of the last failure.
-    /// They are still there, so the program may read on.
+    /// Or a reader with `until_now` has waited 10 s for a station of a mesh, and the code is
+    /// `outstanding`. The facts are still there, so the program may read on.
     Delayed(&'static str),
     /// A file cannot be read or written.
     #[cfg(feature = "files")]
@@ -109,6 +110,9 @@ impl fmt::Display for NodeError {
             Self::BadPosition(fault) => write!(
                 f,
                 "the bytes are no position ({fault}); pass what `position` has returned"
+            ),
+            Self::Delayed("outstanding") => f.write_str(
+                "the history lacks the part of another station (outstanding), which is not lost; check the links between the stations, then read on",
             ),
             Self::Delayed(reason) => write!(
                 f,

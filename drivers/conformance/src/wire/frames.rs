@@ -96,7 +96,12 @@ pub(crate) fn fields(frame: &Frame<'_>) -> Result<Value> {
         Frame::Unsubscribe(id)
         | Frame::SignSingly(id)
         | Frame::CaughtUp(id)
+        | Frame::LogEnd(id)
+        | Frame::LogSync(id)
         | Frame::Replayed(id) => json!({ "id": id }),
+        Frame::Outstanding(frame) => json!({
+            "id": frame.id, "peers": hex(frame.peers.as_flattened()),
+        }),
         Frame::Publish(frame) => json!({
             "id": frame.id, "route": frame.route.text(), "publication": object(frame.publication),
         }),

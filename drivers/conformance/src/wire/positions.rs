@@ -12,10 +12,16 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
     ensure!(positions.encode() == bytes, "re-encoding changes the bytes");
     let lanes = Value::from_iter(positions.lanes().iter().map(|lane| {
         let untold = lane.untold.iter().flat_map(|(first, last)| [*first, *last]);
-        json!({
+        let untold = Vec::from_iter(untold);
+        let (untold, more) = untold.split_at(untold.len().min(32));
+        let mut fields = json!({
             "seq": lane.seq, "epoch": lane.epoch, "topic": lane.topic,
-            "untold": Value::from_iter(untold), "publisher": lane.publisher.to_string(),
-        })
+            "untold": untold, "publisher": lane.publisher.to_string(),
+        });
+        if !more.is_empty() {
+            fields["untold_more"] = more.into();
+        }
+        fields
     }));
     let stations = Value::from_iter(positions.stations().iter().map(|station| {
         json!({

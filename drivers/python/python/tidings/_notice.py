@@ -45,6 +45,7 @@ class Notice:
     greater: bool | None = None
     waited_ms: int | None = None
     station: str | None = None
+    peer: str | None = None
     seal_key_id: str | None = None
     table: str | None = None
     fill: int | None = None

@@ -3,10 +3,12 @@
 use alloc::vec::Vec;
 
 use super::appends::Staged;
-use super::format::{Content, Kind, Notes, State};
+use super::format::{Content, Kind, LOST, Notes, State};
 use super::{KeptLog, Outstanding};
 use crate::WallMs;
-use crate::code::DiagnosticCode::{ClockJumped, DeliveryInterrupted, DeliveryResumed, NearLimit};
+use crate::code::DiagnosticCode::{
+    ClockJumped, DeliveryGap, DeliveryInterrupted, DeliveryResumed, NearLimit,
+};
 use crate::settled_clock::EXPIRY_HELD;
 use crate::station::logs::effect::Effect;
 use crate::station::types::CursorId;
@@ -44,7 +46,10 @@ impl KeptLog {
                 was_unkept: false,
             };
             let is_changed = notes != self.notes || !self.has_run_id && !commit.entries.is_empty();
-            let sources = self.sources.begin_commit().cloned();
+            let sources = self
+                .sources
+                .begin_commit(self.extent.removed, self.appends.last())
+                .cloned();
             let sources = sources.or_else(|| is_changed.then(|| self.sources.committed().clone()));
             if let Some(sources) = sources {
                 let state = State {
@@ -85,6 +90,9 @@ impl KeptLog {
         } else {
             self.abandon(now.mono, effects);
         }
+        if self.is_ending {
+            effects.extend(self.readers.peers().map(Effect::Wake));
+        }
         if self.check_clock(now) {
             effects.push(Effect::Report(ClockJumped, EXPIRY_HELD));
         }
@@ -104,6 +112,9 @@ impl KeptLog {
         }
         let staged = self.appends.finish();
         self.sources.finish_commit();
+        if !self.sources.holes.0.contains_key(&LOST) && self.readers.release() {
+            effects.push(Effect::Report(DeliveryGap, "log_lost_entries"));
+        }
         if !staged.entries.is_empty() {
             self.has_run_id = true;
             self.status.commits += 1;
@@ -123,9 +134,9 @@ impl KeptLog {
         subscribers: impl Fn(&str) -> Vec<CursorId>,
         effects: &mut Vec<Effect>,
     ) {
-        let is_own = |bytes: &[u8]| {
-            let kind = Content::parse(bytes).map(|content| content.kind);
-            matches!(kind, Some(Kind::Publication(publication)) if publication.via == Via::Direct)
+        let is_own = |bytes: &[u8]| match Content::parse(bytes).map(|content| content.kind) {
+            Some(Kind::Publication(publication)) => publication.via == Via::Direct,
+            kind => matches!(kind, Some(Kind::Hole(LOST, _))),
         };
         for chunk in staged.entries.chunk_by(|a, b| a.0.topic == b.0.topic) {
             let (first, topic) = (chunk[0].0.number, &*chunk[0].0.topic);

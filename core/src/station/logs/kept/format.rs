@@ -26,8 +26,10 @@
 //! | 3 | 3 | The time of a fold | Its shift |
 //! | 4 | 0 | The retention's age in ms, or 2^64−1 | Its size |
 //! | 5 | 3 | 0: a station has run on the folder without keeping the realm | 0 |
+//! | 6 | 0 | The newest entry from the source before it | 0 listed, 1 former, or when it ended |
 //!
-//! The next station that keeps the realm replaces the last of these by a hole whose peer is zero.
+//! The next station that keeps the realm replaces note 5 by a hole whose peer is zero. A hole whose
+//! peer is all ones stands for entries that this log has lost, and that a peer had read.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -50,9 +52,13 @@ const SETBACK: (u8, u8) = (2, 0);
 const FOLD: (u8, u8) = (3, 3);
 const RETENTION: (u8, u8) = (4, 0);
 const UNKEPT: (u8, u8) = (5, 3);
+const STANDING: (u8, u8) = (6, 0);
 
 /// The peer of a hole in the station's own publications.
 pub(super) const OWN: NodeId = NodeId::new([0; 32]);
+
+/// The peer of a hole for entries that the log has lost.
+pub(super) const LOST: NodeId = NodeId::new([0xff; 32]);
 
 /// The contents of an entry.
 #[derive(Clone, Copy, Debug)]
@@ -149,6 +155,18 @@ pub(super) struct Source {
     /// Everything that the peer admitted before this time is in the log, or in one of its holes.
     pub(super) horizon: WallMs,
     pub(super) way: Way,
+    /// No entry above this number came from the peer's log.
+    pub(super) newest: u64,
+    pub(super) standing: Standing,
+}
+
+/// Whether a peer belongs to the mesh.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Standing {
+    Listed,
+    /// It is listed, sent `log_end` at this time, and has had no link since.
+    Ended(WallMs),
+    Former,
 }
 
 /// How the publications of a peer arrive.
@@ -169,16 +187,18 @@ pub(super) struct Notes {
     pub(super) was_unkept: bool,
 }
 
+fn put_note(bytes: &mut Vec<u8>, (tag, need): (u8, u8), first: u64, second: u64) {
+    bytes.put_bytes(0, 31);
+    bytes.put_u8(tag);
+    bytes.put_u64(first);
+    bytes.put_u8(need);
+    bytes.put_bytes(0, 16);
+    bytes.put_u64(second);
+}
+
 impl Notes {
     fn encode(&self, bytes: &mut Vec<u8>) {
-        let mut put = |(tag, need), first: u64, second: u64| {
-            bytes.put_bytes(0, 31);
-            bytes.put_u8(tag);
-            bytes.put_u64(first);
-            bytes.put_u8(need);
-            bytes.put_bytes(0, 16);
-            bytes.put_u64(second);
-        };
+        let mut put = |kind, first, second| put_note(bytes, kind, first, second);
         if let Some(known) = self.times.known {
             put(KNOWN_TIME, known.as_millis(), 0);
         }
@@ -248,6 +268,12 @@ impl State {
             bytes.put_slice(&run);
             bytes.put_u64(offset);
             bytes.put_u64(floor);
+            let standing = match source.standing {
+                Standing::Listed => 0,
+                Standing::Former => 1,
+                Standing::Ended(at) => at.as_millis().max(2),
+            };
+            put_note(&mut bytes, STANDING, source.newest, standing);
         }
         self.notes.encode(&mut bytes);
         bytes.into()
@@ -263,14 +289,24 @@ impl State {
             let first = number(bytes)?;
             state.run_ids.push((first, RunId::new(array(bytes)?)));
         }
+        let mut latest = OWN;
         while !bytes.is_empty() {
             let (peer, horizon) = (NodeId::new(array(bytes)?), wall(bytes)?);
             let (way, run) = (bytes.try_get_u8().ok()?, RunId::new(array(bytes)?));
             let (offset, floor) = (number(bytes)?, wall(bytes)?);
             if let Some(&[tag]) = peer.as_bytes().strip_prefix(&[0; 31]) {
-                state
-                    .notes
-                    .add((tag, way), horizon.as_millis(), floor.as_millis())?;
+                let (first, second) = (horizon.as_millis(), floor.as_millis());
+                match state.sources.get_mut(&latest) {
+                    Some(source) if (tag, way) == STANDING => {
+                        source.newest = first;
+                        source.standing = match second {
+                            0 => Standing::Listed,
+                            1 => Standing::Former,
+                            _ => Standing::Ended(floor),
+                        };
+                    }
+                    _ => state.notes.add((tag, way), first, second)?,
+                }
                 continue;
             }
             let way = match way {
@@ -279,7 +315,15 @@ impl State {
                 2 => Way::Log(Position { run, offset }, floor),
                 _ => return None,
             };
-            state.sources.insert(peer, Source { horizon, way });
+            let source = Source {
+                horizon,
+                way,
+                // Release 0.1.2 wrote no note, so any entry may be from this peer.
+                newest: if way == Way::Unknown { 0 } else { u64::MAX },
+                standing: Standing::Listed,
+            };
+            state.sources.insert(peer, source);
+            latest = peer;
         }
         let is_sorted = state.run_ids.is_sorted_by(|a, b| a.0 < b.0);
         is_sorted.then_some(state)

@@ -1,8 +1,8 @@
 //! A kept log as a [`DurableLog`] and a [`Log`]: how publications and cursors enter it.
 
 use super::KeptLog;
+use super::format::LOST;
 use super::start::Start;
-use crate::RealmId;
 use crate::code::PublishRefusal;
 use crate::station::cursor::Cursor;
 use crate::station::logs::interface::{DurableLog, Log, Written};
@@ -11,6 +11,7 @@ use crate::station::status::TopicInfo;
 use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Rejection};
 use crate::time::Now;
 use crate::wire::{Position, Publication, Via};
+use crate::{RealmId, WallMs};
 
 impl DurableLog for KeptLog {
     /// A store that cannot write still serves its readers.
@@ -68,10 +69,18 @@ impl Log for KeptLog {
         resume: Option<Position>,
         _: &dyn RealmIndex,
     ) -> Option<Attached> {
+        let last = self.extent.last;
+        let start = Start::new(cursor, resume, self.sources.round_for(cursor));
+        if cursor.support.is_peer && resume.is_some_and(|at| self.run_ids.has_lost(at, last)) {
+            // The answer replaces the peer's position, which is the only proof of the loss.
+            self.sources.holes.add(LOST, Some(WallMs::new(0)));
+            self.readers.hold(id, start);
+            return None;
+        }
         // Nobody may catch up before the first commit has stored the hole.
         let must_wait = self.notes.was_unkept;
         let (readers, log) = self.readers();
-        readers.insert(now.wall, id, Start::new(cursor, resume), log, must_wait)
+        readers.insert(now.wall, id, start, log, must_wait)
     }
 
     fn start(&mut self, id: CursorId, cursor: &mut Cursor, _: &Attached) -> bool {

@@ -2,9 +2,10 @@
 
 use alloc::sync::Arc;
 
-use super::format::{Content, Kind, OWN, StoredPublication};
+use super::format::{Content, Kind, LOST, OWN, StoredPublication};
 use super::pages::{Fetched, Pages};
 use super::run_ids::RunIds;
+use super::sources::{Sources, Watch};
 use super::tail::Tail;
 use super::timeline::Times;
 use crate::code::SkipReason;
@@ -28,6 +29,9 @@ pub(super) struct View<'a> {
     pub(super) tail: &'a Tail,
     /// The time up to which the log has the publications of all peers. `None` without peers.
     pub(super) horizon: Option<WallMs>,
+    pub(super) sources: &'a Sources,
+    /// Whether no entry waits for a commit.
+    pub(super) is_settled: bool,
 }
 
 /// Where a reader begins.
@@ -67,6 +71,8 @@ pub(super) struct Reader {
     began: WallMs,
     /// A link without `batch` is not owed the batch-signed entries up to this number.
     joined: u64,
+    /// Present if the subscriber is told of outstanding peers.
+    pub(super) watch: Option<Watch>,
 }
 
 impl Reader {
@@ -93,6 +99,7 @@ impl Reader {
                 WallMs::new(0)
             },
             joined: 0,
+            watch: None,
         }
     }
 
@@ -101,6 +108,21 @@ impl Reader {
         if self.began > WallMs::new(0) {
             self.joined = admitted;
         }
+    }
+
+    /// Returns whether the outstanding peers have changed. A replay then includes what they sent.
+    pub(super) fn watch_peers(&mut self, log: View<'_>) -> bool {
+        let (last, watch) = (log.extent.last, self.watch.as_mut());
+        let has_changed = watch.is_some_and(|watch| watch.update(log.sources, last));
+        if has_changed && self.milestones.replay_end.is_some() {
+            self.mark_replayed(last);
+        }
+        has_changed
+    }
+
+    /// Lets `replayed` follow the entry with this number.
+    pub(super) fn mark_replayed(&mut self, last: u64) {
+        self.milestones.replay_end = Some(last);
     }
 
     pub(super) fn is_peer(&self) -> bool {
@@ -191,6 +213,10 @@ impl Reader {
         if to.progress_due {
             self.write_progress(to, log, out);
         }
+        if to.owes_end && is_caught_up && log.is_settled {
+            to.owes_end = false;
+            out.log_end(to);
+        }
         Written {
             has_more,
             is_caught_up,
@@ -208,6 +234,13 @@ impl Reader {
                     (self.after, self.pages) = (start, Pages::default());
                     self.milestones.replay_end = Some(log.extent.last);
                 }
+            }
+            let watch = self.reached().zip(self.watch.as_mut());
+            if let Some(peers) = watch.and_then(|(at, watch)| watch.reach(at)) {
+                let is_due = to.progress_due;
+                self.write_progress(to, log, out);
+                to.progress_due |= is_due;
+                out.outstanding(to, &peers);
             }
             if let Some(milestone) = self.reached().and_then(|at| self.milestones.reach(at)) {
                 milestone.write(to, out, |to, out| self.write_progress(to, log, out));
@@ -298,6 +331,17 @@ impl Reader {
                     until: Some(log.times.wall_of(entry.stored_at)),
                     // Readers take an overrun of unknown size for damage.
                     reason: SkipReason::Expired,
+                    ..OpenLoss::unknown(from)
+                };
+                self.losses.add(to, loss, out);
+            }
+            // The log lost those entries before the station started, and so before a live reader.
+            Kind::Hole(LOST, _) if self.began > WallMs::new(0) => {}
+            Kind::Hole(LOST, from) => {
+                // A peer ignores a loss that ended before it began to copy.
+                let until = (!self.is_peer()).then(|| log.times.wall_of(entry.stored_at));
+                let loss = OpenLoss {
+                    until,
                     ..OpenLoss::unknown(from)
                 };
                 self.losses.add(to, loss, out);

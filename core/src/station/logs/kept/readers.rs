@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::ops::Bound::{Excluded, Unbounded};
 
 use super::reader::{Reader, View};
+use super::sources::Watch;
 use super::start::Start;
 use crate::WallMs;
 use crate::station::cursor::Cursor;
@@ -24,6 +25,8 @@ const MAX_FAILING: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub(super) struct Readers {
     starting: BTreeMap<CursorId, Start>,
+    /// The starting cursors that wait until a hole is stored.
+    held: BTreeSet<CursorId>,
     reading: BTreeMap<CursorId, Reader>,
     /// The cursors of peers.
     peers: BTreeSet<CursorId>,
@@ -76,6 +79,26 @@ impl Readers {
         None
     }
 
+    /// Adds a cursor that gets no answer before [`release`](Self::release).
+    pub(super) fn hold(&mut self, id: CursorId, start: Start) {
+        self.starting.insert(id, start);
+        self.held.insert(id);
+    }
+
+    /// Returns whether a cursor was held.
+    pub(super) fn release(&mut self) -> bool {
+        let was_held = !self.held.is_empty();
+        self.waiting.append(&mut self.held);
+        was_held
+    }
+
+    /// Shows the readers which peers are outstanding, and wakes those for which that has changed.
+    pub(super) fn watch_peers(&mut self, log: View<'_>, effects: &mut Vec<Effect>) {
+        for (id, reader) in &mut self.reading {
+            effects.extend(reader.watch_peers(log).then_some(Effect::Wake(*id)));
+        }
+    }
+
     fn accept(
         &mut self,
         now: WallMs,
@@ -85,7 +108,9 @@ impl Readers {
         located: Option<Located>,
     ) -> Attached {
         let (attached, beginning) = start.finish(now, log, located);
-        let reader = Reader::new(start.filter.clone(), &beginning, log.extent.last);
+        let mut reader = Reader::new(start.filter.clone(), &beginning, log.extent.last);
+        reader.watch = start.round.map(Watch::new);
+        reader.watch_peers(log);
         self.peers.extend(reader.is_peer().then_some(id));
         self.reading.insert(id, reader);
         attached
@@ -95,7 +120,12 @@ impl Readers {
         self.starting.remove(&id);
         self.reading.remove(&id);
         self.failing.remove(&id);
-        for set in [&mut self.peers, &mut self.waiting, &mut self.paged] {
+        for set in [
+            &mut self.held,
+            &mut self.peers,
+            &mut self.waiting,
+            &mut self.paged,
+        ] {
             set.remove(&id);
         }
     }

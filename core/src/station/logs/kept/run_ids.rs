@@ -51,6 +51,15 @@ impl RunIds {
         Some(position.offset.min(end))
     }
 
+    /// Whether the log has lost the entry of a position that it once gave out. A position before
+    /// all known ids proves nothing, because its id may be forgotten.
+    pub(super) fn has_lost(&self, position: Position, last: u64) -> bool {
+        match self.shared_until(position, last) {
+            Some(shared) => shared < position.offset,
+            None => self.all.first().is_some_and(|id| id.0 <= position.offset),
+        }
+    }
+
     /// Forgets the ids that ended before the entry `removed`, and returns the others.
     pub(super) fn retain(&mut self, removed: u64) -> Vec<(u64, RunId)> {
         let later = self.all.partition_point(|(first, _)| *first <= removed);

@@ -3,22 +3,35 @@
 //! The station reads the log of a peer that keeps the realm too. From any other peer it takes the
 //! feed. Its place in each log is stored in the same commit as the entries.
 
+mod rounds;
+mod watch;
+
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::format::{Source, Way};
+use self::rounds::{ALL, Rounds};
+pub(super) use self::watch::Watch;
+use super::format::{Source, Standing, Way};
 use crate::code::SubscribeRefusal;
 use crate::error::LinkError;
+use crate::station::cursor::Cursor;
+use crate::station::logs::effect::Effect;
 use crate::station::types::Hole;
-use crate::time::{Duration, Instant, Now};
-use crate::wire::{Frame, Freshness, Position, ResumeOutcome};
+use crate::time::{Duration, Instant, Now, soonest};
+use crate::wire::{Frame, Freshness, History, Position, ResumeOutcome};
 use crate::{LinkId, NodeId, WallMs};
 
 /// The shortest outage of a peer that gives a hole, however short the retention is.
 const MIN_OUTAGE: Duration = Duration::from_secs(120);
+/// The time after the start in which a program can add the peers of the last run again.
+const RELIST_WITHIN: Duration = Duration::from_secs(5);
+/// How long a `log_end` counts, in ms. The peer may have run again without reaching this station.
+const END_COUNTS_MS: u64 = 3_600_000;
+/// The most former peers that a log remembers. Those with the oldest entries give way.
+const MAX_FORMER: usize = 256;
 
 /// The `since` of a first request. Unlike 0, it makes the peer report what it has removed.
-const EVERYTHING: WallMs = WallMs::new(1);
+pub(super) const EVERYTHING: WallMs = WallMs::new(1);
 
 /// What the station must do after a frame of a peer's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +54,61 @@ struct Peer {
     uses_feed: bool,
     /// The earliest hole in the feed while it was not known to carry the realm.
     feed_hole: Option<WallMs>,
+    /// Whether the station has listed the peer since its start.
+    is_known: bool,
+    rounds: Rounds,
+    /// The round after which the peer's removal leaves no hole.
+    last_round: Option<u64>,
+}
+
+impl Peer {
+    fn new(now: Instant, source: Source, is_known: bool) -> Self {
+        Self {
+            source,
+            request: None,
+            absent_since: Some(now),
+            uses_feed: false,
+            feed_hole: None,
+            is_known,
+            rounds: Rounds::default(),
+            last_round: None,
+        }
+    }
+
+    fn is_former(&self) -> bool {
+        self.source.standing == Standing::Former
+    }
+
+    /// Ends the request for the peer's log, and returns it.
+    fn end_request(&mut self, now: Instant) -> Option<(LinkId, u64)> {
+        self.absent_since.get_or_insert(now);
+        self.rounds = Rounds::default();
+        self.request.take()
+    }
+
+    /// When the log is reported as interrupted, unless the peer returns.
+    fn overdue_at(&self, outage: Duration) -> Option<Instant> {
+        let is_expected = self.is_known && !self.uses_feed && !self.is_former();
+        let since = self.absent_since.filter(|_| is_expected)?;
+        Some(since.saturating_add(outage))
+    }
+}
+
+impl Source {
+    /// Forgets a `log_end`, because the peer has been heard since. Returns whether there was one.
+    fn resume_listing(&mut self) -> bool {
+        core::mem::replace(&mut self.standing, Standing::Listed) != Standing::Listed
+    }
+
+    /// The time before which no publication of the peer can still arrive. While the station copies
+    /// an added peer's history, that lies before the horizon.
+    fn complete_until(&self) -> WallMs {
+        match self.way {
+            Way::Unknown => WallMs::new(0),
+            Way::Feed => self.horizon,
+            Way::Log(_, floor) => floor.min(self.horizon),
+        }
+    }
 }
 
 /// The holes that are not entries yet: for each peer, the earliest start.
@@ -62,64 +130,183 @@ impl Holes {
 
 #[derive(Debug)]
 pub(in crate::station) struct Sources {
+    /// The listed peers, those of the last run, and the former ones whose entries the log has.
     peers: BTreeMap<NodeId, Peer>,
-    /// What the store has, including former peers.
+    /// What the store has.
     committed: BTreeMap<NodeId, Source>,
     in_flight: Option<BTreeMap<NodeId, Source>>,
     /// Whether a change must be stored even if no entry follows.
     is_dirty: bool,
     outage: Duration,
     pub(super) holes: Holes,
+    /// When the peers of the last run count as removed, unless they are listed again.
+    relist_until: Option<Instant>,
+    round: u64,
+    /// Whether the round or a peer's rounds have changed since `poll_rounds`.
+    has_news: bool,
 }
 
 impl Sources {
-    pub(super) fn new(committed: BTreeMap<NodeId, Source>, retention: Duration) -> Self {
+    /// `last` is the number of the log's newest entry.
+    pub(super) fn new(
+        now: Instant,
+        mut committed: BTreeMap<NodeId, Source>,
+        last: u64,
+        retention: Duration,
+    ) -> Self {
+        let mut peers = BTreeMap::new();
+        for (id, source) in &mut committed {
+            source.newest = source.newest.min(last);
+            let mut peer = Peer::new(now, *source, false);
+            if source.standing != Standing::Listed {
+                (peer.rounds.answered, peer.rounds.stored) = (ALL, ALL);
+            }
+            peers.insert(*id, peer);
+        }
         Self {
-            peers: BTreeMap::new(),
+            relist_until: (!peers.is_empty()).then(|| now.saturating_add(RELIST_WITHIN)),
+            peers,
             committed,
             in_flight: None,
             is_dirty: false,
             outage: retention.max(MIN_OUTAGE),
             holes: Holes::default(),
+            round: 1,
+            has_news: false,
         }
     }
 
+    /// Lists a peer. A former one continues at its stored place.
     pub(in crate::station) fn add(&mut self, now: Now, id: NodeId) {
         let unknown = Source {
             horizon: now.wall,
             way: Way::Unknown,
+            newest: 0,
+            standing: Standing::Listed,
         };
-        let peer = Peer {
-            source: self.committed.get(&id).copied().unwrap_or(unknown),
-            request: None,
-            absent_since: Some(now.mono),
-            uses_feed: false,
-            feed_hole: None,
-        };
-        self.peers.insert(id, peer);
+        let mut source = self.peers.get(&id).map_or(unknown, |peer| peer.source);
+        if source.standing == Standing::Former {
+            (source.standing, self.is_dirty) = (Standing::Listed, true);
+        }
+        self.peers.insert(id, Peer::new(now.mono, source, true));
+        self.has_news = true;
     }
 
-    pub(in crate::station) fn remove(&mut self, id: NodeId) {
-        self.committed.remove(&id);
-        let removed = self.peers.remove(&id);
-        self.holes.add(id, removed.map(|peer| peer.source.horizon));
+    /// Asks a peer that is about to be removed for the rest of its log. Returns whether it can
+    /// answer.
+    pub(in crate::station) fn begin_removal(&mut self, id: NodeId) -> bool {
+        let round = self.begin_round();
+        let peer = self.peers.get_mut(&id);
+        let Some(peer) = peer.filter(|peer| peer.request.is_some()) else {
+            return false;
+        };
+        peer.last_round = Some(round);
+        self.awaits(id)
     }
 
-    /// Records a request for a peer's log, and returns its `resume` and its `since`.
-    pub(in crate::station) fn request(
-        &mut self,
-        id: NodeId,
-        request: (LinkId, u64),
-    ) -> Option<(Option<Position>, WallMs)> {
-        let peer = self
-            .peers
-            .get_mut(&id)
-            .filter(|peer| peer.request.is_none())?;
-        peer.request = Some(request);
-        Some(match peer.source.way {
+    /// Whether the answer to `begin_removal` is still to come.
+    pub(in crate::station) fn awaits(&self, id: NodeId) -> bool {
+        let peer = self.peers.get(&id).filter(|peer| peer.request.is_some());
+        peer.is_some_and(|peer| peer.last_round > Some(peer.rounds.answered))
+    }
+
+    /// Removes a peer. That leaves a hole unless the station has read its log to the end.
+    pub(in crate::station) fn remove(&mut self, now: WallMs, id: NodeId) {
+        let Some(peer) = self.peers.get_mut(&id) else {
+            return;
+        };
+        let is_complete = match peer.source.standing {
+            Standing::Ended(at) if now.since(at).unsigned_abs() <= END_COUNTS_MS => true,
+            // A peer that cannot sync answers all rounds at once, which proves nothing here.
+            _ => peer
+                .last_round
+                .is_some_and(|last| (last..ALL).contains(&peer.rounds.answered)),
+        };
+        let since = peer.source.complete_until();
+        self.holes.add(id, (!is_complete).then_some(since));
+        (peer.source.standing, peer.request, peer.uses_feed) = (Standing::Former, None, false);
+        peer.rounds.handle_removed(is_complete);
+        (self.is_dirty, self.has_news) = (true, true);
+        let former = || self.peers.iter().filter(|(_, peer)| peer.is_former());
+        if former().count() > MAX_FORMER {
+            let oldest = former().min_by_key(|(_, peer)| peer.source.newest);
+            if let Some(oldest) = oldest.map(|(id, _)| *id) {
+                self.peers.remove(&oldest);
+            }
+        }
+    }
+
+    /// Whether a former peer has brought an entry above this number.
+    pub(super) fn has_entries_of_former(&self, removed: u64) -> bool {
+        let mut peers = self.peers.values();
+        peers.any(|peer| peer.is_former() && peer.source.newest > removed)
+    }
+
+    /// The `resume` and the `since` for a peer that has a link. `None` if it has a request already.
+    pub(in crate::station) fn place(&mut self, id: NodeId) -> Option<(Option<Position>, WallMs)> {
+        let peer = self.peers.get_mut(&id);
+        let source = &mut peer.filter(|peer| peer.request.is_none())?.source;
+        self.is_dirty |= source.resume_listing();
+        Some(match source.way {
             Way::Log(position, floor) => (Some(position), floor),
             Way::Unknown | Way::Feed => (None, EVERYTHING),
         })
+    }
+
+    /// Records a request for a peer's log. `can_sync` says whether the peer answers `log_sync`.
+    pub(in crate::station) fn handle_requested(
+        &mut self,
+        id: NodeId,
+        request: (LinkId, u64),
+        can_sync: bool,
+    ) {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            peer.request = Some(request);
+            peer.rounds = Rounds::asking(if can_sync { self.round } else { ALL });
+            self.has_news = true;
+        }
+    }
+
+    /// The round that the peers must answer for a new cursor. `None` if it is not told of them.
+    pub(super) fn round_for(&mut self, cursor: &Cursor) -> Option<u64> {
+        let is_told = cursor.support.peer_logs && !cursor.support.is_peer;
+        is_told.then(|| match cursor.pacing.and_then(|pacing| pacing.history) {
+            Some(History::Since | History::Last) => self.begin_round(),
+            _ => 1,
+        })
+    }
+
+    fn begin_round(&mut self) -> u64 {
+        self.has_news |= !self.peers.is_empty();
+        self.round += 1;
+        self.round
+    }
+
+    /// The peers whose answer to a round is not stored, or whose link has ended since.
+    pub(super) fn outstanding(&self, round: u64) -> impl Iterator<Item = NodeId> {
+        let peers = self.peers.iter();
+        peers.filter_map(move |(id, peer)| (peer.rounds.stored < round).then_some(*id))
+    }
+
+    /// Asks the peers for the latest round, and returns whether the outstanding ones may have
+    /// changed. `is_settled` says that no entry waits for a commit.
+    #[inline]
+    pub(super) fn poll_rounds(&mut self, is_settled: bool, effects: &mut Vec<Effect>) -> bool {
+        if !core::mem::take(&mut self.has_news) {
+            return false;
+        }
+        let is_stored = is_settled && !self.is_dirty();
+        for peer in self.peers.values_mut() {
+            if is_stored {
+                peer.rounds.stored = peer.rounds.answered;
+            }
+            if let Some((link, id)) = peer.request
+                && peer.rounds.poll_ask(self.round)
+            {
+                effects.push(Effect::Sync(link, id));
+            }
+        }
+        true
     }
 
     pub(in crate::station) fn has_request(&self, id: NodeId, request: (LinkId, u64)) -> bool {
@@ -130,8 +317,9 @@ impl Sources {
 
     pub(in crate::station) fn remove_link(&mut self, now: Instant, link: LinkId) {
         for peer in self.peers.values_mut() {
-            if peer.request.take_if(|(own, _)| *own == link).is_some() {
-                peer.absent_since.get_or_insert(now);
+            if peer.request.is_some_and(|(own, _)| own == link) {
+                peer.end_request(now);
+                self.has_news = true;
             }
         }
     }
@@ -141,7 +329,7 @@ impl Sources {
         let Some(peer) = self.peers.get_mut(&id) else {
             return false;
         };
-        peer.request = None;
+        (peer.request, peer.rounds.answered, self.has_news) = (None, ALL, true);
         if core::mem::replace(&mut peer.uses_feed, true) {
             return false;
         }
@@ -150,6 +338,7 @@ impl Sources {
         let hole = earlier.into_iter().chain(peer.feed_hole.take()).min();
         self.holes.add(id, hole);
         (peer.source.way, self.is_dirty) = (Way::Feed, true);
+        peer.source.resume_listing();
         true
     }
 
@@ -183,11 +372,12 @@ impl Sources {
         sent_after: WallMs,
     ) -> Result<FrameResult, LinkError> {
         let peer = self.peers.get_mut(&id).ok_or(LinkError::UnexpectedFrame)?;
-        let Source { horizon, way } = &mut peer.source;
+        let since = peer.source.complete_until();
+        let Source { horizon, way, .. } = &mut peer.source;
         match (*frame, peer.absent_since, &mut *way) {
             (Frame::Refused(refused), ..) => {
-                peer.absent_since.get_or_insert(now.mono);
-                peer.request = None;
+                peer.end_request(now.mono);
+                self.has_news = true;
                 if refused.reason != SubscribeRefusal::Draining && self.fall_back(id) {
                     return Ok(FrameResult::FellBack);
                 }
@@ -200,7 +390,7 @@ impl Sources {
                     (_, Way::Log(_, floor)) => (answer.position, floor, false),
                     (_, before) => (answer.position, WallMs::new(0), before == Way::Unknown),
                 };
-                self.holes.add(id, (!is_complete).then_some(*horizon));
+                self.holes.add(id, (!is_complete).then_some(since));
                 self.is_dirty |= *way != Way::Log(position, floor);
                 *way = Way::Log(position, floor);
                 (peer.absent_since, peer.uses_feed, peer.feed_hole) = (None, false, None);
@@ -228,26 +418,43 @@ impl Sources {
             // What the peer had removed before it was added here is no hole.
             (Frame::Skipped(skipped), None, Way::Log(_, floor))
                 if *floor == WallMs::new(0) && now.wall.saturating_sub(skipped.to) < *horizon => {}
-            (Frame::Skipped(_), None, _) => self.holes.add(id, Some(*horizon)),
-            (Frame::CaughtUp(_) | Frame::Replayed(_), None, _) => {}
+            (Frame::Skipped(_), None, _) => self.holes.add(id, Some(since)),
+            (Frame::Replayed(_), None, _) => {
+                peer.rounds.handle_replayed();
+                self.has_news = true;
+            }
+            (Frame::LogEnd(_), None, _) => {
+                (peer.source.standing, self.is_dirty) = (Standing::Ended(now.wall), true);
+            }
+            (Frame::CaughtUp(_), None, _) => {}
             _ => return Err(LinkError::UnexpectedFrame),
         }
         Ok(FrameResult::Handled)
     }
 
-    /// Moves past an event of a peer's log. A publication that is lost leaves a hole.
-    pub(in crate::station) fn finish_event(&mut self, id: NodeId, offset: u64, is_lost: bool) {
+    /// Moves past an event of a peer's log. `entry` is its number here, unless it was a copy. A
+    /// publication that is lost leaves a hole.
+    pub(in crate::station) fn finish_event(
+        &mut self,
+        id: NodeId,
+        offset: u64,
+        entry: Option<u64>,
+        is_lost: bool,
+    ) {
         if let Some(Peer { source, .. }) = self.peers.get_mut(&id)
             && let Way::Log(position, _) = &mut source.way
         {
             (position.offset, self.is_dirty) = (offset, true);
-            self.holes.add(id, is_lost.then_some(source.horizon));
+            source.newest = entry.unwrap_or(source.newest);
+            source.resume_listing();
+            self.holes.add(id, is_lost.then(|| source.complete_until()));
         }
     }
 
-    /// The oldest horizon of all peers.
+    /// The time before which no publication of a listed peer can still arrive.
     pub(super) fn horizon(&self) -> Option<WallMs> {
-        self.peers.values().map(|peer| peer.source.horizon).min()
+        let listed = self.peers.values().filter(|peer| !peer.is_former());
+        listed.map(|peer| peer.source.complete_until()).min()
     }
 
     /// Whether there is something to commit.
@@ -255,8 +462,23 @@ impl Sources {
         self.is_dirty || !self.holes.0.is_empty()
     }
 
-    /// Returns what the next commit stores, if that differs from what the store has.
-    pub(super) fn begin_commit(&mut self) -> Option<&BTreeMap<NodeId, Source>> {
+    /// Returns what the next commit stores, if that differs from what the store has. The log then
+    /// has the entries above `removed` and up to `last`.
+    pub(super) fn begin_commit(
+        &mut self,
+        removed: u64,
+        last: u64,
+    ) -> Option<&BTreeMap<NodeId, Source>> {
+        self.peers.retain(|_, peer| {
+            peer.rounds.committing = peer.rounds.answered;
+            // Any entry may be from a feed. The commit that ends its use fixes the number.
+            if peer.uses_feed {
+                peer.source.newest = u64::MAX;
+            } else if peer.source.newest == u64::MAX {
+                peer.source.newest = last;
+            }
+            !peer.is_former() || peer.source.newest > removed || peer.rounds.stored < ALL
+        });
         let all = self.peers.iter().map(|(id, peer)| (*id, peer.source));
         let all: BTreeMap<_, _> = all.collect();
         self.is_dirty = false;
@@ -272,6 +494,10 @@ impl Sources {
         if let Some(stored) = self.in_flight.take() {
             self.committed = stored;
         }
+        for Peer { rounds, .. } in self.peers.values_mut() {
+            self.has_news |= rounds.answered > rounds.stored;
+            rounds.stored = rounds.stored.max(rounds.committing);
+        }
     }
 
     /// Returns to the stored places after a failed commit, and returns the requests to end. What
@@ -282,8 +508,10 @@ impl Sources {
         lost_since: Option<WallMs>,
     ) -> Vec<(LinkId, u64)> {
         self.in_flight = None;
+        self.has_news = true;
         let mut requests = Vec::new();
         for (id, peer) in &mut self.peers {
+            peer.rounds.committing = 0;
             if peer.uses_feed {
                 self.holes.add(*id, lost_since);
                 self.is_dirty = true;
@@ -293,27 +521,49 @@ impl Sources {
                 way: Way::Unknown,
                 ..peer.source
             };
-            peer.source = self.committed.get(id).copied().unwrap_or(unknown);
-            peer.absent_since.get_or_insert(now);
-            requests.extend(peer.request.take());
+            let stored = self.committed.get(id).copied().unwrap_or(unknown);
+            let read = core::mem::replace(&mut peer.source, stored);
+            let is_behind = match (stored.way, read.way) {
+                (Way::Log(stored, _), Way::Log(read, _)) => stored != read,
+                (stored, read) => stored != read,
+            };
+            peer.source.standing = read.standing;
+            self.is_dirty |= read.standing != stored.standing;
+            if peer.is_former() {
+                self.holes
+                    .add(*id, is_behind.then(|| stored.complete_until()));
+                continue;
+            }
+            if is_behind {
+                peer.source.resume_listing();
+            }
+            requests.extend(peer.end_request(now));
         }
         requests
     }
 
-    /// When a peer that may keep the realm has been away for longer than its log reaches back.
+    /// When a peer that may keep the realm has been away for longer than its log reaches back, or
+    /// when the peers of the last run count as removed.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        let absent = self.peers.values().filter(|peer| !peer.uses_feed);
-        let since = absent.filter_map(|peer| peer.absent_since).min()?;
-        Some(since.saturating_add(self.outage))
+        let peers = self.peers.values();
+        let overdue = peers.filter_map(|peer| peer.overdue_at(self.outage)).min();
+        soonest(overdue, self.relist_until)
     }
 
     pub(super) fn handle_timeout(&mut self, now: Now) {
-        for (id, peer) in self.peers.iter_mut().filter(|(_, peer)| !peer.uses_feed) {
+        if self.relist_until.take_if(|at| *at <= now.mono).is_some() {
+            let is_gone = |(_, peer): &(_, &Peer)| !peer.is_known && !peer.is_former();
+            let gone = self.peers.iter().filter(is_gone).map(|(id, _)| *id);
+            for id in Vec::from_iter(gone) {
+                self.remove(now.wall, id);
+            }
+        }
+        for (id, peer) in &mut self.peers {
             if peer
-                .absent_since
-                .is_some_and(|since| now.mono.saturating_since(since) >= self.outage)
+                .overdue_at(self.outage)
+                .is_some_and(|at| at <= now.mono)
             {
-                self.holes.add(*id, Some(peer.source.horizon));
+                self.holes.add(*id, Some(peer.source.complete_until()));
                 (peer.source.horizon, peer.absent_since) = (now.wall, Some(now.mono));
             }
         }

@@ -3,8 +3,10 @@
 use alloc::sync::Arc;
 
 use super::reader::{Beginning, View, removed};
+use super::sources::EVERYTHING;
 use crate::WallMs;
 use crate::station::cursor::{Cursor, Pacing};
+use crate::station::logs::losses::OpenLoss;
 use crate::station::types::Attached;
 use crate::store::{Locate, Located};
 use crate::wire::{History, Position, ResumeOutcome};
@@ -18,6 +20,8 @@ pub(super) struct Start {
     pacing: Option<Pacing>,
     /// Whether the link understands the run ids of earlier starts.
     knows_run_ids: bool,
+    /// The round that the peers must answer, if the subscriber is told of outstanding ones.
+    pub(super) round: Option<u64>,
 }
 
 /// What a request amounts to in the log as it is.
@@ -30,12 +34,13 @@ enum Plan {
 }
 
 impl Start {
-    pub(super) fn new(cursor: &Cursor, resume: Option<Position>) -> Self {
+    pub(super) fn new(cursor: &Cursor, resume: Option<Position>, round: Option<u64>) -> Self {
         Self {
             filter: (!cursor.support.is_peer).then(|| cursor.key.1.clone()),
             resume,
             pacing: cursor.pacing,
             knows_run_ids: cursor.support.history,
+            round,
         }
     }
 
@@ -134,6 +139,13 @@ impl Start {
                 beginning.loss =
                     (is_cut && self.resume.is_none()).then(|| removed(since, extent.removed_at));
             }
+        }
+        // A peer that copies from the start cannot obtain what this log has from former peers.
+        if self.filter.is_none()
+            && beginning.since <= EVERYTHING
+            && log.sources.has_entries_of_former(extent.removed)
+        {
+            beginning.loss = Some(OpenLoss::unknown(EVERYTHING));
         }
         (attached, beginning)
     }

@@ -1,6 +1,7 @@
 //! Stations that read each other's logs.
 
 use super::*;
+use crate::mesh::net::id;
 
 #[test]
 fn a_station_stores_the_publications_of_its_peers_once() {
@@ -30,7 +31,11 @@ fn a_long_partition_and_restarts_lose_nothing_and_give_no_gap() {
         mesh.run(MINUTE);
     }
     mesh.heal();
-    let mut expected = with(&["caught_up"], 1..=5, &["interrupted", "resumed"]);
+    let mut expected = with(
+        &["caught_up"],
+        1..=5,
+        &["outstanding", "interrupted", "resumed", "outstanding"],
+    );
     expected.extend(numbers(6..=15));
     assert_eq!(read_all(&mut mesh, reader), expected);
 }
@@ -129,7 +134,7 @@ fn a_full_disk_at_a_peer_only_delays_its_copy() {
     mesh.publish(publisher, 5);
     store(&mut mesh, 1).log.is_full = false;
     mesh.run(2000);
-    assert_eq!(mesh.words(reader), numbers(1..=10));
+    assert_eq!(mesh.words(reader), with(&["outstanding"], 1..=10, &[]));
 }
 
 #[test]
@@ -167,4 +172,91 @@ fn keeping_attracts_no_anycast() {
     mesh.send(publisher, 1, TOPIC, true);
     assert_eq!(mesh.words(worker), ["2"]);
     assert_eq!([0, 1].map(|host| store(&mut mesh, host).len()), [0; 2]);
+}
+
+#[test]
+fn a_station_that_lost_its_log_gives_a_gap_and_a_new_mesh_gives_none() {
+    let mut mesh = keeping(2, &Store::default());
+    let publisher = mesh.node(&[0]);
+    mesh.publish(publisher, 3);
+    let whole = with(&[], 1..=3, &["caught_up"]);
+    assert_eq!(replay(&mut mesh, &[0], Start::Oldest), whole);
+    mesh.stores.insert(0, Store::default());
+    mesh.restart(0);
+    mesh.heal();
+    assert_eq!(replay(&mut mesh, &[0], Start::Oldest), ["gap", "caught_up"]);
+}
+
+#[test]
+fn caught_up_waits_for_an_outstanding_peer_and_nothing_is_stored() {
+    let mut mesh = keeping(2, &Store::default());
+    let publisher = mesh.node(&[0]);
+    // Neither station has noticed that the link is frozen.
+    mesh.stalled.extend([(0, 1), (1, 0)]);
+    mesh.publish(publisher, 3);
+    let reader = reader(&mut mesh, &[1], open().history(Start::Oldest));
+    mesh.run(2000);
+    assert_eq!(mesh.words(reader), ["outstanding"]);
+    mesh.stalled.clear();
+    let whole = with(&[], 1..=3, &["caught_up"]);
+    assert_eq!(read_all(&mut mesh, reader), whole);
+    assert_eq!(replay(&mut mesh, &[1], Start::Oldest), whole);
+}
+
+#[test]
+fn only_a_peer_whose_log_was_read_to_its_end_retires_without_a_gap() {
+    for (fate, last) in [
+        ("runs", None),
+        ("drains", None),
+        ("is cut off", Some("gap")),
+    ] {
+        let mut mesh = keeping(2, &Store::default());
+        let publisher = mesh.node(&[0]);
+        mesh.publish(publisher, 3);
+        let now = mesh.now();
+        match fate {
+            "drains" => mesh.stations[0].drain(now),
+            "is cut off" => mesh.stalled.extend([(0, 1), (1, 0)]),
+            _ => {}
+        }
+        mesh.run(0);
+        assert!(mesh.stations[1].remove_peer(now, id(0)));
+        mesh.run(3000);
+        let after = Vec::from_iter(last.into_iter().chain(["caught_up"]));
+        let words = replay(&mut mesh, &[1], Start::Oldest);
+        assert_eq!(words, with(&[], 1..=3, &after), "{fate}");
+    }
+}
+
+#[test]
+fn a_position_keeps_every_hole_open() {
+    for is_reading in [false, true] {
+        let request = || match open().history(Start::Oldest).committing() {
+            request if is_reading => request.reading(),
+            request => request,
+        };
+        let mut mesh = keeping(2, &Store::default());
+        let publisher = mesh.configured_node(&[0, 1], |config| config.replication_factor(1));
+        let first = reader(&mut mesh, &[1], request());
+        mesh.cut(0, 1);
+        mesh.publish(publisher, 60);
+        let mut words = read_all(&mut mesh, first);
+        let holes = words.iter().filter(|word| word.starts_with("skipped"));
+        assert!(holes.count() > 16, "{words:?}");
+        let position = mesh
+            .client(first.0)
+            .checkpoint(first.1)
+            .expect("a position");
+        let second = reader(
+            &mut mesh,
+            &[1],
+            request().resume_from(&position).expect("valid"),
+        );
+        mesh.heal();
+        words.extend(read_all(&mut mesh, second));
+        let number = |word: &String| word.trim_start_matches('*').parse().ok();
+        let mut facts: Vec<u64> = words.iter().filter_map(number).collect();
+        facts.sort_unstable();
+        assert_eq!(facts, Vec::from_iter(1..=60), "{words:?}");
+    }
 }

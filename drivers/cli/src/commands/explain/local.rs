@@ -152,6 +152,11 @@ const STATION: &[Row] = &[
         "check the disk of the --data folder",
     ],
     [
+        "log_lost_entries",
+        "a peer has read entries that this station's log no longer has, so its readers get a gap",
+        "resync the readers; a mesh does not copy a station's own part back",
+    ],
+    [
         "log_damaged",
         "a part of a kept realm is damaged, so its readers get a gap",
         "check the disk of the --data folder",

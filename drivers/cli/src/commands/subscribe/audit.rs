@@ -18,6 +18,8 @@ pub(crate) const MAX_LANES: usize = 65_536;
 /// One publisher's numbers on one topic in one epoch.
 #[derive(Debug)]
 struct Lane {
+    /// The number below the first one that this run has watched.
+    start: u64,
     /// The highest number seen or reported.
     edge: u64,
     /// Numbers below it that were neither seen nor reported.
@@ -63,6 +65,14 @@ impl Audit {
     }
 
     fn number(&mut self, publisher: NodeId, epoch: u64, topic: &str, seq: u64, late: bool) {
+        // A late fact may fill a hole of an earlier run, so it says nothing about other numbers.
+        if late
+            && !self
+                .lanes
+                .contains_key(&(publisher, epoch, topic.to_owned()))
+        {
+            return;
+        }
         let Some(lane) = self.lane(publisher, epoch, topic, seq.saturating_sub(1)) else {
             self.unwatched += 1;
             return;
@@ -71,7 +81,7 @@ impl Audit {
             lane.holes.insert(lane.edge + 1, seq - 1);
             lane.edge = seq;
         } else if late {
-            lane.missing = lane.missing.saturating_sub(1);
+            lane.missing = lane.missing.saturating_sub(u64::from(seq > lane.start));
         } else {
             // This is normal in `as_arrives` and an error in `ordered`.
             lane.holes.remove(seq, seq);
@@ -138,6 +148,7 @@ impl Audit {
             return None;
         }
         Some(self.lanes.entry(key).or_insert_with(|| Lane {
+            start: edge,
             edge,
             holes: MissingNumbers::default(),
             missing: 0,
@@ -224,6 +235,27 @@ mod tests {
 
     fn refused(audit: &mut Audit, topic: &str, first: u64, last: u64) {
         audit.refused(NodeId::new([1; 32]), 7, topic, (first, last));
+    }
+
+    #[test]
+    fn late_facts_for_the_holes_of_an_earlier_run_are_no_loss_and_hide_none() {
+        let mut audit = Audit::default();
+        let late = |audit: &mut Audit, seq| audit.number(NodeId::new([1; 32]), 7, "a", seq, true);
+        late(&mut audit, 2);
+        late(&mut audit, 9);
+        receive(&mut audit, "a", &[21, 22]);
+        assert_eq!(audit.silently_lost(), 0);
+        let of = tidings::SequenceId {
+            publisher: NodeId::new([1; 32]),
+            topic: "a".into(),
+            epoch: 7,
+        };
+        let (first, last) = (23, 23);
+        audit.notice(&Notice::Skipped { of, first, last });
+        late(&mut audit, 12);
+        assert!(audit.close(Mode::Ordered, None, 0).1, "23 is missing");
+        late(&mut audit, 23);
+        assert!(!audit.close(Mode::Ordered, None, 0).1);
     }
 
     #[test]

@@ -23,7 +23,7 @@ pub(crate) struct HistoryArgs {
     #[arg(long, group = "origin", conflicts_with = "since")]
     last: bool,
     /// Exit when the history has been printed; needs --since, --last or --resume; fails if no
-    /// station serves it for the time of --wait
+    /// station serves it for the time of --wait, or if a peer's part is outstanding for that time
     #[arg(long, requires = "origin")]
     pub(super) until_now: bool,
 }

@@ -1,9 +1,11 @@
-//! Ends `sub --until-now` when no station has served it for the time of `--wait`.
+//! Ends `sub --until-now` when no station has served it for the time of `--wait`, or when a
+//! peer's part has been outstanding for that long.
 //!
 //! A run without that flag has no end to wait for, so it keeps asking.
 
 use tidings::SubscriptionStatus;
 use tidings::code::SubscribeRefusal;
+use tidings::reader::PEER_PATIENCE;
 use tidings_tokio::Node;
 use tokio::time::Instant;
 
@@ -17,6 +19,7 @@ use crate::terminal::format;
 pub(super) struct Patience {
     unserved_since: Option<Instant>,
     was_served: bool,
+    outstanding_since: Option<Instant>,
 }
 
 impl Patience {
@@ -29,8 +32,9 @@ impl Patience {
     ) -> Result<(), Failure> {
         if status.carriers > 0 {
             (self.unserved_since, self.was_served) = (None, true);
-            return Ok(());
+            return self.check_peers(status, args);
         }
+        self.outstanding_since = None;
         let timeout = match args.wait {
             None if !self.was_served && is_locked_out(status) => node::CONNECT_TIMEOUT,
             _ => node::outage_timeout(args),
@@ -59,6 +63,23 @@ impl Patience {
         };
         let line = format!("cannot read the history: {why}. {next}, or wait longer with --wait");
         Err(Failure::new(exit, line))
+    }
+
+    fn check_peers(&mut self, status: &SubscriptionStatus, args: &NodeArgs) -> Result<(), Failure> {
+        if status.outstanding == 0 {
+            self.outstanding_since = None;
+            return Ok(());
+        }
+        let timeout = args.wait.unwrap_or(PEER_PATIENCE);
+        let since = self.outstanding_since.get_or_insert_with(Instant::now);
+        if since.elapsed() < timeout || status.queued + status.waiting > 0 {
+            return Ok(());
+        }
+        let line = format!(
+            "cannot read the whole history: the part of another station was outstanding for {}. check the links between the stations, or wait longer with --wait",
+            format::duration(timeout)
+        );
+        Err(Failure::new(Exit::Lost, line))
     }
 }
 

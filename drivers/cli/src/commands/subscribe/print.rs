@@ -153,6 +153,11 @@ impl Printer {
                 let window = window(*from, *to, now);
                 format!("{code} {window}: {missed} facts and {notices} notices discarded")
             }
+            Notice::Outstanding { peer, .. } => {
+                format!(
+                    "{code}: station {peer} may have more facts. they follow when it is reached"
+                )
+            }
             Notice::Restarted { of, greater } => {
                 let which = if *greater {
                     "a new numbering"

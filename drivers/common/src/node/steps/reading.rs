@@ -48,8 +48,13 @@ impl Reading {
 
     #[cold]
     fn check(&self, notice: Box<Notice>) -> Result<(), NodeError> {
-        use Notice::{Delayed, Interrupted, TwoCounters, Warning};
-        if let Delayed { .. } | Interrupted { .. } | TwoCounters { .. } | Warning { .. } = *notice {
+        use Notice::{Delayed, Interrupted, Outstanding, TwoCounters, Warning};
+        if let Delayed { .. }
+        | Interrupted { .. }
+        | Outstanding { .. }
+        | TwoCounters { .. }
+        | Warning { .. } = *notice
+        {
             let text = format_args!("reading {:?}: {notice}", self.filter);
             self.log.warn(Subject::Reader, text);
         }

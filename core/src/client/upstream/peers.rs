@@ -1,0 +1,138 @@
+//! The stations whose part of a kept realm is outstanding (WIRE.md section 9.12).
+//!
+//! Each station names the peers whose publications it may lack. A peer's part is outstanding for
+//! the subscription unless another of its stations is that peer, or has that part.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use super::request::Request;
+use super::{Timer, Upstream, UpstreamEvent, UpstreamSubscription};
+use crate::client::types::UpstreamId;
+use crate::notice::Notice;
+use crate::patience::{PATIENCE, PEER_PATIENCE};
+use crate::time::{Duration, Instant, Now};
+use crate::wire::{History, Outstanding};
+use crate::{LinkId, NodeId, SubscriptionId};
+
+/// A shorter wait is not reported. Every request for history waits a round trip between stations.
+const LASTING: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy, Debug)]
+struct Wait {
+    since: Instant,
+    /// When the readers get the next notice.
+    due: Option<Instant>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct AwaitedPeers {
+    waits: BTreeMap<NodeId, Wait>,
+    pub(super) timer: Option<Instant>,
+}
+
+impl Request {
+    /// Whether this station has the part of a peer that `other` lacks.
+    fn stands_in(&self, peer: NodeId, other: &Self) -> bool {
+        let has_part =
+            |named: &Vec<_>| named.len() < Outstanding::MAX_PEERS && !named.contains(&peer);
+        // A full list may omit peers, so nothing but a shorter one settles it.
+        let is_named = other.outstanding.as_ref().map_or(0, Vec::len) < Outstanding::MAX_PEERS;
+        is_named && self.station == peer
+            || self.mesh == other.mesh && self.outstanding.as_ref().is_some_and(has_part)
+    }
+}
+
+impl UpstreamSubscription {
+    /// The peers that a request names, and for which no request that `counts` stands in.
+    fn lacks<'a>(
+        &'a self,
+        request: &'a Request,
+        counts: fn(&Request) -> bool,
+    ) -> impl Iterator<Item = NodeId> + 'a {
+        let named = request.outstanding.iter().flatten().copied();
+        named.filter(move |peer| {
+            let mut others = self.requests.values();
+            !others.any(|other| counts(other) && other.stands_in(*peer, request))
+        })
+    }
+
+    /// Whether the subscription has had all the history that a request asks for.
+    pub(super) fn has_served(&self, request: &Request) -> bool {
+        let is_empty = request.history.is_some_and(|of| of.start == History::Now);
+        let mut lacking = self.lacks(request, |other| other.is_replayed);
+        request.is_replayed && (is_empty || lacking.next().is_none())
+    }
+
+    pub(super) fn peers_memory(&self) -> usize {
+        let lists = self.requests.values().flat_map(|of| &of.outstanding);
+        let named: usize = lists.map(Vec::capacity).sum();
+        (named + 4 * self.awaited.waits.len()) * size_of::<NodeId>()
+    }
+}
+
+impl Upstream {
+    /// The number of stations whose part a reader lacks.
+    pub(crate) fn outstanding(&self, reader: SubscriptionId) -> usize {
+        self.of_reader(reader).map_or(0, |s| s.awaited.waits.len())
+    }
+
+    pub(super) fn handle_outstanding(
+        &mut self,
+        now: Now,
+        id: UpstreamId,
+        link: LinkId,
+        frame: &Outstanding<'_>,
+    ) -> Option<()> {
+        let request = self.subscriptions.get_mut(id)?.requests.get_mut(&link);
+        let request = request.filter(|request| request.pending.is_none())?;
+        request.outstanding = Some(frame.peers.iter().copied().map(NodeId::new).collect());
+        self.review_peers(now, id);
+        self.review_history(now, id);
+        Some(())
+    }
+
+    /// Starts and ends the waits after a request has changed.
+    pub(super) fn review_peers(&mut self, now: Now, id: UpstreamId) -> Option<()> {
+        let subscription = self.subscriptions.get_mut(id)?;
+        let new = Wait {
+            since: now.mono,
+            due: Some(now.mono.saturating_add(LASTING)),
+        };
+        let requests = subscription.requests.values();
+        let peers = requests.flat_map(|of| subscription.lacks(of, |other| other.pending.is_none()));
+        let wait = |peer| (peer, *subscription.awaited.waits.get(&peer).unwrap_or(&new));
+        subscription.awaited.waits = peers.map(wait).collect();
+        self.report_peers(now, id)
+    }
+
+    /// Issues the notices that are due. They repeat only while `CaughtUp` waits.
+    pub(super) fn report_peers(&mut self, now: Now, id: UpstreamId) -> Option<()> {
+        let subscription = self.subscriptions.get_mut(id)?;
+        let repeats = subscription
+            .history
+            .as_ref()
+            .is_some_and(|of| of.is_reading());
+        let AwaitedPeers { waits, timer } = &mut subscription.awaited;
+        for (&peer, wait) in waits.iter_mut() {
+            if wait.due.take_if(|due| *due <= now.mono).is_none() {
+                continue;
+            }
+            // The station's next list may be waiting for credit.
+            if subscription.pacing.is_starved {
+                wait.due = Some(now.mono.saturating_add(LASTING));
+                continue;
+            }
+            let waited = now.mono.saturating_since(wait.since);
+            let notice = Notice::Outstanding { peer, waited };
+            self.events.push_back((id, UpstreamEvent::Notice(notice)));
+            wait.due = repeats.then(|| match waited < PEER_PATIENCE {
+                true => wait.since.saturating_add(PEER_PATIENCE),
+                false => now.mono.saturating_add(PATIENCE),
+            });
+        }
+        let next = waits.values().filter_map(|wait| wait.due).min();
+        self.timers.set(Timer::Peers(id), timer, next);
+        Some(())
+    }
+}

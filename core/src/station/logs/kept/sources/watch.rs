@@ -1,0 +1,45 @@
+//! What one subscriber knows about the outstanding peers.
+
+use alloc::vec::Vec;
+
+use super::Sources;
+use crate::wire::Outstanding;
+
+type Peers = Vec<[u8; 32]>;
+
+#[derive(Debug)]
+pub(in crate::station::logs::kept) struct Watch {
+    /// The round that the peers must have answered.
+    round: u64,
+    told: Peers,
+    /// A newer list, and the entry after which it holds.
+    next: Option<(u64, Peers)>,
+}
+
+impl Watch {
+    pub(in crate::station::logs::kept) fn new(round: u64) -> Self {
+        Self {
+            round,
+            told: Peers::new(),
+            next: None,
+        }
+    }
+
+    /// Takes the list for a log that ends with the entry `last`. Returns whether it has changed.
+    pub(in crate::station::logs::kept) fn update(&mut self, sources: &Sources, last: u64) -> bool {
+        let peers = sources.outstanding(self.round).take(Outstanding::MAX_PEERS);
+        let peers: Peers = peers.map(|peer| *peer.as_bytes()).collect();
+        let has_changed = peers != *self.next.as_ref().map_or(&self.told, |(_, next)| next);
+        if has_changed {
+            self.next = Some((last, peers));
+        }
+        has_changed
+    }
+
+    /// Returns the list to send to a subscriber that has everything up to `offset`.
+    #[inline]
+    pub(in crate::station::logs::kept) fn reach(&mut self, offset: u64) -> Option<Peers> {
+        let (_, peers) = self.next.take_if(|(last, _)| offset >= *last)?;
+        (core::mem::replace(&mut self.told, peers) != self.told).then(|| self.told.clone())
+    }
+}
