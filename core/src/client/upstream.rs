@@ -21,7 +21,7 @@ use alloc::vec::Vec;
 
 use self::history::HistoryPlan;
 use self::pacing::Pacing;
-pub(super) use self::pacing::Room;
+pub(super) use self::pacing::{Renewal, Room};
 use self::peers::AwaitedPeers;
 use self::request::Request;
 pub(super) use self::station::{Sender, Target};

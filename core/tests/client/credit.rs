@@ -65,13 +65,18 @@ impl Paced {
 
     /// Sends facts for the request `id` until its credit is used up. Returns their number.
     fn send(&mut self, id: u64, seqs: impl IntoIterator<Item = u64>) -> usize {
+        self.send_of(id + 10, id, seqs)
+    }
+
+    /// Like `send`, with the facts of the publisher that has this key.
+    fn send_of(&mut self, key: u64, id: u64, seqs: impl IntoIterator<Item = u64>) -> usize {
         let sent = seqs.into_iter().take_while(|seq| {
             self.read_credit();
             let Account { granted, used } = &mut self.accounts[id as usize - 1];
             if used.items >= granted.items || used.bytes >= granted.bytes {
                 return false;
             }
-            let object = Fact::numbered(*seq).sign(&signer(id + 10));
+            let object = Fact::numbered(*seq).sign(&signer(key));
             used.items += 1;
             used.bytes += object.len() as u64;
             let (client, now) = (&mut self.client, at(self.millis));
@@ -157,4 +162,34 @@ fn a_reader_that_holds_back_loses_nothing_when_a_long_gap_closes() {
     assert_eq!(paced.send(1, 3..=500), 498);
     assert_eq!(paced.send(1, [2]), 1);
     paced.assert_reads(reader, 500);
+}
+
+/// A full queue, and a gap before fact 3 that has been open for 390 ms without any input.
+fn starved_at_a_gap() -> (Paced, SubscriptionId) {
+    let mut paced = Paced::new(config());
+    let reader = paced.subscribe(pausing(4));
+    assert_eq!(paced.send(1, [1, 3]), 2);
+    assert_eq!(paced.send_of(20, 1, 1..100), 2);
+    paced.wait(400);
+    assert_eq!(paced.send_of(20, 1, 3..100), 1);
+    paced.millis += 390;
+    (paced, reader)
+}
+
+#[test]
+fn the_time_without_credit_does_not_count_towards_a_gap() {
+    let (mut paced, reader) = starved_at_a_gap();
+    assert_eq!(items(&mut paced.client, reader).len(), 4);
+    paced.wait(200);
+    assert_eq!(paced.send(1, [2]), 1);
+    assert_eq!(words(&items(&mut paced.client, reader)), ["2", "3"]);
+}
+
+#[test]
+fn a_gap_times_out_after_the_reader_has_returned_its_credit() {
+    let (mut paced, reader) = starved_at_a_gap();
+    assert_eq!(items(&mut paced.client, reader).len(), 4);
+    paced.wait(260);
+    let expected = ["skipped 2..2", "3"];
+    assert_eq!(words(&items(&mut paced.client, reader)), expected);
 }

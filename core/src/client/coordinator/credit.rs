@@ -6,7 +6,7 @@
 use super::Client;
 use crate::SubscriptionId;
 use crate::client::types::{Backlog, Load, UpstreamId};
-use crate::client::upstream::Room;
+use crate::client::upstream::{Renewal, Room};
 use crate::wire::Frame;
 
 /// The most events that one station may have in flight for one subscription.
@@ -38,21 +38,20 @@ impl Client {
         if (is_empty || self.taken.is_multiple_of(RENEW_EVERY))
             && let Some(id) = self.upstream.watched_for(reader)
         {
-            self.renew_credit(id, false);
+            self.renew_credit(id, Renewal::Taken);
         }
     }
 
     pub(super) fn renew_all_credit(&mut self) {
         let mut last = None;
         while let Some(id) = self.upstream.watched_after(last) {
-            self.renew_credit(id, false);
+            self.renew_credit(id, Renewal::Input);
             last = Some(id);
         }
     }
 
-    /// Grants the stations of a subscription the room of its readers. Only a `tick` grants a
-    /// little.
-    pub(super) fn renew_credit(&mut self, id: UpstreamId, tick: bool) {
+    /// Grants the stations of a subscription the room of its readers.
+    pub(super) fn renew_credit(&mut self, id: UpstreamId, cause: Renewal) {
         if !self.upstream.is_watched(id) {
             return;
         }
@@ -66,7 +65,7 @@ impl Client {
         self.update_paced(id);
         let room = self.room(id);
         self.upstream
-            .renew(self.now, id, room, tick, |link, credit| {
+            .renew(self.now, id, room, cause, |link, credit| {
                 self.links
                     .send_urgent(link, &Frame::Credit(credit), &mut self.actions);
             });

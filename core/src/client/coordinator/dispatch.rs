@@ -8,7 +8,7 @@ use crate::action::{Intake, Outcome};
 use crate::client::groups::{Groups, KeyUpdate};
 use crate::client::outbox::{Outbox, SendContext};
 use crate::client::types::UpstreamId;
-use crate::client::upstream::{Sender, Target, UpstreamEvent};
+use crate::client::upstream::{Renewal, Sender, Target, UpstreamEvent};
 use crate::code::{DiagnosticCode, ObjectFault, OutcomeCode};
 use crate::error::LinkError;
 use crate::link::answer_timer::ReadClock;
@@ -373,7 +373,7 @@ impl Client {
             UpstreamEvent::Replay { running } => {
                 self.with_subscriptions(|all, host| all.handle_replay(host, &readers, running));
             }
-            UpstreamEvent::Tick => self.renew_credit(id, true),
+            UpstreamEvent::Tick => self.renew_credit(id, Renewal::Tick),
             UpstreamEvent::Retry(link) => self.request_upstream(id, link),
             UpstreamEvent::Unanswered(link, what) => self.end_link(link, Ending::Unanswered(what)),
         }

@@ -18,6 +18,7 @@ use crate::client::duplicates::Probe;
 use crate::client::types::{
     Fact, Fingerprint, Incoming, LaneKey, Load, Origin, Salt, Scope, TopicId,
 };
+use crate::client::upstream::Renewal;
 use crate::code::{DropReason, ObjectFault};
 use crate::delivery::{Delivery, PolicyCheck};
 use crate::wire::{Freshness, Object, Proof, Publication, Via, capability};
@@ -215,7 +216,7 @@ impl Client {
             self.upstream
                 .remove_unverified(upstream, Load::one(incoming.delivery.bytes().len()));
             self.resume_verified(incoming, valid);
-            self.renew_credit(upstream, false);
+            self.renew_credit(upstream, Renewal::Input);
         }
         Some(())
     }

@@ -10,6 +10,16 @@ use crate::{LinkId, OnFull, Subscribe, SubscriptionId};
 /// The interval at which a slow reader's credit is renewed. Stations expect that once a second.
 const TICK: Duration = Duration::from_millis(400);
 
+/// What causes a renewal of credit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Renewal {
+    Input,
+    /// A reader has taken items. That call has no time, so the client's clock can be a tick old.
+    Taken,
+    /// The timer, which also grants less than half a window.
+    Tick,
+}
+
 /// What the readers of a subscription can take.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Room {
@@ -143,13 +153,13 @@ impl Upstream {
         }
     }
 
-    /// Passes new credit for each station to `send`. Only a `tick` grants less than half a window.
+    /// Passes new credit for each station to `send`.
     pub(crate) fn renew(
         &mut self,
         now: Now,
         id: UpstreamId,
         room: Room,
-        tick: bool,
+        cause: Renewal,
         mut send: impl FnMut(LinkId, wire::Credit),
     ) {
         let Some(subscription) = self.subscriptions.get_mut(id) else {
@@ -166,7 +176,8 @@ impl Upstream {
                 continue;
             }
             let has_room = room.free.items > 0 && room.free.bytes > 0;
-            let is_due = has_room && (tick || room.is_worth_granting(credit.left()));
+            let is_due =
+                has_room && (cause == Renewal::Tick || room.is_worth_granting(credit.left()));
             if is_due && credit.grant(room.limits()) {
                 let (id, limits) = (request.id, credit.limits());
                 send(*link, wire::Credit { id, limits });
@@ -180,6 +191,10 @@ impl Upstream {
         }
         if !is_watched {
             self.watched.remove(&id);
+        }
+        // The gap timers must not resume in the past. The next input or tick resumes them.
+        if cause == Renewal::Taken && subscription.pacing.is_starved {
+            return;
         }
         let elapsed = now.mono.saturating_since(subscription.replay_announced_at);
         if subscription.update_starved()
