@@ -13,7 +13,13 @@ use serde::Deserialize;
 use crate::party::comes_true;
 
 /// The notices that report no loss.
-const HARMLESS: [&str; 4] = ["interrupted", "resumed", "caught_up", "ended"];
+const HARMLESS: [&str; 5] = [
+    "interrupted",
+    "resumed",
+    "outstanding",
+    "caught_up",
+    "ended",
+];
 
 /// What a subscriber has printed in all its runs.
 #[derive(Clone, Debug, Default)]
@@ -29,6 +35,8 @@ pub struct Received {
     pub sealed: u64,
     /// The notices that report a loss.
     pub losses: Vec<Loss>,
+    /// The names of the other notices.
+    pub harmless: Vec<String>,
 }
 
 #[derive(Clone, Debug)]
@@ -54,6 +62,11 @@ impl Received {
         self.numbers.len() - self.distinct.len()
     }
 
+    /// How often a notice that reports no loss has come.
+    pub fn count(&self, notice: &str) -> usize {
+        self.harmless.iter().filter(|name| *name == notice).count()
+    }
+
     pub fn record(&mut self, line: &str) {
         let item = match line.starts_with('{') {
             true => serde_json::from_str(line).expect(line),
@@ -63,7 +76,9 @@ impl Received {
             },
         };
         if let Some(notice) = item.notice {
-            if !HARMLESS.contains(&notice.as_str()) {
+            if HARMLESS.contains(&notice.as_str()) {
+                self.harmless.push(notice);
+            } else {
                 self.losses.push(Loss {
                     notice,
                     after: self.numbers.len(),

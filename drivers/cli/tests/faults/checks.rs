@@ -63,12 +63,14 @@ pub(crate) fn publish(pipeline: &mut Pipeline, lines: Range<u64>) {
 
 /// Reads all history with a new subscriber that knows these stations.
 pub(crate) fn replay(pipeline: &Pipeline, stations: &[usize]) -> (Received, Ended) {
+    replay_at(pipeline, &station_flags(pipeline, stations))
+}
+
+/// The flags with which a node reaches these stations, past the relays.
+pub(crate) fn station_flags(pipeline: &Pipeline, stations: &[usize]) -> String {
     let address = |&index: &usize| (index, pipeline.addresses[index]);
     let stations: Vec<_> = stations.iter().map(address).collect();
-    replay_at(
-        pipeline,
-        &kept().each(&pipeline.folder, "--station", &stations),
-    )
+    kept().each(&pipeline.folder, "--station", &stations)
 }
 
 /// Like [`replay`], with the flags that name the stations.

@@ -17,6 +17,7 @@ mod history;
 mod kept;
 mod library;
 mod memory;
+mod mesh;
 mod mixed;
 #[allow(dead_code, reason = "the test `backbone` uses the rest")]
 #[path = "../backbone/nats.rs"]

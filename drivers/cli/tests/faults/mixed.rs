@@ -11,7 +11,7 @@ use tidings_faults::mixed::{Backbone, Schedule};
 use crate::backbone::forget_draining;
 use crate::checks::{
     assert_no_loss_reported, assert_nothing_lost, assert_only_late, assert_stored, kept, losses,
-    replay, start,
+    replay_at, start, station_flags,
 };
 use crate::commands::{Commands, Targets};
 use crate::common::{folder, setting};
@@ -32,11 +32,12 @@ fn play(
     let mut tally = forget_draining(pipeline.finish());
     let (lost, received) = (tally.lost().len(), &tally.received);
     println!(
-        "seed {seed}: {} lines, {lost} lost, {} late, {} repeated, {} notices of a loss\n{}",
+        "seed {seed}: {} lines, {lost} lost, {} late, {} repeated, {} notices of a loss, {} outstanding\n{}",
         tally.lines,
         received.out_of_order,
         received.repeated(),
         received.losses.len(),
+        received.count("outstanding"),
         losses(received),
     );
     assert_nothing_lost(&tally);
@@ -82,8 +83,11 @@ fn mesh(run: Run) {
     assert_only_late(&tally);
     wait_for_stations(&mut pipeline);
     for station in 0..3 {
-        let is_whole = || replay(&pipeline, &[station]).0.distinct == tally.received.distinct;
-        assert!(crate::party::comes_true(is_whole), "station {station}");
+        let at = station_flags(&pipeline, &[station]);
+        let (replayed, _) = replay_at(&pipeline, &format!("{at} --wait 5m"));
+        assert_eq!(replayed.distinct, tally.received.distinct, "{station}");
+        let mut notices = replayed.losses.iter();
+        assert!(notices.all(|loss| loss.notice == "skipped"), "{station}");
     }
 }
 
