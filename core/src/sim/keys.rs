@@ -1,10 +1,12 @@
 //! Assigns a key to each host, in either the fake profile or Ed25519.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::{FAKE_PROFILE, fake_signer};
+use super::{FAKE_PROFILE, START, fake_signer};
 use crate::crypto::{Profile, SecretKey, Signer};
-use crate::{ClientConfig, NodeId, RealmId, Sources, StationConfig};
+use crate::record::{Record, RecordDraft, Statement, key_id};
+use crate::{ClientConfig, KeyId, NodeId, RealmId, Sources, StationConfig};
 
 #[derive(Debug)]
 pub(super) struct Keys {
@@ -30,6 +32,8 @@ fn id(is_real: bool, number: u8) -> NodeId {
 
 /// The number of the first station key. Nodes use lower numbers.
 const STATIONS: u8 = 100;
+/// The number of the realm's key.
+const REALM: u8 = u8::MAX;
 
 impl Keys {
     pub(super) fn new(real: bool, nodes: usize, stations: usize) -> Self {
@@ -44,6 +48,24 @@ impl Keys {
 
     pub(super) fn realm() -> RealmId {
         RealmId::of_name("sim")
+    }
+
+    pub(super) fn realm_key(&self) -> KeyId {
+        key_id(&self.realm_signer())
+    }
+
+    /// A record that makes a node a member, from the start of the run on.
+    pub(super) fn endorse(&self, key: usize) -> Record {
+        let node = self.node_id(key);
+        let draft = RecordDraft::new(Self::realm(), Statement::Member { node }, START);
+        draft.sign(&self.realm_signer()).expect("a valid record")
+    }
+
+    fn realm_signer(&self) -> Box<dyn Signer> {
+        match self.real {
+            true => Box::new(real(REALM)),
+            false => Box::new(fake_signer(REALM.into())),
+        }
     }
 
     pub(super) fn profile(&self) -> Profile {

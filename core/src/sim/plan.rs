@@ -323,6 +323,8 @@ faults! {
     BackupRestored = "store restored from a backup",
     CommitFailed = "commit failed",
     LongAbsence = "minutes or days passed",
+    PublisherRestored = "publisher restored from a snapshot",
+    StationRetired = "station retired",
     ShortRetention = "short retention",
     WriteLost = "unsynced write lost",
 }

@@ -7,6 +7,7 @@
 //! `store` and `wire`.
 
 mod backbone;
+mod changes;
 mod disk;
 pub(super) mod history;
 mod readers;
@@ -17,6 +18,7 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
 
+use self::changes::Changes;
 use self::history::History;
 use self::scenario::{Condition, DiskOp, Op, Pair, Scenario};
 use self::stores::{Change, Stores};
@@ -47,6 +49,7 @@ pub(super) struct World<'a> {
     restarts: u8,
     /// The first station of each pair does not list the second as a peer.
     removed: BTreeSet<Pair>,
+    changes: Changes,
     credit: CreditAudit,
     found: Findings,
     pub(super) history: History,
@@ -64,6 +67,7 @@ impl<'a> World<'a> {
             stores: Stores::new(scenario),
             restarts: 0,
             removed: BTreeSet::new(),
+            changes: Changes::default(),
             credit: CreditAudit::default(),
             found: Findings::default(),
             history: History::new(scenario, &keys, tally, options.trace),
@@ -88,8 +92,13 @@ impl<'a> World<'a> {
     pub(super) fn start(&mut self, host: usize) {
         let (run, stations) = (self.restarts, self.scenario.stations.len());
         match host.checked_sub(stations) {
+            None if self.changes.is_retired(host) => {}
             None => self.net.start_station(host, self.station_config(host), run),
-            Some(node) => self.net.start_client(node, self.client_config(node), run),
+            Some(node) => {
+                let epoch = self.changes.start_node(node, self.net.now_of(host).wall);
+                let config = self.client_config(node).last_epoch(epoch);
+                self.net.start_client(node, config, run);
+            }
         }
     }
 
@@ -122,6 +131,11 @@ impl<'a> World<'a> {
                 config = config.peer(self.keys.station_id(peer));
             }
         }
+        if scenario.has_members {
+            let members = (0..scenario.publishers).map(|node| self.keys.endorse(node));
+            let trusting = config.trust(Keys::realm(), self.keys.realm_key());
+            config = trusting.stored_records(members);
+        }
         if scenario.named {
             config = config.mesh_name("sim");
         }
@@ -133,6 +147,9 @@ impl<'a> World<'a> {
         let mut config = self.keys.client_config(node).limits(client_limits());
         for station in &plan.stations {
             config = config.station(Some(self.keys.station_id(*station)));
+        }
+        if self.scenario.has_members {
+            config = config.trust(Keys::realm(), self.keys.realm_key());
         }
         if let Some(time) = self.scenario.resend_for {
             config = config.resend_for(time);
@@ -299,6 +316,15 @@ impl<'a> World<'a> {
             Op::StartReader(reader) => self.start_reader(reader),
             Op::Checkpoint(reader) => self.checkpoint(reader),
             Op::KillReader(reader) => self.kill_reader(reader),
+            Op::ResetReader(reader) => {
+                self.kill_reader(reader);
+                self.history.streams[reader].checkpoint = None;
+            }
+            Op::StallReader(reader, time) => {
+                self.history.streams[reader].due = Some(self.now().saturating_add(time));
+            }
+            Op::RestorePublisher(node) => self.restore_publisher(node),
+            Op::Retire(station, leaving) => self.retire(station, leaving),
             Op::RestartPublisher(node) => {
                 self.stop(self.scenario.host(node), false);
                 // The next epoch is the time of the start.

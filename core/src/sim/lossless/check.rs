@@ -1,16 +1,8 @@
 //! Checks that every publication is routed, and reaches every reader once and in order.
 //!
-//! A loss needs a notice and a cause: a restored backup, a short retention, the expiry of a
-//! publication, or a checkpoint without history behind a skipped number.
-//!
-//! | Excuse | Required sign | Limit |
-//! |---|---|---|
-//! | `may_lose` | A notice that covers the publication | The retention, or a lost log (mesh.md) |
-//! | `is_closed` | `Skipped` | A position without history has no holes (history.md) |
-//! | `may_repeat` | `late` in a named mesh | An expired fact can arrive twice (history.md) |
-//! | `may_reorder` | `Skipped` or `late` | A fact can arrive late (history.md) |
-//! | `may_doubt` | `Gap` | Stations cannot vouch for each other (mesh.md) |
-//! | `is_traceless` | None is possible | No peer had read the lost entry (mesh.md) |
+//! `excuses` has the limits under which a reader may get less, or a notice.
+
+mod excuses;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
@@ -18,16 +10,12 @@ use alloc::vec::Vec;
 
 use crate::code::DropReason;
 use crate::notice::Notice;
-use crate::sim::clock::START;
 use crate::sim::findings::Findings;
 use crate::sim::trace::describe_notice;
-use crate::sim::world::history::{Entry, History, Publication};
-use crate::sim::world::scenario::{ReaderPlan, Scenario, Wants};
-use crate::wire::MAX_UNREPORTED;
-use crate::{Duration, Instant, Outcome, WallMs};
+use crate::sim::world::history::{Entry, History, Publication, Stored};
+use crate::sim::world::scenario::{Op, ReaderPlan, Scenario, Storage, Wants};
+use crate::{Duration, Instant, Outcome};
 
-/// The tolerance for rounding errors, in milliseconds.
-const ROUNDING: i64 = 2;
 /// How long a publication lives, and how long a lane must be silent before it is forgotten.
 const LIFETIME: Duration = Duration::from_secs(600);
 
@@ -46,10 +34,12 @@ pub(super) fn check(scenario: &Scenario, history: &History, found: &mut Findings
             ref other => found.add("tickets", || format!("#{number} was settled as {other:?}")),
         }
     }
+    check_overtaking(history, found);
     let mut owed = 0;
     for reader in Reader::all(scenario, history) {
         reader.check_facts(found);
         reader.check_notices(found);
+        reader.check_traceless(found);
         reader.check_caught_up(found);
         for number in reader.missing() {
             found.add("ledger", || {
@@ -63,6 +53,27 @@ pub(super) fn check(scenario: &Scenario, history: &History, found: &mut Findings
         owed += reader.owed().count() as u64;
     }
     owed
+}
+
+/// Checks that the first station to store a publication has the unanswered ones before it.
+fn check_overtaking(history: &History, found: &mut Findings) {
+    let all = &history.publications;
+    for (number, next) in all.iter().enumerate() {
+        let Some(first) = next.stored.first() else {
+            continue;
+        };
+        let is_overtaken = |made: &Publication| {
+            let mut entries = made.stored.iter().filter(|of| of.station == first.station);
+            is_same_sequence(made, next)
+                && made.outcomes.first().is_none_or(|(at, _)| *at > first.at)
+                && !entries.any(|stored| stored.is_before(first))
+        };
+        if let Some(earlier) = all[..number].iter().position(is_overtaken) {
+            found.add("overtaking", || {
+                format!("#{number} was stored before the unanswered #{earlier}")
+            });
+        }
+    }
 }
 
 /// Whether every reader has all that it is owed.
@@ -80,6 +91,10 @@ fn has_expired(made: &Publication, at: Instant) -> bool {
 
 fn epoch(made: &Publication) -> Option<u64> {
     made.place.map(|(epoch, _)| epoch)
+}
+
+fn is_same_sequence(one: &Publication, other: &Publication) -> bool {
+    (one.node, one.topic, epoch(one)) == (other.node, other.topic, epoch(other))
 }
 
 struct Reader<'a> {
@@ -157,42 +172,10 @@ impl<'a> Reader<'a> {
         is_accepted && !is_interrupted && (is_caught_up || self.plan.wants == Wants::Nothing)
     }
 
-    /// Whether publications can really be lost to this reader.
-    fn may_lose(&self) -> bool {
-        let may_expire = self.plan.wants == Wants::Nothing && self.history.passed > LIFETIME;
-        self.scenario.forgets || self.history.was_restored || may_expire
-    }
-
-    /// Whether the reader may be unable to tell that nothing is lost.
-    ///
-    /// Without history, a position holds only at its own station. Without a name, the stations do
-    /// not vouch for each other, and the reader waits two minutes for each.
-    fn may_doubt(&self) -> bool {
-        self.stations.len() > 1 && (self.plan.wants == Wants::Nothing || !self.scenario.named)
-    }
-
-    /// Whether a gap from this time concerns the start of a live stream. Each station begins it at
-    /// another moment, so a later one cannot vouch for an earlier one that is lost.
-    fn may_doubt_start(&self, from: WallMs) -> bool {
-        matches!(self.plan.wants, Wants::Now | Wants::Last)
-            && self.stations.len() > 1
-            && self
-                .accepted
-                .is_some_and(|at| from.since(START) <= millis(at))
-    }
-
-    /// Whether the publications of a node can reach the reader by paths of different length.
-    fn may_reorder(&self, node: usize) -> bool {
-        self.scenario.nodes[node].stations.len() > 1 || self.may_lose()
-    }
-
     fn is_owed(&self, made: &Publication) -> bool {
-        // No station can report what a restored backup has taken from the only disk that had it.
-        let is_traceless = made.stored.iter().all(|stored| stored.is_erased);
         let has_begun = match self.plan.wants {
             Wants::Oldest => made.stored.iter().all(|stored| {
-                stored
-                    .removed
+                self.removal(stored)
                     .is_none_or(|at| self.accepted.is_some_and(|accepted| at > accepted))
             }),
             Wants::Since(since) => millis(made.at) >= since as i64,
@@ -201,37 +184,23 @@ impl<'a> Reader<'a> {
             }
         };
         let is_sent = made.is_routed() || !self.scenario.is_kept();
-        is_sent && has_begun && !(is_traceless && self.scenario.is_kept()) && self.matches(made)
+        is_sent && has_begun && !self.is_traceless(made) && self.matches(made)
+    }
+
+    /// When the retention has removed an entry, or would have if its station had not retired.
+    fn removal(&self, stored: &Stored) -> Option<Instant> {
+        let mut ops = self.history.ops.iter();
+        let is_retired =
+            ops.any(|(_, op)| matches!(op, Op::Retire(of, _) if *of == stored.station));
+        match self.scenario.storage {
+            Storage::Kept(retention) if is_retired => Some(stored.at.saturating_add(retention.age)),
+            _ => stored.removed,
+        }
     }
 
     fn owed(&self) -> impl Iterator<Item = (usize, &'a Publication)> {
         let all = self.history.publications.iter().enumerate();
         all.filter(|(_, made)| self.is_owed(made))
-    }
-
-    /// Whether a notice says that a publication may be missing.
-    fn is_reported(&self, made: &Publication) -> bool {
-        let stored = made.stored.iter().map(|stored| stored.at).max();
-        let (first, last) = (millis(made.at), millis(stored.unwrap_or(made.at)));
-        self.timed_notices().any(|(at, notice)| match notice {
-            Notice::Gap { from, to, .. } => {
-                from.since(START) - ROUNDING <= last && first <= to.since(START) + ROUNDING
-            }
-            Notice::Skipped { .. } => self.skips(notice, made),
-            Notice::Dropped { reason, .. } => {
-                *reason == DropReason::OutOfDate && has_expired(made, at)
-            }
-            _ => false,
-        })
-    }
-
-    fn skips(&self, notice: &Notice, made: &Publication) -> bool {
-        let (Notice::Skipped { of, first, last }, Some((epoch, seq))) = (notice, made.place) else {
-            return false;
-        };
-        self.history.nodes.get(&of.publisher) == Some(&made.node)
-            && (of.epoch, self.scenario.topics.number(&of.topic)) == (epoch, made.topic)
-            && (*first..=*last).contains(&seq)
     }
 
     /// The owed publications that are neither delivered nor excused.
@@ -240,7 +209,7 @@ impl<'a> Reader<'a> {
         let may_lose = self.may_lose() || self.may_doubt() && self.plan.wants == Wants::Nothing;
         let missing = self.owed().filter(|(number, made)| {
             !(delivered.contains(number)
-                || may_lose && self.is_reported(made)
+                || (may_lose || self.is_backdated(made)) && self.is_reported(made)
                 || self.is_closed(made))
         });
         missing.map(|(number, _)| number).collect()
@@ -274,67 +243,14 @@ impl<'a> Reader<'a> {
                     format!("q{index} got #{number} late without a failover")
                 });
             }
-            if !late && !is_repeat && newest.insert((made.node, made.topic), number) > Some(number)
-            {
+            // A restored publisher can begin below its earlier epoch.
+            let (lane, place) = ((made.node, made.topic), (epoch(made), number));
+            if !late && !is_repeat && newest.insert(lane, place) > Some(place) {
                 found.add("order", || {
                     format!("q{index} got #{number} after a later one, not marked late")
                 });
             }
         }
-    }
-
-    /// Whether the reader may miss that a second station sends a copy. Only a lane recognises that
-    /// of an expired publication, and it knows few holes and epochs.
-    fn may_repeat(&self, made: &Publication, at: Instant, late: bool) -> bool {
-        let own = self
-            .history
-            .publications
-            .iter()
-            .filter(|of| of.node == made.node);
-        let epochs: BTreeSet<_> = own.filter_map(epoch).collect();
-        let has_forgotten = epochs.len() > 2
-            || self.has_many_holes()
-            || self
-                .notices()
-                .any(|notice| matches!(notice, Notice::Resynced { .. }));
-        // Stations without a mesh name each replay everything.
-        self.stations.len() > 1
-            && has_expired(made, at)
-            && (late && has_forgotten || !self.scenario.named)
-    }
-
-    fn has_many_holes(&self) -> bool {
-        let is_skip = |notice: &&Notice| matches!(notice, Notice::Skipped { .. });
-        self.notices().filter(is_skip).count() >= MAX_UNREPORTED
-    }
-
-    /// Whether two stations can begin the stream at different publications.
-    fn joins_twice(&self) -> bool {
-        let has_one_start = self.plan.wants == Wants::Oldest && self.history.passed <= LIFETIME;
-        self.stations.len() > 1 && !has_one_start
-    }
-
-    fn may_be_late(&self, made: &Publication) -> bool {
-        // After a restart, a station may store a resent copy behind later publications.
-        let is_stored_twice = made.stored.len() > self.scenario.stations.len();
-        // The next epoch can overtake a sequence that is being joined, or be in a checkpoint.
-        let is_next = |other: &Publication| other.node == made.node && epoch(other) > epoch(made);
-        let is_outdated = (self.has_resumed() || self.plan.wants != Wants::Oldest)
-            && self.history.publications.iter().any(is_next);
-        self.may_reorder(made.node) || self.joins_twice() || is_stored_twice || is_outdated
-    }
-
-    fn has_resumed(&self) -> bool {
-        let entries = self.entries.iter();
-        let mut starts = entries.filter(|(_, entry)| matches!(entry, Entry::Start));
-        starts.nth(1).is_some()
-    }
-
-    /// Whether a checkpoint has closed the hole of a skipped publication. History keeps them open.
-    fn is_closed(&self, made: &Publication) -> bool {
-        self.has_resumed()
-            && self.plan.wants == Wants::Nothing
-            && self.notices().any(|notice| self.skips(notice, made))
     }
 
     /// Whether every station stored a publication before the time that the reader asked for.
@@ -352,16 +268,18 @@ impl<'a> Reader<'a> {
     }
 
     fn check_notices(&self, found: &mut Findings) {
-        for notice in self.notices() {
+        let all = &self.history.publications;
+        for (at, notice) in self.timed_notices() {
             let has_cause = match notice {
                 Notice::Gap { from, .. } => {
-                    self.may_lose() || self.may_doubt() || self.may_doubt_start(*from)
-                }
-                Notice::Skipped { of, .. } => {
-                    let node = self.history.nodes.get(&of.publisher);
-                    node.is_some_and(|node| self.may_reorder(*node))
+                    self.may_lose()
                         || self.may_doubt()
-                        || self.joins_twice()
+                        || self.may_doubt_start(*from)
+                        || all.iter().any(|made| self.is_backdated(made))
+                }
+                Notice::Skipped { .. } => {
+                    let mut skipped = all.iter().filter(|made| self.skips(notice, made));
+                    self.may_lose() || self.may_doubt() || skipped.all(|made| self.may_skip(made))
                 }
                 Notice::Dropped { reason, .. } => {
                     *reason == DropReason::OutOfDate && self.may_lose()
@@ -369,10 +287,12 @@ impl<'a> Reader<'a> {
                 // A lane is forgotten when it is silent, or when late facts split too many ranges.
                 Notice::Resynced { of } => {
                     let node = self.history.nodes.get(&of.publisher);
+                    let mut own = all.iter().filter(|made| Some(&made.node) == node);
                     self.history.passed > LIFETIME
-                        || node.is_some_and(|node| self.may_reorder(*node))
+                        || own.any(|made| self.is_overtaken(made) || self.is_outdated(made))
                 }
-                Notice::Outstanding { .. } => self.scenario.stations.len() > 1,
+                Notice::Outstanding { .. } => self.may_lack_a_peer(at),
+                Notice::Delayed { .. } => self.scenario.has_members,
                 Notice::CaughtUp => self.plan.wants != Wants::Nothing,
                 Notice::Interrupted { .. } | Notice::Resumed { .. } | Notice::Restarted { .. } => {
                     true
@@ -394,6 +314,28 @@ impl<'a> Reader<'a> {
             found.add("liveness", || {
                 format!("q{} is not served after the faults", self.index)
             });
+        }
+    }
+
+    /// Checks that a notice covers a traceless publication between two delivered ones.
+    fn check_traceless(&self, found: &mut Findings) {
+        let (all, delivered) = (
+            &self.history.publications,
+            self.delivered(self.entries.len()),
+        );
+        for (number, made) in all.iter().enumerate() {
+            let is_own =
+                |other: &usize| all.get(*other).is_some_and(|of| is_same_sequence(of, made));
+            if self.is_traceless(made)
+                && !delivered.contains(&number)
+                && delivered.range(..number).any(is_own)
+                && delivered.range(number..).any(is_own)
+                && !self.is_reported(made)
+            {
+                found.add("ledger", || {
+                    format!("q{} passed over #{number}", self.index)
+                });
+            }
         }
     }
 
@@ -437,14 +379,16 @@ impl<'a> Reader<'a> {
             let was_routed = made.outcomes.iter().any(|(at, _)| *at < start);
             if (was_routed || is_local(made))
                 && self.is_owed(made)
-                && !(self.may_lose() && self.is_reported(made) || self.is_closed(made))
+                && !((self.may_lose() || self.is_backdated(made)) && self.is_reported(made))
+                && !self.is_closed(made)
             {
                 found.add("caught_up", || format!("q{index} got it before #{number}"));
             }
             // The last value is that of another publisher, or a later one of this publisher.
             let replaces = |other: &usize| {
                 all.get(*other).is_some_and(|of| {
-                    of.topic == made.topic && (of.node != made.node || *other > number)
+                    let is_later = *other > number || self.is_restored(of.node);
+                    of.topic == made.topic && (of.node != made.node || is_later)
                 })
             };
             let is_first = self.accepted.is_some_and(|accepted| start <= accepted);

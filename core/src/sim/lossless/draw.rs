@@ -6,8 +6,8 @@
 use crate::sim::generate::{Draw, ms, rng};
 use crate::sim::plan::Topics;
 use crate::sim::world::scenario::{
-    Condition, DiskOp, NodePlan, Op, Pair, Queue, ReaderPlan, SETTLED, Scenario, StationPlan,
-    Storage, Wants,
+    Condition, DiskOp, Leaving, NodePlan, Op, Pair, Queue, ReaderPlan, SETTLED, Scenario,
+    StationPlan, Storage, Wants,
 };
 use crate::store::Retention;
 use crate::{Batches, OnFull};
@@ -122,7 +122,38 @@ impl Scenario {
             let ops = [DiskOp::BackUp, DiskOp::Restore].map(|op| Op::Disk(station, op));
             this.add(moments.into_iter().zip(ops));
         }
+        this.add_changes(&mut Draw(rng(seed, "kept changes")), rounds);
         this
+    }
+
+    /// Adds members, readers that stall, a restored publisher and a retired station.
+    fn add_changes(&mut self, draw: &mut Draw, rounds: usize) {
+        self.has_members = draw.once_in(4);
+        for _ in 0..draw.of(&[0, 0, 1, 3]) {
+            let time = ms(draw.of(&[300, 2500, 12_000, 70_000]));
+            let op = Op::StallReader(draw.below(self.readers.len()), time);
+            self.add([((draw.below(rounds), draw.between(0, ROUND)), op)]);
+        }
+        if rounds > 1 && draw.once_in(4) {
+            let op = Op::RestorePublisher(draw.below(self.publishers));
+            self.add([((draw.below(rounds - 1), SETTLED), op)]);
+        }
+        let (station, reader) = (
+            draw.below(self.stations.len()),
+            draw.below(self.readers.len()),
+        );
+        let has_other = |reader: &ReaderPlan| self.nodes[reader.node].stations != [station];
+        if self.readers.iter().all(has_other) && draw.once_in(2) {
+            let leaving = draw.of(&[Leaving::Runs, Leaving::HasDrained, Leaving::HasCrashed]);
+            // An orderly retirement waits until the links have recovered.
+            let at = match leaving {
+                Leaving::HasCrashed => draw.between(0, ROUND),
+                _ => 2 * MINUTE,
+            };
+            self.add([((rounds, at), Op::Retire(station, leaving))]);
+            let replay = [Op::ResetReader(reader), Op::StartReader(reader)];
+            self.add(replay.map(|op| ((rounds, at + 20_000), op)));
+        }
     }
 
     fn add_node(&mut self, draw: &mut Draw, batches: &[Batches]) -> usize {

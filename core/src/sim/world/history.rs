@@ -54,12 +54,19 @@ impl Publication {
 #[derive(Clone, Copy, Debug)]
 pub(in crate::sim) struct Stored {
     pub(in crate::sim) station: usize,
-    number: u64,
+    pub(in crate::sim) number: u64,
     pub(in crate::sim) at: Instant,
     /// When the retention removed the entry.
     pub(in crate::sim) removed: Option<Instant>,
     /// Whether a restored backup or a rollback has lost the entry.
     pub(in crate::sim) is_erased: bool,
+}
+
+impl Stored {
+    /// Whether this entry was written before another one of its station.
+    pub(in crate::sim) fn is_before(&self, other: &Self) -> bool {
+        (self.at, self.number) < (other.at, other.number)
+    }
 }
 
 /// What one reader has processed. A restart takes it back to its checkpoint.

@@ -71,7 +71,14 @@ impl World<'_> {
 
     fn request(&self, reader: usize, plan: ReaderPlan) -> Subscribe {
         let filter = self.scenario.topics.filter(plan.filter);
-        let request = Subscribe::new(Keys::realm(), filter, Sources::Open);
+        // Half of the readers that could do so follow the rules of the drivers' `read`.
+        let pauses = plan.queue.is_some_and(|of| of.on_full == OnFull::Pause);
+        let is_reading = pauses && plan.wants != Wants::Nothing && reader.is_multiple_of(2);
+        let sources = match is_reading && self.scenario.has_members {
+            true => Sources::Members,
+            false => Sources::Open,
+        };
+        let request = Subscribe::new(Keys::realm(), filter, sources);
         let request = match plan.wants {
             Wants::Nothing => request,
             Wants::Now => request.history(Start::Now),
@@ -84,10 +91,10 @@ impl World<'_> {
         };
         let request = request.on_full(queue.on_full);
         let request = request.queue_capacity(queue.capacity).committing();
-        // Half of the readers that could do so follow the rules of the drivers' `read`.
-        match queue.on_full == OnFull::Pause && plan.wants != Wants::Nothing {
-            true if reader.is_multiple_of(2) => request.reading(),
-            _ => request,
+        if is_reading {
+            request.reading()
+        } else {
+            request
         }
     }
 

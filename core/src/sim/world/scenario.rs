@@ -31,6 +31,8 @@ pub(in crate::sim) struct Scenario {
     pub(in crate::sim) has_small_limits: bool,
     /// Whether entries of a kept realm can age out during the run.
     pub(in crate::sim) forgets: bool,
+    /// Whether the publishers are members, and the readers that wait out a lookup check that.
+    pub(in crate::sim) has_members: bool,
     /// The number of rounds that end with [`Op::Settle`].
     pub(in crate::sim) rounds: usize,
     /// The shrinker keeps or omits the operations of an act together.
@@ -55,6 +57,7 @@ impl Scenario {
             joins_publications: false,
             has_small_limits: false,
             forgets: false,
+            has_members: false,
             rounds: 0,
             acts: Vec::new(),
         }
@@ -231,8 +234,14 @@ pub(in crate::sim) enum Op {
     StartReader(usize),
     Checkpoint(usize),
     KillReader(usize),
+    /// Ends a reader and discards its checkpoint.
+    ResetReader(usize),
+    /// The reader takes no item for this long.
+    StallReader(usize, Duration),
     /// Restarts a node that has nothing unsettled.
     RestartPublisher(usize),
+    /// Like `RestartPublisher`, but the node's clock returns to the time of its last start.
+    RestorePublisher(usize),
     Set(Pair, Condition),
     /// Cuts a link. The second host notices after the delay.
     Cut(Pair, Duration),
@@ -250,8 +259,18 @@ pub(in crate::sim) enum Op {
     /// The first station removes the second from its peers.
     Remove(Pair),
     Add(Pair),
+    /// All other stations remove this one, and it never runs again.
+    Retire(usize, Leaving),
     Disk(usize, DiskOp),
     Log(LogOp),
+}
+
+/// What a station does while its peers remove it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::sim) enum Leaving {
+    Runs,
+    HasDrained,
+    HasCrashed,
 }
 
 /// The state of the network between two hosts.
@@ -301,6 +320,9 @@ impl Op {
             Self::Unsubscribe { .. } => Fault::Unsubscribe,
             Self::Checkpoint(_) => Fault::Commit,
             Self::KillReader(_) | Self::RestartPublisher(_) => Fault::CrashForgetful,
+            Self::StallReader(..) => Fault::Stall,
+            Self::RestorePublisher(_) => Fault::PublisherRestored,
+            Self::Retire(..) => Fault::StationRetired,
             Self::Set(_, Condition::Normal) => return None,
             Self::Set(_, Condition::Slow) => Fault::SlowLink,
             Self::Set([_, host], Condition::Unreachable) if host >= stations => Fault::DialRefused,
