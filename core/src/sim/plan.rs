@@ -327,4 +327,5 @@ faults! {
     StationRetired = "station retired",
     ShortRetention = "short retention",
     WriteLost = "unsynced write lost",
+    ReadFailed = "read of a disk failed",
 }
