@@ -209,7 +209,6 @@ const KEPT: &[(&str, &str)] = &[
     ("fault", Fault::ShortRetention.text()),
     ("fault", Fault::StationRetired.text()),
     ("fault", Fault::WriteLost.text()),
-    ("gap", "damaged"),
     ("notice", "caught_up"),
     ("notice", "outstanding"),
 ];

@@ -81,7 +81,8 @@ impl Reader {
     /// - [`NodeError::PossibleLoss`]. If all earlier facts are committed, the position passes a
     ///   permanent loss, so that the next run does not report it again.
     /// - [`NodeError::StationRefused`], if the stations have withdrawn the subscription.
-    /// - [`NodeError::Delayed`], after five minutes without a key or a lookup.
+    /// - [`NodeError::Delayed`], after five minutes without a key or a lookup. With `until_now`,
+    ///   also after 10 s without the part of a station in a mesh.
     pub async fn next_fact(&mut self) -> Result<Option<Delivery>, NodeError> {
         while let Some(item) = self.next().await? {
             if let Some(fact) = self.reading.fact(item)? {

@@ -65,7 +65,10 @@ class PossibleLoss(Error):
 
 
 class Delayed(Error):
-    """Facts have waited five minutes for a key or a lookup. The program may read on."""
+    """Facts have waited five minutes for a key or a lookup. The program may read on.
+
+    A reader with `until_now` also raises it after 10 s without the part of a station in a mesh.
+    """
 
 
 class TimedOut(Error, TimeoutError):
