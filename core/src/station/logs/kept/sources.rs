@@ -2,46 +2,35 @@
 //!
 //! The station reads the log of a peer that keeps the realm too. From any other peer it takes the
 //! feed. Its place in each log is stored in the same commit as the entries.
+//!
+//! `listing` adds and removes peers, and `frames` handles what they send.
 
+mod frames;
+mod listing;
 mod rounds;
 mod watch;
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+pub(in crate::station) use self::frames::FrameResult;
 use self::rounds::{ALL, Rounds};
 pub(super) use self::watch::Watch;
 use super::format::{Source, Standing, Way};
-use crate::code::SubscribeRefusal;
-use crate::error::LinkError;
 use crate::station::cursor::Cursor;
 use crate::station::logs::effect::Effect;
 use crate::station::types::Hole;
 use crate::time::{Duration, Instant, Now, soonest};
-use crate::wire::{Frame, Freshness, History, Position, ResumeOutcome};
+use crate::wire::{History, Position};
 use crate::{LinkId, NodeId, WallMs};
 
 /// The shortest outage of a peer that gives a hole, however short the retention is.
 const MIN_OUTAGE: Duration = Duration::from_secs(120);
 /// The time after the start in which a program can add the peers of the last run again.
 const RELIST_WITHIN: Duration = Duration::from_secs(5);
-/// How long a `log_end` counts, in ms. The peer may have run again without reaching this station.
-const END_COUNTS_MS: u64 = 3_600_000;
-/// The most former peers that a log remembers. Those with the oldest entries give way.
-const MAX_FORMER: usize = 256;
 
 /// The `since` of a first request. Unlike 0, it makes the peer report what it has removed.
 pub(super) const EVERYTHING: WallMs = WallMs::new(1);
-
-/// What the station must do after a frame of a peer's log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::station) enum FrameResult {
-    Handled,
-    /// Admit the publication if it had not expired at this time, and then finish the event.
-    Event(WallMs),
-    /// Report that the peer does not keep the realm.
-    FellBack,
-}
 
 #[derive(Debug)]
 struct Peer {
@@ -176,66 +165,6 @@ impl Sources {
         }
     }
 
-    /// Lists a peer. A former one continues at its stored place.
-    pub(in crate::station) fn add(&mut self, now: Now, id: NodeId) {
-        let unknown = Source {
-            horizon: now.wall,
-            way: Way::Unknown,
-            newest: 0,
-            standing: Standing::Listed,
-        };
-        let mut source = self.peers.get(&id).map_or(unknown, |peer| peer.source);
-        if source.standing == Standing::Former {
-            (source.standing, self.is_dirty) = (Standing::Listed, true);
-        }
-        self.peers.insert(id, Peer::new(now.mono, source, true));
-        self.has_news = true;
-    }
-
-    /// Asks a peer that is about to be removed for the rest of its log. Returns whether it can
-    /// answer.
-    pub(in crate::station) fn begin_removal(&mut self, id: NodeId) -> bool {
-        let round = self.begin_round();
-        let peer = self.peers.get_mut(&id);
-        let Some(peer) = peer.filter(|peer| peer.request.is_some()) else {
-            return false;
-        };
-        peer.last_round = Some(round);
-        self.awaits(id)
-    }
-
-    /// Whether the answer to `begin_removal` is still to come.
-    pub(in crate::station) fn awaits(&self, id: NodeId) -> bool {
-        let peer = self.peers.get(&id).filter(|peer| peer.request.is_some());
-        peer.is_some_and(|peer| peer.last_round > Some(peer.rounds.answered))
-    }
-
-    /// Removes a peer. That leaves a hole unless the station has read its log to the end.
-    pub(in crate::station) fn remove(&mut self, now: WallMs, id: NodeId) {
-        let Some(peer) = self.peers.get_mut(&id) else {
-            return;
-        };
-        let is_complete = match peer.source.standing {
-            Standing::Ended(at) if now.since(at).unsigned_abs() <= END_COUNTS_MS => true,
-            // A peer that cannot sync answers all rounds at once, which proves nothing here.
-            _ => peer
-                .last_round
-                .is_some_and(|last| (last..ALL).contains(&peer.rounds.answered)),
-        };
-        let since = peer.source.complete_until();
-        self.holes.add(id, (!is_complete).then_some(since));
-        (peer.source.standing, peer.request, peer.uses_feed) = (Standing::Former, None, false);
-        peer.rounds.handle_removed(is_complete);
-        (self.is_dirty, self.has_news) = (true, true);
-        let former = || self.peers.iter().filter(|(_, peer)| peer.is_former());
-        if former().count() > MAX_FORMER {
-            let oldest = former().min_by_key(|(_, peer)| peer.source.newest);
-            if let Some(oldest) = oldest.map(|(id, _)| *id) {
-                self.peers.remove(&oldest);
-            }
-        }
-    }
-
     /// Whether a former peer has brought an entry above this number.
     pub(super) fn has_entries_of_former(&self, removed: u64) -> bool {
         let mut peers = self.peers.values();
@@ -360,94 +289,6 @@ impl Sources {
     pub(in crate::station) fn follow_feeds(&mut self, horizon: impl Fn(NodeId) -> Option<WallMs>) {
         for (id, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.uses_feed) {
             peer.source.horizon = horizon(*id).unwrap_or(peer.source.horizon);
-        }
-    }
-
-    /// Handles a frame of a peer's log. The peer sent it no earlier than `sent_after`.
-    pub(in crate::station) fn handle_frame(
-        &mut self,
-        now: Now,
-        id: NodeId,
-        frame: &Frame<'_>,
-        sent_after: WallMs,
-    ) -> Result<FrameResult, LinkError> {
-        let peer = self.peers.get_mut(&id).ok_or(LinkError::UnexpectedFrame)?;
-        let since = peer.source.complete_until();
-        let Source { horizon, way, .. } = &mut peer.source;
-        match (*frame, peer.absent_since, &mut *way) {
-            (Frame::Refused(refused), ..) => {
-                peer.end_request(now.mono);
-                self.has_news = true;
-                if refused.reason != SubscribeRefusal::Draining && self.fall_back(id) {
-                    return Ok(FrameResult::FellBack);
-                }
-            }
-            (Frame::Subscribed(answer), Some(_), before) => {
-                let (position, floor, is_complete) = match (answer.resume, *before) {
-                    (ResumeOutcome::Resumed { .. }, Way::Log(position, floor)) => {
-                        (position, floor, true)
-                    }
-                    (_, Way::Log(_, floor)) => (answer.position, floor, false),
-                    (_, before) => (answer.position, WallMs::new(0), before == Way::Unknown),
-                };
-                self.holes.add(id, (!is_complete).then_some(since));
-                self.is_dirty |= *way != Way::Log(position, floor);
-                *way = Way::Log(position, floor);
-                (peer.absent_since, peer.uses_feed, peer.feed_hole) = (None, false, None);
-            }
-            (Frame::Event(event), None, Way::Log(position, floor)) => {
-                if event.offset <= position.offset {
-                    return Err(LinkError::BadField);
-                }
-                return Ok(FrameResult::Event(*floor));
-            }
-            (Frame::Progress(progress), None, Way::Log(position, floor)) => {
-                self.is_dirty |= progress.offset > position.offset;
-                position.offset = position.offset.max(progress.offset);
-                // A time in the future comes from a clock that was wrong.
-                let raise = |old: WallMs, new: WallMs| match Freshness::at(now.wall).is_early(old) {
-                    true => new,
-                    false => new.max(old),
-                };
-                *floor = raise(*floor, sent_after.saturating_sub(progress.behind_ms));
-                *horizon = raise(*horizon, *floor);
-            }
-            (Frame::Checkpoint(checkpoint), None, Way::Log(position, _)) => {
-                (*position, self.is_dirty) = (checkpoint.position, true);
-            }
-            // What the peer had removed before it was added here is no hole.
-            (Frame::Skipped(skipped), None, Way::Log(_, floor))
-                if *floor == WallMs::new(0) && now.wall.saturating_sub(skipped.to) < *horizon => {}
-            (Frame::Skipped(_), None, _) => self.holes.add(id, Some(since)),
-            (Frame::Replayed(_), None, _) => {
-                peer.rounds.handle_replayed();
-                self.has_news = true;
-            }
-            (Frame::LogEnd(_), None, _) => {
-                (peer.source.standing, self.is_dirty) = (Standing::Ended(now.wall), true);
-            }
-            (Frame::CaughtUp(_), None, _) => {}
-            _ => return Err(LinkError::UnexpectedFrame),
-        }
-        Ok(FrameResult::Handled)
-    }
-
-    /// Moves past an event of a peer's log. `entry` is its number here, unless it was a copy. A
-    /// publication that is lost leaves a hole.
-    pub(in crate::station) fn finish_event(
-        &mut self,
-        id: NodeId,
-        offset: u64,
-        entry: Option<u64>,
-        is_lost: bool,
-    ) {
-        if let Some(Peer { source, .. }) = self.peers.get_mut(&id)
-            && let Way::Log(position, _) = &mut source.way
-        {
-            (position.offset, self.is_dirty) = (offset, true);
-            source.newest = entry.unwrap_or(source.newest);
-            source.resume_listing();
-            self.holes.add(id, is_lost.then(|| source.complete_until()));
         }
     }
 

@@ -1,0 +1,109 @@
+//! Moves the station's place in a peer's log with each frame of that log.
+
+use super::{Peer, Sources};
+use crate::code::SubscribeRefusal;
+use crate::error::LinkError;
+use crate::station::logs::kept::format::{Source, Standing, Way};
+use crate::time::Now;
+use crate::wire::{Frame, Freshness, ResumeOutcome};
+use crate::{NodeId, WallMs};
+
+/// What the station must do after a frame of a peer's log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::station) enum FrameResult {
+    Handled,
+    /// Admit the publication if it had not expired at this time, and then finish the event.
+    Event(WallMs),
+    /// Report that the peer does not keep the realm.
+    FellBack,
+}
+
+impl Sources {
+    /// Handles a frame of a peer's log. The peer sent it no earlier than `sent_after`.
+    pub(in crate::station) fn handle_frame(
+        &mut self,
+        now: Now,
+        id: NodeId,
+        frame: &Frame<'_>,
+        sent_after: WallMs,
+    ) -> Result<FrameResult, LinkError> {
+        let peer = self.peers.get_mut(&id).ok_or(LinkError::UnexpectedFrame)?;
+        let since = peer.source.complete_until();
+        let Source { horizon, way, .. } = &mut peer.source;
+        match (*frame, peer.absent_since, &mut *way) {
+            (Frame::Refused(refused), ..) => {
+                peer.end_request(now.mono);
+                self.has_news = true;
+                if refused.reason != SubscribeRefusal::Draining && self.fall_back(id) {
+                    return Ok(FrameResult::FellBack);
+                }
+            }
+            (Frame::Subscribed(answer), Some(_), before) => {
+                let (position, floor, is_complete) = match (answer.resume, *before) {
+                    (ResumeOutcome::Resumed { .. }, Way::Log(position, floor)) => {
+                        (position, floor, true)
+                    }
+                    (_, Way::Log(_, floor)) => (answer.position, floor, false),
+                    (_, before) => (answer.position, WallMs::new(0), before == Way::Unknown),
+                };
+                self.holes.add(id, (!is_complete).then_some(since));
+                self.is_dirty |= *way != Way::Log(position, floor);
+                *way = Way::Log(position, floor);
+                (peer.absent_since, peer.uses_feed, peer.feed_hole) = (None, false, None);
+            }
+            (Frame::Event(event), None, Way::Log(position, floor)) => {
+                if event.offset <= position.offset {
+                    return Err(LinkError::BadField);
+                }
+                return Ok(FrameResult::Event(*floor));
+            }
+            (Frame::Progress(progress), None, Way::Log(position, floor)) => {
+                self.is_dirty |= progress.offset > position.offset;
+                position.offset = position.offset.max(progress.offset);
+                // A time in the future comes from a clock that was wrong.
+                let raise = |old: WallMs, new: WallMs| match Freshness::at(now.wall).is_early(old) {
+                    true => new,
+                    false => new.max(old),
+                };
+                *floor = raise(*floor, sent_after.saturating_sub(progress.behind_ms));
+                *horizon = raise(*horizon, *floor);
+            }
+            (Frame::Checkpoint(checkpoint), None, Way::Log(position, _)) => {
+                (*position, self.is_dirty) = (checkpoint.position, true);
+            }
+            // What the peer had removed before it was added here is no hole.
+            (Frame::Skipped(skipped), None, Way::Log(_, floor))
+                if *floor == WallMs::new(0) && now.wall.saturating_sub(skipped.to) < *horizon => {}
+            (Frame::Skipped(_), None, _) => self.holes.add(id, Some(since)),
+            (Frame::Replayed(_), None, _) => {
+                peer.rounds.handle_replayed();
+                self.has_news = true;
+            }
+            (Frame::LogEnd(_), None, _) => {
+                (peer.source.standing, self.is_dirty) = (Standing::Ended(now.wall), true);
+            }
+            (Frame::CaughtUp(_), None, _) => {}
+            _ => return Err(LinkError::UnexpectedFrame),
+        }
+        Ok(FrameResult::Handled)
+    }
+
+    /// Moves past an event of a peer's log. `entry` is its number here, unless it was a copy. A
+    /// publication that is lost leaves a hole.
+    pub(in crate::station) fn finish_event(
+        &mut self,
+        id: NodeId,
+        offset: u64,
+        entry: Option<u64>,
+        is_lost: bool,
+    ) {
+        if let Some(Peer { source, .. }) = self.peers.get_mut(&id)
+            && let Way::Log(position, _) = &mut source.way
+        {
+            (position.offset, self.is_dirty) = (offset, true);
+            source.newest = entry.unwrap_or(source.newest);
+            source.resume_listing();
+            self.holes.add(id, is_lost.then(|| source.complete_until()));
+        }
+    }
+}
