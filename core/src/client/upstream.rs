@@ -206,10 +206,14 @@ impl Upstream {
     /// The earliest time whose publications a station may still send to a reader of history.
     pub(super) fn floor(&self, now: Now, reader: SubscriptionId) -> Option<WallMs> {
         let subscription = self.of_reader(reader)?;
-        match subscription.history.as_ref()?.is_told() {
-            true => subscription.continuity.earliest_level(now),
-            false => Some(WallMs::new(0)),
+        if !subscription.history.as_ref()?.is_told() {
+            return Some(WallMs::new(0));
         }
+        // The level of a mesh can have risen since one of its stations was asked.
+        let replaying = subscription.requests.values().filter(|of| !of.is_replayed);
+        let floors = replaying.filter_map(|request| Some(request.history?.floor));
+        let level = subscription.continuity.earliest_level(now)?;
+        Some(floors.fold(level, WallMs::min))
     }
 
     /// Whether events for a reader can arrive on this link.

@@ -11,6 +11,7 @@ mod backbone;
 mod changes;
 mod disk;
 pub(super) mod history;
+pub(super) mod outstanding;
 mod readers;
 pub(super) mod scenario;
 mod stores;

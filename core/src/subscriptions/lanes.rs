@@ -289,7 +289,12 @@ impl Lanes {
         let mut lane = self.settings.new_lane(cx, key, forgotten);
         cx.shared.topics.retain(key.topic);
         if let Some((id, &idle)) = self.idle.find(key) {
-            lane.machine.wake(self.expiry_clock(cx), idle);
+            let mut clock = self.expiry_clock(cx);
+            if self.reads_history() {
+                // The floor may have passed this fact while it waited for a check or a lookup.
+                clock.wall = clock.wall.min(fact.offer.until);
+            }
+            lane.machine.wake(clock, idle);
             self.remove_idle(cx, id);
         } else if let Some(checkpoints) = checkpoints {
             for saved in checkpoints.take_saved(&key.publisher, fact.delivery.topic()) {

@@ -142,3 +142,47 @@ fn a_peers_expired_backlog_replaces_a_last_value() {
     ];
     passes_through(kept(), 14674, &[1, 3, 4, 5, 9], &steps);
 }
+
+#[test]
+fn lanes_outlast_caught_up_while_a_second_station_has_not_answered() {
+    let steps = [
+        "q0 outstanding",
+        "s1 < n2 subscribe",
+        "q0 caught_up",
+        "n2 < s1 event 1: #0 ",
+        "!q0 resynced",
+    ];
+    passes_through(kept(), 6443, &[2, 3, 4, 7, 15, 17, 23], &steps);
+}
+
+#[test]
+fn an_expired_fact_of_a_third_epoch_is_late_after_a_greater_one() {
+    let acts = [0, 1, 2, 3, 7, 8, 12, 13, 18, 21, 23, 24, 28];
+    let steps = ["- Pass(259200s", "q0 #13 ", "q0 #12 *late", "!q0 #13 "];
+    passes_through(kept(), 5850, &acts, &steps);
+}
+
+#[test]
+fn caught_up_waits_for_the_station_that_covers_a_skip() {
+    let steps = [
+        "n2 < s0 skipped * expired",
+        "n2 < s0 replayed",
+        "!q0 caught_up",
+        "q0 #1 ",
+        "q0 caught_up",
+    ];
+    passes_through(kept(), 19380, &[0, 1, 3], &steps);
+}
+
+#[test]
+fn a_lane_outlasts_a_copy_that_waits_for_a_lookup() {
+    let steps = [
+        "q0 #0 ",
+        "- Pass(259200s",
+        "n2 < s0 event 1: #0 ",
+        "n2 < s0 progress",
+        "!q0 resynced",
+        "!q0 #0 ",
+    ];
+    passes_through(kept(), 19628, &[0, 4, 6, 8], &steps);
+}

@@ -77,6 +77,20 @@ def test_facts_and_notices_can_be_matched(node):
     assert seen == [250, "end"]
 
 
+def test_a_notice_names_the_outstanding_peer_of_a_kept_mesh(server, command):
+    for name in "own", "absent":
+        tidings.create_key(f"{name}.key")
+    peer = command("id absent.key").finish().strip()
+    absent = server("--key absent.key")
+    absent.kill()
+    address = f"tcp://{peer}@" + absent.address.rpartition("@")[2].removeprefix("tcp://")
+    station = server(f"--key own.key --keep demo --data log --peer {address}")
+    with tidings.open(station.address) as node:
+        notice = next(iter(node.read("demo/a", sources="open", since="start")))
+    assert (notice.notice, notice.peer, notice.is_loss) == ("outstanding", peer, False)
+    assert notice.waited_ms >= 2000 and peer in str(notice)
+
+
 def test_a_possible_loss_is_raised_and_the_iterator_goes_on(server, command):
     tidings.create_key("station.key")
     station = server("--key station.key")

@@ -34,6 +34,11 @@ impl ClientHost<'_> {
             .extend(self.reports.record(self.now, code, None, reason));
     }
 
+    /// Whether facts for a reader may be waiting for a signature check or a lookup.
+    fn holds_facts(&self, id: SubscriptionId) -> bool {
+        !self.checks.is_idle() || self.admission.deferred.load_of(id).items > 0
+    }
+
     /// The group whose key or policy a fact needs.
     fn group_for(&self, keys: KeyAccess, fact: &Delivery) -> Option<GroupId> {
         match keys.group.filter(|_| fact.sealed()) {
@@ -103,13 +108,16 @@ impl Host for ClientHost<'_> {
     }
 
     fn floor(&self, id: SubscriptionId) -> Option<WallMs> {
-        self.upstream.floor(self.now, id)
+        // The levels may have passed the facts that are held.
+        let floor = self.upstream.floor(self.now, id);
+        floor.map(|floor| match self.holds_facts(id) {
+            true => WallMs::new(0),
+            false => floor,
+        })
     }
 
     fn offsets(&self, id: SubscriptionId) -> Option<Vec<StationOffset>> {
-        let nothing_held = !self.is_within_event
-            && self.checks.is_idle()
-            && self.admission.deferred.load_of(id).items == 0;
+        let nothing_held = !self.is_within_event && !self.holds_facts(id);
         nothing_held.then(|| self.upstream.offsets(id))?
     }
 

@@ -263,6 +263,9 @@ impl Upstream {
                 subscription.continuity.assume_lag(&mesh);
             }
             let mut event = subscription.continuity.handle_skipped(now, link, skip);
+            if let Some(request) = subscription.requests.get_mut(&link) {
+                request.has_skipped |= event.is_none();
+            }
             if let (Some(ContinuityEvent::Gap { reason, .. }), Some(cause)) = (&mut event, cause) {
                 *reason = cause;
             }

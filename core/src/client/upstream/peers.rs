@@ -61,7 +61,9 @@ impl UpstreamSubscription {
     pub(super) fn has_served(&self, request: &Request) -> bool {
         let is_empty = request.history.is_some_and(|of| of.start == History::Now);
         let mut lacking = self.lacks(request, |other| other.is_replayed);
-        request.is_replayed && (is_empty || lacking.next().is_none())
+        let mut accepted = self.requests.values().filter(|of| of.pending.is_none());
+        let is_covered = !request.has_skipped || accepted.all(|other| other.is_replayed);
+        request.is_replayed && (is_empty || is_covered && lacking.next().is_none())
     }
 
     pub(super) fn peers_memory(&self) -> usize {

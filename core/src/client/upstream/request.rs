@@ -39,6 +39,8 @@ pub(super) struct Request {
     pub(super) is_counted: bool,
     /// Whether the station has sent what it had when it was asked.
     pub(super) is_replayed: bool,
+    /// Whether it has skipped publications that another station is to bring.
+    pub(super) has_skipped: bool,
     /// Whether it has once had nothing more to send.
     pub(super) is_caught_up: bool,
 }
@@ -113,6 +115,7 @@ impl Upstream {
             history,
             is_counted: history.is_none(),
             is_replayed: false,
+            has_skipped: false,
             is_caught_up: false,
         };
         subscription.requests.insert(link, state);

@@ -76,7 +76,14 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
     }
 
     /// The index for a new epoch: a free one, or that of the epoch seen least recently.
+    ///
+    /// History keeps the greatest epoch. Its order alone shows that an old fact is late.
     pub(super) fn next_index(&self) -> usize {
+        if self.knowledge.by_number
+            && let Some(greatest) = self.greatest()
+        {
+            return 1 - greatest;
+        }
         let age =
             |index: usize| self.tracked[index].map(|tracked| (tracked.last_seen, tracked.epoch));
         usize::from(age(1) < age(0))

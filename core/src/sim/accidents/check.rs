@@ -13,6 +13,7 @@ use crate::notice::Notice;
 use crate::sim::findings::Findings;
 use crate::sim::trace::describe_notice;
 use crate::sim::world::history::{Entry, History, Publication, Stream};
+use crate::sim::world::outstanding::may_lack_a_peer;
 use crate::sim::world::scenario::{DiskOp, Op, Scenario};
 use crate::wire::SKEW_MS;
 use crate::{Duration, Instant};
@@ -200,6 +201,13 @@ impl<'a> Reader<'a> {
         let has_misdated = self.owed().any(|(_, made)| self.may_be_misdated(made));
         match notice {
             Notice::CaughtUp | Notice::Interrupted { .. } | Notice::Resumed { .. } => true,
+            Notice::Outstanding { .. } => {
+                let entries = self.stream.entries.iter();
+                let mut own =
+                    entries.filter(|(_, of)| matches!(of, Entry::Notice(of) if of == notice));
+                let node = self.stream.plan.node;
+                own.all(|(at, _)| may_lack_a_peer(self.scenario, self.history, node, *at))
+            }
             Notice::Skipped { .. } => has_damage || has_early || has_misdated,
             _ if is_expiry_gap(notice) => has_misdated,
             _ if is_date_drop(notice) => has_early || has_misdated,

@@ -13,6 +13,7 @@ use crate::notice::Notice;
 use crate::sim::findings::Findings;
 use crate::sim::trace::describe_notice;
 use crate::sim::world::history::{Entry, History, Publication, Stored};
+use crate::sim::world::outstanding::may_lack_a_peer;
 use crate::sim::world::scenario::{Op, ReaderPlan, Scenario, Storage, Wants};
 use crate::{Duration, Instant, Outcome};
 
@@ -243,9 +244,16 @@ impl<'a> Reader<'a> {
                     format!("q{index} got #{number} late without a failover")
                 });
             }
-            // A restored publisher can begin below its earlier epoch.
-            let (lane, place) = ((made.node, made.topic), (epoch(made), number));
-            if !late && !is_repeat && newest.insert(lane, place) > Some(place) {
+            if late || is_repeat {
+                continue;
+            }
+            // The runs of a restored publisher have no order if the later one has a lower epoch.
+            let epochs: &mut BTreeMap<_, _> = newest.entry((made.node, made.topic)).or_default();
+            let is_overtaken = epochs
+                .range(epoch(made)..)
+                .any(|(_, other)| *other > number);
+            epochs.insert(epoch(made), number);
+            if is_overtaken {
                 found.add("order", || {
                     format!("q{index} got #{number} after a later one, not marked late")
                 });
@@ -291,7 +299,9 @@ impl<'a> Reader<'a> {
                     self.history.passed > LIFETIME
                         || own.any(|made| self.is_overtaken(made) || self.is_outdated(made))
                 }
-                Notice::Outstanding { .. } => self.may_lack_a_peer(at),
+                Notice::Outstanding { .. } => {
+                    may_lack_a_peer(self.scenario, self.history, self.plan.node, at)
+                }
                 Notice::Delayed { .. } => self.scenario.has_members,
                 Notice::CaughtUp => self.plan.wants != Wants::Nothing,
                 Notice::Interrupted { .. } | Notice::Resumed { .. } | Notice::Restarted { .. } => {
@@ -317,20 +327,25 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Checks that a notice covers a traceless publication between two delivered ones.
+    /// Checks that a notice covers a traceless publication between two punctual facts. A reader
+    /// forgets a sequence whose facts have expired.
     fn check_traceless(&self, found: &mut Findings) {
-        let (all, delivered) = (
-            &self.history.publications,
-            self.delivered(self.entries.len()),
-        );
+        let all = &self.history.publications;
+        let punctual = self.entries.iter().filter_map(|(at, entry)| match entry {
+            Entry::Fact(number, fact) if !fact.late() => Some((*at, *number, all.get(*number)?)),
+            _ => None,
+        });
+        let delivered = self.delivered(self.entries.len());
         for (number, made) in all.iter().enumerate() {
-            let is_own =
-                |other: &usize| all.get(*other).is_some_and(|of| is_same_sequence(of, made));
-            if self.is_traceless(made)
-                && !delivered.contains(&number)
-                && delivered.range(..number).any(is_own)
-                && delivered.range(number..).any(is_own)
-                && !self.is_reported(made)
+            if !self.is_traceless(made) || delivered.contains(&number) || self.is_reported(made) {
+                continue;
+            }
+            let mut own = punctual
+                .clone()
+                .filter(|(.., of)| is_same_sequence(of, made));
+            let before = own.clone().rfind(|(_, other, _)| *other < number);
+            if let Some((.., before)) = before
+                && own.any(|(at, other, _)| other > number && !has_expired(before, at))
             {
                 found.add("ledger", || {
                     format!("q{} passed over #{number}", self.index)

@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 use tidings::crypto::SecretKey;
-use tidings::{Outcome, Publish, RealmId};
-use tidings_tokio::Node;
+use tidings::{Outcome, Publish, RealmId, Sources, Start};
+use tidings_tokio::{Node, NodeError};
 
 use crate::checks::{assert_complete, kept, losses, replay, station_flags};
 use crate::commands::{Commands, Targets};
@@ -219,6 +219,30 @@ fn readers_are_told_of_an_outstanding_part_and_get_it_when_its_station_returns()
         ends,
     });
     assert_replays(&mesh, C, 0..100, false);
+}
+
+#[test]
+fn a_reader_of_the_library_is_delayed_by_an_outstanding_part_and_can_read_on() {
+    let mut mesh = start(3);
+    mesh.servers[C].stop(Signal::KILL);
+    publish_at(&mesh, &[A], "", 0..1);
+    mesh.servers[A].stop(Signal::KILL);
+    mesh.start_server(C);
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let address = format!("tcp://{}", mesh.addresses[C]);
+        let node = Node::open(&*address).await.unwrap();
+        let read = node.read("demo/lines", Sources::Open);
+        let mut reader = read.since(Start::Oldest).until_now().await.unwrap();
+        let error = reader.next_fact().await.unwrap_err();
+        assert!(
+            matches!(error, NodeError::Delayed("outstanding")),
+            "{error}"
+        );
+
+        mesh.start_server(A);
+        assert_eq!(reader.next_fact().await.unwrap().unwrap().seq(), 1);
+        assert!(reader.next_fact().await.unwrap().is_none());
+    });
 }
 
 #[test]

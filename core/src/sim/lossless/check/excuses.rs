@@ -12,11 +12,11 @@
 //! | `is_outdated`, `is_stored_twice` | `late` | history.md: Late and repeated facts |
 //! | `may_repeat` | `late` in a named mesh | history.md: Late and repeated facts |
 //! | `may_doubt`, `may_doubt_start` | `Gap` or `Skipped` | mesh.md: Settings |
-//! | `may_lack_a_peer` | `Outstanding` | mesh.md: Outstanding peers |
+//! | `world::outstanding` | `Outstanding` | mesh.md: Outstanding peers |
 
 use alloc::collections::BTreeSet;
 
-use super::{LIFETIME, Reader, epoch, has_expired, millis};
+use super::{LIFETIME, Reader, epoch, has_expired, is_same_sequence, millis};
 use crate::code::DropReason;
 use crate::notice::Notice;
 use crate::sim::clock::START;
@@ -132,9 +132,12 @@ impl Reader<'_> {
     }
 
     /// Whether the reader can know a greater epoch of the publisher first: from a checkpoint, while
-    /// it joins the sequence, or from before a snapshot.
+    /// it joins the sequence or waits at a hole, or from before a snapshot.
     pub(super) fn is_outdated(&self, made: &Publication) -> bool {
-        let may_be_ahead = self.has_resumed() || self.plan.wants != Wants::Oldest;
+        let mut all = self.history.publications.iter();
+        let is_behind_hole = all
+            .any(|of| is_same_sequence(of, made) && of.place < made.place && self.is_overtaken(of));
+        let may_be_ahead = self.has_resumed() || self.plan.wants != Wants::Oldest || is_behind_hole;
         let mut all = self.history.publications.iter();
         all.any(|of| {
             of.node == made.node && epoch(of) > epoch(made) && (may_be_ahead || of.at < made.at)
@@ -182,23 +185,5 @@ impl Reader<'_> {
             && self
                 .accepted
                 .is_some_and(|at| from.since(START) <= millis(at))
-    }
-
-    /// Whether a fault before this time can have kept a peer's part from the reader.
-    pub(super) fn may_lack_a_peer(&self, at: Instant) -> bool {
-        let (stations, own) = (
-            self.scenario.stations.len(),
-            self.scenario.host(self.plan.node),
-        );
-        let mut earlier = self.history.ops.iter().filter(|(time, _)| *time <= at);
-        stations > 1
-            && earlier.any(|(_, op)| match *op {
-                Op::Set(hosts, _) | Op::Cut(hosts, _) => {
-                    hosts.iter().all(|host| *host < stations || *host == own)
-                }
-                Op::Suspend(host, _) => host == own,
-                Op::Crash(..) | Op::Drain(_) | Op::Disk(..) | Op::Pass(..) | Op::Retire(..) => true,
-                _ => false,
-            })
     }
 }
