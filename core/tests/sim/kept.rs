@@ -33,11 +33,11 @@ fn each_rule_detects_its_bug() {
 #[test]
 fn a_skipped_fact_arrives_after_a_restart_of_the_reader() {
     let steps = [
-        "q0 skipped 9..30",
+        "q0 skipped 10..30",
         "- Checkpoint(0)",
         "- KillReader(0)",
         "- StartReader(0)",
-        "q0 #39 (seq 9) late",
+        "q0 #40 (seq 10) late",
     ];
     passes_through(kept(), 1686, ALL, &steps);
 }
