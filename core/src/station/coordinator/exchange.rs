@@ -168,10 +168,11 @@ impl Station {
                 }
             }
             (FrameResult::FellBack, _) => self.report_fallback(now, station),
-            (_, Frame::Replayed(_)) if self.is_leaving(peer) => {
-                if !self.logs.kept.iter().any(|log| log.sources.awaits(peer)) {
-                    self.delete_peer(now, peer);
-                }
+            (_, Frame::Replayed(_))
+                if self.is_leaving(peer)
+                    && !self.logs.kept.iter().any(|log| log.sources.awaits(peer)) =>
+            {
+                self.delete_peer(now, peer);
             }
             _ => {}
         }
