@@ -205,9 +205,12 @@ const KEPT: &[(&str, &str)] = &[
     ("fault", Fault::BackupRestored.text()),
     ("fault", Fault::CommitFailed.text()),
     ("fault", Fault::LongAbsence.text()),
+    ("fault", Fault::PublisherRestored.text()),
     ("fault", Fault::ShortRetention.text()),
+    ("fault", Fault::StationRetired.text()),
     ("fault", Fault::WriteLost.text()),
     ("notice", "caught_up"),
+    ("notice", "outstanding"),
 ];
 
 /// Events that only runs with accidents produce.

@@ -13,6 +13,7 @@ use core::mem;
 
 use super::active_lane::ActiveLane;
 use super::checkpoint::{Checkpoints, LanePositions};
+use super::holes::Holes;
 use super::lane_map::LaneMap;
 use super::shared::{Context, Shared, Timer};
 use super::topics::Topics;
@@ -204,12 +205,18 @@ impl Lanes {
     pub(super) fn positions<'a>(
         &self,
         checkpoints: &'a Checkpoints,
+        holes: Option<&Holes>,
         topics: &'a Topics,
     ) -> LanePositions<'a> {
         let mut positions = checkpoints.saved_positions();
         for (key, covered) in self.coverage() {
             let sequence = (key.publisher, topics.name(key.topic), covered.epoch);
-            positions.add(sequence, covered.edge, covered.unreported.as_slice());
+            let open = holes.and_then(|holes| holes.of(sequence));
+            let mut open = open.cloned().unwrap_or_default();
+            for (first, last) in covered.unreported.as_slice() {
+                open.insert(*first, *last);
+            }
+            positions.add(sequence, covered.edge, open.as_slice());
         }
         positions
     }
@@ -282,7 +289,12 @@ impl Lanes {
         let mut lane = self.settings.new_lane(cx, key, forgotten);
         cx.shared.topics.retain(key.topic);
         if let Some((id, &idle)) = self.idle.find(key) {
-            lane.machine.wake(self.expiry_clock(cx), idle);
+            let mut clock = self.expiry_clock(cx);
+            if self.reads_history() {
+                // The floor may have passed this fact while it waited for a check or a lookup.
+                clock.wall = clock.wall.min(fact.offer.until);
+            }
+            lane.machine.wake(clock, idle);
             self.remove_idle(cx, id);
         } else if let Some(checkpoints) = checkpoints {
             for saved in checkpoints.take_saved(&key.publisher, fact.delivery.topic()) {

@@ -8,7 +8,7 @@ use crate::action::{Intake, Outcome};
 use crate::client::groups::{Groups, KeyUpdate};
 use crate::client::outbox::{Outbox, SendContext};
 use crate::client::types::UpstreamId;
-use crate::client::upstream::{Sender, Target, UpstreamEvent};
+use crate::client::upstream::{Renewal, Sender, Target, UpstreamEvent};
 use crate::code::{DiagnosticCode, ObjectFault, OutcomeCode};
 use crate::error::LinkError;
 use crate::link::answer_timer::ReadClock;
@@ -243,6 +243,7 @@ impl Client {
             Frame::Subscribed(wire::Subscribed { id, .. })
             | Frame::Refused(wire::Refused { id, .. })
             | Frame::Checkpoint(wire::Checkpoint { id, .. })
+            | Frame::Outstanding(wire::Outstanding { id, .. })
             | Frame::Progress(wire::Progress { id, .. })
             | Frame::Skipped(wire::Skipped { id, .. })
             | Frame::CaughtUp(id)
@@ -259,6 +260,8 @@ impl Client {
             | Frame::Interest(_)
             | Frame::InterestSingle(_)
             | Frame::InterestWanted
+            | Frame::LogEnd(_)
+            | Frame::LogSync(_)
             | Frame::Publish(_)
             | Frame::PutRecord(_)
             | Frame::Subscribe(_)
@@ -370,7 +373,7 @@ impl Client {
             UpstreamEvent::Replay { running } => {
                 self.with_subscriptions(|all, host| all.handle_replay(host, &readers, running));
             }
-            UpstreamEvent::Tick => self.renew_credit(id, true),
+            UpstreamEvent::Tick => self.renew_credit(id, Renewal::Tick),
             UpstreamEvent::Retry(link) => self.request_upstream(id, link),
             UpstreamEvent::Unanswered(link, what) => self.end_link(link, Ending::Unanswered(what)),
         }

@@ -1,10 +1,10 @@
 //! One subscription on one link, and the frame that requests it.
 
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 
 use super::history::{Decision, Terms};
 use super::{Room, Target, Timer, Upstream};
-use crate::LinkId;
 use crate::client::types::UpstreamId;
 use crate::code::SubscribeRefusal;
 use crate::credit::Credit;
@@ -12,6 +12,7 @@ use crate::inbound::continuity::Carrier;
 use crate::link::answer_timer::AnswerTimer;
 use crate::time::{Now, WallMs};
 use crate::wire::{self, Frame, Pace};
+use crate::{LinkId, NodeId};
 
 /// A pending or accepted subscription on one link.
 #[derive(Debug)]
@@ -21,7 +22,10 @@ pub(super) struct Request {
     pub(super) pending: Option<Now>,
     /// The wait for the answer, and after that for the next frame of the subscription.
     pub(super) timer: AnswerTimer,
+    pub(super) station: NodeId,
     pub(super) mesh: [u8; 32],
+    /// The peers that the station has named as outstanding. `None` if it names none ever.
+    pub(super) outstanding: Option<Vec<NodeId>>,
     /// The mesh id of the station, if it is on a backbone.
     pub(super) backbone: Option<[u8; 32]>,
     /// On a backbone, a snapshot of the carrier whose position was requested.
@@ -35,6 +39,8 @@ pub(super) struct Request {
     pub(super) is_counted: bool,
     /// Whether the station has sent what it had when it was asked.
     pub(super) is_replayed: bool,
+    /// Whether it has skipped publications that another station is to bring.
+    pub(super) has_skipped: bool,
     /// Whether it has once had nothing more to send.
     pub(super) is_caught_up: bool,
 }
@@ -99,7 +105,9 @@ impl Upstream {
             id: request,
             pending: Some(now),
             timer: AnswerTimer::start(to.clock),
+            station: to.station,
             mesh: to.mesh,
+            outstanding: to.names_peers().then(Vec::new),
             backbone,
             predecessor: predecessor.map(Box::new),
             credit,
@@ -107,6 +115,7 @@ impl Upstream {
             history,
             is_counted: history.is_none(),
             is_replayed: false,
+            has_skipped: false,
             is_caught_up: false,
         };
         subscription.requests.insert(link, state);

@@ -62,6 +62,13 @@ pub(in crate::sim) struct Stored {
     pub(in crate::sim) is_erased: bool,
 }
 
+impl Stored {
+    /// Whether this entry was written before another one of its station.
+    pub(in crate::sim) fn is_before(&self, other: &Self) -> bool {
+        (self.at, self.number) < (other.at, other.number)
+    }
+}
+
 /// What one reader has processed. A restart takes it back to its checkpoint.
 #[derive(Debug)]
 pub(in crate::sim) struct Stream {
