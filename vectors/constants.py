@@ -70,6 +70,9 @@ class K:
     keys_rotation_high = 86_400_000
     keys_backoff_usual_ms = 300_000
     keys_most = 2
+    key_history_periods = 256
+    permissions_records_bit = 8
+    permissions_rules_bit = 512
     keys_window = 3
     keys_shortest_part = 30
     keys_backoff_ms = 1_000

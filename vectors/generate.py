@@ -15,12 +15,14 @@ import gen_guess
 import gen_handshake
 import gen_history
 import gen_hub
+import gen_key_history
 import gen_keys
 import gen_links
 import gen_mesh
 import gen_node
 import gen_objects
 import gen_order
+import gen_permissions
 import gen_records
 import gen_resume
 import gen_rfc
@@ -44,6 +46,8 @@ FAMILIES = (
     gen_records.family,
     gen_grants.family,
     gen_calls.family,
+    gen_key_history.family,
+    gen_permissions.family,
     gen_topics.topics,
     gen_extensions.family,
     gen_frames.links,

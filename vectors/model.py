@@ -11,6 +11,7 @@ import model_flow
 import model_grants
 import model_guess
 import model_hub
+import model_key_history
 import model_keys
 import model_records
 import model_resume
@@ -21,6 +22,7 @@ import model_mesh
 import model_node
 import model_outcomes
 import model_paced
+import model_permissions
 import model_seal
 import model_seal_limits
 import model_sources
@@ -186,6 +188,8 @@ FAMILIES = {
     "records": model_records.family,
     "grants": model_grants.family,
     "calls": model_calls.family,
+    "key_history": model_key_history.family,
+    "permissions": model_permissions.family,
     "topics": topics,
     "frames": read_frames,
     "links": links,

@@ -1,0 +1,207 @@
+//! `key_history`: a whole member that reads a sealed fact of history, and extended grants.
+
+use serde_json::{Value, json};
+use tidings::call::ServiceId;
+use tidings::crypto::Profile;
+use tidings::distributor::Pull;
+use tidings::grant::Grant;
+use tidings::keyring::KeySelector;
+use tidings::wire::capability::{BATCH, CALLS, CREDIT, HISTORY};
+use tidings::wire::{
+    Event, Frame, Position, Publication, Published, ResumeOutcome, Subscribed, Via,
+};
+use tidings::{
+    Batches, Client, ClientConfig, Duration, Group, Instant, Item, Notice, Now, RunId, Sources,
+    Start, Subscribe, WallMs, code::OutcomeCode,
+};
+
+use crate::entry::{Fields, Result, hex, key, refused, unknown};
+use crate::peer::{self, Peer, advance};
+
+/// More rounds than a call needs. Each takes a microsecond.
+const ROUNDS: usize = 16;
+
+pub(crate) fn run(entry: &Value) -> Result<Value> {
+    let now = Now::new(Instant::ORIGIN, WallMs::new(entry.int("now")?));
+    match entry.text("kind")? {
+        "fact" => read_fact(entry, now),
+        "grant" => {
+            let bytes = entry.bytes("hex")?;
+            let verified = match entry.flag("extends")? {
+                true => Grant::verify_extended(&bytes, Profile::ED25519, now.wall),
+                false => Grant::verify(&bytes, Profile::ED25519, now.wall),
+            };
+            let root = verified.map_err(|error| refused(error.text()))?.root;
+            Ok(json!({ "root": root.to_string() }))
+        }
+        other => unknown("kind", other),
+    }
+}
+
+fn read_fact(entry: &Value, now: Now) -> Result<Value> {
+    let (prefix, object) = (entry.text("prefix")?, entry.bytes("hex")?);
+    let Publication { realm, topic, .. } = Publication::parse(&object, Profile::ED25519)?;
+    let mut rig = Rig {
+        member: Party::connect(2, now)?,
+        distributor: Party::connect(4, now)?,
+        services: Vec::new(),
+        pulls: Vec::new(),
+        now,
+    };
+    let org = prefix
+        .split('/')
+        .nth(1)
+        .ok_or("`prefix` must name an organisation")?;
+    for name in ["group_keys_v1", "group_key_history_v1"] {
+        let procedure = format!("{org}/{name}");
+        let service = rig.distributor.client.serve(now, realm, &procedure)?;
+        rig.services.push((service, procedure));
+    }
+    let group = Group::new(realm, prefix).pull_keys();
+    let group = group.pin_distributor(rig.distributor.client.id());
+    let group = rig.member.client.join_group(now, group)?;
+    rig.settle(entry)?;
+    let status = rig.member.client.group(group).ok_or("the group is gone")?;
+
+    let request = Subscribe::new(realm, topic, Sources::Open).group(group);
+    let request = request.history(Start::Oldest);
+    let subscription = rig.member.client.subscribe(rig.now, request)?;
+    rig.settle(entry)?;
+    rig.member.deliver(rig.now, &object)?;
+    // A fact asks for its key when it is the next to be read.
+    for _ in 0..2 {
+        rig.settle(entry)?;
+        while let Some(item) = rig.member.client.poll_item(subscription) {
+            let (key, value) = match &item {
+                Item::Fact(fact) => ("payload", hex(fact.payload())),
+                Item::Notice(notice) if let Notice::Unopened { reason, .. } = **notice => {
+                    ("unopened", reason.text().to_owned())
+                }
+                _ => continue,
+            };
+            return Ok(json!({ "extends": status.extends_grants, "pulls": rig.pulls, key: value }));
+        }
+    }
+    Err("the fact is neither delivered nor reported".into())
+}
+
+/// The member under test, and a node that gives it the entry's answers.
+struct Rig {
+    member: Party,
+    distributor: Party,
+    services: Vec<(ServiceId, String)>,
+    /// The pulls by id.
+    pulls: Vec<Value>,
+    now: Now,
+}
+
+impl Rig {
+    /// Carries the calls between both nodes, while the wall clock stands still.
+    fn settle(&mut self, entry: &Value) -> Result<()> {
+        for _ in 0..ROUNDS {
+            self.now.mono = self.now.mono.saturating_add(Duration::from_micros(1));
+            let replies = self.distributor.exchange(self.now)?;
+            for request in self.member.exchange(self.now)? {
+                self.distributor.deliver(self.now, &request)?;
+            }
+            for reply in replies {
+                self.member.deliver(self.now, &reply)?;
+            }
+            self.answer_pulls(entry)?;
+        }
+        Ok(())
+    }
+
+    fn answer_pulls(&mut self, entry: &Value) -> Result<()> {
+        let client = &mut self.distributor.client;
+        for (service, procedure) in &self.services {
+            while let Some(request) = client.poll_request(*service) {
+                let which = Pull::decode(&request.body)
+                    .ok_or("a pull is malformed")?
+                    .which;
+                if let KeySelector::One(id) = which {
+                    self.pulls
+                        .push(json!({ "procedure": procedure, "which": hex(&id) }));
+                }
+                let result = match which {
+                    KeySelector::Current => Ok(&entry.bytes("current")?[..]),
+                    _ if entry.has("failure") => Err(entry.text("failure")?),
+                    _ => Ok(&entry.bytes("answer")?[..]),
+                };
+                client.reply(self.now, request.id, result)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A client, and the station's end of its link.
+struct Party {
+    client: Client,
+    link: Peer,
+    /// The id and the topic of each subscription.
+    subscriptions: Vec<(u64, String)>,
+}
+
+impl Party {
+    fn connect(seed: u8, now: Now) -> Result<Self> {
+        let config = ClientConfig::new(key(seed)).batches(Batches::Accept);
+        let mut client = peer::client(config, 1, [seed; 32], now)?;
+        let link = Peer::answer(&mut client, now, 0, BATCH | CALLS | CREDIT | HISTORY, None)?;
+        Ok(Self {
+            client,
+            link,
+            subscriptions: Vec::new(),
+        })
+    }
+
+    /// Accepts all requests of the client, and returns its publications.
+    fn exchange(&mut self, now: Now) -> Result<Vec<Vec<u8>>> {
+        advance(&mut self.client, now)?;
+        let mut publications = Vec::new();
+        for body in self.link.receive(&mut self.client, now)? {
+            let answer = match Frame::decode_with(&body, CREDIT)? {
+                Frame::Subscribe(request) => self.accept(request.id, request.filter),
+                Frame::SubscribePaced(paced) => {
+                    self.accept(paced.subscribe.id, paced.subscribe.filter)
+                }
+                Frame::Publish(publish) => {
+                    publications.push(publish.publication.to_vec());
+                    Frame::Published(Published {
+                        id: publish.id,
+                        limit: None,
+                        reason: None,
+                        outcome: OutcomeCode::Routed,
+                        subscribers: 1,
+                    })
+                }
+                _ => continue,
+            };
+            self.link.send(&mut self.client, now, &answer)?;
+        }
+        Ok(publications)
+    }
+
+    fn accept(&mut self, id: u64, topic: &str) -> Frame<'static> {
+        self.subscriptions.push((id, topic.to_owned()));
+        let run = RunId::new([1; 8]);
+        Frame::Subscribed(Subscribed {
+            id,
+            resume: ResumeOutcome::None,
+            position: Position { run, offset: 0 },
+        })
+    }
+
+    fn deliver(&mut self, now: Now, publication: &[u8]) -> Result<()> {
+        let parsed = Publication::parse(publication, Profile::ED25519)?;
+        let mut subscriptions = self.subscriptions.iter();
+        let found = subscriptions.find(|(_, topic)| topic == parsed.topic);
+        let event = Frame::Event(Event {
+            id: found.ok_or("nobody has subscribed to a publication")?.0,
+            via: Via::Direct,
+            offset: u64::from(!parsed.one),
+            publication,
+        });
+        self.link.send(&mut self.client, now, &event)
+    }
+}
