@@ -5,10 +5,14 @@ mod credit_cases;
 mod facts;
 mod history_cases;
 mod link_cases;
+mod node_history_cases;
+mod profile;
 mod program;
 mod publisher_cases;
 mod reader;
 mod rig;
+mod run_cases;
+mod runs;
 mod station_cases;
 mod station_rig;
 mod subscriber_cases;
@@ -20,7 +24,7 @@ mod wait;
 use std::ffi::OsString;
 use std::panic::resume_unwind;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::{ArgGroup, Args};
 use serde_json::json;
@@ -29,7 +33,13 @@ use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
 use crate::terminal::signals::Shutdown;
 use crate::values::parse;
-use wait::{Case, Checked, NotApplicable};
+use profile::Profile;
+use wait::{Case, Checked, NoRoom, NotApplicable};
+
+/// How long a station may keep the topics of earlier cases (WIRE.md section 9.4), with a margin.
+const RECORDING: Duration = Duration::from_secs(130);
+/// The time between two attempts at a case for which the station has no room.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("subject").conflicts_with("dir")))]
@@ -43,6 +53,9 @@ pub(crate) struct ConformanceArgs {
     /// Test the station at this address, in the realm "conformance"
     #[arg(long, value_name = "ADDRESS", group = "subject")]
     station: Option<String>,
+    /// Run only the vectors or cases that this kind of implementation must pass
+    #[arg(long, value_enum, value_name = "NAME", conflicts_with = "publishes")]
+    profile: Option<Profile>,
     /// Run only this case; repeatable
     #[arg(long = "case", value_name = "NAME", requires = "subject")]
     cases: Vec<String>,
@@ -66,21 +79,19 @@ pub(crate) struct ConformanceArgs {
 
 /// The cases block their threads. The runtime only watches for signals.
 pub(crate) async fn run(args: ConformanceArgs) -> Result<Exit, Failure> {
+    let families = args.profile.map(Profile::families);
     match (&args.station, args.program.split_first()) {
         (Some(address), _) => {
-            let all = [station_cases::ALL, credit_cases::ALL, history_cases::ALL].concat();
+            let all = profile::station_cases(args.profile)?;
             run_cases(&args, &all, || station_rig::Rig::new(address, args.timeout))
         }
         // A program needs an argument for the address, so a single word is a folder.
-        (None, Some((dir, []))) => vectors::run(Some(dir.as_ref()), args.json),
+        (None, Some((dir, []))) => vectors::run(Some(dir.as_ref()), families, args.json),
         (None, Some((program, words))) => {
-            let mut all = [subscriber_cases::ALL, link_cases::ALL].concat();
-            if args.publishes {
-                all.extend(publisher_cases::ALL);
-            }
+            let all = profile::program_cases(args.profile, args.publishes)?;
             run_cases(&args, &all, || rig::Rig::new(program, words, args.timeout))
         }
-        (None, None) => vectors::run(args.dir.as_deref(), args.json),
+        (None, None) => vectors::run(args.dir.as_deref(), families, args.json),
     }
 }
 
@@ -91,7 +102,7 @@ fn run_cases<R>(
     rig: impl Fn() -> Result<R, Failure> + Sync,
 ) -> Result<Exit, Failure> {
     let cases = select(args, all)?;
-    let run = |(name, case): Case<R>| Ok((name, Verdict::of(case(&mut rig()?))));
+    let run = |(name, case): Case<R>| Ok((name, Verdict::of(attempt(case, &rig)?)));
     if !args.parallel {
         return report(args, cases.into_iter().map(run));
     }
@@ -106,21 +117,39 @@ fn run_cases<R>(
     })
 }
 
+/// Runs a case again until the station has let go of the topics of earlier cases.
+fn attempt<R>(
+    case: fn(&mut R) -> Checked,
+    rig: impl Fn() -> Result<R, Failure>,
+) -> Result<Checked, Failure> {
+    let start = Instant::now();
+    loop {
+        let result = case(&mut rig()?);
+        let has_no_room = result.as_ref().is_err_and(|error| error.is::<NoRoom>());
+        if !has_no_room || start.elapsed() > RECORDING || Shutdown::is_requested() {
+            return Ok(result);
+        }
+        std::thread::sleep(RETRY_PAUSE);
+    }
+}
+
 /// The cases that `--case` and `--skip` leave.
 fn select<R>(args: &ConformanceArgs, all: &[Case<R>]) -> Result<Vec<Case<R>>, Failure> {
     let names: Vec<&str> = all.iter().map(|(name, _)| *name).collect();
     let mut named = args.cases.iter().chain(&args.skip);
     if let Some(unknown) = named.find(|name| !names.contains(&name.as_str())) {
-        let is_for_publishers = publisher_cases::ALL.iter().any(|(name, _)| name == unknown);
-        return Err(Failure::usage(
-            match is_for_publishers && args.station.is_none() {
-                true => format!("the case {unknown} tests a publisher. add --publishes"),
-                false => format!(
-                    "there is no case {unknown}. choose from {}",
-                    names.join(", ")
-                ),
-            },
-        ));
+        let is_plain = args.station.is_none() && args.profile.is_none();
+        let is_among = |cases: &[Case<_>]| is_plain && cases.iter().any(|case| case.0 == unknown);
+        return Err(Failure::usage(if is_among(publisher_cases::ALL) {
+            format!("the case {unknown} tests a publisher. add --publishes")
+        } else if is_among(node_history_cases::ALL) {
+            format!("the case {unknown} tests a reader of history. add --profile history")
+        } else {
+            format!(
+                "there is no case {unknown}. choose from {}",
+                names.join(", ")
+            )
+        }));
     }
     let is_in = |list: &[String], name| list.iter().any(|listed| listed == name);
     let mut cases = all.to_vec();

@@ -1,6 +1,7 @@
 //! The output and exit codes of `tidings conformance`.
 
 mod faulty;
+mod profiles;
 
 use std::path::{Path, PathBuf};
 
@@ -121,7 +122,7 @@ fn our_subscriber_passes() {
     let (code, report) = test_sub(&flags, "");
     assert_eq!(
         (code, report.matches(" ok\n").count()),
-        (Some(0), 14),
+        (Some(0), 16),
         "{report}"
     );
 }
@@ -169,7 +170,7 @@ fn faulty_subscribers_fail() {
 fn our_station_passes_over_tcp_and_tls() {
     for listen in ["tcp://127.0.0.1:0", "tls://127.0.0.1:0"] {
         let station = Station::start_at(listen, &[]);
-        expect_verdicts(&station, 15, (5, "does not announce history"));
+        expect_verdicts(&station, 18, (5, "does not announce history"));
     }
 }
 
@@ -178,14 +179,14 @@ fn our_station_passes_over_tcp_and_tls() {
 fn our_station_passes_with_a_kept_realm() {
     let station = keeping("conformance");
     for _ in 0..2 {
-        expect_verdicts(&station, 20, (0, ""));
+        expect_verdicts(&station, 23, (0, ""));
     }
 }
 
 #[test]
 fn history_does_not_apply_if_another_realm_is_kept() {
     let station = keeping("demo");
-    expect_verdicts(&station, 16, (4, "does not keep the realm"));
+    expect_verdicts(&station, 19, (4, "does not keep the realm"));
     let flags = [
         "--json",
         "--case=last_values",
@@ -262,6 +263,9 @@ fn mistakes_in_the_command_line_are_named() {
     for (flags, message) in [
         (&["--skip=x"][..], "no case x"),
         (&["--case=publish"], "add --publishes"),
+        (&["--case=history_gap"], "add --profile history"),
+        (&["--profile=station"], "with --station ADDRESS"),
+        (&["--profile=subscriber", "--case=credit"], "no case credit"),
         (&["--case=outage", "--skip=outage"], "no case is left"),
     ] {
         refused(

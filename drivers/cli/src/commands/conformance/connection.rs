@@ -1,5 +1,6 @@
 //! One end of a link, on which a case chooses every byte.
 
+use std::collections::VecDeque;
 use std::io::{self, IoSlice, Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
@@ -10,7 +11,8 @@ use tidings::code::{CloseReason, OutcomeCode};
 use tidings::crypto::{SecretKey, Signer};
 use tidings::link::{HandshakeStep, Link, LinkSettings};
 use tidings::wire::{
-    CreditLimits, DEFAULT_MAX_FRAME, Frame, FrameSplit, PREFIX, Phase, Published, Role, next_frame,
+    CreditLimits, DEFAULT_MAX_FRAME, Frame, FrameSplit, PREFIX, Phase, Published, Role, Run,
+    next_frame,
 };
 use tidings_common::{Clock, Socket, Transport, would_block};
 use tidings_tls::Session;
@@ -33,6 +35,8 @@ pub(super) struct Connection {
     transport: Transport<Stream>,
     input: BytesMut,
     output: BytesMut,
+    /// The unread frames for which the last run stands.
+    members: VecDeque<BytesMut>,
     timeout: Duration,
     /// The capability bits that both sides announced.
     capabilities: u64,
@@ -66,6 +70,7 @@ impl Connection {
             transport,
             input,
             output: BytesMut::new(),
+            members: VecDeque::new(),
             timeout,
             capabilities: 0,
             dialler_nonce: [0; 32],
@@ -146,7 +151,7 @@ impl Connection {
     }
 
     /// Waits for the next frame other than `ping`, `progress` and `checkpoint`. Fails unless `pick`
-    /// accepts it.
+    /// accepts it. A run arrives as its single frames.
     pub(super) fn expect<T>(
         &mut self,
         expected: &str,
@@ -164,6 +169,9 @@ impl Connection {
         match Frame::decode_with(&body, self.capabilities).map_err(invalid_frame)? {
             Frame::Ping(nonce) => self.queue(&Frame::Pong(nonce)),
             Frame::Progress(_) | Frame::Checkpoint(_) => {}
+            run @ (Frame::EventRun(_) | Frame::PublishRun(_) | Frame::PublishedRun(_)) => {
+                self.expand(&run)?;
+            }
             Frame::Publish(publish) if self.routes => self.queue_routed(publish.id),
             frame => {
                 self.ended |=
@@ -200,7 +208,22 @@ impl Connection {
         }));
     }
 
+    fn expand(&mut self, frame: &Frame<'_>) -> Checked {
+        let mut run = Run::default();
+        run.expand(frame, DEFAULT_MAX_FRAME)
+            .map_err(invalid_frame)?;
+        for member in run.frames() {
+            let mut body = Vec::new();
+            member.encode(&mut body);
+            self.members.push_back(body[..].into());
+        }
+        Ok(())
+    }
+
     fn read_body(&mut self) -> Checked<Option<BytesMut>> {
+        if let Some(member) = self.members.pop_front() {
+            return Ok(Some(member));
+        }
         let mut ended = false;
         loop {
             let split = next_frame(&self.input, DEFAULT_MAX_FRAME).map_err(invalid_frame)?;

@@ -1,13 +1,15 @@
 //! The publications that the cases send.
 
-use tidings::crypto::SecretKey;
-use tidings::wire::{Body, Draft, to_payload};
-use tidings::{RealmId, WallMs};
+use std::ops::RangeInclusive;
+
+use tidings::crypto::{Profile, SecretKey};
+use tidings::wire::{BatchTree, Body, Draft, to_payload};
+use tidings::{PublicationHash, RealmId, WallMs};
 
 use super::wait::Checked;
 use crate::terminal::format;
 
-const DAY_MS: u64 = 86_400_000;
+pub(super) const DAY_MS: u64 = 86_400_000;
 
 pub(super) fn realm() -> RealmId {
     RealmId::of_name("conformance")
@@ -54,6 +56,37 @@ impl Facts {
 
     pub(super) fn genuine(&self, seq: u64) -> Checked<Vec<u8>> {
         sign(&self.draft(seq, &to_payload(&text(seq))?), &self.key)
+    }
+
+    /// The time at which the facts of [`Self::historic`] were published.
+    pub(super) fn yesterday(&self) -> WallMs {
+        WallMs::new(self.published_at.saturating_sub(DAY_MS))
+    }
+
+    /// A genuine publication that has expired.
+    pub(super) fn historic(&self, seq: u64) -> Checked<Vec<u8>> {
+        let payload = to_payload(&text(seq))?;
+        let mut draft = self.draft(seq, &payload);
+        draft.published_at = self.yesterday();
+        sign(&draft, &self.key)
+    }
+
+    /// Genuine publications under one batch signature.
+    pub(super) fn batch(&self, numbers: RangeInclusive<u64>) -> Checked<Vec<Vec<u8>>> {
+        let mut members = Vec::new();
+        for seq in numbers {
+            let (payload, tbs) = (to_payload(&text(seq))?, members.push_mut(Vec::new()));
+            self.draft(seq, &payload).encode_tbs(Profile::ED25519, tbs);
+        }
+        let tree = BatchTree::new(members.iter().map(|tbs| PublicationHash::of_tbs(tbs)));
+        let signed = tree
+            .ok_or("a batch has 2 to 128 members")?
+            .sign(&self.key)?;
+        let mut objects = Vec::new();
+        for (index, tbs) in members.iter().enumerate() {
+            signed.write_object(index, tbs, objects.push_mut(Vec::new()));
+        }
+        Ok(objects)
     }
 
     /// The payload names the flaw, so a report shows which one was delivered.

@@ -93,7 +93,7 @@ fn history_to_live(rig: &mut Rig) -> Checked {
 
 /// The answer `no_subscriber` proves that a realm is not kept.
 fn not_kept(rig: &mut Rig) -> Checked {
-    let mut connection = rig.dial_with(FOR_HISTORY)?;
+    let (mut connection, _) = rig.dial_with(FOR_HISTORY)?;
     for (realm, publication) in [
         (facts::realm(), rig.facts.genuine(1)?),
         (facts::other_realm(), rig.facts.flawed(2, Flaw::OtherRealm)?),

@@ -11,7 +11,6 @@ const OUTAGE: Duration = Duration::from_secs(2);
 const SILENCE: Duration = Duration::from_secs(45);
 /// A little more than three keepalive intervals, after which every deadline of a link has passed.
 const IDLE: Duration = Duration::from_secs(95);
-const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 /// The time between two polls of an idle link.
 const IDLE_PAUSE: Duration = Duration::from_millis(50);
 
@@ -64,12 +63,9 @@ fn silent_station(rig: &mut Rig) -> Checked {
 /// The station sends only `progress` and answers probes. The program must keep the link.
 fn idle_link(rig: &mut Rig) -> Checked {
     let mut link = rig.begin()?;
-    let (start, mut progress) = (Instant::now(), Instant::now());
+    let start = Instant::now();
     wait_for("the idle link to stay up", 2 * IDLE, || {
-        if progress.elapsed() >= PROGRESS_EVERY {
-            link.queue_progress();
-            progress = Instant::now();
-        }
+        link.keep_alive();
         link.connection.poll(|_| None::<()>)?;
         std::thread::sleep(IDLE_PAUSE);
         Ok((start.elapsed() >= IDLE).then_some(()))

@@ -4,6 +4,6 @@ use std::path::Path;
 
 use crate::terminal::exit::{Exit, Failure, missing_feature};
 
-pub(super) fn run(_: Option<&Path>, _: bool) -> Result<Exit, Failure> {
+pub(super) fn run(_: Option<&Path>, _: Option<Vec<&str>>, _: bool) -> Result<Exit, Failure> {
     Err(Failure::usage(missing_feature("vectors")))
 }

@@ -8,13 +8,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tidings::RunId;
 use tidings::crypto::SecretKey;
-use tidings::wire::{Frame, Position, ResumeOutcome, Role};
+use tidings::wire::{Frame, Position, ResumeOutcome, Role, SubscribePaced};
 use tidings_common::would_block;
 
 use super::connection::Connection;
 use super::facts::{self, Facts};
 use super::program::Program;
-use super::subscription::Subscription;
+use super::subscription::{Pacing, Subscription};
 use super::wait::{Checked, wait_for};
 use crate::files::keyfile;
 use crate::terminal::exit::Failure;
@@ -153,18 +153,29 @@ impl Rig {
 
     /// Like [`Self::accept`], on a given connection.
     pub(super) fn accept_on(
-        mut connection: Connection,
+        connection: Connection,
         resume: Option<Position>,
     ) -> Checked<Subscription> {
+        Self::accept_if(connection, resume, "a subscription", |_| true)
+    }
+
+    /// Like [`Self::accept_on`], for a request that also `fits`. `what` describes such a request.
+    pub(super) fn accept_if(
+        mut connection: Connection,
+        resume: Option<Position>,
+        what: &str,
+        fits: impl Fn(Option<&SubscribePaced<'_>>) -> bool,
+    ) -> Checked<Subscription> {
         let wanted = (facts::realm(), TOPIC, resume);
-        let expected = format!("a subscription to {TOPIC} with the position {resume:?}");
+        let expected = format!("{what} to {TOPIC} with the position {resume:?}");
         let (id, pacing) = connection.expect(&expected, |frame| {
-            let (to, pacing) = match frame {
+            let (to, paced) = match &frame {
                 Frame::Subscribe(to) => (to, None),
-                Frame::SubscribePaced(to) => (to.subscribe, Some((to.paced, to.limits))),
+                Frame::SubscribePaced(to) => (&to.subscribe, Some(to)),
                 _ => return None,
             };
-            ((to.realm, to.filter, to.resume) == wanted).then_some((to.id, pacing))
+            let is_wanted = (to.realm, to.filter, to.resume) == wanted && fits(paced);
+            is_wanted.then(|| (to.id, paced.map(Pacing::new)))
         })?;
         Ok(Subscription::new(connection, id, pacing))
     }

@@ -23,8 +23,9 @@ pub(super) const ALL: &[Case<Rig>] = &[
     ("unknown_position", unknown_position),
     ("unknown_frame", unknown_frame),
     ("invalid_frame", invalid_frame),
-    ("resend", resend),
 ];
+/// The cases for the capability `resend`.
+pub(super) const OPTIONAL: &[Case<Rig>] = &[("resend", resend)];
 
 /// The most topics that the case `resend` opens to reach the station's limit.
 const MAX_TOPICS: u64 = 32;

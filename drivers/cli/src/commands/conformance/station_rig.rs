@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidings::WallMs;
 use tidings::crypto::SecretKey;
-use tidings::wire::capability::{BATCH, CREDIT, HISTORY};
+use tidings::wire::capability::{BATCH, CREDIT, HISTORY, RUNS};
 use tidings::wire::{
     CreditLimits, Frame, Pace, Position, Publish, Role, Route, Subscribe, SubscribePaced,
 };
@@ -16,18 +16,20 @@ use tidings_tls::{NodeKey, Tls};
 use super::connection::Connection;
 use super::facts::{self, Facts};
 use super::reader::Reader;
-use super::wait::{Checked, NotApplicable};
+use super::wait::{Checked, NoRoom, NotApplicable};
 use crate::files::keyfile;
 use crate::terminal::exit::{Exit, Failure};
 
 /// A capability bit, and what to report about a station without it.
 type Need = (u64, &'static str);
 
-const FOR_CREDIT: Need = (CREDIT, "the station does not announce credit");
+pub(super) const FOR_BATCH: Need = (BATCH, "the station does not announce batch");
+pub(super) const FOR_CREDIT: Need = (CREDIT, "the station does not announce credit");
+pub(super) const FOR_RUNS: Need = (RUNS, "the station does not announce runs");
 pub(super) const FOR_HISTORY: &[Need] = &[
     FOR_CREDIT,
     (HISTORY, "the station does not announce history"),
-    (BATCH, "the station does not announce batch"),
+    FOR_BATCH,
 ];
 
 /// A publisher with a topic of its own, connected to the station.
@@ -74,12 +76,20 @@ impl Rig {
     }
 
     /// Like [`Self::dial`]. The case does not apply if the station lacks one of the capabilities.
-    pub(super) fn dial_with(&self, needs: &[Need]) -> Checked<Connection> {
-        let (connection, _) = self.dial(needs.iter().map(|(bit, _)| bit).sum())?;
+    pub(super) fn dial_with(&self, needs: &[Need]) -> Checked<(Connection, SecretKey)> {
+        let (connection, key) = self.dial(needs.iter().map(|(bit, _)| bit).sum())?;
         match needs.iter().find(|(bit, _)| !connection.supports(*bit)) {
             Some((_, why)) => Err(NotApplicable(why).into()),
-            None => Ok(connection),
+            None => Ok((connection, key)),
         }
+    }
+
+    /// Continues with a new publisher that has these capabilities.
+    pub(super) fn replace_publisher(&mut self, needs: &[Need]) -> Checked {
+        let (publisher, key) = self.dial_with(needs)?;
+        self.facts = Facts::new(key, self.facts.topic.clone());
+        self.publisher = publisher;
+        Ok(())
     }
 
     /// A request for the rig's topic, without a position or history.
@@ -95,8 +105,20 @@ impl Rig {
 
     pub(super) fn subscribe_paced(&self, request: SubscribePaced<'_>) -> Checked<Reader> {
         let needs = request.history.map_or(&[FOR_CREDIT][..], |_| FOR_HISTORY);
-        let mut connection = self.dial_with(needs)?;
-        connection.queue(&Frame::SubscribePaced(request));
+        self.subscribe_by(needs, &Frame::SubscribePaced(request))
+    }
+
+    /// Subscribes to the rig's topic on a link with these capabilities.
+    pub(super) fn subscribe_with(&self, needs: &[Need]) -> Checked<Reader> {
+        self.subscribe_by(
+            needs,
+            &Frame::Subscribe(subscription(&self.facts.topic, None)),
+        )
+    }
+
+    pub(super) fn subscribe_by(&self, needs: &[Need], request: &Frame<'_>) -> Checked<Reader> {
+        let (mut connection, _) = self.dial_with(needs)?;
+        connection.queue(request);
         Reader::accepted(connection, self.timeout)
     }
 
@@ -124,15 +146,20 @@ impl Rig {
 
     /// Like `expect_answer`, and returns the code that arrived.
     pub(super) fn answer(&mut self, codes: &[&str]) -> Checked<&'static str> {
-        self.publisher
+        let code = self
+            .publisher
             .expect(&codes.join(" or "), |frame| match frame {
                 Frame::Published(answer) if answer.id == self.last_id => {
                     let outcome = answer.outcome.text();
                     let code = answer.reason.map_or(outcome, |reason| reason.text());
-                    codes.contains(&code).then_some(code)
+                    (codes.contains(&code) || code == "topics_full").then_some(code)
                 }
                 _ => None,
-            })
+            })?;
+        match codes.contains(&code) {
+            true => Ok(code),
+            false => Err(NoRoom.into()),
+        }
     }
 
     pub(super) fn publish(&mut self, numbers: impl IntoIterator<Item = u64>) -> Checked {

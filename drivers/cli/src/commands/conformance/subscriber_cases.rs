@@ -1,6 +1,6 @@
 //! Plays a scripted station to a subscriber, and checks the lines that the subscriber prints.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use serde_json::json;
 use tidings::wire::ResumeOutcome;
@@ -12,6 +12,8 @@ use super::wait::{Case, Checked, NotApplicable, wait_for};
 
 /// The answers to this many pings take about 10 MB, which is more than socket buffers hold.
 const MAX_PINGS: u128 = 200_000;
+/// The station answers no probe while it sends pings, so a slow subscriber gets fewer of them.
+const MAX_FLOOD: Duration = Duration::from_secs(20);
 /// A subscriber that reads nothing for this long is taken to be blocked on its own output.
 const STALL: Duration = Duration::from_secs(2);
 /// The longest replay in the case `credit`.
@@ -28,8 +30,9 @@ pub(super) const ALL: &[Case<Rig>] = &[
     ("outage", outage),
     ("restart", restart),
     ("slow_reader", slow_reader),
-    ("credit", credit),
 ];
+/// The cases for the capability `credit`.
+pub(super) const OPTIONAL: &[Case<Rig>] = &[("credit", credit)];
 
 fn in_order(rig: &mut Rig) -> Checked {
     let mut link = rig.begin()?;
@@ -112,17 +115,22 @@ fn restart(rig: &mut Rig) -> Checked {
 /// The station stops reading until the subscriber's writes are partial. No byte may be lost.
 fn slow_reader(rig: &mut Rig) -> Checked {
     let mut link = rig.begin()?;
-    let connection = &mut link.connection;
-    let mut pings = 0;
+    let (mut pings, start) = (0, Instant::now());
     while pings < MAX_PINGS
-        && wait_for("room", STALL, || Ok(connection.flush()?.then_some(()))).is_ok()
+        && start.elapsed() < MAX_FLOOD
+        && wait_for("room", STALL, || Ok(link.connection.flush()?.then_some(()))).is_ok()
     {
-        (pings..pings + 100).for_each(|number| connection.queue_ping(number));
+        (pings..pings + 100).for_each(|number| link.connection.queue_ping(number));
         pings += 100;
+        // A subscriber can need longer than its deadline to read what the socket buffers hold.
+        link.queue_progress();
     }
     // The subscriber may still be answering the pings in its receive buffer.
     std::thread::sleep(STALL);
-    (0..pings).try_for_each(|number| connection.expect_pong(number))?;
+    for number in 0..pings {
+        link.keep_alive();
+        link.connection.expect_pong(number)?;
+    }
     rig.send(&mut link, [2])?;
     rig.expect_facts(&mut link, [2])
 }

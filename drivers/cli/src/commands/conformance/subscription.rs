@@ -1,25 +1,34 @@
 //! The scripted station's end of a subscription.
 
 use std::collections::VecDeque;
+use std::time::{Duration, Instant};
 
 use tidings::wire::{
-    CreditLimits, Event, Frame, Pace, Position, Progress, ResumeOutcome, Subscribed, Via,
+    CreditLimits, Event, Frame, Pace, Position, Progress, ResumeOutcome, SubscribePaced,
+    Subscribed, Via,
 };
 
 use super::connection::{Connection, UNLIMITED};
 use super::wait::Checked;
 
+/// Half of the longest time between two `progress` frames (WIRE.md section 9.3).
+const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+
 pub(super) struct Subscription {
     pub(super) connection: Connection,
-    id: u64,
+    pub(super) id: u64,
     /// The offset of the last event.
     pub(super) offset: u64,
+    /// The age of the next unsent entry. While it is above 0, the subscription does not catch up.
+    pub(super) behind_ms: u64,
+    progress_at: Instant,
     pacing: Option<Pacing>,
 }
 
 /// The credit of a paced subscription (WIRE.md section 9.10).
-struct Pacing {
+pub(super) struct Pacing {
     pace: Pace,
+    is_history: bool,
     limits: CreditLimits,
     used: CreditLimits,
     /// The publications that have not been sent yet.
@@ -28,22 +37,13 @@ struct Pacing {
 }
 
 impl Subscription {
-    pub(super) fn new(
-        connection: Connection,
-        id: u64,
-        pacing: Option<(Pace, CreditLimits)>,
-    ) -> Self {
-        let pacing = pacing.map(|(pace, limits)| Pacing {
-            pace,
-            limits,
-            used: CreditLimits::default(),
-            backlog: VecDeque::new(),
-            is_caught_up: false,
-        });
+    pub(super) fn new(connection: Connection, id: u64, pacing: Option<Pacing>) -> Self {
         Self {
             connection,
             id,
             offset: 0,
+            behind_ms: 0,
+            progress_at: Instant::now(),
             pacing,
         }
     }
@@ -75,7 +75,11 @@ impl Subscription {
         while let Some(publication) = self.pacing.as_mut().and_then(Pacing::release) {
             self.write_event(&publication);
         }
-        if self.pacing.as_mut().is_some_and(Pacing::catch_up) {
+        if self.behind_ms == 0 && self.pacing.as_mut().is_some_and(Pacing::catch_up) {
+            if self.pacing.as_ref().is_some_and(|pacing| pacing.is_history) {
+                self.queue_progress();
+                self.connection.queue(&Frame::Replayed(self.id));
+            }
             self.queue_progress();
             self.connection.queue(&Frame::CaughtUp(self.id));
         }
@@ -90,11 +94,19 @@ impl Subscription {
         Ok(())
     }
 
+    /// Queues `progress` if it is due. A case that lasts long must keep calling this.
+    pub(super) fn keep_alive(&mut self) {
+        if self.progress_at.elapsed() >= PROGRESS_EVERY {
+            self.queue_progress();
+        }
+    }
+
     pub(super) fn queue_progress(&mut self) {
+        self.progress_at = Instant::now();
         self.connection.queue(&Frame::Progress(Progress {
             id: self.id,
             offset: self.offset,
-            behind_ms: 0,
+            behind_ms: self.behind_ms,
         }));
     }
 
@@ -110,6 +122,17 @@ impl Subscription {
 }
 
 impl Pacing {
+    pub(super) fn new(request: &SubscribePaced<'_>) -> Self {
+        Self {
+            pace: request.paced,
+            is_history: request.history.is_some(),
+            limits: request.limits,
+            used: CreditLimits::default(),
+            backlog: VecDeque::new(),
+            is_caught_up: false,
+        }
+    }
+
     /// Takes the next publication, if there is credit for it.
     fn release(&mut self) -> Option<Vec<u8>> {
         if self.used.items >= self.limits.items || self.used.bytes >= self.limits.bytes {

@@ -25,12 +25,33 @@ fn run_folder(folder: &Path) -> Result<Vec<Report>, Failure> {
     Ok(reports)
 }
 
-pub(super) fn run(folder: Option<&Path>, json: bool) -> Result<Exit, Failure> {
+/// Keeps the reports of these families, each of which must be there.
+fn select(reports: &[Report], families: &[&str]) -> Result<Vec<Report>, Failure> {
+    let find = |family: &&str| {
+        let report = reports.iter().find(|report| report.family == *family);
+        report.cloned().ok_or_else(|| {
+            Failure::usage(format!(
+                "the profile needs {family}.json. name a folder that holds all vectors"
+            ))
+        })
+    };
+    families.iter().map(find).collect()
+}
+
+/// Without `families`, it reports all.
+pub(super) fn run(
+    folder: Option<&Path>,
+    families: Option<Vec<&str>>,
+    json: bool,
+) -> Result<Exit, Failure> {
     let local = Some(Path::new("vectors")).filter(|local| local.is_dir());
-    let reports = match folder.or(local) {
+    let mut reports = match folder.or(local) {
         Some(folder) => run_folder(folder)?,
         None => tidings_conformance::run_builtin(),
     };
+    if let Some(families) = families {
+        reports = select(&reports, &families)?;
+    }
     for Report { family, failed, .. } in &reports {
         let family = family.escape_debug();
         for failure in failed.iter().take(MAX_SHOWN) {

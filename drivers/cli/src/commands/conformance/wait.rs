@@ -21,6 +21,18 @@ impl fmt::Display for NotApplicable {
 
 impl Error for NotApplicable {}
 
+/// The station has refused a publication with `topics_full`. The case is run again.
+#[derive(Debug)]
+pub(super) struct NoRoom;
+
+impl fmt::Display for NoRoom {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("the station keeps answering topics_full. raise its limit on topics")
+    }
+}
+
+impl Error for NoRoom {}
+
 /// A named test that runs on a rig of type `R`.
 pub(super) type Case<R> = (&'static str, fn(&mut R) -> Checked);
 

@@ -2,14 +2,16 @@
 
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread;
 
 use tidings::WallMs;
-use tidings::wire::capability::{CREDIT, HISTORY};
+use tidings::code::{OutcomeCode, PublishRefusal};
+use tidings::wire::capability::{CREDIT, HISTORY, RUNS};
 use tidings::wire::{CreditLimits, Frame, History, Pace, SubscribePaced};
 
 use super::keeping;
-use crate::common::{run, stderr, stdout};
+use crate::common::{Station, run, stderr, stdout};
 
 /// Changes a frame of either direction. Frames that it pushes follow that frame.
 type Fault = for<'a> fn(&mut Frame<'a>, &mut Vec<Frame<'a>>);
@@ -22,6 +24,8 @@ const NO_ANSWER: Frame<'_> = Frame::Progress(tidings::wire::Progress {
     offset: 0,
     behind_ms: 0,
 });
+/// Both sides ignore this frame.
+const NOTHING: Frame<'_> = Frame::Pong(&[0xff; 16]);
 
 /// A case, a part of its failure, and the fault.
 const FAULTS: &[(&str, &str, Fault)] = &[
@@ -34,6 +38,10 @@ const FAULTS: &[(&str, &str, Fault)] = &[
     ("paced_replay", "no event beyond", ignore_limits),
     ("paced_replay", "fact 7", limit_after_the_replay),
     ("paced_replay", "expected caught_up within", omit_caught_up),
+    ("runs", "expected routed", answer_a_run_once),
+    ("runs", "fact 5 at an offset above", misplace_a_run),
+    ("forged_run", "signature_invalid", trust_runs),
+    ("run_credit", "no event beyond", count_a_run_once),
     ("history_start", "fact 1", start_now),
     ("history_start", "replayed before caught_up", omit_replayed),
     ("history_start", "replayed after 5", send_replayed_first),
@@ -48,8 +56,23 @@ const FAULTS: &[(&str, &str, Fault)] = &[
     ("not_kept", "the refusal not_kept", ignore_history),
 ];
 
+/// The same for a subscriber.
+#[cfg(unix)]
+const SUBSCRIBER_FAULTS: &[(&str, &str, Fault)] = &[
+    ("credit", "fact 12", grant_ten_items_once),
+    ("runs", "fact 2", skip_runs),
+    ("runs", "offset: 17", ignore_the_step),
+    ("forged_run", "fact 2", remember_a_forged_run),
+    ("history_start", "fact 1", take_progress_for_the_present),
+    ("history_start", "caught_up", never_catch_up),
+    ("history_floor", "fact 4", keep_the_floor),
+    ("history_resume", "offset: 4", ignore_checkpoints),
+    ("history_resume", "or earlier", resume_since_now),
+    ("history_gap", "gap", ignore_skipped),
+];
+
 #[test]
-fn a_station_that_breaks_a_rule_of_credit_or_history_fails() {
+fn a_station_that_breaks_a_rule_of_credit_runs_or_history_fails() {
     let station = keeping("conformance");
     let socket = station.address.rsplit(['@', '/']).next().unwrap();
     thread::scope(|scope| {
@@ -67,12 +90,72 @@ fn a_station_that_breaks_a_rule_of_credit_or_history_fails() {
     });
 }
 
+/// A station may keep the topics of an earlier case for two minutes.
+#[test]
+fn a_case_waits_until_the_station_has_room_for_its_topic() {
+    static ANSWERS: AtomicU64 = AtomicU64::new(0);
+    let station = Station::start(&[]);
+    let socket = station
+        .address
+        .rsplit(['@', '/'])
+        .next()
+        .unwrap()
+        .to_owned();
+    let refuse_twice: Fault = |frame, _| {
+        if let Frame::Published(answer) = frame
+            && ANSWERS.fetch_add(1, Relaxed) < 2
+        {
+            (answer.outcome, answer.subscribers) = (OutcomeCode::Refused, 0);
+            answer.reason = Some(PublishRefusal::TopicsFull);
+        }
+    };
+    let address = proxy(move || socket.clone(), refuse_twice);
+    let cases = ["--case=resend", "--case=credit_items"];
+    let output = run(&[&["conformance", "--station", &address], &cases[..]].concat());
+    let words = stdout(&output);
+    let words: Vec<_> = words.split_whitespace().collect();
+    assert_eq!(words, ["credit_items", "ok", "resend", "ok"]);
+}
+
 #[test]
 #[cfg(unix)]
-fn a_subscriber_that_grants_no_more_credit_fails() {
+fn a_subscriber_that_breaks_a_rule_of_credit_runs_or_history_fails() {
+    thread::scope(|scope| {
+        for (case, message, fault) in SUBSCRIBER_FAULTS {
+            scope.spawn(move || {
+                let (code, report) = test_sub(case, "--timeout=5s", *fault);
+                assert_eq!(code, Some(1), "{case} {message}: {report}");
+                assert!(report.contains(message), "{case} {message}: {report}");
+            });
+        }
+    });
+}
+
+/// A subscriber that reads slowly would otherwise end the link as `subscription_silent`.
+#[test]
+#[cfg(unix)]
+fn the_flood_of_pings_has_progress_in_between() {
+    static IN_A_ROW: AtomicU64 = AtomicU64::new(0);
+    static LONGEST: AtomicU64 = AtomicU64::new(0);
+    let (code, report) = test_sub("slow_reader", "--timeout=20s", |frame, _| match frame {
+        Frame::Ping(_) => _ = LONGEST.fetch_max(IN_A_ROW.fetch_add(1, Relaxed) + 1, Relaxed),
+        Frame::Progress(_) => IN_A_ROW.store(0, Relaxed),
+        _ => {}
+    });
+    assert_eq!(code, Some(0), "{report}");
+    assert!((100..200).contains(&LONGEST.load(Relaxed)));
+}
+
+/// Runs one case for `tidings sub` behind a proxy. Returns the exit code and the report.
+#[cfg(unix)]
+fn test_sub(case: &str, timeout: &str, fault: Fault) -> (Option<i32>, String) {
+    let (profile, start) = match case.starts_with("history") {
+        true => (&["--profile=history"][..], "--since start"),
+        false => (&[][..], ""),
+    };
     let file = crate::common::folder("port").join("port");
     let script = format!(
-        "echo {{port}} >\"$1\"; exec \"$0\" sub conformance/facts --from open --json --station {}",
+        "echo {{port}} >\"$1\"; exec \"$0\" sub conformance/facts --from open --json {start} --station {}",
         proxy(
             {
                 let file = file.clone();
@@ -83,16 +166,14 @@ fn a_subscriber_that_grants_no_more_credit_fails() {
                     )
                 }
             },
-            grant_ten_items_once
+            fault
         )
     );
-    let flags = ["conformance", "--timeout=5s", "--case=credit", "--"];
+    let flags = ["conformance", timeout, "--case", case];
     let binary = env!("CARGO_BIN_EXE_tidings");
-    let program = ["sh", "-c", &script, binary, file.to_str().unwrap()];
-    let output = run(&[&flags[..], &program].concat());
-    let report = stdout(&output) + &stderr(&output);
-    assert_eq!(output.status.code(), Some(1), "{report}");
-    assert!(report.contains("fact 12"), "{report}");
+    let program = ["--", "sh", "-c", &script, binary, file.to_str().unwrap()];
+    let output = run(&[&flags[..], profile, &program].concat());
+    (output.status.code(), stdout(&output) + &stderr(&output))
 }
 
 /// Forwards each connection to the socket that `target` names. Returns the proxy's address.
@@ -123,7 +204,7 @@ fn forward(from: &mut TcpStream, to: &mut TcpStream, fault: Fault) -> io::Result
     let mut body = vec![0; u32::from_be_bytes(length) as usize];
     from.read_exact(&mut body)?;
     let mut bytes = Vec::new();
-    match Frame::decode_with(&body, CREDIT | HISTORY) {
+    match Frame::decode_with(&body, CREDIT | HISTORY | RUNS) {
         // The handshake is signed, so it must pass unchanged.
         Err(_) | Ok(Frame::Unknown(_)) => bytes = [&length[..], &body].concat(),
         Ok(mut frame) => {
@@ -143,7 +224,11 @@ fn change_request(frame: &mut Frame<'_>, change: impl FnOnce(&mut SubscribePaced
 }
 
 fn is_fact(frame: &Frame<'_>, text: &[u8; 6]) -> bool {
-    matches!(frame, Frame::Event(event) if event.publication.windows(6).any(|part| part == text))
+    matches!(frame, Frame::Event(event) if has_text(event.publication, text))
+}
+
+fn has_text(bytes: &[u8], text: &[u8; 6]) -> bool {
+    bytes.windows(6).any(|part| part == text)
 }
 
 fn ignore_limits(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
@@ -255,5 +340,93 @@ fn lose_fact_5(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
 fn repeat_fact_5<'a>(frame: &mut Frame<'a>, further: &mut Vec<Frame<'a>>) {
     if is_fact(frame, b"fact 5") {
         further.push(*frame);
+    }
+}
+
+fn answer_a_run_once(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    match frame {
+        Frame::PublishedRun(run) if run.id == 1 && run.count > 2 => run.count = 2,
+        Frame::PublishedRun(run) if run.id > 1 => *frame = NO_ANSWER,
+        Frame::Published(answer) if answer.id > 1 => *frame = NO_ANSWER,
+        _ => {}
+    }
+}
+
+/// Only the members of a run are affected, so the subscriber without `runs` passes.
+fn misplace_a_run(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::EventRun(run) = frame
+        && has_text(run.publication, b"fact 4")
+    {
+        run.offset += MANY;
+    }
+}
+
+fn trust_runs(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::Published(answer) = frame {
+        (answer.outcome, answer.reason, answer.subscribers) = (OutcomeCode::Routed, None, 1);
+    }
+}
+
+fn count_a_run_once(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    change_request(frame, |request| request.limits.items *= 4);
+}
+
+fn skip_runs(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::EventRun(_) = frame {
+        *frame = NOTHING;
+    }
+}
+
+/// The subscriber resumes as if the offsets of a run always rose by 1.
+fn ignore_the_step(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::Subscribe(request) = frame
+        && let Some(position) = &mut request.resume
+    {
+        position.offset = 11;
+    }
+}
+
+/// The subscriber takes the genuine run for a copy of the forged one.
+fn remember_a_forged_run(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if matches!(frame, Frame::EventRun(run) if has_text(run.publication, b"fact 2")) {
+        *frame = NOTHING;
+    }
+}
+
+fn take_progress_for_the_present(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::Progress(progress) = frame {
+        progress.behind_ms = 0;
+    }
+}
+
+fn never_catch_up(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::Replayed(_) | Frame::CaughtUp(_) = frame {
+        *frame = NOTHING;
+    }
+}
+
+fn keep_the_floor(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::Progress(progress) = frame {
+        progress.behind_ms = MANY;
+    }
+}
+
+fn ignore_checkpoints(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::Checkpoint(_) = frame {
+        *frame = NOTHING;
+    }
+}
+
+fn resume_since_now(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    change_request(frame, |request| {
+        if request.subscribe.resume.is_some() {
+            request.since = request.since.saturating_add(86_400_000);
+        }
+    });
+}
+
+fn ignore_skipped(frame: &mut Frame<'_>, _: &mut Vec<Frame<'_>>) {
+    if let Frame::Skipped(_) = frame {
+        *frame = NOTHING;
     }
 }

@@ -1,0 +1,92 @@
+//! Which vectors and cases each kind of implementation must pass (WIRE.md, "Profiles").
+
+use clap::ValueEnum;
+
+use super::wait::Case;
+use super::{credit_cases, history_cases, link_cases, node_history_cases, publisher_cases};
+use super::{rig, run_cases, station_cases, station_rig, subscriber_cases};
+use crate::terminal::exit::Failure;
+
+/// The families that every implementation passes.
+const BASE: &[&str] = &[
+    "rfc/rfc8032",
+    "rfc/rfc8949",
+    "cbor",
+    "ids",
+    "objects",
+    "publications",
+    "topics",
+    "frames",
+    "links",
+    "handshake",
+    "codes",
+    "liveness",
+];
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+pub(super) enum Profile {
+    /// The smallest publisher
+    Publisher,
+    /// The smallest subscriber
+    Subscriber,
+    /// A subscriber that reads the history of a kept realm
+    History,
+    /// A station without optional capabilities
+    Station,
+}
+
+impl Profile {
+    pub(super) fn families(self) -> Vec<&'static str> {
+        let own: &[&str] = match self {
+            Self::Publisher => &[],
+            Self::Subscriber => &["order", "guess", "node"],
+            Self::History => &["order", "guess", "node", "batches"],
+            Self::Station => &["resume", "station"],
+        };
+        [BASE, own].concat()
+    }
+}
+
+pub(super) fn program_cases(
+    profile: Option<Profile>,
+    publishes: bool,
+) -> Result<Vec<Case<rig::Rig>>, Failure> {
+    Ok(match profile {
+        None => [
+            subscriber_cases::ALL,
+            subscriber_cases::OPTIONAL,
+            run_cases::FOR_SUBSCRIBERS,
+            link_cases::ALL,
+            if publishes { publisher_cases::ALL } else { &[] },
+        ]
+        .concat(),
+        Some(Profile::Publisher) => publisher_cases::ALL.to_vec(),
+        Some(Profile::Subscriber) => [subscriber_cases::ALL, link_cases::ALL].concat(),
+        Some(Profile::History) => node_history_cases::ALL.to_vec(),
+        Some(Profile::Station) => {
+            return Err(Failure::usage(
+                "the profile station tests a running station. replace the program with --station ADDRESS",
+            ));
+        }
+    })
+}
+
+pub(super) fn station_cases(
+    profile: Option<Profile>,
+) -> Result<Vec<Case<station_rig::Rig>>, Failure> {
+    match profile {
+        None => Ok([
+            station_cases::ALL,
+            credit_cases::ALL,
+            run_cases::FOR_STATIONS,
+            history_cases::ALL,
+            // It fills the station's table of topics, for which later cases would have to wait.
+            station_cases::OPTIONAL,
+        ]
+        .concat()),
+        Some(Profile::Station) => Ok(station_cases::ALL.to_vec()),
+        Some(_) => Err(Failure::usage(
+            "this profile tests a program. replace --station with -- PROGRAM ARG..., or use --profile station",
+        )),
+    }
+}
