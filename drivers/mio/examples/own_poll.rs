@@ -1,19 +1,19 @@
-//! A node in an application's own event loop, beside another socket.
+//! A node in an application's own event loop, beside another source of events.
 //!
 //! Run `cargo run -p tidings-mio --example own_poll`. It publishes each line of standard input and
 //! prints the facts that it receives.
 
-use std::io::{BufRead, ErrorKind, Read};
-use std::os::unix::net::UnixStream as Pair;
+use std::io::ErrorKind;
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
 
-use mio::net::UnixStream;
-use mio::{Events, Interest, Poll, Token};
+use mio::{Events, Poll, Token, Waker};
 use tidings::{Action, Client, Item, Publish, Ready, RealmId, Sources, Subscribe};
 use tidings_mio::{NodeSettings, PollDriver, StationServer, StationSettings, generate_key};
 
 type Error = Box<dyn std::error::Error>;
 
-/// The application's own socket, which carries standard input.
+/// The application's own event, which announces standard input.
 const LINES: Token = Token(0);
 /// The first token for the node's sockets.
 const NODE: Token = Token(1);
@@ -25,13 +25,13 @@ fn main() -> Result<(), Error> {
     let realm = RealmId::of_name("example");
 
     let mut poll = Poll::new()?;
-    let mut lines = typed()?;
+    let waker = Arc::new(Waker::new(poll.registry(), LINES)?);
     let dialling = NodeSettings::new(generate_key()?).station(&station.address())?;
     let dialling = dialling.resend_for(std::time::Duration::from_secs(300));
     let (mut node, _no_epochs) = PollDriver::node(dialling, poll.registry(), NODE)?;
     let request = Subscribe::new(realm, TOPIC, Sources::Open);
     let subscription = node.with(|client, now| client.subscribe(now, request))?;
-    let mut accepted = false;
+    let (mut lines, mut has_ended) = (None, false);
 
     let mut events = Events::with_capacity(64);
     while !node.is_closed() {
@@ -42,19 +42,22 @@ fn main() -> Result<(), Error> {
             return Err(error.into());
         }
         for event in &events {
-            if !node.handle_event(event) && read(&mut lines, &mut node, realm)? {
-                node.close();
+            if !node.handle_event(event)
+                && let Some(lines) = &lines
+            {
+                has_ended = publish(lines, &mut node, realm)?;
             }
         }
         while let Some(action) = node.turn() {
             act(&mut node, action)?;
         }
+        if has_ended && node.machine().status().unsettled == 0 {
+            node.close();
+        }
         // Read input only after the station has accepted the subscription.
         let status = node.machine().subscription(subscription);
-        if !accepted && status.is_some_and(|status| status.carriers > 0) {
-            accepted = true;
-            poll.registry()
-                .register(&mut lines, LINES, Interest::READABLE)?;
+        if lines.is_none() && status.is_some_and(|status| status.carriers > 0) {
+            lines = Some(typed(Arc::clone(&waker)));
         }
     }
     station.close();
@@ -78,40 +81,35 @@ fn act(node: &mut PollDriver<Client>, action: Action) -> Result<(), Error> {
     Ok(())
 }
 
-/// Publishes the available input. Returns `true` at its end.
-fn read(
-    lines: &mut UnixStream,
+/// Publishes the lines that have arrived. Returns `true` at their end.
+fn publish(
+    lines: &Receiver<String>,
     node: &mut PollDriver<Client>,
     realm: RealmId,
 ) -> Result<bool, Error> {
-    let mut bytes = [0; 4096];
     loop {
-        let count = match lines.read(&mut bytes) {
-            Ok(0) => return Ok(true),
-            Ok(count) => count,
-            Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(false),
-            Err(error) => return Err(error.into()),
+        let request = match lines.try_recv() {
+            Ok(line) => Publish::new(realm, TOPIC, &line)?,
+            Err(error) => return Ok(error == TryRecvError::Disconnected),
         };
-        for line in String::from_utf8_lossy(&bytes[..count]).lines() {
-            let request = Publish::new(realm, TOPIC, line)?;
-            match node.with(|client, now| client.publish(now, request)) {
-                Ok(ticket) => println!("{ticket}: sent"),
-                Err(refused) => println!("not published: {refused}"),
-            }
+        match node.with(|client, now| client.publish(now, request)) {
+            Ok(ticket) => println!("{ticket}: sent"),
+            Err(refused) => println!("not published: {refused}"),
         }
     }
 }
 
-/// A socket on which lines arrive as they are typed.
-fn typed() -> Result<UnixStream, Error> {
-    let (near, mut far) = Pair::pair()?;
-    near.set_nonblocking(true)?;
+/// Reads standard input on a thread, which wakes the loop after each line and at the end.
+fn typed(waker: Arc<Waker>) -> Receiver<String> {
+    let (sender, lines) = sync_channel(64);
     std::thread::spawn(move || {
-        for line in std::io::stdin().lock().lines().map_while(Result::ok) {
-            if std::io::Write::write_all(&mut far, (line + "\n").as_bytes()).is_err() {
-                return;
+        for line in std::io::stdin().lines().map_while(Result::ok) {
+            if sender.send(line).is_err() || waker.wake().is_err() {
+                break;
             }
         }
+        drop(sender);
+        waker.wake()
     });
-    Ok(UnixStream::from_std(near))
+    lines
 }

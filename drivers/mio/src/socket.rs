@@ -17,13 +17,13 @@ pub(crate) struct EdgeTriggered {
 }
 
 impl EdgeTriggered {
-    /// Wraps an accepted or a connecting stream.
+    /// Wraps an accepted or a connecting stream. The latter is not used before its first event.
     pub(crate) fn new(stream: TcpStream, connected: bool) -> Self {
         Self {
             stream,
             connected,
-            readable: true,
-            writable: true,
+            readable: connected,
+            writable: connected,
         }
     }
 
@@ -45,11 +45,11 @@ impl Socket for EdgeTriggered {
     }
 
     fn assume_writable(&mut self) {
-        self.writable = true;
+        self.writable |= self.connected;
     }
 
     fn remote_address(&self) -> Option<SocketAddr> {
-        self.stream.peer_addr().ok()
+        self.connected.then(|| self.stream.peer_addr().ok())?
     }
 
     fn shut(&mut self) -> io::Result<()> {
@@ -58,12 +58,19 @@ impl Socket for EdgeTriggered {
 
     fn is_connected(&mut self) -> io::Result<bool> {
         if !self.connected {
+            // mio requires this order. On Windows, `peer_addr` succeeds while the attempt runs.
+            if !self.writable {
+                return Ok(false);
+            }
             if let Some(error) = self.stream.take_error()? {
                 return Err(error);
             }
             match self.stream.peer_addr() {
                 Ok(_) => self.connected = true,
-                Err(error) if is_connecting(&error) => return Ok(false),
+                Err(error) if is_connecting(&error) => {
+                    self.writable = false;
+                    return Ok(false);
+                }
                 Err(error) => return Err(error),
             }
         }

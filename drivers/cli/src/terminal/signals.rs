@@ -1,4 +1,6 @@
 //! Graceful shutdown on SIGINT, SIGTERM and SIGHUP. A command may use SIGHUP to reload instead.
+//!
+//! On Windows, Ctrl-C, Ctrl-Break, closing the console and a system shutdown take their place.
 
 use std::sync::LazyLock;
 #[cfg(unix)]
@@ -7,6 +9,8 @@ use std::time::Duration;
 
 #[cfg(unix)]
 use tokio::signal::unix::{Signal, SignalKind, signal};
+#[cfg(windows)]
+use tokio::signal::windows;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -144,7 +148,8 @@ impl Hangups {
     }
 }
 
-struct Signals(#[cfg(unix)] Vec<(SignalKind, Signal)>);
+#[cfg(unix)]
+struct Signals(Vec<(SignalKind, Signal)>);
 
 #[cfg(unix)]
 impl Signals {
@@ -188,15 +193,34 @@ fn may_ignore_hangup() -> bool {
     }
 }
 
-#[cfg(not(unix))]
+/// Windows ends the process about 5 s after its console is closed, whether or not it has finished.
+#[cfg(windows)]
+struct Signals {
+    interrupt: Option<windows::CtrlC>,
+    interrupt_by_break: Option<windows::CtrlBreak>,
+    close: Option<windows::CtrlClose>,
+    shutdown: Option<windows::CtrlShutdown>,
+}
+
+#[cfg(windows)]
 impl Signals {
+    /// An event whose handler cannot be installed keeps its default action.
     fn listen() -> Self {
-        Self()
+        Self {
+            interrupt: windows::ctrl_c().ok(),
+            interrupt_by_break: windows::ctrl_break().ok(),
+            close: windows::ctrl_close().ok(),
+            shutdown: windows::ctrl_shutdown().ok(),
+        }
     }
 
     async fn next(&mut self) {
-        if tokio::signal::ctrl_c().await.is_err() {
-            std::future::pending::<()>().await;
+        tokio::select! {
+            Some(()) = async { self.interrupt.as_mut()?.recv().await } => {}
+            Some(()) = async { self.interrupt_by_break.as_mut()?.recv().await } => {}
+            Some(()) = async { self.close.as_mut()?.recv().await } => {}
+            Some(()) = async { self.shutdown.as_mut()?.recv().await } => {}
+            else => std::future::pending().await,
         }
     }
 }

@@ -102,3 +102,34 @@ fn the_listener_queues_more_than_128_connections() {
         );
     }
 }
+
+/// On loopback the kernel connects at once, so only the driver holds the first bytes back.
+#[test]
+fn a_dialled_socket_is_not_used_before_its_first_event() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let settings = dialling(2, &format!("tcp://{}", listener.local_addr().unwrap()));
+    let (mut poll, mut events) = (mio::Poll::new().unwrap(), mio::Events::with_capacity(8));
+    let driver = tidings_mio::PollDriver::node(settings, poll.registry(), mio::Token(0));
+    let (mut node, _) = driver.unwrap();
+    listener.set_nonblocking(true).unwrap();
+    let mut accepted = None;
+    until("the node dials", || {
+        while node.turn().is_some() {}
+        accepted = listener.accept().ok();
+        accepted.is_some()
+    });
+    let (station, _) = accepted.unwrap();
+    station.set_nonblocking(true).unwrap();
+    let has_bytes = || station.peek(&mut [0]).is_ok();
+    for _ in 0..10 {
+        while node.turn().is_some() {}
+        thread::sleep(Duration::from_millis(10));
+        assert!(!has_bytes(), "the node wrote before any event");
+    }
+    until("the node writes after the event", || {
+        poll.poll(&mut events, Some(Duration::ZERO)).unwrap();
+        events.iter().for_each(|event| _ = node.handle_event(event));
+        while node.turn().is_some() {}
+        has_bytes()
+    });
+}

@@ -77,6 +77,11 @@ pub(crate) struct StationArgs {
 impl StationArgs {
     /// Loads the configuration file and overrides its settings with the flags.
     pub(crate) fn into_settings(self) -> Result<StationPart, Failure> {
+        if self.reload && cfg!(not(unix)) {
+            return Err(Failure::usage(
+                "cannot use --reload: this system has no SIGHUP. restart the station to apply changes",
+            ));
+        }
         if self.reload && self.config.is_none() {
             return Err(Failure::usage(
                 "cannot use --reload: there is no file to read. add --config FILE",

@@ -20,6 +20,9 @@ use crate::terminal::exit::{Failure, write_failure};
 const BUFFER_BYTES: usize = 32 << 10;
 /// Linux writes this many bytes to a pipe either completely or not at all.
 const ATOMIC_PIPE_WRITE: usize = 4096;
+/// The most that a pipe holds on macOS and the BSDs, in bytes.
+#[cfg(unix)]
+const PIPE_CAPACITY: u64 = 64 << 10;
 
 /// The kind of object behind standard output.
 #[derive(Debug)]
@@ -27,6 +30,9 @@ enum Target {
     File(Arc<File>),
     #[cfg(unix)]
     Pipe,
+    /// A pipe whose writer cannot ask how much is unread. Only Linux answers `FIONREAD` there.
+    #[cfg(unix)]
+    OpaquePipe,
     Other,
 }
 
@@ -41,8 +47,24 @@ impl Target {
         Ok(match file.metadata()?.file_type() {
             kind if kind.is_file() => Self::File(Arc::new(file)),
             #[cfg(unix)]
-            kind if std::os::unix::fs::FileTypeExt::is_fifo(&kind) => Self::Pipe,
+            kind if std::os::unix::fs::FileTypeExt::is_fifo(&kind) => {
+                match cfg!(any(target_os = "linux", target_os = "android")) {
+                    true => Self::Pipe,
+                    false => Self::OpaquePipe,
+                }
+            }
             _ => Self::Other,
+        })
+    }
+
+    /// A lower bound on how many of the `written` bytes the reader has taken.
+    fn consumed(&self, written: u64) -> u64 {
+        written.saturating_sub(match self {
+            #[cfg(unix)]
+            Self::Pipe => rustix::io::ioctl_fionread(io::stdout()).unwrap_or(0),
+            #[cfg(unix)]
+            Self::OpaquePipe => PIPE_CAPACITY,
+            _ => 0,
         })
     }
 }
@@ -153,13 +175,16 @@ impl Output {
     /// A lower bound on the bytes that the reader has taken. It also holds after the reader exits.
     pub(crate) fn consumed(&self) -> u64 {
         // In this order, a concurrent write can only make the result too low.
-        let written = self.written();
-        let unread = match self.target {
+        self.target.consumed(self.written())
+    }
+
+    /// Whether [`Self::consumed`] reaches the written bytes once the reader has taken them.
+    pub(crate) fn sees_reader(&self) -> bool {
+        match self.target {
             #[cfg(unix)]
-            Target::Pipe => rustix::io::ioctl_fionread(io::stdout()).unwrap_or(0),
-            _ => 0,
-        };
-        written.saturating_sub(unread)
+            Target::OpaquePipe => false,
+            _ => true,
+        }
     }
 
     /// Makes the written bytes durable, if the output is a file.
@@ -280,4 +305,15 @@ fn reader_has_exited() -> bool {
 #[cfg(not(unix))]
 fn reader_has_exited() -> bool {
     false
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn output_that_an_opaque_pipe_may_hold_is_not_consumed() {
+        let consumed = [1, 65_536, 70_000].map(|written| Target::OpaquePipe.consumed(written));
+        assert_eq!(consumed, [0, 0, 4_464]);
+    }
 }

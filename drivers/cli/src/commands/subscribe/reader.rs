@@ -383,11 +383,12 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The output offset that counts as done: consumed with `--resume`, and otherwise written.
+    /// The output offset that counts as done: consumed with `--resume` if that can be seen, and
+    /// otherwise written.
     fn completed(&self) -> u64 {
         match self.args.resume {
-            Some(_) => self.output.consumed(),
-            None => self.output.written(),
+            Some(_) if self.output.sees_reader() => self.output.consumed(),
+            _ => self.output.written(),
         }
     }
 
