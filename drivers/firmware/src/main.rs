@@ -1,16 +1,22 @@
 //! A tidings node on a Cortex-M4, without an operating system or an allocator.
 //!
 //! It logs the facts of four publishers, and publishes a running count for each sealed one. To port
-//! it, replace `board.rs`, `host.rs` and `memory.x`. See `docs/embedding.md`.
+//! it, replace `board.rs`, `host.rs` and `memory.x`. The feature `tls` adds TLS and an allocator.
+//! See `docs/embedding.md`.
 
 #![no_std]
 #![no_main]
 
 mod board;
+#[cfg_attr(feature = "tls", path = "tls.rs")]
+mod channel;
 mod escape;
+#[cfg(feature = "tls")]
+mod heap;
 mod host;
 mod serial;
 
+use channel::Channel;
 use host::log;
 use serial::Serial;
 use tidings::code::{SealPolicy, UnopenedReason};
@@ -18,7 +24,7 @@ use tidings::crypto::SecretKey;
 use tidings::embedded::{Config, Event, Node, Refusal, Sources, Storage};
 use tidings::keyring::{AnswerReader, KeyPeriod, KeySelector, MOST_PERIODS};
 use tidings::wire::cbor::{Reader, SliceSink, Writer};
-use tidings::{Duration, Entropy, NodeId, Now, RealmId};
+use tidings::{Entropy, NodeId, Now, RealmId};
 
 const REALM: &str = "plant";
 const FILTER: &str = "plant/**";
@@ -31,15 +37,16 @@ fn main() -> ! {
     static mut STORAGE: Storage<512, 4, 2> = Storage::new();
 
     let (uart, mut clock) = board::init();
-    let key = SecretKey::from_seed(host::load(c"key"));
+    let station = NodeId::new(host::load(c"station"));
+    let (channel, key) = Channel::new(SecretKey::from_seed(host::load(c"key")), station);
     let publishers = [c"source-0", c"source-1", c"source-2", c"source-3"]
         .map(|name| NodeId::new(host::load(name)));
     let config = Config::new(&key)
-        .station(NodeId::new(host::load(c"station")))
+        .station(station)
         .stored_epoch(u64::from_be_bytes(host::load(c"epoch")))
-        .allow_local(true)
+        .allow_local(Channel::IS_LOCAL)
         // Only the keepalive can detect a cut serial line.
-        .probe_every(Duration::from_secs(2));
+        .probe_every(Channel::PROBE_EVERY);
     let mut node = Node::new(config, STORAGE, Entropy::from_hardware(host::random()));
 
     let (now, realm) = (clock.now(), RealmId::of_name(REALM));
@@ -48,7 +55,7 @@ fn main() -> ! {
         .and_then(|()| node.subscribe(now, realm, FILTER, Sources::Nodes(&publishers)))
         .unwrap_or_else(|refusal| panic!("{refusal}"));
 
-    let mut serial = Serial::new(uart);
+    let mut serial = Serial::new(uart, channel);
     let (mut opened, mut published, mut subscribed) = (0, 0, false);
     loop {
         let now = clock.now();
@@ -59,7 +66,7 @@ fn main() -> ! {
             log_event(&event);
             match event {
                 Event::Dial => serial.dial(now),
-                Event::Close { .. } => serial.close(now),
+                Event::Close { .. } => serial.close(now, &mut node),
                 Event::KeysWanted(which) => supply_keys(now, &mut node, which),
                 Event::Fact(_, fact) if fact.sealed => opened += 1,
                 _ => {}
@@ -122,6 +129,8 @@ fn stored_keys() -> Option<(SealPolicy, heapless::Vec<KeyPeriod, MOST_PERIODS>)>
 #[inline(never)]
 fn log_event(event: &Event<'_>) {
     log!("stack {}", board::stack_used());
+    #[cfg(feature = "tls")]
+    log!("heap {}", heap::peak());
     match event {
         Event::Fact(_, fact) => {
             let text = Reader::new(fact.payload).text().unwrap_or_default();

@@ -2,8 +2,9 @@
 
 use embedded_io::{Read, ReadReady, Write, WriteReady};
 use tidings::embedded::Node;
-use tidings::{Binding, Duration, Instant, Now};
+use tidings::{Duration, Instant, Now};
 
+use crate::channel::Channel;
 use crate::escape::{self, Decoder, Symbol};
 
 /// How long the bridge may take to open a connection, or to accept the last output.
@@ -19,9 +20,10 @@ enum State {
 
 pub(crate) struct Serial<P> {
     port: P,
+    channel: Channel,
     state: State,
     decoder: Decoder,
-    /// A received byte that the node has not taken yet.
+    /// A received byte that the channel has not taken yet.
     unread: Option<u8>,
     /// The encoded symbol that is being written, and its unwritten part.
     symbol: [u8; 2],
@@ -29,9 +31,10 @@ pub(crate) struct Serial<P> {
 }
 
 impl<P: Read + ReadReady + Write + WriteReady> Serial<P> {
-    pub(crate) fn new(port: P) -> Self {
+    pub(crate) fn new(port: P, channel: Channel) -> Self {
         Self {
             port,
+            channel,
             state: State::Closed,
             decoder: Decoder::default(),
             unread: None,
@@ -48,20 +51,33 @@ impl<P: Read + ReadReady + Write + WriteReady> Serial<P> {
     }
 
     /// Carries out `Event::Close`.
-    pub(crate) fn close(&mut self, now: Now) {
+    pub(crate) fn close(&mut self, now: Now, node: &mut Node<'_>) {
+        self.channel.close(now, node);
         let until = now.mono.saturating_add(TIMEOUT);
         self.state = State::Closing { until };
     }
 
     /// Moves a byte in each direction without blocking. Returns whether anything happened.
     pub(crate) fn turn(&mut self, now: Now, node: &mut Node<'_>) -> bool {
+        let mut turned = false;
+        if let State::Open = self.state {
+            turned = self.channel.turn(now, node).unwrap_or_else(|| {
+                self.close(now, node);
+                true
+            });
+        }
+        if self.unwritten.is_empty()
+            && let Some(byte) = self.channel.pop(now, node)
+        {
+            self.queue(escape::encode(&byte));
+        }
         let over = match self.state {
-            State::Closing { .. } if node.output().is_empty() && self.unwritten.is_empty() => true,
+            State::Closing { .. } if self.unwritten.is_empty() => true,
             State::Dialling { until } | State::Closing { until } => until <= now.mono,
             State::Closed | State::Open => false,
         };
-        if !over && let (Ok(read), Ok(wrote)) = (self.read(now, node), self.write(now, node)) {
-            return read || wrote;
+        if !over && let (Ok(read), Ok(wrote)) = (self.read(now, node), self.write()) {
+            return turned || read || wrote;
         }
         // A port error such as an overrun has lost bytes. The next link resumes without loss.
         self.disconnect(now, node);
@@ -70,7 +86,7 @@ impl<P: Read + ReadReady + Write + WriteReady> Serial<P> {
 
     fn read(&mut self, now: Now, node: &mut Node<'_>) -> Result<bool, P::Error> {
         if let Some(byte) = self.unread {
-            let taken = node.handle_input(now, &[byte]) == 1;
+            let taken = self.channel.push(now, node, byte);
             return Ok(self.unread.take_if(|_| taken).is_some());
         }
         let mut byte = [0];
@@ -78,12 +94,10 @@ impl<P: Read + ReadReady + Write + WriteReady> Serial<P> {
             return Ok(false);
         }
         match (self.state, self.decoder.push(byte[0])) {
-            (State::Dialling { .. }, Some(Symbol::Open)) => {
-                match node.handle_connected(now, Binding::Local) {
-                    Ok(()) => self.state = State::Open,
-                    Err(_) => self.disconnect(now, node),
-                }
-            }
+            (State::Dialling { .. }, Some(Symbol::Open)) => match self.channel.open(now, node) {
+                true => self.state = State::Open,
+                false => self.disconnect(now, node),
+            },
             (State::Open, Some(Symbol::Data(byte))) => self.unread = Some(byte),
             (State::Open, Some(Symbol::Close)) => self.disconnect(now, node),
             // The other symbols belong to an earlier connection.
@@ -92,13 +106,7 @@ impl<P: Read + ReadReady + Write + WriteReady> Serial<P> {
         Ok(true)
     }
 
-    fn write(&mut self, now: Now, node: &mut Node<'_>) -> Result<bool, P::Error> {
-        if self.unwritten.is_empty()
-            && let Some(byte) = node.output().first()
-        {
-            self.queue(escape::encode(byte));
-            node.handle_written(now, 1);
-        }
+    fn write(&mut self) -> Result<bool, P::Error> {
         let ready = !self.unwritten.is_empty() && self.port.write_ready()?;
         if ready {
             self.unwritten.start += self.port.write(&self.symbol[self.unwritten.clone()])?;
@@ -108,6 +116,7 @@ impl<P: Read + ReadReady + Write + WriteReady> Serial<P> {
 
     fn disconnect(&mut self, now: Now, node: &mut Node<'_>) {
         (self.state, self.unread) = (State::Closed, None);
+        self.channel.reset();
         self.queue(&escape::CLOSE);
         node.handle_disconnected(now);
     }

@@ -1,48 +1,18 @@
 //! The rustls client and server configurations of a node.
 
-use std::fmt;
-use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
-use rustls::client::{AlwaysResolvesClientRawPublicKeys, Resumption};
 use rustls::crypto::CryptoProvider;
-use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection, version};
 use tidings::NodeId;
-use tidings::crypto::{Profile, PublicKey, Signer};
 
-use crate::key::encode;
 #[cfg(target_family = "wasm")]
 use crate::portable::provider;
 use crate::session::Session;
 use crate::verifier::Verifier;
-use crate::{ALPN, NodeKey, TlsFault};
-
-/// Why a key cannot be used for TLS.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum ConfigFault {
-    /// The public key is not canonical or has small order. Generate a new key.
-    BadKeyForm,
-    /// The key's profile is not `ed25519`.
-    Profile,
-    /// The crypto provider was built without TLS 1.3.
-    Provider,
-}
-
-impl fmt::Display for ConfigFault {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::BadKeyForm => "the signer's public key is not a well-formed ed25519 key",
-            Self::Profile => "TLS needs a signer with the ed25519 profile",
-            Self::Provider => "the crypto provider does not support TLS 1.3",
-        })
-    }
-}
-
-impl core::error::Error for ConfigFault {}
+use crate::{ALPN, ConfigFault, NodeKey, TlsFault, client};
 
 /// The TLS configuration of a node or station. Cloning is cheap.
 #[derive(Clone, Debug)]
@@ -65,35 +35,15 @@ impl Tls {
         key: &NodeKey,
         provider: CryptoProvider,
     ) -> Result<Self, ConfigFault> {
-        if key.profile() != Profile::ED25519 {
-            return Err(ConfigFault::Profile);
-        }
-        let public = Signer::public_key(key);
-        let id = PublicKey::decode(Profile::ED25519, &public)
-            .map_err(|_| ConfigFault::BadKeyForm)?
-            .node_id();
-        let carried = CertificateDer::from(encode(&public));
-        let certified = Arc::new(CertifiedKey::new(vec![carried], Arc::new(key.clone())));
+        let (id, certified) = key.certified()?;
         let provider = Arc::new(provider);
-        let any_peer = Arc::new(Verifier { pin: None });
-
-        let mut client = ClientConfig::builder_with_provider(Arc::clone(&provider))
-            .with_protocol_versions(&[&version::TLS13])
-            .map_err(|_| ConfigFault::Provider)?
-            .dangerous()
-            .with_custom_certificate_verifier(any_peer.clone())
-            .with_client_cert_resolver(Arc::new(AlwaysResolvesClientRawPublicKeys::new(
-                certified.clone(),
-            )));
-        client.alpn_protocols = vec![ALPN.to_vec()];
-        client.resumption = Resumption::disabled();
-        client.enable_sni = false;
-        client.enable_early_data = false;
+        let builder = ClientConfig::builder_with_provider(Arc::clone(&provider));
+        let client = client::config(builder, Arc::clone(&certified))?;
 
         let mut server = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&version::TLS13])
             .map_err(|_| ConfigFault::Provider)?
-            .with_client_cert_verifier(any_peer)
+            .with_client_cert_verifier(Arc::new(Verifier { pin: None }))
             .with_cert_resolver(Arc::new(RequireAlpn(certified)));
         server.alpn_protocols = vec![ALPN.to_vec()];
         server.session_storage = Arc::new(NoServerSessionStorage {});
@@ -117,11 +67,7 @@ impl Tls {
     /// # Errors
     /// The operating system's random source failed.
     pub fn dial(&self, station: NodeId) -> Result<Session, TlsFault> {
-        let mut config = self.client.clone();
-        let pinned = Arc::new(Verifier { pin: Some(station) });
-        config.dangerous().set_certificate_verifier(pinned);
-        // rustls requires a server name. It is neither sent nor checked.
-        let name = ServerName::from(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
+        let (config, name) = client::pinned(&self.client, station);
         let connection = ClientConnection::new(Arc::new(config), name);
         connection
             .map(|connection| Session::new(connection.into(), self.id))

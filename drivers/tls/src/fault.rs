@@ -1,11 +1,32 @@
 //! TLS failures and their counters.
 
-use std::fmt;
-use std::sync::Arc;
+use core::fmt;
 
-use rustls::{
-    AlertDescription, CertificateError, Error, InvalidMessage, OtherError, PeerIncompatible,
-};
+use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
+
+/// Why a key cannot be used for TLS.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ConfigFault {
+    /// The public key is not canonical or has small order. Generate a new key.
+    BadKeyForm,
+    /// The key's profile is not `ed25519`.
+    Profile,
+    /// The crypto provider was built without TLS 1.3.
+    Provider,
+}
+
+impl fmt::Display for ConfigFault {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::BadKeyForm => "the signer's public key is not a well-formed ed25519 key",
+            Self::Profile => "TLS needs a signer with the ed25519 profile",
+            Self::Provider => "the crypto provider does not support TLS 1.3",
+        })
+    }
+}
+
+impl core::error::Error for ConfigFault {}
 
 /// Why a TLS connection failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -89,6 +110,9 @@ impl TlsFault {
     /// Classifies a rustls error.
     pub(crate) fn of(error: &Error) -> Self {
         match error {
+            #[cfg(target_os = "none")]
+            Error::General(text) if let Some(fault) = Self::from_text(text) => fault,
+            #[cfg(not(target_os = "none"))]
             Error::InvalidCertificate(CertificateError::Other(other)) | Error::Other(other) => {
                 other.0.downcast_ref().copied().unwrap_or(Self::Protocol)
             }
@@ -123,8 +147,15 @@ impl TlsFault {
 }
 
 impl From<TlsFault> for Error {
+    /// Without `std`, an error of rustls cannot hold another error.
+    #[cfg(target_os = "none")]
     fn from(fault: TlsFault) -> Self {
-        let other = OtherError(Arc::new(fault));
+        Self::General(fault.text().into())
+    }
+
+    #[cfg(not(target_os = "none"))]
+    fn from(fault: TlsFault) -> Self {
+        let other = rustls::OtherError(alloc::sync::Arc::new(fault));
         match fault {
             TlsFault::SignerFailed => Self::Other(other),
             _ => Self::InvalidCertificate(CertificateError::Other(other)),

@@ -1,13 +1,19 @@
 //! Lets rustls sign with a node's [`Signer`], and encodes raw public keys.
 
-use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::fmt;
+#[cfg(not(target_os = "none"))]
+use std::sync::{Mutex, PoisonError};
 
 use rustls::pki_types::SubjectPublicKeyInfoDer;
+use rustls::sign::CertifiedKey;
 use rustls::{Error, SignatureAlgorithm, SignatureScheme};
+use tidings::NodeId;
 use tidings::crypto::{Profile, PublicKey, SignError, Signer};
 
-use crate::TlsFault;
+use crate::{ConfigFault, TlsFault};
 
 /// The SubjectPublicKeyInfo prefix of an Ed25519 key (RFC 8410).
 const SPKI_HEAD: [u8; 12] = [
@@ -31,13 +37,17 @@ pub(crate) fn decode(carried: &[u8]) -> Result<PublicKey, TlsFault> {
 /// A signer shared by the core and TLS. Cloning does not copy the secret.
 #[derive(Clone)]
 pub struct NodeKey {
+    #[cfg(not(target_os = "none"))]
     signer: Arc<Mutex<dyn Signer>>,
+    #[cfg(target_os = "none")]
+    signer: Arc<dyn Signer + Sync>,
     profile: Profile,
     public: [u8; 32],
 }
 
 impl NodeKey {
-    /// The key that `signer` holds.
+    /// The key that `signer` holds. Without an operating system, the signer must also be `Sync`.
+    #[cfg(not(target_os = "none"))]
     pub fn new(signer: impl Signer + 'static) -> Self {
         Self {
             profile: signer.profile(),
@@ -46,8 +56,25 @@ impl NodeKey {
         }
     }
 
-    fn signer(&self) -> MutexGuard<'_, dyn Signer + 'static> {
-        self.signer.lock().unwrap_or_else(PoisonError::into_inner)
+    /// The key that `signer` holds.
+    #[cfg(target_os = "none")]
+    pub fn new(signer: impl Signer + Sync + 'static) -> Self {
+        Self {
+            profile: signer.profile(),
+            public: signer.public_key(),
+            signer: Arc::new(signer),
+        }
+    }
+
+    /// The key's id, and the form in which rustls presents it.
+    pub(crate) fn certified(&self) -> Result<(NodeId, Arc<CertifiedKey>), ConfigFault> {
+        if self.profile != Profile::ED25519 {
+            return Err(ConfigFault::Profile);
+        }
+        let key = PublicKey::decode(self.profile, &self.public).or(Err(ConfigFault::BadKeyForm))?;
+        let carried = Vec::from([encode(&self.public).into()]);
+        let certified = CertifiedKey::new(carried, Arc::new(self.clone()));
+        Ok((key.node_id(), Arc::new(certified)))
     }
 }
 
@@ -61,7 +88,10 @@ impl Signer for NodeKey {
     }
 
     fn sign(&self, parts: &[&[u8]]) -> Result<[u8; 64], SignError> {
-        self.signer().sign(parts)
+        let signer = &self.signer;
+        #[cfg(not(target_os = "none"))]
+        let signer = signer.lock().unwrap_or_else(PoisonError::into_inner);
+        signer.sign(parts)
     }
 }
 
@@ -82,7 +112,7 @@ impl rustls::sign::SigningKey for NodeKey {
 
 impl rustls::sign::Signer for NodeKey {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
-        match self.signer().sign(&[message]) {
+        match Signer::sign(self, &[message]) {
             Ok(signature) => Ok(signature.to_vec()),
             Err(SignError) => Err(TlsFault::SignerFailed.into()),
         }

@@ -12,24 +12,36 @@
 //! The cryptography is that of aws-lc. In WebAssembly it is that of the RustCrypto crates which the
 //! core links, and a session can only dial.
 //!
+//! The feature `embedded` adds the module of that name, which connects firmware. On a target
+//! without an operating system, that module takes the place of [`Tls`] and [`Session`].
+//!
 //! A handshake exchanges 3,108 bytes. To measure its time, run
 //! `cargo bench --bench paths -- tls_handshake` in the repository.
 
-#[cfg(any(test, target_family = "wasm"))]
+#![cfg_attr(target_os = "none", no_std)]
+
 extern crate alloc;
 
+mod client;
+#[cfg(not(target_os = "none"))]
 mod config;
+#[cfg(not(target_os = "none"))]
 mod deprecated;
+#[cfg(any(test, feature = "embedded"))]
+pub mod embedded;
 mod fault;
 mod key;
-#[cfg(any(test, target_family = "wasm"))]
+#[cfg(any(test, feature = "embedded", target_family = "wasm"))]
 mod portable;
+#[cfg(not(target_os = "none"))]
 mod session;
 mod verifier;
 
-pub use config::{ConfigFault, Tls};
-pub use fault::{TlsFault, TlsFaults};
+#[cfg(not(target_os = "none"))]
+pub use config::Tls;
+pub use fault::{ConfigFault, TlsFault, TlsFaults};
 pub use key::NodeKey;
+#[cfg(not(target_os = "none"))]
 pub use session::{Session, Taken};
 
 /// The application protocol both sides must agree on (WIRE.md section 8): tidings, wire version 1.

@@ -19,7 +19,7 @@ use rustls::pki_types::PrivateKeyDer;
 use rustls::sign::SigningKey;
 use rustls::{CipherSuite, Error, SupportedCipherSuite, Tls13CipherSuite};
 
-static SUITE: Tls13CipherSuite = Tls13CipherSuite {
+pub(crate) static SUITE: Tls13CipherSuite = Tls13CipherSuite {
     common: CipherSuiteCommon {
         suite: CipherSuite::TLS13_CHACHA20_POLY1305_SHA256,
         hash_provider: &hash::Sha256,

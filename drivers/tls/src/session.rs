@@ -7,7 +7,7 @@ use rustls::Connection;
 use tidings::NodeId;
 use tidings::link::{Binding, EXPORTER_LABEL, exporter_context};
 
-use crate::{ALPN, TlsFault, key};
+use crate::{TlsFault, verifier};
 
 /// The most slices encrypted in one call.
 const SLICES: usize = 128;
@@ -99,13 +99,7 @@ impl Session {
     }
 
     fn establish(&self) -> Result<Binding, TlsFault> {
-        if self.connection.alpn_protocol() != Some(ALPN) {
-            return Err(TlsFault::WrongAlpn);
-        }
-        let peer = match self.connection.peer_certificates() {
-            Some([shown]) => key::decode(shown)?.node_id(),
-            _ => return Err(TlsFault::NoRawKey),
-        };
+        let peer = verifier::peer(&self.connection)?;
         let context = match &self.connection {
             Connection::Client(_) => exporter_context(&self.id, &peer),
             Connection::Server(_) => exporter_context(&peer, &self.id),

@@ -1,12 +1,28 @@
 //! Checks that the peer's key is well formed, matches the pin and signed the handshake.
 
+use alloc::vec;
+use alloc::vec::Vec;
+
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{DigitallySignedStruct, DistinguishedName, Error, PeerIncompatible, SignatureScheme};
+use rustls::{
+    CommonState, DigitallySignedStruct, DistinguishedName, Error, PeerIncompatible, SignatureScheme,
+};
 use tidings::NodeId;
 
-use crate::{TlsFault, key};
+use crate::{ALPN, TlsFault, key};
+
+/// The peer of a finished handshake, provided that it has agreed on the protocol.
+pub(crate) fn peer(connection: &CommonState) -> Result<NodeId, TlsFault> {
+    if connection.alpn_protocol() != Some(ALPN) {
+        return Err(TlsFault::WrongAlpn);
+    }
+    match connection.peer_certificates() {
+        Some([shown]) => Ok(key::decode(shown)?.node_id()),
+        _ => Err(TlsFault::NoRawKey),
+    }
+}
 
 /// Verifies the peer's raw public key, as client or server.
 #[derive(Clone, Debug)]

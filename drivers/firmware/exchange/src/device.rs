@@ -13,22 +13,23 @@ use crate::Result;
 use crate::bridge::Bridge;
 use crate::process::Process;
 
-const STACK_BUDGET: usize = 16 * 1024;
-const SOURCES: usize = 4;
+/// The number of publishers that the firmware lists.
+const LISTED: usize = 4;
 
 pub(crate) struct Device {
     qemu: Process,
     bridge: Bridge,
     files: TempDir,
+    sources: usize,
 }
 
 impl Device {
-    /// Provisions and starts the device, and waits for its subscription.
+    /// Provisions and starts the device. It expects `station` at `port`.
     pub(crate) fn start(
         image: &str,
         station: NodeId,
         port: &str,
-        sources: [NodeId; SOURCES],
+        sources: &[NodeId],
         keys: &SharedKeys,
     ) -> Result<Self> {
         let files = TempDir::new()?;
@@ -37,31 +38,46 @@ impl Device {
         store("epoch", &[0; 8])?;
         store("station", station.as_bytes())?;
         store("group", &current_keys(keys)?)?;
-        for (index, id) in sources.iter().enumerate() {
+        for (index, id) in sources.iter().cycle().take(LISTED).enumerate() {
             store(&format!("source-{index}"), id.as_bytes())?;
         }
 
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let serial = format!("tcp:{},nodelay=on", listener.local_addr()?);
         let bridge = Bridge::start(listener, format!("127.0.0.1:{port}"));
-        let mut qemu = Process::start(
+        let qemu = Process::start(
             Command::new("qemu-system-arm")
                 .args(["-machine", "mps2-an386", "-nodefaults", "-display", "none"])
                 .args(["-semihosting", "-serial", &serial, "-kernel"])
                 .arg(fs::canonicalize(image)?)
                 .current_dir(&files),
         )?;
-        qemu.wait_for(1, "subscribed")?;
         Ok(Self {
             qemu,
             bridge,
             files,
+            sources: sources.len(),
         })
+    }
+
+    pub(crate) fn wait_until_subscribed(&mut self) -> Result {
+        self.qemu.wait_for(1, "subscribed").map(drop)
+    }
+
+    /// Expects the device to refuse its station twice, and never to subscribe.
+    pub(crate) fn expect_wrong_station(mut self) -> Result {
+        self.qemu.wait_for(2, "tls wrong_station")?;
+        self.qemu.stop();
+        if self.qemu.after("subscribed").count() > 0 {
+            return Err("the firmware subscribed at a wrong station".into());
+        }
+        println!("firmware: refused a wrong station, and dialled again");
+        Ok(())
     }
 
     /// Waits until the device has `count` facts from each source, and has published as many.
     pub(crate) fn wait_for(&mut self, count: usize) -> Result {
-        self.qemu.wait_for(SOURCES * count, "fact ")?;
+        self.qemu.wait_for(self.sources * count, "fact ")?;
         self.qemu.wait_for(count, "settled routed").map(drop)
     }
 
@@ -78,18 +94,19 @@ impl Device {
     }
 
     /// Stops the device, checks its stack and epoch, and returns its ledger entries.
-    pub(crate) fn finish(mut self) -> Result<Vec<String>> {
+    pub(crate) fn finish(mut self, stack_budget: usize) -> Result<Vec<String>> {
         self.qemu.stop();
-        let depths = self
-            .qemu
-            .after("stack ")
-            .filter_map(|bytes| bytes.parse().ok());
-        let stack: usize = depths
-            .max()
-            .ok_or("the firmware did not report its stack")?;
-        println!("stack: {stack} of {STACK_BUDGET} bytes");
-        if stack > STACK_BUDGET {
+        let peak = |prefix| {
+            let sizes = self.qemu.after(prefix);
+            sizes.filter_map(|bytes| bytes.parse::<usize>().ok()).max()
+        };
+        let stack = peak("stack ").ok_or("the firmware did not report its stack")?;
+        println!("stack: {stack} of {stack_budget} bytes");
+        if stack > stack_budget {
             return Err("the firmware uses too much stack".into());
+        }
+        if let Some(heap) = peak("heap ") {
+            println!("heap: {heap} bytes");
         }
         if fs::read(self.files.path().join("epoch"))? == [0; 8] {
             return Err("the firmware did not store its epoch".into());
@@ -102,6 +119,7 @@ impl Device {
             .qemu
             .after("fact ")
             .chain(losses)
+            .chain(self.qemu.after("tls "))
             .chain(self.qemu.after("panic "));
         Ok(entries.map(str::to_owned).collect())
     }

@@ -2,6 +2,8 @@
 //!
 //! A fifth node sends sealed facts to the firmware. The firmware's line is cut for the second of
 //! three rounds. `drivers/firmware/run` starts this program.
+//!
+//! With `--tls` in place of the C example, which has no TLS, the station listens on `tls://`.
 
 mod bridge;
 mod device;
@@ -21,9 +23,26 @@ use tidings_tokio::{SharedKeys, StaticResolver, generate_key};
 type Result<T = ()> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// The facts of each publisher in one round, and in all rounds.
-const ROUND: usize = 5;
-const FACTS: usize = 3 * ROUND;
+
+/// What differs between the two images.
+struct Plan {
+    scheme: &'static str,
+    /// The facts of each publisher in one round.
+    round: usize,
+    stack_budget: usize,
+}
+
+const PLAIN: Plan = Plan {
+    scheme: "tcp",
+    round: 5,
+    stack_budget: 16 * 1024,
+};
+const TLS: Plan = Plan {
+    scheme: "tls",
+    // The replay of a round fills a record of 16 KiB, which needs the most heap.
+    round: 25,
+    stack_budget: 48 * 1024,
+};
 
 const REALM: &str = "plant";
 const FILTER: &str = "plant/open/*";
@@ -36,16 +55,19 @@ const SEALED: &str = "plant/sealed/orders";
 
 fn main() -> Result {
     let [_, tidings, c_example, image] = &Vec::from_iter(std::env::args())[..] else {
-        return Err("usage: tidings-exchange TIDINGS C_EXAMPLE FIRMWARE_IMAGE".into());
+        return Err("usage: tidings-exchange TIDINGS (C_EXAMPLE | --tls) FIRMWARE_IMAGE".into());
     };
+    let is_tls = c_example == "--tls";
+    let plan = if is_tls { TLS } else { PLAIN };
+    let facts = 3 * plan.round;
     let runtime = tokio::runtime::Runtime::new()?;
     let _context = runtime.enter();
 
-    let listen = ["station", "--listen", "tcp://127.0.0.1:0"];
-    let mut station = Process::start(Command::new(tidings).args(listen))?;
+    let listen = format!("{}://127.0.0.1:0", plan.scheme);
+    let mut station = Process::start(Command::new(tidings).args(["station", "--listen", &listen]))?;
     let station_id = NodeId::from_hex(&station.wait_for(1, "station ")?)?;
-    let port = station.wait_for(1, "listening on tcp://127.0.0.1:")?;
-    let address = format!("tcp://127.0.0.1:{port}");
+    let port = &station.wait_for(1, &format!("listening on {}://127.0.0.1:", plan.scheme))?;
+    let address = format!("{}://{station_id}@127.0.0.1:{port}", plan.scheme);
 
     let realm = RealmId::of_name(REALM);
     let keys = SharedKeys::new(
@@ -65,16 +87,24 @@ fn main() -> Result {
     let mut at_tokio = runtime.block_on(tokio.subscribe_to(FILTER, Sources::Open))?;
     let mio = tidings_mio::Node::connect(&address)?;
     let mut at_mio = mio.subscribe_to(FILTER, Sources::Open)?;
-    let mut c =
-        Process::start(Command::new(c_example).args(["127.0.0.1", &port, REALM, FILTER, C]))?;
-    let c_id = NodeId::from_hex(&c.wait_for(1, "subscribed as ")?)?;
-    let sources = [tokio.id(), mio.id(), c_id, sealer.id()];
-    let mut device = Device::start(image, station_id, &port, sources, &keys)?;
+    let (mut sources, mut topics) = (vec![tokio.id(), mio.id(), sealer.id()], vec![TOKIO, MIO]);
+    let mut c = None;
+    if is_tls {
+        let another = generate_key()?.node_id();
+        Device::start(image, another, port, &sources, &keys)?.expect_wrong_station()?;
+    } else {
+        let arguments = ["127.0.0.1", port, REALM, FILTER, C];
+        let c = c.insert(Process::start(Command::new(c_example).args(arguments))?);
+        sources.push(NodeId::from_hex(&c.wait_for(1, "subscribed as ")?)?);
+        topics.push(C);
+    }
+    let mut device = Device::start(image, station_id, port, &sources, &keys)?;
+    device.wait_until_subscribed()?;
 
     let mut publish_round = |round: usize| -> Result {
-        for seq in round * ROUND + 1..=(round + 1) * ROUND {
+        for seq in round * plan.round + 1..=(round + 1) * plan.round {
             let text = format!("fact {seq}");
-            c.write_line(&text)?;
+            c.iter_mut().try_for_each(|c| c.write_line(&text))?;
             mio.send(MIO, &text)?;
             runtime.block_on(tokio.send(TOKIO, &text))?;
             runtime
@@ -84,37 +114,40 @@ fn main() -> Result {
         Ok(())
     };
     publish_round(0)?;
-    device.wait_for(ROUND)?;
+    device.wait_for(plan.round)?;
     device.with_line_cut(|| publish_round(1))?;
-    device.wait_for(2 * ROUND)?;
+    device.wait_for(2 * plan.round)?;
     publish_round(2)?;
-    device.wait_for(FACTS)?;
+    device.wait_for(facts)?;
 
-    let topics = [TOKIO, MIO, C, FIRMWARE];
-    let total = topics.len() * FACTS;
+    let at_device = [&topics[..], &[SEALED]].concat();
+    topics.push(FIRMWARE);
+    let total = topics.len() * facts;
     let next = |wait| {
         runtime
             .block_on(tokio::time::timeout(wait, at_tokio.next()))
             .ok()?
     };
-    ledger::check("tokio", &ledger::read(total, next), &topics, FACTS)?;
+    ledger::check("tokio", &ledger::read(total, next), &topics, facts)?;
     ledger::check(
         "mio",
         &ledger::read(total, |wait| at_mio.next(wait)),
         &topics,
-        FACTS,
+        facts,
     )?;
 
-    c.wait_for(total, "{")?;
-    c.finish()?;
-    let items = c.lines.iter().filter(|line| line.starts_with('{'));
-    let entries = items.map(|line| ledger::from_json(line).unwrap_or_else(|| line.clone()));
-    ledger::check("C", &Vec::from_iter(entries), &topics, FACTS)?;
+    if let Some(mut c) = c {
+        c.wait_for(total, "{")?;
+        c.finish()?;
+        let items = c.lines.iter().filter(|line| line.starts_with('{'));
+        let entries = items.map(|line| ledger::from_json(line).unwrap_or_else(|| line.clone()));
+        ledger::check("C", &Vec::from_iter(entries), &topics, facts)?;
+    }
 
     ledger::check(
         "firmware",
-        &device.finish()?,
-        &[TOKIO, MIO, C, SEALED],
-        FACTS,
+        &device.finish(plan.stack_budget)?,
+        &at_device,
+        facts,
     )
 }

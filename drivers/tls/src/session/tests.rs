@@ -17,7 +17,7 @@ use tidings::{LinkError, Now, WallMs};
 
 use super::*;
 use crate::verifier::Verifier;
-use crate::{NodeKey, Tls};
+use crate::{ALPN, NodeKey, Tls, key};
 
 pub(crate) fn secret(part: u8) -> SecretKey {
     SecretKey::from_seed([part; 32])
