@@ -71,6 +71,7 @@ export interface Notice {
   readonly greater?: boolean;
   readonly waitedMs?: number;
   readonly station?: string;
+  readonly peer?: string;
   readonly sealKeyId?: string;
   readonly table?: string;
   readonly fill?: number;
