@@ -158,6 +158,17 @@ def expiry(f: Family) -> None:
         s.paced("subscribed 0:2", *wanted, *END, by="bob", history="now", resume=(0, 1), **fields)
         s.save(name)
 
+    s = stored(f, "a")
+    s.subscribe("subscribed 0:1")
+    s.unsubscribe()
+    restart(s)
+    s.publish(ROUTED)
+    s.now = 1_000_000
+    restart(s)
+    resumed = {"history": "now", "resume": (0, 1), "since": NOW + 901_001}
+    s.paced("subscribed 0:2", "skipped expired", "checkpoint 1:2", *END, by="bob", **resumed)
+    s.save("history_reports_an_expired_publication_of_a_later_run")
+
     s = expired()
     s.paced("subscribed 0:2", "skipped expired", "caught_up", resume=(0, 1))
     s.save("an_expired_publication_is_skipped_without_history")

@@ -44,6 +44,8 @@ class Subscription:
     last_values: list[Entry] = field(default_factory=list)
     # The dropped offsets that the outcome `expired` has reported.
     reported: set[int] = field(default_factory=set)
+    # The run of the position from which the outcome `resumed` has continued.
+    resumed_in: int | None = None
     replay_end: int | None = None
     is_caught_up: bool = False
 
@@ -208,7 +210,7 @@ class PacedStation:
         lost = max((e.offset for e in self.unsent(sub, 0) if e.offset in self.dropped), default=0)
         is_in_log = self.is_in_log(link, run, asked)
         if is_in_log and run is not None and asked >= lost:
-            sub.run, sub.offset = run, asked
+            sub.run, sub.offset, sub.resumed_in = run, asked, run
             replay = [entry.offset for entry in self.unsent(sub)]
             end = max(replay, default=asked) if self.is_kept else len(self.log)
             return {"outcome": "resumed", "count": len(replay)}, self.position(run, end)
@@ -245,6 +247,8 @@ class PacedStation:
                     return
                 self.change_run(link, sub, entry.offset, entry.offset - 1)
                 self.send_event(link, sub, entry, entry.offset)
+            elif sub.resumed_in not in (None, entry.run):
+                link.send("skipped", id=sub.request["id"], count=1, reason="expired")
             sub.offset = entry.offset
         if sub.last_values:
             return

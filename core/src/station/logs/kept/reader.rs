@@ -73,8 +73,8 @@ pub(super) struct Reader {
     joined: u64,
     /// Present if the subscriber is told of outstanding peers.
     pub(super) watch: Option<Watch>,
-    /// Whether the subscription continues from a position in this log.
-    is_resumed: bool,
+    /// The run of the position in this log from which the subscription continues.
+    resumed_in: Option<RunId>,
 }
 
 impl Reader {
@@ -102,7 +102,7 @@ impl Reader {
             },
             joined: 0,
             watch: None,
-            is_resumed: beginning.counted.is_some(),
+            resumed_in: beginning.counted.map(|_| beginning.position.run),
         }
     }
 
@@ -316,8 +316,8 @@ impl Reader {
                 match self.floor_above(to, &publication, out.now.wall) {
                     None => self.write_publication(to, entry, &publication, log, out),
                     Some(floor) => {
-                        let stored = log.times.wall_of(entry.stored_at);
-                        if self.is_misdated(&publication, (stored, floor), log, out.now.wall) {
+                        if self.is_misdated(entry, &publication, floor, log, out.now.wall) {
+                            let stored = log.times.wall_of(entry.stored_at);
                             self.losses
                                 .add(to, OpenLoss::one(stored, SkipReason::Expired), out);
                         }
@@ -389,17 +389,22 @@ impl Reader {
     /// publication was valid when it was stored, so it then has the date of a clock that was behind.
     fn is_misdated(
         &self,
+        entry: &Entry,
         publication: &StoredPublication<'_>,
-        (stored, floor): (WallMs, WallMs),
+        floor: WallMs,
         log: View<'_>,
         now: WallMs,
     ) -> bool {
+        let stored = log.times.wall_of(entry.stored_at);
         // Only another station can raise a floor above the entries that follow a position.
         let is_only_source = self.is_peer() || log.horizon.is_none();
-        // A station that starts under such a clock takes its log's last time, which is too early.
+        // After a start under such a clock, the stored times are too early as well.
+        let follows_start = |run| is_only_source && log.run_ids.of(entry.number) != run;
         let is_estimate = stored <= now && Freshness::at(stored).is_expired(publication.expires_at);
-        let is_later =
-            (floor..=now).contains(&stored) || self.is_resumed && (is_only_source || is_estimate);
+        let is_later = (floor..=now).contains(&stored)
+            || self
+                .resumed_in
+                .is_some_and(|run| is_estimate || follows_start(run));
         publication.via == Via::Direct && is_later
     }
 
