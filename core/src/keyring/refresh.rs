@@ -61,7 +61,8 @@ impl Refresh {
     /// Schedules the request for the period after the newest one, given as its start and end.
     pub(super) fn schedule(&mut self, now: Now, newest: Option<(WallMs, WallMs)>) {
         self.not_before = now.mono.saturating_add(shortest_wait(self.rotation_ms));
-        let draw = self.rng.next_u64();
+        // The last tenth of the window is left for the answer.
+        let draw = self.rng.next_u64() / 10 * 9;
         let at = newest.map(|(issued_at, publish_until)| {
             let at = repull_between(issued_at, publish_until, draw);
             u64::try_from(at.since(now.wall)).unwrap_or(0)
