@@ -242,6 +242,7 @@ class Keyring:
         newest = self.newest()
         draw = self.draws.next()
         at = repull(newest["issued_at"], newest["publish_until"], draw)
+        at = min(at, newest["publish_until"] - min(2000, self.rotation // 30))
         self.next = max(self.mono + max(at - self.wall, 0), self.not_before)
         return "given"
 

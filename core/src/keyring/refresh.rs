@@ -8,6 +8,9 @@ use crate::time::{Duration, Instant, Now, WallMs, soonest};
 /// The assumed length of a key period until the first answer arrives.
 pub(super) const DEFAULT_ROTATION_MS: u64 = 900_000;
 
+/// A scheduled request leaves its answer this much of the period, or a thirtieth of a short one.
+const ANSWER_MS: u64 = 2000;
+
 pub(super) struct Refresh {
     rng: Rng,
     rotation_ms: u64,
@@ -61,10 +64,10 @@ impl Refresh {
     /// Schedules the request for the period after the newest one, given as its start and end.
     pub(super) fn schedule(&mut self, now: Now, newest: Option<(WallMs, WallMs)>) {
         self.not_before = now.mono.saturating_add(shortest_wait(self.rotation_ms));
-        // The last tenth of the window is left for the answer.
-        let draw = self.rng.next_u64() / 10 * 9;
+        let (draw, margin) = (self.rng.next_u64(), ANSWER_MS.min(self.rotation_ms / 30));
         let at = newest.map(|(issued_at, publish_until)| {
-            let at = repull_between(issued_at, publish_until, draw);
+            let latest = publish_until.saturating_sub(margin);
+            let at = repull_between(issued_at, publish_until, draw).min(latest);
             u64::try_from(at.since(now.wall)).unwrap_or(0)
         });
         let at = now.mono.saturating_add_millis(at.unwrap_or(0));

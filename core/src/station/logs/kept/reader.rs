@@ -386,7 +386,7 @@ impl Reader {
     }
 
     /// Whether the subscriber lacks a publication that had expired at its floor. A node's
-    /// publication was valid when it was stored, so it then has the date of a clock that was behind.
+    /// publication was valid when it was stored, so a clock that was behind has then dated it.
     fn is_misdated(
         &self,
         entry: &Entry,
