@@ -1,7 +1,7 @@
 //! Checks that a failed request and a wrong clock cost no entry.
 //!
 //! A reader may miss a publication for three causes only, and must be told of it: the entry is
-//! damaged, its date lies in the reader's future, or it is dated long before the reader's
+//! damaged, it is out of date by the reader's clock, or it is dated long before the reader's
 //! interruption. `docs/history.md` states all three.
 
 use alloc::collections::BTreeSet;
@@ -165,20 +165,20 @@ impl<'a> Reader<'a> {
         let missing = self.owed().filter(move |(number, made)| {
             !(delivered.contains(number)
                 || has_gap && is_damaged(self.history, made)
-                || has_drop && self.may_be_early(made)
-                || (has_expiry || has_drop) && self.may_be_misdated(made))
+                || has_drop && self.may_be_out_of_date(made)
+                || has_expiry && self.may_be_misdated(made))
         });
         missing.map(|(number, _)| number)
     }
 
-    /// Whether the reader has run under a clock that was far behind the one that dated `made`.
-    fn may_be_early(&self, made: &Publication) -> bool {
+    /// Whether the reader could get `made` under a clock that was far from the one that dated it.
+    fn may_be_out_of_date(&self, made: &Publication) -> bool {
         let from = self.started.max(made.at);
         let later = offsets(self.history).filter(|(at, _)| *at >= from);
         let mut own = later.map(|(_, ahead)| ahead);
         let dated = offset_before(self.history, made.at);
-        let is_behind = |own: i64| dated - own > SKEW_MS as i64;
-        is_behind(offset_before(self.history, from)) || own.any(is_behind)
+        let differs = |own: i64| dated.abs_diff(own) > SKEW_MS;
+        differs(offset_before(self.history, from)) || own.any(differs)
     }
 
     /// Whether the reader was interrupted after it had run under a clock that was far ahead of the
@@ -197,7 +197,7 @@ impl<'a> Reader<'a> {
         // A station cannot know the topic of a damaged entry.
         let mut all = self.history.publications.iter();
         let has_damage = all.any(|made| is_damaged(self.history, made));
-        let has_early = self.owed().any(|(_, made)| self.may_be_early(made));
+        let has_untimely = self.owed().any(|(_, made)| self.may_be_out_of_date(made));
         let has_misdated = self.owed().any(|(_, made)| self.may_be_misdated(made));
         match notice {
             Notice::CaughtUp | Notice::Interrupted { .. } | Notice::Resumed { .. } => true,
@@ -208,9 +208,9 @@ impl<'a> Reader<'a> {
                 let node = self.stream.plan.node;
                 own.all(|(at, _)| may_lack_a_peer(self.scenario, self.history, node, *at))
             }
-            Notice::Skipped { .. } => has_damage || has_early || has_misdated,
+            Notice::Skipped { .. } => has_damage || has_untimely || has_misdated,
             _ if is_expiry_gap(notice) => has_misdated,
-            _ if is_date_drop(notice) => has_early || has_misdated,
+            _ if is_date_drop(notice) => has_untimely,
             _ => has_damage && is_damage_gap(notice),
         }
     }
