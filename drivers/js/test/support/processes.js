@@ -82,13 +82,23 @@ export async function eventually(check) {
   throw new Error(`still false: ${check}`);
 }
 
-/** A port below the range from which the kernel picks, so that it stays free across a restart. */
+/** Returns a listening server, or `undefined` if the address is taken. */
+async function tryListen(...address) {
+  const server = createServer().listen(...address);
+  return (await once(server, "listening").catch(() => false)) ? server : undefined;
+}
+
+/**
+ * A port below the range from which the kernel picks, so that it stays free across a restart. An
+ * abstract socket reserves its number among all tests, until this process ends.
+ */
 export async function freePort() {
   for (;;) {
     const port = 20_000 + Math.floor(Math.random() * 12_000);
-    const server = createServer().listen(port, "127.0.0.1");
-    if (await once(server, "listening").catch(() => false)) {
-      await once(server.close(), "close");
+    const isReserved = (await tryListen(`\0tidings-test-port-${port}`))?.unref();
+    const probe = isReserved && (await tryListen(port, "127.0.0.1"));
+    if (probe) {
+      await once(probe.close(), "close");
       return port;
     }
   }
