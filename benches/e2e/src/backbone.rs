@@ -36,8 +36,7 @@ pub(crate) struct Args {
     write: Option<PathBuf>,
 }
 
-pub(crate) fn run(args: &Args, tidings: PathBuf) -> Result<()> {
-    let programs = Programs::new(Some(tidings), None)?;
+pub(crate) fn run(args: &Args, programs: &Programs) -> Result<()> {
     let fast = Load {
         count: args.count,
         ..LoadName::Small.load()
@@ -51,7 +50,7 @@ pub(crate) fn run(args: &Args, tidings: PathBuf) -> Result<()> {
         let mut samples = Vec::new();
         for round in 1..=args.rounds {
             eprintln!("{title}, round {round} of {}", args.rounds);
-            samples.push(measure(&programs, load)?);
+            samples.push(measure(programs, load)?);
         }
         let [busy, idle] =
             [0, 1].map(|index| report::spread(samples.iter().map(|cpu| cpu[index]))[1]);

@@ -23,8 +23,7 @@ pub(crate) struct Args {
     write: Option<PathBuf>,
 }
 
-pub(crate) fn run(args: &Args, tidings: PathBuf) -> Result<()> {
-    let programs = Programs::new(Some(tidings), None)?;
+pub(crate) fn run(args: &Args, programs: &Programs) -> Result<()> {
     let [own, peer] = SYSTEMS.map(System::title);
     let mut table = format!("| Load | {own} | {peer} |\n|---|--:|--:|\n");
     let mut missed = None;
@@ -34,7 +33,7 @@ pub(crate) fn run(args: &Args, tidings: PathBuf) -> Result<()> {
             count,
             ..name.load()
         };
-        let [own, peer] = SYSTEMS.map(|system| bytes_per_message(system, load, &programs));
+        let [own, peer] = SYSTEMS.map(|system| bytes_per_message(system, load, programs));
         let (own, peer) = (own?, peer?);
         table += &format!("| {} | {own:.0} | {peer:.0} |\n", name.title());
         missed = missed.or_else(|| target.filter(|target| own > *target));

@@ -13,9 +13,8 @@ pub(crate) enum System {
     Tidings,
     Tls,
     Sealed,
-    Calls,
+    Subscribe,
     Mio,
-    Pause,
     MioPause,
     Pipes,
     Kept,
@@ -34,8 +33,7 @@ impl System {
             Self::Tls => "tidings, TLS",
             Self::Sealed => "tidings, sealed",
             Self::Mio => "tidings, mio nodes",
-            Self::Calls => "tidings, submit and read",
-            Self::Pause => "tidings, reader with Pause",
+            Self::Subscribe => "tidings, try_publish and subscribe",
             Self::MioPause => "tidings, mio reader with Pause",
             Self::Pipes => "tidings pub and sub",
             Self::Kept => "tidings, kept realm",
@@ -55,7 +53,7 @@ impl System {
     /// What the subscriber's full queue does.
     pub(crate) fn on_full(self) -> OnFull {
         match self {
-            Self::Pause | Self::MioPause => OnFull::Pause,
+            Self::MioPause => OnFull::Pause,
             _ => OnFull::default(),
         }
     }
@@ -79,6 +77,8 @@ pub(crate) struct Load {
     pub(crate) publishers: usize,
     /// Processes that each receive every message.
     pub(crate) subscribers: usize,
+    /// The stations through which each message travels side by side.
+    pub(crate) stations: usize,
     /// The topics on which a publisher takes turns.
     pub(crate) topics: usize,
     /// The most unacknowledged messages per publisher.
@@ -106,6 +106,7 @@ pub(crate) enum LoadName {
     Crowd,
     Topics,
     Large,
+    Twice,
     Kept,
     Awaited,
     Latency,
@@ -114,14 +115,15 @@ pub(crate) enum LoadName {
 }
 
 impl LoadName {
-    /// The loads that the peers carry too.
-    pub(crate) const COMPARED: [Self; 10] = [
+    /// The loads of a run without arguments.
+    pub(crate) const STANDARD: [Self; 11] = [
         Self::Small,
         Self::Tiny,
         Self::Fanout,
         Self::Crowd,
         Self::Topics,
         Self::Large,
+        Self::Twice,
         Self::Kept,
         Self::Awaited,
         Self::Latency,
@@ -136,6 +138,7 @@ impl LoadName {
             Self::Crowd => "256 B, eighty subscribers",
             Self::Topics => "256 B, 1,000 topics",
             Self::Large => "4 KiB, one subscriber",
+            Self::Twice => "256 B, through two stations",
             Self::Kept => "256 B, kept on disk",
             Self::Awaited => "Awaiting each publication",
             Self::Latency => "1,000 messages per second",
@@ -150,6 +153,7 @@ impl LoadName {
             size: 256,
             publishers: 1,
             subscribers: 1,
+            stations: 1,
             topics: 1,
             window: WINDOW,
             rate: None,
@@ -161,6 +165,7 @@ impl LoadName {
             Self::Crowd => (load.count, load.subscribers) = (20_000, 80),
             Self::Topics => load.topics = 1000,
             Self::Large => (load.count, load.size) = (40_000, 4096),
+            Self::Twice => load.stations = 2,
             Self::Awaited => (load.count, load.window) = (4000, 1),
             Self::Latency => (load.count, load.rate) = (2000, Some(1000)),
             Self::Many => (load.count, load.publishers, load.rate) = (6000, 1000, Some(2000)),
@@ -173,14 +178,14 @@ impl LoadName {
         use System::*;
         match self {
             Self::Small => &[
-                Tidings, Calls, Tls, Sealed, Mio, Pause, MioPause, Pipes, Backbone, Jetstream,
+                Tidings, Subscribe, Tls, Sealed, Mio, MioPause, Pipes, Backbone, Jetstream,
                 Nats, Mosquitto,
             ],
             Self::Fanout | Self::Large | Self::Latency => &[Tidings, Jetstream, Nats, Mosquitto],
             Self::Tiny | Self::Crowd | Self::Topics | Self::Awaited => &[Tidings, Jetstream],
             Self::Kept => &[Kept, JetstreamFile],
             Self::Many => &[Tidings, Baseline, Jetstream, Nats, Mosquitto],
-            Self::Soak => &[Tidings],
+            Self::Twice | Self::Soak => &[Tidings],
         }
     }
 

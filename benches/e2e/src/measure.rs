@@ -40,7 +40,9 @@ impl Sample {
 /// Fails unless every subscriber receives every message.
 pub(crate) fn run(system: System, load: Load, programs: &Programs) -> Result<Sample> {
     let mut servers = Servers::new()?;
-    let started = servers.start(system, programs);
+    let started = servers
+        .start(system, programs)
+        .and_then(|()| (1..load.stations).try_for_each(|_| servers.add_station(system, programs)));
     let sample = started.and_then(|()| carry(system, load, programs, &servers));
     sample.map_err(|error| format!("{error}. the server's log follows\n{}", servers.log()).into())
 }

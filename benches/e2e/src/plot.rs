@@ -21,7 +21,7 @@ const PEER: RGBColor = RGBColor(160, 160, 160);
 pub(crate) fn draw(file: &Path, tables: &[Table]) -> Result<()> {
     let height = |table: &Table| LINE * (table.rows.len() as i32 + 2);
     let find = |name| tables.iter().find(|table| table.name == name);
-    let Some(tables) = LoadName::COMPARED
+    let Some(tables) = LoadName::STANDARD
         .into_iter()
         .map(find)
         .collect::<Option<Vec<_>>>()

@@ -2,7 +2,7 @@
 
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 use std::{env, thread};
@@ -21,28 +21,11 @@ pub(crate) struct Programs {
 }
 
 impl Programs {
-    pub(crate) fn new(tidings: Option<PathBuf>, baseline: Option<PathBuf>) -> Result<Self> {
-        let tidings = tidings.map_or_else(build_command, Ok)?;
+    pub(crate) fn new(tidings: &Path, baseline: Option<PathBuf>) -> Self {
         // Some runs change the working directory. A bare name is looked up in the path.
-        let tidings = fs::canonicalize(&tidings).unwrap_or(tidings);
-        Ok(Self { tidings, baseline })
+        let tidings = fs::canonicalize(tidings).unwrap_or_else(|_| tidings.to_owned());
+        Self { tidings, baseline }
     }
-}
-
-/// Returns the command beside this program. Under `cargo run`, builds it first.
-fn build_command() -> Result<PathBuf> {
-    let command = env::current_exe()?.with_file_name("tidings");
-    if let Some(cargo) = env::var_os("CARGO") {
-        let folder = command.parent().and_then(|folder| folder.file_name());
-        let profile = folder.filter(|name| *name != "debug");
-        let mut build = Command::new(cargo);
-        build.args(["build", "-p", "tidings-cli", "--profile"]);
-        build.arg(profile.ok_or("this build is not optimised. add --release")?);
-        if !build.status()?.success() {
-            return Err("cannot build the tidings command. name one with --tidings".into());
-        }
-    }
-    Ok(command)
 }
 
 /// Fails if the system needs a server that is missing.
@@ -73,7 +56,7 @@ pub(crate) fn broker(system: System) -> Result<Option<PathBuf>> {
 
 /// The servers of one run.
 pub(crate) struct Servers {
-    /// Where clients connect.
+    /// Where clients connect. A space separates the addresses of several stations.
     pub(crate) address: String,
     processes: Vec<Process>,
     folder: TempDir,
@@ -96,6 +79,13 @@ impl Servers {
         if system.has_station() {
             self.address = self.start_station(system, programs)?;
         }
+        Ok(())
+    }
+
+    /// Starts one more station, which is no peer of the others.
+    pub(crate) fn add_station(&mut self, system: System, programs: &Programs) -> Result<()> {
+        let address = self.start_station(system, programs)?;
+        self.address = format!("{} {address}", self.address);
         Ok(())
     }
 

@@ -23,9 +23,11 @@ pub(crate) fn run(job: Job) -> Result<()> {
             System::Mosquitto => work::<mqtt::Sender, mqtt::Receiver>(&job).await,
             System::Mio => work::<mio::Sender, tidings_mio::Subscription>(&job).await,
             System::MioPause => work::<node::Sender, tidings_mio::Subscription>(&job).await,
-            System::Calls => work::<calls::Sender, calls::Receiver>(&job).await,
+            System::Subscribe | System::Sealed => {
+                work::<node::Sender, tidings_tokio::Subscription>(&job).await
+            }
             System::Pipes => work::<pipes::Sender, pipes::Receiver>(&job).await,
-            _ => work::<node::Sender, tidings_tokio::Subscription>(&job).await,
+            _ => work::<calls::Sender, calls::Receiver>(&job).await,
         }
     }))?
 }

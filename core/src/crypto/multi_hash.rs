@@ -35,8 +35,10 @@ fn hash_group<'a>(first: &[u8], following: impl Iterator<Item = &'a [u8]>) -> Op
     let mut similar = following.take_while(is_similar);
     let (second, third, fourth) = (similar.next()?, similar.next()?, similar.next());
     let inputs = [first, second, third, fourth.unwrap_or_default()];
-    // With AVX-512, the same code needs one instruction per rotation instead of three.
-    let digests = match level.as_avx512() {
+    // With AVX-512, the same code needs one instruction per rotation instead of three. The
+    // benchmark turns that off, because many processors lack it.
+    let is_allowed = option_env!("TIDINGS_HASH_AVX2_ONLY").is_none();
+    let digests = match level.as_avx512().filter(|_| is_allowed) {
         Some(avx512) => simd::digests(avx512, inputs),
         None => simd::digests(avx2, inputs),
     };

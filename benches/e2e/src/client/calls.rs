@@ -1,32 +1,39 @@
-//! tidings nodes on tokio that use `open`, `submit` and `read`, with a commit for every fact.
+//! tidings nodes on tokio that use the calls of the guide, with a commit for every fact.
 
 use std::collections::VecDeque;
 
 use tempfile::TempDir;
 use tidings::Sources;
+use tidings_tokio::files::NodeConfig;
 use tidings_tokio::{Node, Reader};
 
 use super::{Publisher, Subscriber, TOPIC, filter, topics};
 use crate::Result;
 use crate::job::Job;
 use crate::message::Ledger;
+use crate::process::STARTUP;
 
 pub(crate) struct Sender {
     node: Node,
     topics: VecDeque<String>,
+    awaits_each: bool,
 }
 
 impl Publisher for Sender {
     async fn connect(job: &Job) -> Result<Self> {
         Ok(Self {
-            node: Node::open(&job.address).await?,
+            node: open(job).await?,
             topics: topics(TOPIC, '/', job.load).into(),
+            awaits_each: job.load.window == 1,
         })
     }
 
     async fn send(&mut self, payload: String) -> Result<()> {
         self.topics.rotate_left(1);
-        Ok(self.node.submit(&self.topics[0], &payload).await?)
+        Ok(match self.awaits_each {
+            true => self.node.send(&self.topics[0], &payload).await.map(drop),
+            false => self.node.submit(&self.topics[0], &payload).await,
+        }?)
     }
 
     async fn finish(&mut self) -> Result<()> {
@@ -41,7 +48,7 @@ pub(crate) struct Receiver {
 
 impl Subscriber for Receiver {
     async fn connect(job: &Job) -> Result<Self> {
-        let (node, folder) = (Node::open(&job.address).await?, tempfile::tempdir()?);
+        let (node, folder) = (open(job).await?, tempfile::tempdir()?);
         let read = node.read(&filter(TOPIC, '/', job.load), Sources::Open);
         Ok(Self {
             reader: read.resume(folder.path().join("positions")).await?,
@@ -54,4 +61,13 @@ impl Subscriber for Receiver {
         ledger.record(fact.decode::<&str>()?.as_bytes())?;
         Ok(self.reader.commit()?)
     }
+}
+
+/// Returns a node that has a link to each station.
+async fn open(job: &Job) -> Result<Node> {
+    let mut config = NodeConfig::default();
+    config.stations = job.address.split(' ').map(String::from).collect();
+    let node = Node::open(config).await?;
+    node.connected(job.load.stations, STARTUP).await?;
+    Ok(node)
 }

@@ -1,4 +1,4 @@
-//! tidings nodes on the tokio driver, with default settings.
+//! tidings nodes on tokio that use `try_publish` and `subscribe`.
 
 use std::collections::VecDeque;
 use std::sync::LazyLock;
@@ -23,7 +23,6 @@ pub(crate) struct Sender {
     group: Option<GroupId>,
     pending: VecDeque<Pending>,
     topics: VecDeque<String>,
-    window: usize,
 }
 
 impl Publisher for Sender {
@@ -31,7 +30,6 @@ impl Publisher for Sender {
         let (node, group) = connect(job).await?;
         Ok(Self {
             topics: topics(TOPIC, '/', job.load).into(),
-            window: job.load.window,
             ..Self::new(node, group)
         })
     }
@@ -54,7 +52,6 @@ impl Sender {
             group,
             pending: VecDeque::new(),
             topics: [TOPIC.to_owned()].into(),
-            window: WINDOW,
         }
     }
 
@@ -63,7 +60,7 @@ impl Sender {
         if let Some(group) = self.group {
             request = request.group(group);
         }
-        self.settle(self.window - 1).await?;
+        self.settle(WINDOW - 1).await?;
         let pending = loop {
             let refused = match self.node.try_publish(request) {
                 Ok(pending) => break pending,

@@ -1,0 +1,146 @@
+//! Measures tidings end to end beside NATS and Mosquitto. Linux only.
+//!
+//! The program starts the servers, and runs itself again as each publisher and subscriber.
+//! `docs/performance.md` describes the method.
+
+mod backbone;
+mod client;
+mod disk;
+mod faults;
+mod history;
+mod job;
+mod load;
+mod measure;
+mod message;
+mod plot;
+mod process;
+mod report;
+mod server;
+mod worker;
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use clap::{Parser, Subcommand};
+
+use load::{LoadName, System};
+use report::Table;
+use server::Programs;
+
+type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
+
+/// Measures tidings end to end beside NATS and Mosquitto
+#[derive(Debug, Parser)]
+#[command(name = "tidings-e2e", args_conflicts_with_subcommands = true)]
+struct Args {
+    #[command(subcommand)]
+    other: Option<Other>,
+    /// The loads to run
+    #[arg(value_enum, default_values_t = LoadName::STANDARD)]
+    loads: Vec<LoadName>,
+    /// Run only these systems
+    #[arg(long, value_delimiter = ',', value_name = "SYSTEM")]
+    only: Vec<System>,
+    /// The number of rounds [default: 3, and 1 for soak]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+    rounds: Option<u32>,
+    /// Messages per run, in place of each load's own number
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    count: Option<u64>,
+    /// The tidings command
+    #[arg(long, value_name = "FILE", global = true, default_value = "tidings")]
+    tidings: PathBuf,
+    /// An earlier tidings command, whose station is measured too
+    #[arg(long, value_name = "FILE")]
+    baseline: Option<PathBuf>,
+    /// Replace the tables in this Markdown page, and write the plot beside it
+    #[arg(long, value_name = "FILE", conflicts_with = "only")]
+    write: Option<PathBuf>,
+    /// Run as a publisher or subscriber
+    #[arg(long, hide = true)]
+    job: Option<String>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Other {
+    /// Fill a kept realm, and measure restarts and replays
+    History(history::Args),
+    /// Compare the bytes on disk of a kept realm and of JetStream
+    Disk(disk::Args),
+    /// Play everyday faults against each system, and count the lost and repeated lines
+    Faults(faults::Args),
+    /// Compare a backbone's station without subscribers with the publisher's station
+    Backbone(backbone::Args),
+    /// Run as a publisher or subscriber under faults
+    #[command(hide = true)]
+    Lines(faults::ClientArgs),
+}
+
+/// Runs the benchmark with the arguments of this process.
+pub fn main() -> ExitCode {
+    match run(Args::parse()) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("tidings-e2e: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+fn run(args: Args) -> Result<()> {
+    if let Some(job) = &args.job {
+        return worker::run(serde_json::from_str(job)?);
+    }
+    let programs = Programs::new(&args.tidings, args.baseline.clone());
+    match &args.other {
+        Some(Other::History(history)) => return history::run(history, programs.tidings),
+        Some(Other::Disk(disk)) => return disk::run(disk, &programs),
+        Some(Other::Faults(faults)) => return faults::run(faults, programs.tidings),
+        Some(Other::Backbone(backbone)) => return backbone::run(backbone, &programs),
+        Some(Other::Lines(client)) => return faults::run_client(client),
+        None => {}
+    }
+    let mut tables: Vec<Table> = args.loads.iter().map(|name| plan(&args, *name)).collect();
+    tables.retain(|table| !table.rows.is_empty());
+    if tables.is_empty() {
+        return Err("these loads run none of these systems. remove --only".into());
+    }
+    for row in tables.iter().flat_map(|table| &table.rows) {
+        server::check_installed(row.system)?;
+    }
+    process::raise_file_limit()?;
+    for table in &mut tables {
+        let rounds = args.rounds.unwrap_or_else(|| table.name.rounds());
+        fill(table, rounds, &programs)?;
+        println!("\n## {}\n\n{table}", table.name.title());
+    }
+    if let Some(page) = args.write {
+        report::update(&page, &tables)?;
+        plot::draw(&page.with_extension("svg"), &tables)?;
+    }
+    Ok(())
+}
+
+/// Returns the empty table for a load.
+fn plan(args: &Args, name: LoadName) -> Table {
+    let mut load = name.load();
+    load.count = args.count.unwrap_or(load.count);
+    let systems = name.systems().iter().copied().filter(|system| {
+        (args.only.is_empty() || args.only.contains(system))
+            && (*system != System::Baseline || args.baseline.is_some())
+    });
+    Table::new(name, load, systems)
+}
+
+/// Runs the systems in turn, so that a change in the machine's speed affects them all.
+fn fill(table: &mut Table, rounds: u32, programs: &Programs) -> Result<()> {
+    for round in 1..=rounds {
+        for row in &mut table.rows {
+            let (load, system) = (table.name.title(), row.system.title());
+            eprintln!("{load}, round {round} of {rounds}: {system}");
+            let load = table.load.sized_for(row.system);
+            row.samples.push(measure::run(row.system, load, programs)?);
+        }
+    }
+    Ok(())
+}
