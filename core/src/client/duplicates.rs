@@ -104,8 +104,25 @@ impl Duplicates {
     }
 
     /// Loads the table's entries for publications that are about to be checked.
-    pub(super) fn prefetch<'a>(&self, key: &[u8; 32], next: impl Iterator<Item = Identity<'a>>) {
-        self.dedup.prefetch(key, next);
+    pub(super) fn prefetch<'a>(
+        &self,
+        salt: Salt,
+        key: &[u8; 32],
+        next: impl Iterator<Item = Identity<'a>>,
+    ) {
+        let keys = |(hash, signature)| (salt.id(hash), self.signature_key(salt, key, &signature));
+        self.dedup.prefetch(next.map(keys));
+    }
+
+    /// Whether [`check_unparsed`](Self::check_unparsed) would find a publication by its signature.
+    pub(super) fn has_signature(&self, salt: Salt, key: &[u8; 32], signature: &[u8; 64]) -> bool {
+        let signature = self.signature_key(salt, key, signature);
+        self.dedup.check_signature(signature).is_some()
+    }
+
+    #[inline]
+    fn signature_key(&self, salt: Salt, key: &[u8; 32], signature: &[u8; 64]) -> SignatureKey {
+        self.dedup.signature_key(key, signature).salted(salt.0)
     }
 
     /// Rejects the copies that can be recognised without parsing the publication. `hash` is present
@@ -119,7 +136,7 @@ impl Duplicates {
         mut hash: Option<PublicationHash>,
     ) -> Result<Probe, ObjectFault> {
         let (key, signature) = object.key_and_signature_id()?;
-        let signature = self.dedup.signature_key(key, &signature).salted(salt.0);
+        let signature = self.signature_key(salt, key, &signature);
         let mut found = self.dedup.expiry_by_signature(signature);
         if found.is_none() && (self.hash_first || hash.is_some()) {
             let hash = hash.get_or_insert_with(|| PublicationHash::of_tbs(object.tbs));

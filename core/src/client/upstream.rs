@@ -169,6 +169,10 @@ impl Upstream {
         self.by_request.get(&(link, request)).copied()
     }
 
+    pub(super) fn scope(&self, id: UpstreamId) -> Option<Scope> {
+        Some(self.subscriptions.get(id)?.scope)
+    }
+
     pub(super) fn readers(&self, id: UpstreamId) -> &[SubscriptionId] {
         self.subscriptions.get(id).map_or(&[], |s| &s.readers)
     }

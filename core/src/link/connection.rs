@@ -8,6 +8,7 @@ mod table;
 
 use alloc::vec::Vec;
 
+pub(crate) use self::runs::OpenRun;
 pub(crate) use self::table::{Connections, LinkAction, PendingOutput};
 use super::transit::TransitTime;
 use crate::action::Intake;

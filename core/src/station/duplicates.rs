@@ -145,7 +145,8 @@ impl Duplicates {
         publisher: &[u8; 32],
         next: impl Iterator<Item = Identity<'a>>,
     ) {
-        self.entries.prefetch(publisher, next);
+        let keys = |(hash, id): Identity<'_>| (*hash, self.entries.signature_key(publisher, &id));
+        self.entries.prefetch(next.map(keys));
     }
 
     /// Looks up a publication.

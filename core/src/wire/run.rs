@@ -41,7 +41,7 @@ pub struct Run {
     signed: Option<([u8; 32], [u8; 64])>,
     members: Vec<Member>,
     objects: Vec<u8>,
-    /// Empty for answers.
+    /// Empty for answers, and until the members are hashed.
     proofs: Vec<Proof>,
     tree: PartialTree,
 }
@@ -56,6 +56,13 @@ struct Member {
     tbs: Range<usize>,
 }
 
+impl Member {
+    #[inline]
+    fn signature_id(&self, signature: &[u8; 64]) -> [u8; 64] {
+        signature_id(signature, Some(self.index as u8))
+    }
+}
+
 impl Run {
     /// Replaces the contents with the frames for which `frame` stands. Returns false, and holds no
     /// frame, if `frame` is not a run.
@@ -66,6 +73,17 @@ impl Run {
     /// `bad_field` if the run is malformed, and `frame_too_large` if its publications together
     /// exceed `max_frame`.
     pub fn expand(&mut self, frame: &Frame<'_>, max_frame: u32) -> Result<bool, LinkError> {
+        let is_run = self.expand_unproved(frame, max_frame)?;
+        self.prove().map(|()| is_run)
+    }
+
+    /// Like [`expand`](Self::expand), but hashes nothing. Each path is zero until
+    /// [`prove`](Self::prove).
+    pub(crate) fn expand_unproved(
+        &mut self,
+        frame: &Frame<'_>,
+        max_frame: u32,
+    ) -> Result<bool, LinkError> {
         (self.first, self.signed) = (None, None);
         self.members.clear();
         self.objects.clear();
@@ -124,6 +142,13 @@ impl Run {
         Some((frame, self.proofs.get(at)))
     }
 
+    /// The publisher's key and the signature id of a member that is not hashed yet.
+    #[inline]
+    pub(crate) fn unproved(&self, at: usize) -> Option<(&[u8; 32], [u8; 64])> {
+        let (key, signature) = self.signed.as_ref().filter(|_| self.proofs.is_empty())?;
+        Some((key, self.members.get(at)?.signature_id(signature)))
+    }
+
     /// The publisher's key, and the hash and the signature id of each member from `first` on.
     pub(crate) fn identities(
         &self,
@@ -131,10 +156,9 @@ impl Run {
     ) -> Option<(&[u8; 32], impl Iterator<Item = Identity<'_>>)> {
         let (key, signature) = self.signed.as_ref()?;
         let members = self.members.iter().zip(&self.proofs).skip(first);
-        let id = |member: &Member| signature_id(signature, Some(member.index as u8));
         Some((
             key,
-            members.map(move |(member, proof)| (&proof.hash, id(member))),
+            members.map(|(member, proof)| (&proof.hash, member.signature_id(signature))),
         ))
     }
 
@@ -143,7 +167,7 @@ impl Run {
         if self.objects.len() > max_frame as usize {
             return Err(LinkError::FrameTooLarge);
         }
-        read.and_then(|()| self.prove()).ok_or(LinkError::BadField)
+        read.ok_or(LinkError::BadField)
     }
 
     /// Writes each object with an empty path. It stops after the one that exceeds `max_bytes`.
@@ -183,8 +207,15 @@ impl Run {
         (items.remainder().is_empty() && !self.members.is_empty()).then_some(())
     }
 
-    /// Hashes the members, completes the tree and fills in the paths.
-    fn prove(&mut self) -> Option<()> {
+    /// Hashes the members, completes the tree and fills in the paths, unless that is done.
+    pub(crate) fn prove(&mut self) -> Result<(), LinkError> {
+        match self.unproved(0) {
+            Some(_) => self.hash_members().ok_or(LinkError::BadField),
+            None => Ok(()),
+        }
+    }
+
+    fn hash_members(&mut self) -> Option<()> {
         let tbs = |member: &Member| self.objects.get(member.tbs.clone()).unwrap_or_default();
         for (member, hash) in self
             .members

@@ -76,6 +76,28 @@ fn a_forged_run_delivers_nothing_and_suppresses_nothing() {
 }
 
 #[test]
+fn members_after_known_copies_are_delivered_with_their_paths() {
+    for verification in [Verification::Here, Verification::Asked] {
+        for known in 0..=5 {
+            let (mut node, objects) = (reader(verification, open()), batch(1..=5));
+            for object in &objects[..known] {
+                node.object(at(0), 0, object);
+                verify(&mut node);
+            }
+            assert_eq!(send(&mut node, 1, &run_of(1, &objects)), Ok(Intake::Open));
+            verify(&mut node);
+            let bytes = |item| match item {
+                Item::Fact(fact) => fact.bytes().to_vec(),
+                other => panic!("{other:?}"),
+            };
+            let items = common::items(&mut node.client, node.stream);
+            assert_eq!(items.into_iter().map(bytes).collect::<Vec<_>>(), objects);
+            assert_eq!(node.faults(ObjectFault::Duplicate), known as u64);
+        }
+    }
+}
+
+#[test]
 fn a_run_with_a_missing_member_ends_its_link_before_any_delivery() {
     let mut node = reader(Verification::Here, open());
     let short = run_of(1, &batch(1..=4)[..3]);

@@ -7,12 +7,12 @@ use super::host::ClientHost;
 use crate::action::{Intake, Outcome};
 use crate::client::groups::{Groups, KeyUpdate};
 use crate::client::outbox::{Outbox, SendContext};
-use crate::client::types::UpstreamId;
+use crate::client::types::{Salt, UpstreamId};
 use crate::client::upstream::{Renewal, Sender, Target, UpstreamEvent};
 use crate::code::{DiagnosticCode, ObjectFault, OutcomeCode};
 use crate::error::LinkError;
 use crate::link::answer_timer::ReadClock;
-use crate::link::connection::{Ending, NextFrame, slept};
+use crate::link::connection::{Ending, NextFrame, OpenRun, slept};
 use crate::link::dialler::DIAL_UNANSWERED;
 use crate::subscriptions::Subscriptions;
 use crate::subscriptions::types::Host;
@@ -135,9 +135,7 @@ impl Client {
     /// Handles the frames of a run. If some are left, it says how the link must pause.
     fn handle_run(&mut self, link: LinkId, frame: &Frame<'_>) -> Result<Option<Intake>, LinkError> {
         let (mut run, mut pause) = (self.links.connections.open_run(link, frame)?, None);
-        if let Some((key, members)) = run.new_members() {
-            self.duplicates.prefetch(key, members);
-        }
+        self.prove_unless_copy(link, &mut run)?;
         while let Some((frame, proof)) = run.next() {
             pause = self.pause(link);
             if pause.is_none() && proof.is_some() && self.checks.is_crowded() {
@@ -149,9 +147,35 @@ impl Client {
             }
             self.handle_frame(link, &frame, proof)?;
             run.advance();
+            self.prove_unless_copy(link, &mut run)?;
         }
         self.links.connections.close_run(link, run);
         Ok(pause)
+    }
+
+    /// Hashes a run once its next member may be new. `receive` rejects a member with a known
+    /// signature id, and needs neither its hash nor its path for that.
+    #[inline]
+    fn prove_unless_copy(&self, link: LinkId, run: &mut OpenRun) -> Result<(), LinkError> {
+        let Some((key, signature)) = run.next_unproved() else {
+            return Ok(());
+        };
+        let upstream = match run.next() {
+            Some((Frame::Event(event), _)) => self.upstream.find(link, event.id),
+            _ => None,
+        };
+        let Some(salt) = upstream
+            .and_then(|id| self.upstream.scope(id))
+            .map(Salt::of)
+        else {
+            return run.prove().map(drop);
+        };
+        if !self.duplicates.has_signature(salt, key, &signature)
+            && let Some((key, members)) = run.prove()?
+        {
+            self.duplicates.prefetch(salt, key, members);
+        }
+        Ok(())
     }
 
     #[cfg(feature = "sim")]

@@ -8,7 +8,7 @@ use crate::collections::hash_index::{MAX_SLOTS, RawIndex};
 use crate::id::PublicationHash;
 use crate::rng::Rng;
 use crate::time::{Now, WallMs};
-use crate::wire::{Identity, MAX_BATCH};
+use crate::wire::MAX_BATCH;
 
 impl HeapDedup {
     /// Creates a table for at most `capacity` entries, up to 2^24.
@@ -96,14 +96,9 @@ impl HeapDedup {
         Some(self.slot(self.check(id)?)?.until)
     }
 
-    /// Speeds up the lookups of a publisher's next publications, by overlapping their cache misses.
-    pub(crate) fn prefetch<'a>(
-        &self,
-        publisher: &[u8; 32],
-        next: impl Iterator<Item = Identity<'a>>,
-    ) {
-        let keys = |(id, signature): Identity<'_>| {
-            let signature = self.signature_key(publisher, &signature);
+    /// Speeds up the lookups of the next publications, by overlapping their cache misses.
+    pub(crate) fn prefetch(&self, next: impl Iterator<Item = (PublicationHash, SignatureKey)>) {
+        let keys = |(id, signature): (PublicationHash, SignatureKey)| {
             self.hashes.both([id.prefix(), signature.0])
         };
         // The processor overlaps more loads if no other work lies between them.

@@ -15,21 +15,30 @@ const RETAINED_BYTES: usize = 256 * 1024;
 pub(crate) struct OpenRun {
     run: Run,
     handled: u8,
-    /// Whether the run was expanded just now, and not kept from a pause.
-    is_new: bool,
 }
 
 impl OpenRun {
-    /// The first frame that has not been handled, and the hashes of its publication.
+    /// The first frame that has not been handled, and the hashes of its publication. Before
+    /// [`prove`](Self::prove), the publication has no hashes and would not verify.
     #[inline]
     pub(crate) fn next(&self) -> Option<(Frame<'_>, Option<&Proof>)> {
         self.run.get(self.handled.into())
     }
 
-    /// The publisher's key and the unhandled publications, if the run was expanded just now.
-    pub(crate) fn new_members(&self) -> Option<(&[u8; 32], impl Iterator<Item = Identity<'_>>)> {
-        let members = self.run.identities(self.handled.into());
-        members.filter(|_| self.is_new)
+    /// The key and the signature id of that frame's publication, if it is not hashed yet.
+    #[inline]
+    pub(crate) fn next_unproved(&self) -> Option<(&[u8; 32], [u8; 64])> {
+        self.run.unproved(self.handled.into())
+    }
+
+    /// Hashes the publications. If that was still to do, it returns the publisher's key and the
+    /// unhandled ones.
+    pub(crate) fn prove(
+        &mut self,
+    ) -> Result<Option<(&[u8; 32], impl Iterator<Item = Identity<'_>>)>, LinkError> {
+        let is_due = self.next_unproved().is_some();
+        self.run.prove()?;
+        Ok(self.run.identities(self.handled.into()).filter(|_| is_due))
     }
 
     /// Marks that frame as handled.
@@ -55,15 +64,10 @@ impl Runs {
         max_frame: u32,
     ) -> Result<OpenRun, LinkError> {
         let mut run = core::mem::take(&mut self.spare);
-        let is_new = self.paused.take() != Some(link);
-        if is_new {
-            run.expand(frame, max_frame)?;
+        if self.paused.take() != Some(link) {
+            run.expand_unproved(frame, max_frame)?;
         }
-        Ok(OpenRun {
-            run,
-            handled,
-            is_new,
-        })
+        Ok(OpenRun { run, handled })
     }
 
     /// Takes a run back. Returns the number of its handled frames, or 0 if it is finished.

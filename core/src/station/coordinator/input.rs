@@ -136,7 +136,7 @@ impl Station {
         frame: &Frame<'_>,
     ) -> Result<Intake, LinkError> {
         let (mut run, mut intake) = (self.links.connections.open_run(link, frame)?, Intake::Open);
-        if let Some((key, members)) = run.new_members() {
+        if let Some((key, members)) = run.prove()? {
             let publisher = NodeId::of_key(self.config.signer.0.profile().name(), key);
             self.duplicates.prefetch(publisher.as_bytes(), members);
         }

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Node, is_batch_size, leaf, parent, siblings, signed_message};
+use super::{Node, is_batch_size, leaf, parent, path_len, siblings, signed_message};
 use crate::PublicationHash;
 use crate::crypto::{SignError, Signer};
 use crate::wire::cbor::Sink;
@@ -82,6 +82,6 @@ impl SignedBatch {
     }
 
     fn path_len(&self, index: usize) -> usize {
-        self.tree.path(index).count() * size_of::<Node>()
+        path_len(index, self.tree.count.into()) * size_of::<Node>()
     }
 }
