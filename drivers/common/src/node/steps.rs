@@ -13,8 +13,8 @@ mod sending;
 mod target;
 mod wait;
 
-use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
 use tidings::{Client, Group, Now, Publish, RealmId, Refused};
@@ -70,6 +70,8 @@ pub struct Context {
     pub(crate) log: Log,
     /// The realm of every topic, if the configuration names one.
     pub(crate) realm: Option<RealmId>,
+    /// The first realm that a topic has named. It saves most nodes a hash per publication.
+    first_realm: OnceLock<(String, RealmId)>,
     /// Whether a resolver decides on members.
     pub(crate) knows_members: bool,
     /// Whether the configuration names a group, but no source for its keys.
@@ -87,8 +89,14 @@ impl Context {
     /// # Errors
     /// [`NodeError::NoRealm`].
     pub fn realm_of(&self, topic: &str) -> Result<RealmId, NodeError> {
-        let realm = self.realm.or_else(|| RealmId::of_topic(topic));
-        realm.ok_or(NodeError::NoRealm)
+        let name = topic.split_once('/').map_or(topic, |(name, _)| name);
+        let first = self.first_realm.get().filter(|(first, _)| first == name);
+        if let Some(realm) = self.realm.or(first.map(|(_, realm)| *realm)) {
+            return Ok(realm);
+        }
+        let realm = RealmId::of_topic(name).ok_or(NodeError::NoRealm)?;
+        self.first_realm.get_or_init(|| (name.to_owned(), realm));
+        Ok(realm)
     }
 
     /// Logs the failed submissions that no flush has returned. Call it after the client has closed.
@@ -96,6 +104,19 @@ impl Context {
         if let Some(failed) = failed {
             let text = format_args!("a node was dropped without `finish`: {failed}");
             self.log.warn(Subject::Publications, text);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_topic_names_its_own_realm() {
+        let context = Context::default();
+        for topic in ["*/a", "demo/a", "demos/a", "demo", "dem/o", "", "demo/b"] {
+            assert_eq!(context.realm_of(topic).ok(), RealmId::of_topic(topic));
         }
     }
 }
