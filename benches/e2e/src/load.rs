@@ -178,8 +178,8 @@ impl LoadName {
         use System::*;
         match self {
             Self::Small => &[
-                Tidings, Subscribe, Tls, Sealed, Mio, MioPause, Pipes, Backbone, Jetstream,
-                Nats, Mosquitto,
+                Tidings, Subscribe, Tls, Sealed, Mio, MioPause, Pipes, Backbone, Jetstream, Nats,
+                Mosquitto,
             ],
             Self::Fanout | Self::Large | Self::Latency => &[Tidings, Jetstream, Nats, Mosquitto],
             Self::Tiny | Self::Crowd | Self::Topics | Self::Awaited => &[Tidings, Jetstream],

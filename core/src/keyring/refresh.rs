@@ -63,8 +63,9 @@ impl Refresh {
 
     /// Schedules the request for the period after the newest one, given as its start and end.
     pub(super) fn schedule(&mut self, now: Now, newest: Option<(WallMs, WallMs)>) {
-        self.not_before = now.mono.saturating_add(shortest_wait(self.rotation_ms));
-        let (draw, margin) = (self.rng.next_u64(), ANSWER_MS.min(self.rotation_ms / 30));
+        let wait = shortest_wait(self.rotation_ms);
+        self.not_before = now.mono.saturating_add(wait);
+        let (draw, margin) = (self.rng.next_u64(), ANSWER_MS.min(wait.as_millis() as u64));
         let at = newest.map(|(issued_at, publish_until)| {
             let latest = publish_until.saturating_sub(margin);
             let at = repull_between(issued_at, publish_until, draw).min(latest);

@@ -173,24 +173,31 @@ impl<'a> Reader<'a> {
 
     /// Whether the reader could get `made` under a clock that was far from the one that dated it.
     fn may_be_out_of_date(&self, made: &Publication) -> bool {
-        let from = self.started.max(made.at);
-        let later = offsets(self.history).filter(|(at, _)| *at >= from);
-        let mut own = later.map(|(_, ahead)| ahead);
-        let dated = offset_before(self.history, made.at);
-        let differs = |own: i64| dated.abs_diff(own) > SKEW_MS;
-        differs(offset_before(self.history, from)) || own.any(differs)
+        let mut leads = self.leads(made, self.started.max(made.at), None);
+        leads.any(|lead| lead.unsigned_abs() > SKEW_MS)
     }
 
     /// Whether the reader was interrupted after it had run under a clock that was far ahead of the
     /// one that dated `made`.
     fn may_be_misdated(&self, made: &Publication) -> bool {
-        let earlier = offsets(self.history).filter(|(at, _)| (self.started..=made.at).contains(at));
-        let dated = offset_before(self.history, made.at);
-        let mut own = earlier.map(|(_, ahead)| ahead);
-        let is_ahead = |own: i64| own - dated > SKEW_MS as i64;
         let is_interrupted = |notice: &Notice| matches!(notice, Notice::Interrupted { .. });
-        self.notices().any(is_interrupted)
-            && (is_ahead(offset_before(self.history, self.started)) || own.any(is_ahead))
+        let mut leads = self.leads(made, self.started, Some(made.at));
+        self.notices().any(is_interrupted) && leads.any(|lead| lead > SKEW_MS as i64)
+    }
+
+    /// How far each clock between `from` and `to` was ahead of the one that dated `made`, in ms.
+    fn leads(
+        &self,
+        made: &Publication,
+        from: Instant,
+        to: Option<Instant>,
+    ) -> impl Iterator<Item = i64> {
+        let is_within = move |at| at >= from && to.is_none_or(|to| at <= to);
+        let changes = offsets(self.history).filter(move |(at, _)| is_within(*at));
+        let dated = offset_before(self.history, made.at);
+        let first = offset_before(self.history, from);
+        let all = [first].into_iter().chain(changes.map(|(_, ahead)| ahead));
+        all.map(move |ahead| ahead - dated)
     }
 
     fn has_cause(&self, notice: &Notice) -> bool {
