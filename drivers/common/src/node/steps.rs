@@ -91,7 +91,7 @@ impl Context {
     pub fn realm_of(&self, topic: &str) -> Result<RealmId, NodeError> {
         let name = topic.split_once('/').map_or(topic, |(name, _)| name);
         let first = self.first_realm.get().filter(|(first, _)| first == name);
-        if let Some(realm) = self.realm.or(first.map(|(_, realm)| *realm)) {
+        if let (Some(realm), _) | (_, Some(&(_, realm))) = (self.realm, first) {
             return Ok(realm);
         }
         let realm = RealmId::of_topic(name).ok_or(NodeError::NoRealm)?;
