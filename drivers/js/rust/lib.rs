@@ -1,7 +1,7 @@
 //! The WebAssembly module of the npm package `tidings`.
 //!
-//! It runs the core's pump, and the steps of `tidings_common::node`. The TypeScript in `src` owns the
-//! sockets and the timers, and polls the steps.
+//! It runs the core's pump, and the steps of `tidings_common::node`. The TypeScript in `src` owns
+//! the sockets and the timers, and polls the steps.
 
 #![cfg(feature = "bindings")]
 #![allow(

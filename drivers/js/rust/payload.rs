@@ -1,4 +1,5 @@
-//! Converts between JavaScript values and payloads. The core encodes them and enforces their limits.
+//! Converts between JavaScript values and payloads. The core encodes them and enforces their
+//! limits.
 
 use std::fmt;
 
