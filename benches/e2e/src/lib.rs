@@ -53,8 +53,8 @@ struct Args {
     /// An earlier tidings command, whose station is measured too
     #[arg(long, value_name = "FILE")]
     baseline: Option<PathBuf>,
-    /// Replace the tables in this Markdown page, and write the plot beside it
-    #[arg(long, value_name = "FILE", conflicts_with = "only")]
+    /// Replace the table in this Markdown page, and write the plot beside it
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["only", "loads"])]
     write: Option<PathBuf>,
     /// Run as a publisher or subscriber
     #[arg(long, hide = true)]
@@ -115,7 +115,7 @@ fn run(args: Args) -> Result<()> {
         println!("\n## {}\n\n{table}", table.name.title());
     }
     if let Some(page) = args.write {
-        report::update(&page, &tables)?;
+        report::write(&page, "Figures", &report::summary(&tables))?;
         plot::draw(&page.with_extension("svg"), &tables)?;
     }
     Ok(())

@@ -15,7 +15,6 @@ pub(crate) enum System {
     Sealed,
     Subscribe,
     Mio,
-    MioPause,
     Pipes,
     Kept,
     Backbone,
@@ -34,7 +33,6 @@ impl System {
             Self::Sealed => "tidings, sealed",
             Self::Mio => "tidings, mio nodes",
             Self::Subscribe => "tidings, try_publish and subscribe",
-            Self::MioPause => "tidings, mio reader with Pause",
             Self::Pipes => "tidings pub and sub",
             Self::Kept => "tidings, kept realm",
             Self::Backbone => "tidings, backbone",
@@ -53,7 +51,7 @@ impl System {
     /// What the subscriber's full queue does.
     pub(crate) fn on_full(self) -> OnFull {
         match self {
-            Self::MioPause => OnFull::Pause,
+            Self::Mio => OnFull::Pause,
             _ => OnFull::default(),
         }
     }
@@ -116,18 +114,15 @@ pub(crate) enum LoadName {
 
 impl LoadName {
     /// The loads of a run without arguments.
-    pub(crate) const STANDARD: [Self; 11] = [
+    pub(crate) const STANDARD: [Self; 8] = [
         Self::Small,
-        Self::Tiny,
         Self::Fanout,
-        Self::Crowd,
         Self::Topics,
         Self::Large,
         Self::Twice,
         Self::Kept,
         Self::Awaited,
         Self::Latency,
-        Self::Many,
     ];
 
     pub(crate) fn title(self) -> &'static str {
@@ -178,10 +173,9 @@ impl LoadName {
         use System::*;
         match self {
             Self::Small => &[
-                Tidings, Subscribe, Tls, Sealed, Mio, MioPause, Pipes, Backbone, Jetstream, Nats,
-                Mosquitto,
+                Tidings, Subscribe, Tls, Sealed, Mio, Pipes, Backbone, Jetstream, Nats, Mosquitto,
             ],
-            Self::Fanout | Self::Large | Self::Latency => &[Tidings, Jetstream, Nats, Mosquitto],
+            Self::Fanout | Self::Large | Self::Latency => &[Tidings, Jetstream, Nats],
             Self::Tiny | Self::Crowd | Self::Topics | Self::Awaited => &[Tidings, Jetstream],
             Self::Kept => &[Kept, JetstreamFile],
             Self::Many => &[Tidings, Baseline, Jetstream, Nats, Mosquitto],

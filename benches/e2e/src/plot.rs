@@ -6,29 +6,18 @@ use plotters::coord::Shift;
 use plotters::prelude::*;
 
 use crate::Result;
-use crate::load::LoadName;
-use crate::measure::Sample;
 use crate::report::Table;
 
 const WIDTH: u32 = 760;
 const LINE: i32 = 20;
-const BARS_AT: i32 = 190;
-const LONGEST_BAR: f64 = 500.0;
+const BARS_AT: i32 = 230;
+const LONGEST_BAR: f64 = 460.0;
 const TIDINGS: RGBColor = RGBColor(31, 111, 180);
 const PEER: RGBColor = RGBColor(160, 160, 160);
 
-/// Draws the loads that compare several systems. Leaves the file alone if one is missing.
 pub(crate) fn draw(file: &Path, tables: &[Table]) -> Result<()> {
     let height = |table: &Table| LINE * (table.rows.len() as i32 + 2);
-    let find = |name| tables.iter().find(|table| table.name == name);
-    let Some(tables) = LoadName::STANDARD
-        .into_iter()
-        .map(find)
-        .collect::<Option<Vec<_>>>()
-    else {
-        return Ok(());
-    };
-    let total: i32 = tables.iter().copied().map(height).sum();
+    let total: i32 = tables.iter().map(height).sum();
     let mut rest = SVGBackend::new(file, (WIDTH, total as u32)).into_drawing_area();
     rest.fill(&WHITE)?;
     for table in tables {
@@ -40,10 +29,7 @@ pub(crate) fn draw(file: &Path, tables: &[Table]) -> Result<()> {
 }
 
 fn draw_panel(panel: &DrawingArea<SVGBackend<'_>, Shift>, table: &Table) -> Result<()> {
-    let (unit, figure): (_, fn(&Sample) -> f64) = match table.name {
-        LoadName::Latency => ("median latency", |sample| sample.latency[0] * 1000.0),
-        _ => ("CPU per message", Sample::total_cpu),
-    };
+    let (unit, figure) = table.main_figure();
     let font = ("sans-serif", 16).into_font();
     let title = format!("{}: {unit} in µs (lower is better)", table.name.title());
     panel.draw(&Text::new(title, (0, 0), font.style(FontStyle::Bold)))?;

@@ -24,6 +24,12 @@ impl Row {
     pub(crate) fn median(&self, figure: impl Fn(&Sample) -> f64) -> f64 {
         spread(self.samples.iter().map(figure))[1]
     }
+
+    /// The CPU of the publishers, the servers and the subscribers.
+    fn parties(&self) -> String {
+        let cpu = [0, 1, 2].map(|party| self.median(|sample| sample.cpu[party]));
+        cpu.map(|cpu| format!("{cpu:.1}")).join(" + ")
+    }
 }
 
 /// The lowest, the median and the highest of at least one value.
@@ -46,17 +52,24 @@ impl Table {
         Self { name, load, rows }
     }
 
+    /// The name of the figure by which the systems are compared, and its value in microseconds.
+    pub(crate) fn main_figure(&self) -> (&'static str, fn(&Sample) -> f64) {
+        match self.name {
+            LoadName::Latency => ("median latency", |sample| sample.latency[0] * 1000.0),
+            _ => ("CPU per message", Sample::total_cpu),
+        }
+    }
+
     /// The heading and the text of each cell.
     fn cells(&self, row: &Row) -> Vec<(&'static str, String)> {
         let number =
             |digits, figure: &dyn Fn(&Sample) -> f64| format!("{:.digits$}", row.median(figure));
-        let parties = [0, 1, 2].map(|party| number(1, &|sample| sample.cpu[party]));
         let mut cells = vec![
             ("System", row.system.title().to_owned()),
             ("CPU, µs", number(1, &Sample::total_cpu)),
         ];
         cells.extend(self.ratio(row, Sample::total_cpu));
-        cells.push(("Publisher + server + subscribers", parties.join(" + ")));
+        cells.push(("Publisher + server + subscribers", row.parties()));
         if self.load.rate.is_some() {
             cells.push(("Median latency, ms", number(2, &|sample| sample.latency[0])));
             cells.extend(self.ratio(row, |sample| sample.latency[0]));
@@ -108,10 +121,22 @@ impl fmt::Display for Table {
     }
 }
 
-/// Replaces the table under each load's heading in a Markdown page.
-pub(crate) fn update(page: &Path, tables: &[Table]) -> Result<()> {
-    let mut tables = tables.iter();
-    tables.try_for_each(|table| write(page, table.name.title(), &table.to_string()))
+/// The main figure of each load and system, in one table.
+pub(crate) fn summary(tables: &[Table]) -> String {
+    let mut text = String::from(
+        "| Load | System | µs | Publisher + server + subscribers | × JetStream |\n\
+         |---|---|--:|--:|--:|\n",
+    );
+    for table in tables {
+        let (mut load, (_, figure)) = (table.name.title(), table.main_figure());
+        for row in &table.rows {
+            let (system, median, parties) = (row.system.title(), row.median(figure), row.parties());
+            let ratio = table.ratio(row, figure).unwrap_or_default().1;
+            text += &format!("| {load} | {system} | {median:.1} | {parties} | {ratio} |\n");
+            load = "";
+        }
+    }
+    text
 }
 
 /// Replaces the table under the heading `title` in a Markdown page.

@@ -22,7 +22,6 @@ pub(crate) fn run(job: Job) -> Result<()> {
             System::Nats => work::<async_nats::Client, async_nats::Subscriber>(&job).await,
             System::Mosquitto => work::<mqtt::Sender, mqtt::Receiver>(&job).await,
             System::Mio => work::<mio::Sender, tidings_mio::Subscription>(&job).await,
-            System::MioPause => work::<node::Sender, tidings_mio::Subscription>(&job).await,
             System::Subscribe | System::Sealed => {
                 work::<node::Sender, tidings_tokio::Subscription>(&job).await
             }
