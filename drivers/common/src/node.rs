@@ -18,9 +18,10 @@ pub use error::link_failure;
 pub use steps::*;
 
 /// The contents of a node's files, for a driver that stores them itself.
-#[cfg(feature = "files")]
 pub mod stored {
+    #[cfg(feature = "checkpoint-file")]
     pub use crate::files::checkpoint_file::{checkpoint_text, parse_checkpoint};
     pub use crate::files::epoch::{ahead_of, first_epoch, parse_epoch};
+    #[cfg(feature = "files")]
     pub use crate::files::key::parse_key;
 }
