@@ -215,7 +215,8 @@ fn targets(addresses: &[SocketAddr], known: Range<usize>) -> Vec<(usize, SocketA
     known.map(|index| (index, addresses[index])).collect()
 }
 
-fn reserve_port() -> TcpSocket {
+/// Keeps a port from other programs. A server that sets `SO_REUSEADDR` can still listen on it.
+pub fn reserve_port() -> TcpSocket {
     let socket = TcpSocket::new_v4().unwrap();
     socket.set_reuseaddr(true).unwrap();
     socket.bind(([127, 0, 0, 1], 0).into()).unwrap();

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::Write;
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -10,6 +10,8 @@ use async_nats::jetstream::stream::Config;
 use async_nats::jetstream::{self, Context};
 use futures_util::TryStreamExt;
 use tidings::RealmId;
+use tidings_faults::pipeline::reserve_port;
+use tokio::net::TcpSocket;
 
 use crate::common::{Running, Station, folder, wait_until};
 
@@ -55,6 +57,8 @@ pub(crate) struct Nats {
     program: PathBuf,
     pub(crate) folder: PathBuf,
     port: String,
+    /// Keeps the port for routes from other tests, also while the server is down.
+    _cluster_port: Option<TcpSocket>,
 }
 
 impl Nats {
@@ -69,6 +73,7 @@ impl Nats {
             program: program("nats-server")?,
             folder: folder("nats"),
             port: "-1".into(),
+            _cluster_port: None,
         };
         fs::write(
             nats.folder.join("conf"),
@@ -81,14 +86,16 @@ impl Nats {
 
     /// Starts three servers. Each has its index as its name.
     pub(crate) fn cluster() -> Option<Vec<Self>> {
-        let ports = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-        let hosts = ports.map(|port| port.local_addr().unwrap());
+        let ports = [(); 3].map(|()| reserve_port());
+        let hosts = ports.each_ref().map(|port| port.local_addr().unwrap());
         let routes = hosts.map(|host| format!("nats://{host}"));
-        let servers = hosts.iter().enumerate().map(|(index, host)| {
-        Self::start(&format!(
-            "server_name: '{index}'\ncluster {{ name: test, listen: '{host}', routes: {routes:?} }}"
-        ))
-    });
+        let servers = ports.into_iter().enumerate().map(|(index, port)| {
+            let cluster = format!("name: test, listen: '{}', routes: {routes:?}", hosts[index]);
+            let mut nats =
+                Self::start(&format!("server_name: '{index}'\ncluster {{ {cluster} }}"))?;
+            nats._cluster_port = Some(port);
+            Some(nats)
+        });
         servers.collect()
     }
 
