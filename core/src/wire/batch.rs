@@ -219,33 +219,21 @@ impl<S: AsRef<[RootSlot]> + AsMut<[RootSlot]>> RootCache<S> {
 
 /// One node of a path.
 struct Sibling {
-    /// The position among all nodes, which are numbered level by level from the leaves.
-    #[cfg_attr(not(feature = "alloc"), expect(dead_code, reason = "for signing"))]
-    position: usize,
-    #[cfg_attr(not(feature = "alloc"), expect(dead_code, reason = "for runs"))]
+    #[cfg_attr(
+        not(feature = "alloc"),
+        expect(dead_code, reason = "for trees and runs")
+    )]
     level: usize,
     is_left: bool,
 }
 
-/// Iterates over the path of leaf `index` in a tree of `width` leaves, from the leaf upwards.
-fn siblings(mut index: usize, mut width: usize) -> impl Iterator<Item = Sibling> {
-    let (mut level, mut level_start) = (0, 0);
-    core::iter::from_fn(move || {
-        while width > 1 {
-            let other = index ^ 1;
-            // An odd last node has no sibling and moves up unchanged.
-            let sibling = (other < width).then_some(Sibling {
-                position: level_start + other,
-                level,
-                is_left: other < index,
-            });
-            (level, level_start) = (level + 1, level_start + width);
-            (index, width) = (index / 2, width.div_ceil(2));
-            if sibling.is_some() {
-                return sibling;
-            }
-        }
-        None
+/// Iterates over the path of leaf `index` in a tree of `count` leaves, from the leaf upwards.
+#[inline]
+fn siblings(index: usize, count: usize) -> impl Iterator<Item = Sibling> {
+    (0..MAX_PATH).filter_map(move |level| {
+        let (other, is_left) = ((index >> level) ^ 1, (index >> level) & 1 == 1);
+        // An odd last node has no sibling and moves up unchanged.
+        (other << level < count).then_some(Sibling { level, is_left })
     })
 }
 

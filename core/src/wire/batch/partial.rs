@@ -1,28 +1,34 @@
-//! The tree of a batch, rebuilt from some of its leaves and the hashes between them.
+//! The tree of a batch, built from some of its leaves and the hashes between them.
 
 use alloc::vec::Vec;
 
-use super::{MAX_BATCH, MAX_PATH, Node, leaf, parent, path_len, siblings};
+use super::{MAX_PATH, Node, leaf, parent, path_len, siblings};
 use crate::PublicationHash;
 
 /// The caller covers every leaf exactly once, and then calls [`complete`](Self::complete).
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(in crate::wire) struct PartialTree {
     count: usize,
-    /// All levels, starting with the leaves.
+    /// The root is node 1, and the children of node `n` are `2n` and `2n + 1`.
     nodes: Vec<Node>,
     /// For each level, one bit per node that has its value.
     known: [u128; MAX_PATH + 1],
 }
 
 impl PartialTree {
-    /// Begins a tree of `count` leaves.
+    /// Begins a tree of `count` leaves, which must be the size of a batch.
     pub(in crate::wire) fn reset(&mut self, count: usize) {
         (self.count, self.known) = (count, Default::default());
-        self.nodes.resize(2 * MAX_BATCH, Node::default());
+        self.nodes
+            .resize(2 * count.next_power_of_two(), Node::default());
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.count
     }
 
     /// Sets the node at `level` whose first leaf is `index`. Returns the leaf after its last one.
+    #[inline]
     pub(in crate::wire) fn insert(
         &mut self,
         level: u64,
@@ -34,39 +40,43 @@ impl PartialTree {
         if !index.is_multiple_of(leaves) || leaves >= self.count {
             return None;
         }
-        let start: usize = (0..level).map(|below| self.width(below)).sum();
-        *self.nodes.get_mut(start + (index >> level))? = *node;
-        *self.known.get_mut(level)? |= 1 << (index >> level);
+        self.set(level, index, node)?;
         Some(index + leaves)
     }
 
+    #[inline]
     pub(in crate::wire) fn insert_leaf(
         &mut self,
         index: usize,
         hash: &PublicationHash,
     ) -> Option<()> {
-        self.insert(0, index, &leaf(hash)).map(drop)
+        self.set(0, index, &leaf(hash))
     }
 
     /// Computes the nodes above the inserted ones, and returns the root.
     pub(in crate::wire) fn complete(&mut self) -> Option<Node> {
         const EVEN: u128 = u128::MAX / 3;
-        let (mut level, mut start) = (0, 0);
-        while self.width(level) > 1 {
-            let (end, mut lefts) = (start + self.width(level), self.known.get(level)? & EVEN);
+        for level in 0..self.count.next_power_of_two().ilog2() as usize {
+            let mut lefts = self.known.get(level)? & EVEN;
             while lefts != 0 {
-                let left = lefts.trailing_zeros() as usize;
+                let index = (lefts.trailing_zeros() as usize) << level;
                 lefts &= lefts - 1;
-                let node = match self.nodes.get(start + left..end)? {
-                    [left, right, ..] => parent(left, right),
-                    odd => *odd.first()?,
+                let [left, right] = self.nodes.get(self.place(level, index)..)?.first_chunk()?;
+                let node = match index + (1 << level) < self.count {
+                    true => parent(left, right),
+                    false => *left,
                 };
-                *self.nodes.get_mut(end + left / 2)? = node;
-                *self.known.get_mut(level + 1)? |= 1 << (left / 2);
+                self.set(level + 1, index, &node)?;
             }
-            (level, start) = (level + 1, end);
         }
-        self.nodes.get(start).copied()
+        self.nodes.get(1).copied()
+    }
+
+    /// The path of a leaf in a complete tree.
+    #[inline]
+    pub(in crate::wire) fn path(&self, index: usize) -> impl Iterator<Item = &Node> {
+        let levels = siblings(index, self.count).map(|sibling| sibling.level);
+        levels.filter_map(move |level| self.nodes.get(self.place(level, index) ^ 1))
     }
 
     /// The length of a leaf's path, in bytes.
@@ -79,15 +89,23 @@ impl PartialTree {
     #[inline]
     pub(in crate::wire) fn write_path(&self, index: usize, object: &mut [u8]) -> Option<()> {
         let start = object.len().checked_sub(self.path_len(index))?;
-        let (path, _) = object.get_mut(start..)?.as_chunks_mut();
-        for (node, sibling) in path.iter_mut().zip(siblings(index, self.count)) {
-            *node = *self.nodes.get(sibling.position)?;
-        }
+        let mut room = object.get_mut(start..)?.as_chunks_mut().0.iter_mut();
+        self.path(index)
+            .try_for_each(|node| room.next().map(|place| *place = *node))
+    }
+
+    #[inline]
+    fn set(&mut self, level: usize, index: usize, node: &Node) -> Option<()> {
+        let place = self.place(level, index);
+        *self.nodes.get_mut(place)? = *node;
+        *self.known.get_mut(level)? |= 1 << (index >> level);
         Some(())
     }
 
-    fn width(&self, level: usize) -> usize {
-        self.count.div_ceil(1 << level)
+    /// The number of the node at `level` that covers the leaf `index`.
+    #[inline]
+    fn place(&self, level: usize, index: usize) -> usize {
+        (self.nodes.len() / 2 + index) >> level
     }
 
     pub(in crate::wire) fn memory(&self) -> usize {

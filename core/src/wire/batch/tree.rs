@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Node, is_batch_size, leaf, parent, path_len, siblings, signed_message};
+use super::{Node, PartialTree, is_batch_size, signed_message};
 use crate::PublicationHash;
 use crate::crypto::{SignError, Signer};
 use crate::wire::cbor::Sink;
@@ -11,29 +11,20 @@ use crate::wire::object::{BATCH_LABEL, object_len, sign_tbs, write_batch_signatu
 /// The Merkle tree over a batch of publications.
 #[derive(Clone, Debug)]
 pub struct BatchTree {
-    /// All levels below the root, starting with the leaves.
-    nodes: Vec<Node>,
+    nodes: PartialTree,
     root: Node,
-    count: u8,
 }
 
 impl BatchTree {
     /// Builds the tree. Returns `None` unless there are 2 to 128 hashes.
     pub fn new(hashes: impl IntoIterator<Item = PublicationHash>) -> Option<Self> {
-        let mut nodes: Vec<Node> = hashes.into_iter().map(|hash| leaf(&hash)).collect();
-        let count = is_batch_size(nodes.len()).then_some(nodes.len() as u8)?;
-        let mut level = 0..nodes.len();
-        while level.len() > 1 {
-            for left in level.clone().step_by(2) {
-                nodes.push(match nodes.get(left..level.end)? {
-                    [left, right, ..] => parent(left, right),
-                    odd => *odd.first()?,
-                });
-            }
-            level = level.end..nodes.len();
+        let (hashes, mut nodes) = (Vec::from_iter(hashes), PartialTree::default());
+        is_batch_size(hashes.len()).then(|| nodes.reset(hashes.len()))?;
+        for (index, hash) in hashes.iter().enumerate() {
+            nodes.insert_leaf(index, hash)?;
         }
-        let root = nodes.pop()?;
-        Some(Self { nodes, root, count })
+        let root = nodes.complete()?;
+        Some(Self { nodes, root })
     }
 
     /// Signs the root.
@@ -42,23 +33,19 @@ impl BatchTree {
     /// The signer failed.
     pub fn sign(self, signer: &dyn Signer) -> Result<SignedBatch, SignError> {
         let key = signer.public_key();
-        let message = signed_message(self.count, &self.root);
+        let message = signed_message(self.nodes.count() as u8, &self.root);
         Ok(SignedBatch {
             signature: sign_tbs(signer, &key, BATCH_LABEL, &message)?,
             key,
-            tree: self,
+            tree: self.nodes,
         })
-    }
-
-    fn path(&self, index: usize) -> impl Iterator<Item = &Node> {
-        siblings(index, self.count.into()).filter_map(|sibling| self.nodes.get(sibling.position))
     }
 }
 
 /// A signed tree, from which each publication of the batch gets its object.
 #[derive(Clone, Debug)]
 pub struct SignedBatch {
-    tree: BatchTree,
+    tree: PartialTree,
     key: [u8; 32],
     signature: [u8; 64],
 }
@@ -69,19 +56,14 @@ impl SignedBatch {
     pub fn write_object<S: Sink + ?Sized>(&self, index: usize, tbs: &[u8], out: &mut S) {
         write_front(out, &self.key, tbs.len());
         out.put(tbs);
-        let place = [index, self.tree.count.into()];
-        write_batch_signature(out, &self.signature, place, self.path_len(index));
-        for node in self.tree.path(index) {
-            out.put(node);
-        }
+        let place = [index, self.tree.count()];
+        write_batch_signature(out, &self.signature, place, self.tree.path_len(index));
+        self.tree.path(index).for_each(|node| out.put(node));
     }
 
     /// Returns the number of bytes that [`write_object`](Self::write_object) appends.
     pub fn object_len(&self, index: usize, tbs_len: usize) -> usize {
-        object_len(tbs_len, self.signature.len() + 2 + self.path_len(index))
-    }
-
-    fn path_len(&self, index: usize) -> usize {
-        path_len(index, self.tree.count.into()) * size_of::<Node>()
+        let path_len = self.tree.path_len(index);
+        object_len(tbs_len, self.signature.len() + 2 + path_len)
     }
 }
