@@ -1,28 +1,59 @@
 //! A map from topic names that compares one name per lookup.
 //!
 //! A tree of strings follows a pointer for each comparison, and with many topics most of those miss
-//! the cache. This tree is ordered by a hash of the name instead. The hash has no key, so the order
-//! is repeatable. Names that a peer has chosen to collide go to a tree of strings.
+//! the cache. This table finds a name by its hash instead. The hash has no key, so the order is
+//! repeatable. Names that a peer has chosen to collide go to a tree of strings.
 
 use alloc::collections::BTreeMap;
-use alloc::collections::btree_map::Entry;
 use alloc::string::String;
+use alloc::vec::Vec;
+use core::mem;
 
 use super::key::fold;
+
+/// The most slots that a lookup examines.
+const MAX_PROBES: usize = 32;
+
+/// 2^64 divided by the golden ratio.
+const MULTIPLIER: u128 = 0x9e37_79b9_7f4a_7c15;
+
+#[derive(Debug)]
+enum Slot<V> {
+    Unused,
+    /// A lookup continues past this slot.
+    Vacated,
+    /// A name with its hash.
+    Taken(u64, String, V),
+}
+
+impl<V> Slot<V> {
+    fn into_entry(self) -> Option<(String, V)> {
+        match self {
+            Self::Taken(_, name, value) => Some((name, value)),
+            Self::Unused | Self::Vacated => None,
+        }
+    }
+}
 
 /// Values by name. The order of iteration is arbitrary.
 #[derive(Debug)]
 pub(crate) struct NameMap<V> {
-    by_hash: BTreeMap<u64, (String, V)>,
-    /// The names whose hash was taken when they were inserted.
+    /// The length is zero or a power of two.
+    slots: Vec<Slot<V>>,
+    /// The names that found all their slots taken.
     colliding: BTreeMap<String, V>,
+    len: usize,
+    /// The removals since the slots were allocated.
+    removed: usize,
 }
 
 impl<V> Default for NameMap<V> {
     fn default() -> Self {
         Self {
-            by_hash: BTreeMap::new(),
+            slots: Vec::new(),
             colliding: BTreeMap::new(),
+            len: 0,
+            removed: 0,
         }
     }
 }
@@ -30,16 +61,16 @@ impl<V> Default for NameMap<V> {
 impl<V> NameMap<V> {
     #[inline]
     pub(crate) fn get(&self, name: &str) -> Option<&V> {
-        match self.by_hash.get(&hash(name)) {
-            Some((known, value)) if known == name => Some(value),
+        match self.find(name).map(|at| &self.slots[at]) {
+            Some(Slot::Taken(.., value)) => Some(value),
             _ => self.colliding.get(name),
         }
     }
 
     #[inline]
     pub(crate) fn get_mut(&mut self, name: &str) -> Option<&mut V> {
-        match self.by_hash.get_mut(&hash(name)) {
-            Some((known, value)) if known == name => Some(value),
+        match self.find(name).map(|at| &mut self.slots[at]) {
+            Some(Slot::Taken(.., value)) => Some(value),
             _ => self.colliding.get_mut(name),
         }
     }
@@ -47,33 +78,83 @@ impl<V> NameMap<V> {
     /// Adds a name, or replaces its value.
     pub(crate) fn insert(&mut self, name: &str, value: V) {
         self.remove(name);
-        match self.by_hash.entry(hash(name)) {
-            Entry::Vacant(free) => drop(free.insert((name.into(), value))),
-            Entry::Occupied(_) => drop(self.colliding.insert(name.into(), value)),
+        self.len += 1;
+        if self.len + self.removed > self.slots.len() * 3 / 4 {
+            self.rebuild();
         }
+        self.place(name.into(), value);
     }
 
     pub(crate) fn remove(&mut self, name: &str) -> Option<V> {
-        match self.by_hash.entry(hash(name)) {
-            Entry::Occupied(found) if found.get().0 == name => Some(found.remove().1),
-            _ => self.colliding.remove(name),
+        let (_, value) = match self.find(name) {
+            Some(at) => mem::replace(&mut self.slots[at], Slot::Vacated).into_entry()?,
+            None => self.colliding.remove_entry(name)?,
+        };
+        (self.len, self.removed) = (self.len - 1, self.removed + 1);
+        if self.len < self.slots.len() / 8 {
+            self.rebuild();
+        }
+        Some(value)
+    }
+
+    #[inline]
+    fn find(&self, name: &str) -> Option<usize> {
+        let hash = hash(name);
+        for at in probes(hash, self.slots.len()) {
+            match &self.slots[at] {
+                Slot::Taken(of, known, _) if *of == hash && known == name => return Some(at),
+                Slot::Unused => break,
+                _ => {}
+            }
+        }
+        None
+    }
+
+    fn place(&mut self, name: String, value: V) {
+        let hash = hash(&name);
+        let is_free = |at: &usize| !matches!(self.slots[*at], Slot::Taken(..));
+        match probes(hash, self.slots.len()).find(is_free) {
+            Some(at) => self.slots[at] = Slot::Taken(hash, name, value),
+            None => drop(self.colliding.insert(name, value)),
         }
     }
 
+    /// Moves all names to new slots, of which they fill between a third and two thirds.
+    fn rebuild(&mut self) {
+        let count = (self.len * 3 / 2 + 1).next_power_of_two();
+        let slots = (0..count).map(|_| Slot::Unused).collect();
+        let old = mem::replace(&mut self.slots, slots).into_iter();
+        let colliding = mem::take(&mut self.colliding);
+        for (name, value) in old.filter_map(Slot::into_entry).chain(colliding) {
+            self.place(name, value);
+        }
+        self.removed = 0;
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &V)> {
-        let first = self.by_hash.values().map(|(name, value)| (name, value));
-        first
+        let placed = self.slots.iter().filter_map(|slot| match slot {
+            Slot::Taken(_, name, value) => Some((name, value)),
+            Slot::Unused | Slot::Vacated => None,
+        });
+        placed
             .chain(&self.colliding)
             .map(|(name, value)| (name.as_str(), value))
     }
 
     pub(crate) fn len(&self) -> usize {
-        self.by_hash.len() + self.colliding.len()
+        self.len
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }
+}
+
+/// The slots in which a name with this hash can lie. The growing steps keep names from clustering.
+#[inline]
+fn probes(hash: u64, slots: usize) -> impl Iterator<Item = usize> {
+    let place = move |step| (hash as usize).wrapping_add(step * (step + 1) / 2) & (slots - 1);
+    (0..MAX_PROBES.min(slots)).map(place)
 }
 
 #[inline]
@@ -83,9 +164,9 @@ fn hash(name: &str) -> u64 {
         .iter()
         .fold(0, |word, byte| word << 8 | u64::from(*byte));
     let words = words.iter().map(|word| u64::from_le_bytes(*word));
-    words.chain([last]).fold(1, |hash, word| {
-        fold(u128::from(hash ^ word) * 0x9e37_79b9_7f4a_7c15)
-    })
+    words
+        .chain([last])
+        .fold(1, |hash, word| fold(u128::from(hash ^ word) * MULTIPLIER))
 }
 
 #[cfg(test)]
@@ -117,6 +198,40 @@ mod tests {
             all.sort_unstable();
             let expected: Vec<_> = model.iter().map(|(name, at)| (&**name, at)).collect();
             assert_eq!((map.len(), all), (model.len(), expected));
+        }
+    }
+
+    #[test]
+    fn names_beyond_the_last_probe_survive_growth_and_shrinking() {
+        // The second word of each name undoes the first, so that all have one hash.
+        let colliding = (0..).filter_map(|number| {
+            let first = format!("{number:08}");
+            let word = u64::from_le_bytes(first.as_bytes().try_into().unwrap());
+            let second = fold(u128::from(1 ^ word) * MULTIPLIER).to_le_bytes();
+            Some(first + str::from_utf8(&second).ok()?)
+        });
+        let others = (0..1000).map(|number| format!("demo/{number}"));
+        let names: Vec<_> = colliding.take(2 * MAX_PROBES).chain(others).collect();
+        let mut map = NameMap::default();
+        for (number, name) in names.iter().enumerate() {
+            map.insert(name, number);
+        }
+        assert!(map.colliding.len() >= MAX_PROBES);
+        for (number, name) in names.iter().enumerate().rev() {
+            assert_eq!((map.iter().count(), map.len()), (number + 1, number + 1));
+            assert_eq!((map.remove(name), map.get(name)), (Some(number), None));
+        }
+        assert!(map.slots.len() < 8);
+    }
+
+    #[test]
+    fn changing_names_leave_most_lookups_short() {
+        let mut map = NameMap::default();
+        for number in 0..10_000 {
+            map.insert(&format!("demo/{number}"), ());
+            map.remove(&format!("demo/{}", number - 100));
+            let unused = map.slots.iter().filter(|slot| matches!(slot, Slot::Unused));
+            assert!(unused.count() >= map.slots.len() / 4 && map.slots.len() <= 256);
         }
     }
 
