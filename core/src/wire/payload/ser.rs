@@ -7,8 +7,7 @@ use core::ops::Range;
 use serde::{Serialize, Serializer, ser};
 
 use super::{MAX_PAYLOAD_DEPTH, MAX_PAYLOAD_ITEMS, PayloadError};
-use crate::wire::cbor::Writer;
-use crate::wire::cbor::major;
+use crate::wire::cbor::{Counter, Writer, major};
 
 pub(super) fn to_vec<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, PayloadError> {
     let mut to = To {
@@ -40,6 +39,15 @@ impl To {
             return Err(PayloadError::TooManyItems);
         }
         Ok(Writer::new(&mut self.out))
+    }
+
+    /// Like `item`, for a string. A payload that is one string then takes one allocation.
+    #[inline]
+    fn string(&mut self, len: usize) -> Result<Writer<'_, Vec<u8>>, PayloadError> {
+        let mut encoded = Counter(len);
+        Writer::new(&mut encoded).bytes_head(len);
+        self.out.reserve(encoded.0);
+        self.item()
     }
 
     fn enter(&mut self) -> Result<(), PayloadError> {
@@ -167,12 +175,12 @@ impl<'a> Serializer for &'a mut To {
     }
 
     fn serialize_str(self, value: &str) -> Result<(), PayloadError> {
-        self.item()?.text(value);
+        self.string(value.len())?.text(value);
         Ok(())
     }
 
     fn serialize_bytes(self, value: &[u8]) -> Result<(), PayloadError> {
-        self.item()?.bytes(value);
+        self.string(value.len())?.bytes(value);
         Ok(())
     }
 
