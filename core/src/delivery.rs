@@ -134,7 +134,13 @@ impl Delivery {
 
     /// Returns the topic.
     pub fn topic(&self) -> &str {
-        core::str::from_utf8(self.view(&self.topic)).unwrap_or_default()
+        core::str::from_utf8(self.topic_bytes()).unwrap_or_default()
+    }
+
+    /// Returns the topic without validating its text again.
+    #[inline]
+    pub(crate) fn topic_bytes(&self) -> &[u8] {
+        self.view(&self.topic)
     }
 
     /// Returns the node that signed the publication.

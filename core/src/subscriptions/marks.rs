@@ -76,12 +76,17 @@ impl Marks {
         let mut marks = Self::default();
         let until = now.wall.saturating_add(ASSUMED_LIFE_MS);
         for lane in earlier {
-            marks.change((lane.epoch, lane.publisher), &lane.topic, until, |mark| {
-                mark.edge = lane.seq;
-                for (first, last) in &lane.untold {
-                    mark.holes.insert(*first, *last);
-                }
-            });
+            marks.change(
+                (lane.epoch, lane.publisher),
+                lane.topic.as_bytes(),
+                until,
+                |mark| {
+                    mark.edge = lane.seq;
+                    for (first, last) in &lane.untold {
+                        mark.holes.insert(*first, *last);
+                    }
+                },
+            );
         }
         marks.commit();
         marks
@@ -97,7 +102,7 @@ impl Marks {
             Item::Fact(fact) => {
                 if let Some(epoch) = fact.epoch().filter(|_| !fact.anycast()) {
                     let (key, until) = ((epoch, fact.publisher()), fact.expires_at());
-                    self.change(key, fact.topic(), until, |mark| mark.pass(fact.seq()));
+                    self.change(key, fact.topic_bytes(), until, |mark| mark.pass(fact.seq()));
                 }
             }
             Item::Notice(notice) => {
@@ -113,18 +118,20 @@ impl Marks {
         let until = now.wall.saturating_add(ASSUMED_LIFE_MS);
         match notice {
             // A peer's backlog can still bring these numbers.
-            Notice::Skipped { of, last, .. } => {
-                self.change((of.epoch, of.publisher), &of.topic, until, |mark| {
-                    mark.reach(*last)
-                })
-            }
+            Notice::Skipped { of, last, .. } => self.change(
+                (of.epoch, of.publisher),
+                of.topic.as_bytes(),
+                until,
+                |mark| mark.reach(*last),
+            ),
             Notice::Unopened {
                 of, seq, reason, ..
-            } if !withheld.keeps(*reason) => {
-                self.change((of.epoch, of.publisher), &of.topic, until, |mark| {
-                    mark.pass(*seq)
-                })
-            }
+            } if !withheld.keeps(*reason) => self.change(
+                (of.epoch, of.publisher),
+                of.topic.as_bytes(),
+                until,
+                |mark| mark.pass(*seq),
+            ),
             _ => {}
         }
     }
@@ -133,7 +140,7 @@ impl Marks {
     fn change(
         &mut self,
         key: (u64, NodeId),
-        topic: &str,
+        topic: &[u8],
         until: WallMs,
         change: impl FnOnce(&mut Mark),
     ) {
@@ -141,10 +148,10 @@ impl Marks {
             self.evict_oldest();
         }
         let topics = self.sequences.entry(key).or_default();
-        let at = topics.binary_search_by(|known| (*known.topic).cmp(topic));
+        let at = topics.binary_search_by(|known| known.topic.as_bytes().cmp(topic));
         let at = at.unwrap_or_else(|at| {
             let sequence = Sequence {
-                topic: topic.into(),
+                topic: str::from_utf8(topic).unwrap_or_default().into(),
                 read: Mark::default(),
                 committed: Mark::default(),
                 generation: self.generation,

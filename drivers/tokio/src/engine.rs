@@ -33,6 +33,11 @@ pub(crate) struct AfterUnlock {
 }
 
 impl AfterUnlock {
+    #[inline]
+    fn is_empty(&self) -> bool {
+        self.wakers.is_empty() && self.settled.is_empty() && self.reports.is_empty()
+    }
+
     fn run(self, reporter: &Reporter) {
         self.wakers.into_iter().for_each(Waker::wake);
         for (waiting, outcome) in self.settled {
@@ -330,7 +335,9 @@ impl<H: Host> Engine<H> {
         if earlier {
             self.timer.notify_one();
         }
-        after.run(&self.reporter);
+        if !after.is_empty() {
+            after.run(&self.reporter);
+        }
         result
     }
 

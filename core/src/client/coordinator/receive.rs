@@ -310,7 +310,7 @@ impl Client {
     ) {
         // 4. Sources.
         let (waiting, fate) = self.apply_sources(&mut fact, origin, readers);
-        if readers.is_empty() && waiting.is_empty() {
+        if readers.is_empty() && waiting.is_none() {
             return self.conclude(&fact, fate);
         }
 
@@ -325,7 +325,7 @@ impl Client {
                 .duplicates
                 .remember(self.now, &mut fact, fingerprint, covered)
         {
-            readers.extend(self.admission.cancel(waiting));
+            self.cancel_waiting(waiting, readers);
             return self.discard(&fact, readers, Some(DropReason::DedupFull));
         }
         if let Some(warning) = self.duplicates.poll_warning() {
@@ -333,27 +333,39 @@ impl Client {
         }
 
         // 6. Order and stream, now or after the lookups. A missing seal is refused without waiting.
-        if waiting.is_empty() || self.groups.lacks_seal(&fact.delivery) {
-            readers.extend(self.admission.cancel(waiting));
-            let fate = self.deliver(&fact, readers);
-            return self.conclude(&fact, fate);
+        match waiting {
+            Some(waiting) if !self.groups.lacks_seal(&fact.delivery) => {
+                let fate = fate.max(self.deliver(&fact, readers));
+                self.subscriptions.hold(&fact, waiting.values().flatten());
+                self.admission.defer(self.now, fact, waiting, fate);
+            }
+            waiting => {
+                self.cancel_waiting(waiting, readers);
+                let fate = self.deliver(&fact, readers);
+                self.conclude(&fact, fate);
+            }
         }
-        let fate = fate.max(self.deliver(&fact, readers));
-        self.subscriptions.hold(&fact, waiting.values().flatten());
-        self.admission.defer(self.now, fact, waiting, fate);
     }
 
-    /// Leaves the admitting readers in `readers`. Returns those that wait for a lookup, and the
-    /// fate of the fact with all others.
+    /// Returns the readers that wait for a lookup to `readers`.
+    #[inline]
+    fn cancel_waiting(&mut self, waiting: Option<Waiting>, readers: &mut Readers) {
+        if let Some(waiting) = waiting {
+            readers.extend(self.admission.cancel(waiting));
+        }
+    }
+
+    /// Leaves the admitting readers in `readers`. Returns those that wait for a lookup, if there
+    /// are any, and the fate of the fact with all others.
     fn apply_sources(
         &mut self,
         fact: &mut Fact,
         origin: Origin,
         readers: &mut Readers,
-    ) -> (Waiting, Fate) {
+    ) -> (Option<Waiting>, Fate) {
         let (from, mut fate) = ((fact.key.publisher, origin.link), Fate::Refused);
         if !self.admission.policies.uses_lookups() {
-            return (Waiting::new(), fate);
+            return (None, fate);
         }
         fact.offer.copy_possible |= self.duplicates.may_be_copy(fact);
         self.expire_lookups();
@@ -369,15 +381,17 @@ impl Client {
         for (id, rejection) in rejected {
             fate = fate.max(self.reject(fact, &[id], rejection));
         }
-        if waiting.is_empty()
-            || self.admission.deferred.has_room(fact, &waiting)
-                && self.with_subscriptions(|all, host| all.make_room_for(host, &fact.delivery))
+        if waiting.is_empty() {
+            return (None, fate);
+        }
+        if self.admission.deferred.has_room(fact, &waiting)
+            && self.with_subscriptions(|all, host| all.make_room_for(host, &fact.delivery))
         {
-            return (waiting, fate);
+            return (Some(waiting), fate);
         }
         let without_room = self.admission.cancel(waiting);
         self.discard(fact, &without_room, Some(DropReason::BytesFull));
-        (Waiting::new(), Fate::Dropped)
+        (None, Fate::Dropped)
     }
 
     /// Asks the stations about a publisher, or the driver if the realm has no trusted key.
