@@ -57,11 +57,10 @@ impl core::error::Error for TopicFault {}
 /// # Errors
 /// Returns the first violation, in WIRE.md's order.
 pub fn check_topic(topic: &str) -> Result<(), TopicFault> {
-    check_shape(topic)?;
-    if count(topic, b'*') > 0 {
-        return Err(TopicFault::Wildcard);
+    match check_shape(topic)? {
+        true => Err(TopicFault::Wildcard),
+        false => Ok(()),
     }
-    Ok(())
 }
 
 /// Returns whether `text` is a single valid topic segment.
@@ -89,29 +88,29 @@ pub fn check_filter(filter: &str) -> Result<(), TopicFault> {
     Ok(())
 }
 
-fn check_shape(text: &str) -> Result<(), TopicFault> {
+/// Returns whether the text contains a `*`. Every publication passes here, so it takes one pass.
+fn check_shape(text: &str) -> Result<bool, TopicFault> {
     if text.is_empty() {
         return Err(TopicFault::Empty);
     }
     if text.len() > MAX_TOPIC_BYTES {
         return Err(TopicFault::TooLong);
     }
-    let bytes = text.as_bytes();
-    if usize::from(count(text, b'/')) >= MAX_SEGMENTS {
+    let (mut segments, mut start, mut has_empty, mut has_star) = (1, 0, false, false);
+    for (at, byte) in text.bytes().enumerate() {
+        match byte {
+            b'/' => (segments, has_empty, start) = (segments + 1, has_empty || at == start, at + 1),
+            b'*' => has_star = true,
+            _ => {}
+        }
+    }
+    if segments > MAX_SEGMENTS {
         return Err(TopicFault::TooManySegments);
     }
-    let pairs = bytes.iter().zip(&bytes[1..]);
-    let doubled = pairs.fold(false, |found, (a, b)| found | (*a == b'/') & (*b == b'/'));
-    if doubled || bytes.starts_with(b"/") || bytes.ends_with(b"/") {
+    if has_empty || start == text.len() {
         return Err(TopicFault::EmptySegment);
     }
-    Ok(())
-}
-
-/// Counts a byte in a text of at most [`MAX_TOPIC_BYTES`].
-// Every publication passes here. A narrow sum without an early exit vectorises.
-fn count(text: &str, wanted: u8) -> u16 {
-    text.bytes().map(|byte| u16::from(byte == wanted)).sum()
+    Ok(has_star)
 }
 
 /// Returns whether a valid `filter` matches a valid `topic`.

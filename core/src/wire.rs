@@ -56,7 +56,7 @@ pub use publication::{Body, DEFAULT_TTL_MS, Draft, MAX_TTL_MS, NUMBER_LIMIT, Pub
 #[cfg(feature = "alloc")]
 pub use run::Run;
 #[cfg(feature = "alloc")]
-pub(crate) use run::{Identity, RunWriter, cut as cut_tbs};
+pub(crate) use run::{Cuts, Identity, RunWriter};
 
 #[doc(hidden)]
 pub use crate::deprecated::Split;

@@ -4,7 +4,7 @@
 use alloc::vec::Vec;
 
 use super::BatchProof;
-use super::cbor::{Counter, Fields, Reader, Sink, Strict, Writer};
+use super::cbor::{Counter, Fields, Reader, Sink, Writer};
 use crate::PublicationHash;
 use crate::code::ObjectFault;
 use crate::crypto::{Profile, PublicKey, SEPARATOR, SignError, Signer};
@@ -48,13 +48,14 @@ impl<'a> Object<'a> {
         Self::split(bytes).ok_or(ObjectFault::Malformed)
     }
 
-    fn split(bytes: &'a [u8]) -> Option<Self> {
+    #[cfg_attr(for_speed, inline(always))]
+    pub(super) fn split(bytes: &'a [u8]) -> Option<Self> {
         let mut fields = Fields::new(bytes)?;
         let object = Self {
             bytes,
-            key: fields.required("key", Strict::bytes)?,
-            tbs: fields.required("tbs", Strict::bytes)?,
-            signature: fields.required("signature", Strict::bytes)?,
+            key: fields.value("key")?.bytes()?,
+            tbs: fields.value("tbs")?.bytes()?,
+            signature: fields.value("signature")?.bytes()?,
         };
         fields.finish().map(|()| object)
     }

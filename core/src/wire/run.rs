@@ -3,12 +3,14 @@
 //! A run carries members of one batch. It has their key and signature once, and only the hashes
 //! that a receiver cannot compute. The receiver rebuilds each object with its full path.
 
+mod cuts;
 mod write;
 
 use alloc::vec::Vec;
 use core::ops::Range;
 
-pub(crate) use self::write::{RunWriter, cut};
+pub(crate) use self::cuts::Cuts;
+pub(crate) use self::write::RunWriter;
 use super::batch::{MAX_BATCH, Node, PartialTree, Proof, is_batch_size};
 use super::cbor::Strict;
 use super::frames::{Event, Frame, Publish, Published, PublishedRun};
@@ -74,7 +76,7 @@ impl Run {
     /// exceed `max_frame`.
     pub fn expand(&mut self, frame: &Frame<'_>, max_frame: u32) -> Result<bool, LinkError> {
         let is_run = self.expand_unproved(frame, max_frame)?;
-        self.prove().map(|()| is_run)
+        self.prove().map(|_| is_run)
     }
 
     /// Like [`expand`](Self::expand), but hashes nothing. Each path is zero until
@@ -207,12 +209,14 @@ impl Run {
         (items.remainder().is_empty() && !self.members.is_empty()).then_some(())
     }
 
-    /// Hashes the members, completes the tree and fills in the paths, unless that is done.
-    pub(crate) fn prove(&mut self) -> Result<(), LinkError> {
-        match self.unproved(0) {
-            Some(_) => self.hash_members().ok_or(LinkError::BadField),
-            None => Ok(()),
+    /// Hashes the members, completes the tree and fills in the paths. Returns false if that was
+    /// done before, or if the run has no publications.
+    pub(crate) fn prove(&mut self) -> Result<bool, LinkError> {
+        let is_due = self.unproved(0).is_some();
+        if is_due {
+            self.hash_members().ok_or(LinkError::BadField)?;
         }
+        Ok(is_due)
     }
 
     fn hash_members(&mut self) -> Option<()> {

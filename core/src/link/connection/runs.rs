@@ -36,9 +36,8 @@ impl OpenRun {
     pub(crate) fn prove(
         &mut self,
     ) -> Result<Option<(&[u8; 32], impl Iterator<Item = Identity<'_>>)>, LinkError> {
-        let is_due = self.next_unproved().is_some();
-        self.run.prove()?;
-        Ok(self.run.identities(self.handled.into()).filter(|_| is_due))
+        let was_due = self.run.prove()?;
+        Ok(self.run.identities(self.handled.into()).filter(|_| was_due))
     }
 
     /// Marks that frame as handled.

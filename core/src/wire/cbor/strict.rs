@@ -27,35 +27,35 @@ impl<'a> Strict<'a> {
     }
 
     /// Reads a number below 2^53.
-    #[inline]
+    #[cfg_attr(for_speed, inline(always))]
     pub(crate) fn uint(&mut self) -> Option<u64> {
         self.head(UNSIGNED).filter(|number| *number < NUMBER_LIMIT)
     }
 
     /// Reads a number from 1 to 2^53 − 1.
-    #[inline]
+    #[cfg_attr(for_speed, inline(always))]
     pub(crate) fn id(&mut self) -> Option<u64> {
         self.uint().filter(|number| *number > 0)
     }
 
-    #[inline]
+    #[cfg_attr(for_speed, inline(always))]
     pub(crate) fn bytes(&mut self) -> Option<&'a [u8]> {
         self.string(BYTES)
     }
 
     /// Reads a byte string of exactly `N` bytes.
-    #[inline]
+    #[cfg_attr(for_speed, inline(always))]
     pub(crate) fn array<const N: usize>(&mut self) -> Option<&'a [u8; N]> {
         self.bytes()?.try_into().ok()
     }
 
-    #[inline]
+    #[cfg_attr(for_speed, inline(always))]
     pub(crate) fn text(&mut self) -> Option<&'a str> {
         core::str::from_utf8(self.unchecked_text()?).ok()
     }
 
     /// Reads the bytes of a text, which may not be UTF-8.
-    #[inline]
+    #[cfg_attr(for_speed, inline(always))]
     pub(crate) fn unchecked_text(&mut self) -> Option<&'a [u8]> {
         self.string(TEXT)
     }
@@ -92,14 +92,14 @@ impl<'a> Strict<'a> {
         core::mem::take(&mut self.rest)
     }
 
-    #[inline]
+    #[cfg_attr(for_speed, inline(always))]
     fn string(&mut self, kind: u8) -> Option<&'a [u8]> {
         let len = usize::try_from(self.head(kind)?).ok()?;
         self.rest.split_off(..len)
     }
 
     /// Reads a shortest-form head of the given major type, and returns its argument.
-    #[inline]
+    #[cfg_attr(for_speed, inline(always))]
     fn head(&mut self, kind: u8) -> Option<u64> {
         let [first] = self.take()?;
         let (argument, least) = match first ^ (kind << 5) {
@@ -129,11 +129,22 @@ pub(crate) struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    #[inline]
+    #[cfg_attr(for_speed, inline(always))]
     pub(crate) fn new(bytes: &'a [u8]) -> Option<Self> {
         let mut reader = Strict { rest: bytes };
         let left = reader.head(MAP)?;
         Some(Self { reader, left })
+    }
+
+    /// Reads the key of the next entry if it is `key`. The caller must then read the value.
+    // In a long chain of `?`, the compiler takes a closure for rarely called and does not inline
+    // it. The parsers of publications therefore prefer this method to `required`.
+    #[inline(always)]
+    pub(crate) fn value(&mut self, key: &str) -> Option<&mut Strict<'a>> {
+        let left = self.left.checked_sub(1)?;
+        self.reader.literal(key)?;
+        self.left = left;
+        Some(&mut self.reader)
     }
 
     #[inline(always)]
@@ -142,7 +153,7 @@ impl<'a> Fields<'a> {
         key: &str,
         read: impl FnOnce(&mut Strict<'a>) -> Option<T>,
     ) -> Option<T> {
-        self.optional(key, read)?
+        read(self.value(key)?)
     }
 
     /// Returns `Some(None)` if the key is absent, and `None` if its value is invalid.
@@ -152,19 +163,16 @@ impl<'a> Fields<'a> {
         key: &str,
         read: impl FnOnce(&mut Strict<'a>) -> Option<T>,
     ) -> Option<Option<T>> {
-        if self.left == 0 || self.reader.literal(key).is_none() {
-            return Some(None);
+        match self.value(key) {
+            Some(value) => read(value).map(Some),
+            None => Some(None),
         }
-        self.left -= 1;
-        read(&mut self.reader).map(Some)
     }
 
     /// Reads an entry whose value must be `text`.
     #[inline(always)]
     pub(crate) fn constant(&mut self, key: &str, text: &str) -> Option<()> {
-        self.left = self.left.checked_sub(1)?;
-        self.reader.literal(key)?;
-        self.reader.literal(text)
+        self.value(key)?.literal(text)
     }
 
     /// Checks that no entry and no byte remains.

@@ -134,7 +134,7 @@ impl<'a, S: Sink + ?Sized> Writer<'a, S> {
         Self(sink)
     }
 
-    #[inline]
+    #[cfg_attr(for_speed, inline(always))]
     fn head(&mut self, kind: u8, argument: u64) {
         match argument {
             0..24 => self.0.put(&[kind << 5 | argument as u8]),

@@ -22,21 +22,21 @@ impl<'a> Publication<'a> {
     fn read(object: &Object<'a>, key: &'a [u8; 32], profile: Profile) -> Option<(Self, &'a [u8])> {
         let (signature, batch) = object.signature_parts().ok()?;
         let mut fields = Fields::new(object.tbs)?;
-        let alg = fields.required("alg", Strict::unchecked_text)?;
+        let alg = fields.value("alg")?.unchecked_text()?;
         let one = fields.optional("one", |value| value.uint().filter(|one| *one == 1))?;
-        let seq = fields.required("seq", Strict::id)?;
+        let seq = fields.value("seq")?.id()?;
         let epoch = fields.optional("epoch", Strict::id)?;
-        let realm = fields.required("realm", Strict::array)?;
-        let topic = fields.required("topic", Strict::text)?;
+        let realm = fields.value("realm")?.array()?;
+        let topic = fields.value("topic")?.text()?;
         let sealed = fields.optional("sealed", |value| value.map(sealed))?;
         let ttl_ms = fields.optional("ttl_ms", ttl)?;
         let bounds = payload_bounds([one.is_some(), epoch.is_some(), ttl_ms.is_some()]);
         let body = match sealed {
             Some(sealed) => Body::Sealed(sealed),
-            None => Body::Payload(fields.required("payload", |value| value.payload(bounds))?),
+            None => Body::Payload(fields.value("payload")?.payload(bounds)?),
         };
-        let publisher = fields.required("publisher", Strict::array)?;
-        let published_at = fields.required("published_at", Strict::uint)?;
+        let publisher = fields.value("publisher")?.array()?;
+        let published_at = fields.value("published_at")?.uint()?;
         fields.finish()?;
         check_topic(topic).ok()?;
         #[allow(deprecated, reason = "the field is still filled")]

@@ -106,6 +106,21 @@ proptest! {
 }
 
 #[test]
+fn the_cuts_of_an_earlier_member_are_reused_only_where_they_fit() {
+    // Topics change their length or have a time to live, and the numbers outgrow one byte.
+    let shapes: Vec<_> = [0, 1, 10, 2, 2].into_iter().cycle().zip(0..60).collect();
+    let mut cuts = Cuts::default();
+    for object in batch(1, &shapes) {
+        let member = Publication::parse(&object, PROFILE).unwrap();
+        let [_, seq, _, _, topic, body, ..] = cuts.cut(member.tbs);
+        let mut number = Vec::new();
+        Writer::new(&mut number).unsigned(member.seq);
+        assert_eq!((seq, Body::Payload(body)), (&*number, member.body));
+        assert!(topic.starts_with(b"\x65topic"));
+    }
+}
+
+#[test]
 fn a_member_of_a_full_batch_costs_a_few_bytes_more_than_its_payload() {
     let events = numbered(batch(1, &[(0, 16); 128]));
     assert!(write(&events, LIMIT as usize).len() < 128 * (16 + 12));

@@ -3,9 +3,10 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use super::cuts::{BODY, Cuts};
 use super::{MAX_SHARED, MEMBER, PARTS};
 use crate::wire::batch::{BatchProof, MAX_PATH, Node};
-use crate::wire::cbor::{Fields, SliceSink, Strict, Writer};
+use crate::wire::cbor::{SliceSink, Writer};
 use crate::wire::frames::{Route, Via, event_run_entries, publish_run_entries};
 use crate::wire::framing::{begin_frame, end_frame};
 use crate::wire::object::Object;
@@ -15,14 +16,6 @@ const FULL: usize = 48 * 1024;
 
 /// The room that is reserved for the head of `publications`. Most runs need exactly this much.
 const HEAD: usize = 3;
-
-/// The part that holds the payload. It is always sent, so a length reveals no equal payloads.
-const BODY: usize = 5;
-
-/// The encoded lengths of a date, of `publisher` with the next key, and of `key_id` with `scheme`.
-const DATE: usize = 9;
-const PUBLISHER: usize = 57;
-const SEAL: usize = 24;
 
 /// An unfinished frame at the end of a buffer. Nothing else may be appended before
 /// [`finish`](Self::finish).
@@ -47,6 +40,7 @@ struct Last {
     number: u64,
     index: u8,
     path: heapless::Vec<Node, MAX_PATH>,
+    cuts: Cuts,
     /// Where the buffer holds each part.
     parts: [Range<usize>; PARTS],
 }
@@ -60,9 +54,9 @@ struct Signed<'a> {
 }
 
 impl<'a> Signed<'a> {
-    #[inline]
+    #[cfg_attr(for_speed, inline(always))]
     fn parse(object: &'a [u8]) -> Option<Self> {
-        let object = Object::parse(object).ok()?;
+        let object = Object::split(object)?;
         let (signature, proof) = object.signature_parts().ok()?;
         Some(Self {
             key: object.key_bytes().ok()?,
@@ -180,20 +174,24 @@ impl RunWriter {
     /// Writes the parts that differ from those of the previous member.
     #[inline]
     fn write_member(&mut self, out: &mut Vec<u8>, number: u64, member: &Signed<'_>) {
-        let (parts, mut carried, mut shared) = (cut(member.object.tbs), 0u8, 0);
-        for (bit, (part, last)) in parts.iter().zip(&self.last.parts).enumerate() {
-            let may_share = bit != BODY && shared + part.len() <= MAX_SHARED;
-            match may_share && out.get(last.clone()) == Some(part) {
-                true => shared += part.len(),
-                false => carried |= 1 << bit,
-            }
-        }
+        let parts = self.last.cuts.cut(member.object.tbs);
+        // The payload is always sent, so a length reveals no equal payloads. With its bit set,
+        // `carried` takes two bytes, of which the second has the bits.
+        let (mut carried, mut shared) = (1u8 << BODY, 0);
         Writer::new(out).unsigned(carried.into());
+        let carried_at = out.len() - 1;
         for (bit, (part, last)) in parts.iter().zip(&mut self.last.parts).enumerate() {
-            if carried >> bit & 1 != 0 {
+            let may_share = bit != BODY && shared + part.len() <= MAX_SHARED;
+            if may_share && out.get(last.clone()) == Some(part) {
+                shared += part.len();
+            } else {
                 Writer::new(out).bytes(part);
                 *last = out.len() - part.len()..out.len();
+                carried |= 1 << bit;
             }
+        }
+        if let Some(bits) = out.get_mut(carried_at) {
+            *bits = carried;
         }
         self.room = self.room.saturating_sub(member.object.bytes.len());
         (self.last.number, self.last.index) = (number, member.proof.index());
@@ -207,47 +205,4 @@ fn write_hashes<'a>(out: &mut Vec<u8>, hashes: impl Iterator<Item = (usize, &'a 
     for (level, hash) in hashes {
         Writer::new(out).unsigned(level as u64 + 1).bytes(hash);
     }
-}
-
-/// Cuts a `tbs` so that each value that tends to change has a part of its own.
-///
-/// Any cuts give a correct run. The parts are: the front, `seq`, `epoch`, `realm`, `topic`, the
-/// body, the fields after it, and the date.
-#[inline]
-pub(crate) fn cut(tbs: &[u8]) -> [&[u8]; PARTS] {
-    let ([front, seq, epoch, realm, topic], tail) = front_cuts(tbs).unwrap_or_default();
-    let body = tbs.len().saturating_sub(tail + DATE).max(topic);
-    let rest = tbs.len().saturating_sub(DATE).max(body);
-    let mut start = 0;
-    [front, seq, epoch, realm, topic, body, rest, tbs.len()].map(|end| {
-        let part = tbs.get(start..end).unwrap_or_default();
-        start = end;
-        part
-    })
-}
-
-/// Returns the ends of the parts before the body, and the length of the part after it.
-#[inline]
-fn front_cuts(tbs: &[u8]) -> Option<([usize; 5], usize)> {
-    let mut fields = Fields::new(tbs)?;
-    let at = |value: &Strict<'_>| tbs.len() - value.len();
-    fields.required("alg", Strict::unchecked_text)?;
-    fields.optional("one", Strict::uint)?;
-    let (front, seq) = fields.required("seq", |value| {
-        let front = at(value);
-        value.uint().map(|_| (front, at(value)))
-    })?;
-    let epoch = fields.optional("epoch", |value| value.uint().map(|_| at(value)))?;
-    let realm = fields.required("realm", |value| value.bytes().map(|_| at(value)))?;
-    let topic = fields.required("topic", |value| value.unchecked_text().map(|_| at(value)))?;
-    // The body begins with its key, which is the same in every member.
-    let (topic, tail) = match fields.optional("sealed", |value| Some(at(value)))? {
-        Some(sealed) => (sealed, PUBLISHER + SEAL),
-        None => {
-            fields.optional("ttl_ms", Strict::uint)?;
-            let payload = fields.required("payload", |value| Some(at(value)));
-            (payload.unwrap_or(topic), PUBLISHER)
-        }
-    };
-    Some(([front, seq, epoch.unwrap_or(seq), realm, topic], tail))
 }

@@ -2,7 +2,7 @@
 
 use super::format::HEADER_BYTES;
 use crate::store::Entry;
-use crate::wire::{Object, cut_tbs};
+use crate::wire::{Cuts, Object};
 
 /// The lengths of a signature, of a member's index and count, and of a hash in its path.
 const SIGNATURE: usize = 64;
@@ -33,7 +33,8 @@ impl Entry {
         let before_tbs = object.tbs.as_ptr().addr() - object.bytes.as_ptr().addr();
         let before_signature =
             object.bytes.len() - before_tbs - object.tbs.len() - object.signature.len();
-        let [front, seq, epoch, realm, topic, body, publisher, date] = cut_tbs(object.tbs);
+        let [front, seq, epoch, realm, topic, body, publisher, date] =
+            Cuts::default().cut(object.tbs);
         // The epochs of a publisher's topics differ only in their low bytes.
         let low_epoch = epoch.len().min(4);
         // The key `topic` takes 6 bytes, and the head of its text 1 to 3.
