@@ -142,6 +142,18 @@ impl<T, S: AsRef<[RingSlot<T>]> + AsMut<[RingSlot<T>]>> Ring<T, S> {
         Some((position, item, bytes))
     }
 
+    /// Removes the oldest item for a reader that is likely to take all. The slots are freed with
+    /// the last item, so that no other item has to move.
+    #[inline]
+    pub(crate) fn take_oldest(&mut self) -> Option<T> {
+        let (item, _) = self.drop_oldest()?;
+        if self.len == 0 && self.slots.as_ref().len() > SPARE_SLOTS {
+            self.head = 0;
+            self.growth.resize(&mut self.slots, SPARE_SLOTS);
+        }
+        Some(item)
+    }
+
     /// The item at a position, if it is still held.
     pub fn get(&self, at: Position) -> Option<&T> {
         let offset = usize::try_from(at.checked_sub(self.start)?).ok()?;

@@ -345,7 +345,7 @@ impl<T: QueueItem, S: AsRef<[QueueSlot<T>]> + AsMut<[QueueSlot<T>]>> ReaderQueue
         {
             return Some(lagged);
         }
-        if let Some((_, item, _)) = self.ring.give_up_oldest() {
+        if let Some(item) = self.ring.take_oldest() {
             if self.ring.len() <= low_mark(self.hard_items()) {
                 self.lagging = false;
             }

@@ -76,17 +76,12 @@ impl Marks {
         let mut marks = Self::default();
         let until = now.wall.saturating_add(ASSUMED_LIFE_MS);
         for lane in earlier {
-            marks.change(
-                (lane.epoch, lane.publisher),
-                lane.topic.as_bytes(),
-                until,
-                |mark| {
-                    mark.edge = lane.seq;
-                    for (first, last) in &lane.untold {
-                        mark.holes.insert(*first, *last);
-                    }
-                },
-            );
+            marks.change((lane.epoch, lane.publisher), &*lane.topic, until, |mark| {
+                mark.edge = lane.seq;
+                for (first, last) in &lane.untold {
+                    mark.holes.insert(*first, *last);
+                }
+            });
         }
         marks.commit();
         marks
@@ -118,20 +113,18 @@ impl Marks {
         let until = now.wall.saturating_add(ASSUMED_LIFE_MS);
         match notice {
             // A peer's backlog can still bring these numbers.
-            Notice::Skipped { of, last, .. } => self.change(
-                (of.epoch, of.publisher),
-                of.topic.as_bytes(),
-                until,
-                |mark| mark.reach(*last),
-            ),
+            Notice::Skipped { of, last, .. } => {
+                self.change((of.epoch, of.publisher), &of.topic, until, |mark| {
+                    mark.reach(*last)
+                })
+            }
             Notice::Unopened {
                 of, seq, reason, ..
-            } if !withheld.keeps(*reason) => self.change(
-                (of.epoch, of.publisher),
-                of.topic.as_bytes(),
-                until,
-                |mark| mark.pass(*seq),
-            ),
+            } if !withheld.keeps(*reason) => {
+                self.change((of.epoch, of.publisher), &of.topic, until, |mark| {
+                    mark.pass(*seq)
+                })
+            }
             _ => {}
         }
     }
@@ -140,14 +133,14 @@ impl Marks {
     fn change(
         &mut self,
         key: (u64, NodeId),
-        topic: &[u8],
+        topic: impl AsRef<[u8]>,
         until: WallMs,
         change: impl FnOnce(&mut Mark),
     ) {
         if self.len >= MAX_SEQUENCES {
             self.evict_oldest();
         }
-        let topics = self.sequences.entry(key).or_default();
+        let (topics, topic) = (self.sequences.entry(key).or_default(), topic.as_ref());
         let at = topics.binary_search_by(|known| known.topic.as_bytes().cmp(topic));
         let at = at.unwrap_or_else(|at| {
             let sequence = Sequence {

@@ -142,6 +142,18 @@ fn a_large_ring_with_few_items_is_small_and_shrinks_again() {
     assert!(ring.memory() <= SPARE_SLOTS * size_of::<RingSlot<u64>>());
 }
 
+#[test]
+fn taking_the_last_item_frees_the_slots() {
+    let mut ring = HeapRing::with_capacity(1000, usize::MAX);
+    for count in [700, 5, 1000, 40] {
+        (0..count).for_each(|item: u64| {
+            ring.push(item, 1);
+        });
+        assert!(core::iter::from_fn(|| ring.take_oldest()).eq(0..count));
+        assert_eq!(ring.memory(), SPARE_SLOTS * size_of::<RingSlot<u64>>());
+    }
+}
+
 #[derive(Clone, Debug)]
 enum Step {
     GiveUp(u8),

@@ -49,10 +49,11 @@ impl Hashes {
     /// The hashes of an entry in both indexes.
     #[inline]
     pub(super) fn both(&self, keys: [[u64; 2]; 2]) -> [HashKey; 2] {
-        [BY_ID, BY_SIGNATURE].map(|way| HashKey {
+        let hash_key = |way| HashKey {
             way,
             hash: self.of(way, keys[way]),
-        })
+        };
+        [hash_key(BY_ID), hash_key(BY_SIGNATURE)]
     }
 
     #[inline]
