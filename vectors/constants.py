@@ -150,7 +150,6 @@ class K:
     batches_node = b"\x01"
     batches_min = 2
     batches_max = 128
-    runs = 1024
     runs_parts = 8
     runs_shared = 1024
 

@@ -2,7 +2,7 @@
 
 from cast import ALICE, EPOCH, NOW, OTHER
 from family import Family
-from gen_credit import BATCH, CREDIT, HISTORY, ROUTED, PacedScript, events
+from gen_credit import BATCH, CREDIT, FLOW_CONTROL, HISTORY, ROUTED, PacedScript, events
 
 CAPABLE = BATCH | CREDIT | HISTORY
 END = ("replayed", "caught_up")
@@ -46,9 +46,10 @@ def refusals(f: Family) -> None:
     s.save("another_realm_is_not_kept")
 
     for bit, name, reason in ((HISTORY, "history", "not_kept"), (BATCH, "batch", "not_allowed")):
-        s = stored(f, "a", bob=CAPABLE ^ bit)
-        s.paced(f"refused {reason}", history="since")
-        s.save(f"history_is_refused_on_a_link_without_{name}")
+        for other, link in ((0, "a_link"), (FLOW_CONTROL, "a_flow_controlled_link")):
+            s = stored(f, "a", bob=CAPABLE ^ bit | other)
+            s.paced(f"refused {reason}", history="since")
+            s.save(f"history_is_refused_on_{link}_without_{name}")
 
     for capabilities, reason in ((CAPABLE, "not_stored"), (CAPABLE ^ HISTORY, "draining")):
         s = stored(f, "a")

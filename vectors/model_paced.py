@@ -15,6 +15,8 @@ from model_station import Json
 
 # The run of offset 0 in a kept realm. The starts of the station count from 0.
 LOG_RUN = -1
+# How late a station may end the wait for a subscription that is no longer active.
+POLL_MS = 500
 
 
 @dataclass
@@ -309,9 +311,14 @@ class PacedStation:
         return old is not None and any(
             sub.request.get("paced") == "always"
             and sub.offset < old.offset
-            and self.now - sub.active_since < K.credit_active_ms
+            and self.is_active(sub)
             for _, sub in self.subscribers(entry)
         )
+
+    def is_active(self, sub: Subscription) -> bool:
+        overdue = self.now - sub.active_since - K.credit_active_ms
+        assert not 0 <= overdue < POLL_MS, "the end of a wait is not specified so exactly"
+        return overdue < 0
 
     def publish(self, link: Link, number: int, entry: Entry) -> None:
         subscribers, reason = self.subscribers(entry), None

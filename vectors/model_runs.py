@@ -10,7 +10,7 @@ from cast import NOW, frame
 from constants import K
 from model_batches import leaf, left_size, node, verify
 from model_cbor import Refused, enc, walk
-from model_frames import read_frame
+from model_frames import CAPABILITY, read_frame
 from model_station import Json
 from model_wire import is_bytes, is_uint
 
@@ -105,7 +105,7 @@ def members(encoded: bytes, first: int, max_frame: int) -> list[tuple[int, Json]
 
 
 def expand(body: bytes, max_frame: int) -> list[Json]:
-    kind, fields = read_frame(body, "open", K.runs)
+    kind, fields = read_frame(body, "open", CAPABILITY["event_run"])
     if kind == "published_run":
         outcome = "routed" if fields["subscribers"] else "no_subscriber"
         answer = frame("published", outcome=outcome, subscribers=fields["subscribers"])
