@@ -19,8 +19,12 @@ const SEAL: usize = 24;
 pub(crate) struct Cuts {
     /// The ends of the parts before the body.
     ends: [usize; BODY],
+    heads: Heads,
     is_sealed: bool,
 }
+
+/// The bytes that hold the number of fields and the length of the topic.
+type Heads = (u8, [u8; 3]);
 
 impl Cuts {
     /// Returns the parts of `tbs`.
@@ -41,16 +45,19 @@ impl Cuts {
         parts
     }
 
-    /// Whether the keys of the realm and of the body are where they were.
+    /// Whether the realm and the body are where they were. A payload can contain the body's key,
+    /// so the heads must agree too.
     #[inline]
     fn fits(&self, tbs: &[u8]) -> bool {
-        let [.., epoch, _, topic] = self.ends;
+        let [.., epoch, realm, topic] = self.ends;
         let front = tbs.get(..topic).unwrap_or_default();
         let has_body = match self.is_sealed {
             true => front.ends_with(b"sealed"),
             false => front.ends_with(b"payload"),
         };
-        has_body && matches!(front.get(epoch + 1..), Some(key) if key.starts_with(b"realm"))
+        has_body
+            && matches!(front.get(epoch + 1..), Some(key) if key.starts_with(b"realm"))
+            && heads(tbs, realm) == Some(self.heads)
     }
 
     fn find(tbs: &[u8]) -> Option<Self> {
@@ -74,7 +81,14 @@ impl Cuts {
         let epoch = epoch.unwrap_or(seq);
         Some(Self {
             ends: [front, seq, epoch, realm, body.unwrap_or(topic)],
+            heads: heads(tbs, realm)?,
             is_sealed: sealed.is_some(),
         })
     }
+}
+
+/// `realm` is the end of that field. The key `topic` follows it, and takes 6 bytes.
+#[inline]
+fn heads(tbs: &[u8], realm: usize) -> Option<Heads> {
+    Some((*tbs.first()?, *tbs.get(realm + 6..)?.first_chunk()?))
 }

@@ -121,6 +121,34 @@ fn the_cuts_of_an_earlier_member_are_reused_only_where_they_fit() {
 }
 
 #[test]
+fn a_payload_that_contains_its_own_key_stays_in_the_body() {
+    let object = batch(1, &[(0, 0); 2]).remove(0);
+    let member = Publication::parse(&object, PROFILE).unwrap();
+    let payload = b"\xa1\x67payload\x00";
+    // Each earlier member has nine more bytes before its body.
+    for (topic, ttl_ms) in [("demo/a123456789", None), ("demo/a", Some(200))] {
+        let mut cuts = Cuts::default();
+        for (topic, ttl_ms) in [(topic, ttl_ms), ("demo/a", None)] {
+            let draft = Draft {
+                realm: member.realm,
+                topic,
+                publisher: member.publisher,
+                epoch: member.epoch,
+                seq: 1,
+                published_at: member.published_at,
+                ttl_ms,
+                one: false,
+                body: Body::Payload(payload),
+            };
+            let mut tbs = Vec::new();
+            draft.encode_tbs(PROFILE, &mut tbs);
+            let [.., body, _, _] = cuts.cut(&tbs);
+            assert_eq!(body, payload);
+        }
+    }
+}
+
+#[test]
 fn a_member_of_a_full_batch_costs_a_few_bytes_more_than_its_payload() {
     let events = numbered(batch(1, &[(0, 16); 128]));
     assert!(write(&events, LIMIT as usize).len() < 128 * (16 + 12));
