@@ -1,13 +1,14 @@
 //! A client with one in-memory link and one subscription, drained after every read.
 
 use bytes::BytesMut;
-use tidings::wire::{Via, event_head};
+use tidings::wire::cbor::Writer;
+use tidings::wire::{Event, Frame, Via, event_head};
 use tidings::{
     Action, Answer, Batches, Client, ClientConfig, ClientLimits, Intake, Item, LinkId, Now,
     Question, Sources, StationConfig, SubscriptionId, Turn, Verification,
 };
 
-use crate::fixtures::{Facts, after, after_millis, key};
+use crate::fixtures::{Facts, after, after_millis, key, view};
 use crate::node::{Node, station};
 
 /// Publications in one read of a link.
@@ -119,6 +120,32 @@ impl Reader {
             BytesMut::from(&read[..])
         };
         objects.chunks(PER_READ).map(encode).collect()
+    }
+
+    /// Encodes all members of a batch as one `event_run`, in which no member shares a part.
+    pub fn run(&mut self, batch: &[Vec<u8>]) -> BytesMut {
+        let (first, mut members) = (view(&batch[0]), Vec::new());
+        let writer = &mut Writer::new(&mut members);
+        writer.bytes(first.key).bytes(first.raw_signature());
+        writer.unsigned(batch.len() as u64);
+        for (index, object) in batch.iter().enumerate() {
+            // The tag of a member, the step of its offset, and the bit of its only part.
+            writer.unsigned(0);
+            if index > 0 {
+                writer.unsigned(1);
+            }
+            writer.unsigned(1).bytes(view(object).tbs);
+        }
+        let event = Event {
+            id: WIRE_ID,
+            via: Via::Direct,
+            offset: self.offset + 1,
+            publication: &members,
+        };
+        let mut read = Vec::new();
+        Frame::EventRun(event).encode_framed(&mut read);
+        self.offset += batch.len() as u64;
+        BytesMut::from(&read[..])
     }
 
     /// Feeds one read and drains all output.

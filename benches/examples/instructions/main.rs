@@ -15,15 +15,17 @@ use workloads::{WORKLOADS, Work, Workload};
 const MAX_GROWTH: f64 = 1.25;
 
 /// A workload, the workloads to subtract from it, and the recorded count of the rest.
-const RECORDED: [(&str, &[&str], f64); 8] = [
-    ("new", &[], 380_998.0),
-    ("verified-elsewhere", &["decode-and-hash"], 9_900.0),
-    ("copy", &["hash"], 1_718.0),
-    ("decode", &[], 4_691.0),
-    ("sign", &[], 264_184.0),
-    ("forged", &[], 374_036.0),
-    ("unlisted", &[], 24_570.0),
-    ("no-lookups", &[], 26_208.0),
+const RECORDED: [(&str, &[&str], f64); 10] = [
+    ("new", &[], 375_109.0),
+    ("verified-elsewhere", &["decode-and-hash"], 7_800.0),
+    ("copy", &["hash"], 1_538.0),
+    ("run", &[], 28_303.0),
+    ("copy-of-run", &[], 1_931.0),
+    ("decode", &[], 1_509.0),
+    ("sign", &[], 263_961.0),
+    ("forged", &[], 371_029.0),
+    ("unlisted", &[], 21_524.0),
+    ("no-lookups", &[], 23_318.0),
 ];
 
 /// An attack, the workloads to compare it with, and the greatest ratio to their sum.

@@ -7,9 +7,12 @@
 use std::hint::black_box;
 
 use tidings::crypto::{Profile, PublicKey, SecretKey, SignError, Signer};
-use tidings::{PublicationHash, Verification};
+use tidings::wire::MAX_BATCH;
+use tidings::{Batches, PublicationHash, Verification};
 use tidings_benches::attack::{Victim, strangers};
-use tidings_benches::fixtures::{Facts, Key, TOPIC, after, draft, key, payload, resigned, view};
+use tidings_benches::fixtures::{
+    Facts, Key, TOPIC, after, batched, draft, key, payload, resigned, view,
+};
 use tidings_benches::reader::{Reader, Setup};
 
 /// Events per workload, with and without Ed25519.
@@ -24,13 +27,15 @@ pub(crate) type Work = Box<dyn FnOnce()>;
 /// A name, the number of events, and the set-up.
 pub(crate) type Workload = (&'static str, usize, fn() -> Work);
 
-pub(crate) const WORKLOADS: [Workload; 11] = [
+pub(crate) const WORKLOADS: [Workload; 13] = [
     ("new", FEW, || new_events(Verification::Here)),
     ("verified-elsewhere", MANY, || {
         new_events(Verification::Asked)
     }),
     ("decode-and-hash", MANY, decodes_and_hashes),
     ("copy", MANY, copies),
+    ("run", MAX_BATCH, || run_after(0)),
+    ("copy-of-run", MAX_BATCH, || run_after(1)),
     ("hash", MANY, hashes),
     ("decode", MANY, decodes),
     ("sign", FEW, signs),
@@ -127,6 +132,26 @@ fn copies() -> Work {
     }
     let copies: Vec<_> = objects.iter().map(|object| resigned(object)).collect();
     reading(reader, &copies, second, 0)
+}
+
+/// Reads a full batch as one run, of which the node has had this many copies before.
+fn run_after(copies: usize) -> Work {
+    let mut reader = Reader::new(Setup {
+        batches: Batches::Accept,
+        ..Setup::default()
+    });
+    let objects = Facts::from(vec![key(4)]).many(after(0), MAX_BATCH);
+    let batch = batched(&key(4), &objects);
+    for _ in 0..copies {
+        let mut read = reader.run(&batch);
+        reader.read(after(0), &mut read);
+    }
+    let mut read = reader.run(&batch);
+    Box::new(move || {
+        reader.read(after(0), &mut read);
+        assert_eq!((reader.taken.facts, read.len()), (MAX_BATCH, 0));
+        std::mem::forget((reader, read, batch));
+    })
 }
 
 fn forged() -> Work {
