@@ -89,15 +89,11 @@ impl Context {
     /// # Errors
     /// [`NodeError::NoRealm`].
     pub fn realm_of(&self, topic: &str) -> Result<RealmId, NodeError> {
-        let is_named = |(name, _): &&(String, RealmId)| {
-            let rest = topic.as_bytes().strip_prefix(name.as_bytes());
-            matches!(rest, Some([] | [b'/', ..]))
-        };
-        let first = self.first_realm.get().filter(is_named);
+        let name = topic.split_once('/').map_or(topic, |(name, _)| name);
+        let first = self.first_realm.get().filter(|(first, _)| first == name);
         if let (Some(realm), _) | (_, Some(&(_, realm))) = (self.realm, first) {
             return Ok(realm);
         }
-        let name = topic.split_once('/').map_or(topic, |(name, _)| name);
         let realm = RealmId::of_topic(name).ok_or(NodeError::NoRealm)?;
         self.first_realm.get_or_init(|| (name.to_owned(), realm));
         Ok(realm)
