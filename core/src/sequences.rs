@@ -178,7 +178,8 @@ impl Sequences {
             .values()
             .map(|(_, topic)| topic.capacity())
             .sum();
-        2 * (names + self.len() * size_of::<(Scope, String, Sequence)>())
+        let by_topic: usize = self.by_topic.values().map(NameMap::memory).sum();
+        by_topic + names + self.len() * size_of::<(u64, Scope, String)>()
     }
 }
 

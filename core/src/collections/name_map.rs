@@ -148,6 +148,12 @@ impl<V> NameMap<V> {
     pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }
+
+    /// The bytes of the slots and the names.
+    pub(crate) fn memory(&self) -> usize {
+        let slots = self.slots.len() + self.colliding.len();
+        slots * size_of::<Slot<V>>() + self.iter().map(|(name, _)| name.len()).sum::<usize>()
+    }
 }
 
 /// The slots in which a name with this hash can lie. The growing steps keep names from clustering.
@@ -233,6 +239,17 @@ mod tests {
             let unused = map.slots.iter().filter(|slot| matches!(slot, Slot::Unused));
             assert!(unused.count() >= map.slots.len() / 4 && map.slots.len() <= 256);
         }
+    }
+
+    #[test]
+    fn memory_counts_names_and_free_slots() {
+        let mut map = NameMap::default();
+        for name in ["a", "bb", "ccc", "dddd"] {
+            map.insert(name, 0u32);
+        }
+        assert_eq!(map.memory(), 8 * size_of::<Slot<u32>>() + 10);
+        map.remove("dddd");
+        assert_eq!(map.memory(), 8 * size_of::<Slot<u32>>() + 6);
     }
 
     #[test]

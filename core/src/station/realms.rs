@@ -481,7 +481,8 @@ impl Realms {
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.len() * size_of::<Realm>()
+        let topics: usize = self.table.values().map(|realm| realm.topics.memory()).sum();
+        self.len() * size_of::<Realm>() + topics
     }
 
     pub(super) fn interest_memory(&self) -> usize {

@@ -96,7 +96,8 @@ impl Topics {
     }
 
     pub(super) fn memory(&self) -> usize {
-        let names = self.topics.iter().map(|(_, t)| 2 * t.name.capacity() + 80);
-        names.sum::<usize>() + self.topics.memory()
+        let names: usize = self.topics.iter().map(|(_, t)| t.name.capacity()).sum();
+        let by_name: usize = self.by_name.values().map(NameMap::memory).sum();
+        names + by_name + self.topics.memory()
     }
 }
