@@ -278,7 +278,8 @@ fn restart_a_reader_in_a_partition(publish: impl FnOnce(&Pipeline)) -> usize {
     let gates = || mesh.peer_gates(C);
     gates().for_each(|gate| gate.freeze(Frozen::Both));
     publish(&mesh);
-    sleep(Duration::from_secs(1));
+    // The reader reports a hole after its order timeout of 2 s.
+    sleep(Duration::from_secs(3));
     let first = reader.stop();
     reader.resume(&mesh);
     gates().for_each(Gate::reset);
