@@ -21,8 +21,8 @@ pub(super) struct HeldSubscription {
     pub(super) left: Option<Instant>,
     /// The time up to which the client knows that nothing is missing.
     pub(super) known: TimeBounds,
-    /// The offset at which the replay ends.
-    pub(super) until: u64,
+    /// The replay that the client has not read to its end.
+    pub(super) replay: Option<Replay>,
     pub(super) arrived: Vec<(u32, Instant)>,
     pub(super) skipped: u64,
     /// Whether the station resumed from the client's position.
@@ -42,16 +42,31 @@ pub(super) struct HeldSubscription {
     pub(super) read: usize,
 }
 
+/// What a station promised when it resumed a subscription.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Replay {
+    pub(super) until: u64,
+    /// The promised publications that have not arrived.
+    pub(super) count: u64,
+    /// When the station sent the promise.
+    pub(super) said: TimeBounds,
+}
+
 impl HeldSubscription {
-    /// Advances `known`. `whole` means that no replay is outstanding.
-    pub(super) fn reads(&mut self, said: TimeBounds, whole: bool) {
-        let high = said.high.max(self.floor);
-        let low = if whole {
-            said.low
-        } else {
-            self.known.low.min(said.low)
-        };
-        self.known = TimeBounds { low, high };
+    /// Advances `known`, unless a replay is outstanding.
+    pub(super) fn reads(&mut self, said: TimeBounds) {
+        if self.replay.is_none() {
+            let high = said.high.max(self.floor);
+            self.known = TimeBounds { high, ..said };
+        }
+    }
+
+    /// Records the client's offset. The end of a replay proves the time of its promise.
+    pub(super) fn reaches(&mut self, offset: u64) {
+        let is_over = |replay: &mut Replay| offset >= replay.until || self.skipped >= replay.count;
+        if let Some(replay) = self.replay.take_if(is_over) {
+            self.reads(replay.said);
+        }
     }
 
     /// Whether the client counts this station as a carrier.

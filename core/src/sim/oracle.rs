@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::connection::{CLIENT, STATION};
 use super::frame_log::{Fact, FrameSummary};
-use super::held_subscription::HeldSubscription;
+use super::held_subscription::{HeldSubscription, Replay};
 use super::net::Observation;
 use super::plan::SubscriptionPlan;
 use super::timing_bounds::{TimeBounds, TransitBounds};
@@ -424,7 +424,7 @@ impl Oracle {
                     accepted: None,
                     left: None,
                     known: TimeBounds::at(now),
-                    until: 0,
+                    replay: None,
                     arrived: Vec::new(),
                     skipped: 0,
                     resumed: false,
@@ -538,8 +538,9 @@ impl Oracle {
             FrameSummary::Goodbye(reason) => self.ended(now, conn, CLIENT, reason),
             FrameSummary::Subscribed { id, resume, offset } => {
                 if let Some(hold) = hold(id) {
-                    if matches!(resume, ResumeOutcome::Resumed { .. }) {
-                        self.resumed(hold, offset);
+                    if let ResumeOutcome::Resumed { count } = resume {
+                        let until = offset;
+                        self.resumed(hold, Replay { until, count, said });
                     }
                     self.accepted(now, said, hold);
                     let hold = &mut self.holds[hold];
@@ -553,9 +554,11 @@ impl Oracle {
                     self.refused(now, hold, reason);
                 }
             }
-            FrameSummary::Event { id, fact, .. } => {
+            FrameSummary::Event {
+                id, fact, offset, ..
+            } => {
                 if let Some(hold) = hold(id) {
-                    self.event(now, hold, fact);
+                    self.event(now, hold, fact, offset);
                 }
             }
             FrameSummary::Progress {
@@ -569,7 +572,8 @@ impl Oracle {
                     let marks = hold.marks.iter().filter(|(of, _)| *of <= offset);
                     let read = marks.map(|(_, read)| *read).max();
                     hold.read = hold.read.max(read.unwrap_or(0));
-                    hold.reads(said.before(behind_ms), offset >= hold.until);
+                    hold.reaches(offset);
+                    hold.reads(said.before(behind_ms));
                 }
             }
             FrameSummary::Skipped { id, count, .. } => {
@@ -627,7 +631,7 @@ impl Oracle {
     }
 
     /// Extends a resumed subscription back to the position that its client had reached.
-    fn resumed(&mut self, index: usize, until: u64) {
+    fn resumed(&mut self, index: usize, replay: Replay) {
         let (upstream, run) = (self.holds[index].upstream, self.holds[index].run);
         let admitted = &self.runs[run].admitted;
         let earlier = self.holds[..index].iter();
@@ -653,7 +657,7 @@ impl Oracle {
         let committed = committed.filter_map(|hold| hold.from.map(|(_, from)| from));
         let start = start.or_else(|| committed.min());
         let hold = &mut self.holds[index];
-        (hold.resumed, hold.until) = (true, until);
+        (hold.resumed, hold.replay) = (true, Some(replay));
         (hold.backlog, hold.begun) = (backlog, begun);
         hold.known = known.unwrap_or(hold.known);
         if let (Some(start), Some((_, from))) = (start, &mut hold.from) {
@@ -668,11 +672,12 @@ impl Oracle {
             return;
         }
         hold.accepted = Some(now);
-        let resumed = hold.resumed;
-        if !resumed {
+        if hold.resumed {
+            hold.reaches(0);
+        } else {
             hold.floor = said.high;
+            hold.reads(said);
         }
-        hold.reads(said, !resumed);
         upstream.carriers.push(index);
         if let Some(outage) = upstream.outages.last_mut()
             && outage.ended.is_none()
@@ -725,12 +730,17 @@ impl Oracle {
         }
     }
 
-    fn event(&mut self, now: Instant, index: usize, fact: Fact) {
+    fn event(&mut self, now: Instant, index: usize, fact: Fact, offset: u64) {
         let hold = &mut self.holds[index];
         if !hold.is_carrier() {
             return;
         }
         hold.arrived.push((fact.number, now));
+        // An anycast has the offset 0, and is no part of a replay.
+        if let Some(replay) = hold.replay.as_mut().filter(|_| offset > 0) {
+            replay.count = replay.count.saturating_sub(1);
+            hold.reaches(offset);
+        }
         let arrivals = &mut self.inboxes[self.upstreams[hold.upstream].inbox].arrivals;
         if arrivals.contains_key(&fact.number) {
             self.copies += 1;
