@@ -192,9 +192,12 @@ impl Pipe {
         self.last.max(now)
     }
 
-    /// Discards everything in flight.
+    /// Discards everything in flight. A station may still decide the frames that it has consumed.
     pub(super) fn lose(&mut self) {
-        *self = Self::default();
+        *self = Self {
+            undecided: core::mem::take(&mut self.undecided),
+            ..Self::default()
+        };
     }
 }
 

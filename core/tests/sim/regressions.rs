@@ -571,3 +571,17 @@ fn an_interruption_after_a_replay_starts_where_the_station_resumed() {
     ];
     passes_through(Options::default(), 80816, &[2, 3, 4, 5, 6, 7, 11], &steps);
 }
+
+#[test]
+fn a_parked_publication_is_admitted_between_the_ends_of_two_links() {
+    let steps = [
+        "n2 publishes #41 ",
+        "!n2-s0 > publish * #41 ",
+        "n0-s0 station's end is down",
+        "n2-s0 > publish * #41 ",
+        "n2-s0 station's end is down",
+        "n2-s0 < event 1: #41 ",
+    ];
+    let acts = [0, 1, 14, 18, 21, 23, 24];
+    passes_through(Options::default(), 99358, &acts, &steps);
+}

@@ -264,6 +264,8 @@ impl Net {
             return;
         }
         let host = self.connections[conn].hosts[side];
+        // A decision cannot be matched to its frame once the connection is gone.
+        self.observe_decisions(host);
         self.hosts[host].connections.retain(|other| *other != conn);
         let link = self.connections[conn].ends[side].as_ref().map(LinkIo::link);
         self.end(conn, side, reason);
