@@ -238,7 +238,8 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
             });
         }
         let object = &mut self.scratch[..limit];
-        let publication = outbox::sign(&draft, seal.as_ref(), self.config.signer(), spare, object)?;
+        let (signer, room) = (self.config.signer(), self.window.room());
+        let publication = outbox::sign(&draft, seal.as_ref(), signer, spare, object, room)?;
         let ticket = Ticket(self.connection.next_id());
         if self.window.resends() {
             self.window.queue(now.mono, ticket, publication)?;

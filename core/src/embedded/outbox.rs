@@ -63,12 +63,15 @@ impl<const TOPICS: usize> Outbox<TOPICS> {
 }
 
 /// Writes the signed publication into `object`. `scratch` must be at least as long.
+///
+/// A publication that exceeds `room` is refused unsigned, because the caller will retry it.
 pub(super) fn sign<'o>(
     draft: &Draft<'_>,
     seal: Option<&Seal<'_>>,
     signer: &dyn Signer,
     scratch: &mut [u8],
     object: &'o mut [u8],
+    room: usize,
 ) -> Result<&'o [u8], Refusal> {
     let (profile, key) = (signer.profile(), signer.public_key());
     let len = match seal {
@@ -78,6 +81,9 @@ pub(super) fn sign<'o>(
     let excess = len.saturating_sub(object.len());
     let too_large = Refusal::TooLarge { excess };
     let object = object.get_mut(..len).ok_or(too_large)?;
+    if len > room {
+        return Err(Refusal::WouldBlock);
+    }
     let mut sink = SliceSink::new(scratch);
     match seal {
         Some(seal) => draft

@@ -103,6 +103,11 @@ impl<'a> Window<'a> {
         self.resend_for.map_or(usize::MAX, |_| self.buffer.len())
     }
 
+    /// The length of the longest publication that the window takes now.
+    pub(super) fn room(&self) -> usize {
+        self.max_len() - self.offset(self.pending.len())
+    }
+
     /// Records a publication that was sent once, with its ticket as the request id.
     pub(super) fn sent(&mut self, clock: ReadClock, ticket: Ticket) {
         let pending = Pending::new(ticket, State::Sent(ticket.0), 0, clock.now);

@@ -1,15 +1,22 @@
 //! Resending from the buffer that the application lends.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use tidings::Duration;
 use tidings::code::{OutcomeCode, PublishRefusal};
-use tidings::embedded::{Refusal, Sources};
-use tidings::sim::{FrameKind, Script};
+use tidings::crypto::{Profile, SignError, Signer};
+use tidings::embedded::{Config, Refusal, Sources};
+use tidings::sim::{FrameKind, Script, fake_signer};
 
 use crate::device::{Device, TOPIC, config};
 
 /// A device that resends for a minute and reads its own publications.
 fn device(buffer: usize) -> Device {
-    let mut device = Device::new(0, config());
+    device_with(config(), buffer)
+}
+
+fn device_with(config: Config<'static>, buffer: usize) -> Device {
+    let mut device = Device::new(0, config);
     let buffer = vec![0; buffer].leak();
     device.node.resend_for(Duration::from_secs(60), buffer);
     assert_eq!(device.publish(TOPIC, &[0]), Err(Refusal::NoStation));
@@ -111,4 +118,33 @@ fn the_buffer_limits_the_unsettled_publications() {
     assert_eq!(payloads(&device), [1, 2]);
     let refused = self::device(100).publish(TOPIC, &[1]);
     assert!(matches!(refused, Err(Refusal::TooLarge { .. })));
+}
+
+/// A key that counts its signatures.
+struct Counting<S>(S, AtomicUsize);
+
+impl<S: Signer> Signer for Counting<S> {
+    fn profile(&self) -> Profile {
+        self.0.profile()
+    }
+
+    fn public_key(&self) -> [u8; 32] {
+        self.0.public_key()
+    }
+
+    fn sign(&self, parts: &[&[u8]]) -> Result<[u8; 64], SignError> {
+        self.1.fetch_add(1, Ordering::Relaxed);
+        self.0.sign(parts)
+    }
+}
+
+#[test]
+fn a_full_buffer_refuses_a_publication_without_signing_it() {
+    let key: &_ = Box::leak(Box::new(Counting(fake_signer(50), AtomicUsize::new(0))));
+    let mut device = device_with(Config::new(key).allow_local(true), 400);
+    device.cut();
+    key.1.store(0, Ordering::Relaxed);
+    device.publish(TOPIC, &[1]).unwrap();
+    assert_eq!(device.publish(TOPIC, &[2]), Err(Refusal::WouldBlock));
+    assert_eq!(key.1.load(Ordering::Relaxed), 1);
 }
