@@ -24,17 +24,21 @@ use tidings::crypto::SecretKey;
 use tidings::embedded::{Config, Event, Node, Refusal, Sources, Storage};
 use tidings::keyring::{AnswerReader, KeyPeriod, KeySelector, MOST_PERIODS};
 use tidings::wire::cbor::{Reader, SliceSink, Writer};
-use tidings::{Entropy, NodeId, Now, RealmId};
+use tidings::{Duration, Entropy, NodeId, Now, RealmId};
 
 const REALM: &str = "plant";
 const FILTER: &str = "plant/**";
 const GROUP: &str = "plant/sealed";
 const TOPIC: &str = "plant/open/firmware";
 
+/// The longest frame, in bytes.
+const FRAME: usize = 512;
+const RESEND_FOR: Duration = Duration::from_secs(300);
+
 #[cortex_m_rt::entry]
 fn main() -> ! {
-    // 512-byte frames, 4 lanes and 2 buffered publications.
-    static mut STORAGE: Storage<512, 4, 2> = Storage::new();
+    // 4 lanes and 2 buffered publications.
+    static mut STORAGE: Storage<FRAME, 4, 2> = Storage::new();
 
     let (uart, mut clock) = board::init();
     let station = NodeId::new(host::load(c"station"));
@@ -47,7 +51,10 @@ fn main() -> ! {
         .allow_local(Channel::IS_LOCAL)
         // Only the keepalive can detect a cut serial line.
         .probe_every(Channel::PROBE_EVERY);
+    let mut unsettled = [0; FRAME];
     let mut node = Node::new(config, STORAGE, Entropy::from_hardware(host::random()));
+    // A link can end before the station's answer, for example behind a replay on a slow line.
+    node.resend_for(RESEND_FOR, &mut unsettled);
 
     let (now, realm) = (clock.now(), RealmId::of_name(REALM));
     let subscription = node
