@@ -22,6 +22,8 @@ const YIELD_AFTER: Duration = Duration::from_millis(1);
 const YIELD_BYTES: Range<u64> = 16 * 1024..256 * 1024;
 /// Output that follows a write this closely is taken to be part of a burst.
 const BURST_GAP: Duration = Duration::from_micros(200);
+/// A burst whose writes have this many bytes gains nothing from waiting for more output.
+const LARGE_WRITE: u64 = 16 * 1024;
 
 struct Task<H: Host> {
     /// Declared first, so that the socket closes before the link is reported as down.
@@ -34,6 +36,7 @@ struct Task<H: Host> {
     /// When an artificially delayed write may go.
     write_at: Option<Instant>,
     last_write: Instant,
+    last_write_bytes: u64,
     /// Socket statistics not yet added to the engine's.
     counters: IoCounters,
 }
@@ -69,6 +72,7 @@ async fn run<H: Host>(
         link,
         write_at: None,
         last_write: Instant::now(),
+        last_write_bytes: 0,
         counters: IoCounters::default(),
     };
     let (mut processed, mut resumed) = (0, std::time::Instant::now());
@@ -151,12 +155,14 @@ impl<H: Host> Task<H> {
         if self.write_at.is_some_and(|at| Instant::now() < at) {
             return false;
         }
+        let before = self.counters.bytes_written;
         let went = self
             .link
             .write(&mut self.transport, now, &mut self.counters);
         if went {
             self.write_at = None;
             self.last_write = Instant::now();
+            self.last_write_bytes = self.counters.bytes_written - before;
         }
         went
     }
@@ -192,7 +198,7 @@ impl<H: Host> Task<H> {
         tokio::select! {
             () = wake.notified() => {
                 // The waking task may queue more output, which can then share one write.
-                if !writes && self.is_in_burst() {
+                if !writes && self.last_write_bytes < LARGE_WRITE && self.is_in_burst() {
                     tokio::task::yield_now().await;
                 }
                 true
