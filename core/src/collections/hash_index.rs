@@ -248,8 +248,9 @@ impl<I: AsRef<[Bucket]> + AsMut<[Bucket]>, const WAYS: usize> RawIndex<I, WAYS> 
         let needed = for_slots(slots);
         let most = for_slots(self.max);
         let wanted = if needed > len {
-            // Each migrated entry costs a cache miss, so the index doubles.
-            let wanted = for_slots(slots.saturating_mul(2));
+            // Each migrated entry costs a cache miss in every way, so the steps are large.
+            let quadruples = WAYS > 1 && QUADRUPLING.contains(&slots);
+            let wanted = for_slots(slots.saturating_mul(if quadruples { 4 } else { 2 }));
             // Take the last step early, so that it is complete when the owner is full.
             let last = wanted.saturating_add(wanted / MIN_GROWTH) > most;
             if last { most } else { wanted }
@@ -427,6 +428,10 @@ impl HashIndex {
         HashKey { way: 0, hash }
     }
 }
+
+/// The slot counts at which an index of several ways quadruples. Fewer slots fit in the processor's
+/// cache, and more would leave over 8 MiB unused.
+const QUADRUPLING: core::ops::Range<usize> = 1 << 15..1 << 18;
 
 /// The last step adds at least a sixth. Migration ends when half of that room is used.
 const MIN_GROWTH: usize = 6;

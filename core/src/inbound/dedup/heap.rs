@@ -17,8 +17,8 @@ impl HeapDedup {
     /// rounded down to a power of two, up to 65,536. Zero disables quotas.
     ///
     /// The first entry allocates the counters, and a sweep of the empty table frees them. Slots
-    /// grow by a sixteenth, at most 4 MiB at a time. The index doubles: the new one is
-    /// zeroed at once (11 MiB for a million entries) and filled incrementally. Both shrink as
+    /// grow by a sixteenth, at most 4 MiB at a time. The index doubles or quadruples: the new one
+    /// is zeroed at once (11 MiB for a million entries) and filled incrementally. Both shrink as
     /// entries expire.
     pub fn with_capacity(capacity: usize, shares: usize, rng: &mut Rng) -> Self {
         let capacity = capacity.min(MAX_SLOTS);
