@@ -166,6 +166,7 @@ impl KeptLog {
         for (entry, ..) in staged.entries {
             self.tail.push(entry);
         }
+        self.tail.trim(|| self.readers.first_needed());
     }
 
     /// Forgets everything that is not stored, and stops taking publications.

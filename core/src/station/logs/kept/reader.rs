@@ -149,6 +149,10 @@ impl Reader {
         self.last_wanted = last;
     }
 
+    pub(super) fn first_needed(&self) -> Option<u64> {
+        (!self.is_at_end()).then(|| self.after.saturating_add(1))
+    }
+
     fn is_at_end(&self) -> bool {
         self.last_values.is_none() && self.after >= self.last_wanted && self.pages.front().is_none()
     }

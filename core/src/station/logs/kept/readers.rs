@@ -144,6 +144,11 @@ impl Readers {
         all.filter(|id| !self.peers.contains(id)).collect()
     }
 
+    /// The lowest number that a reader may still send.
+    pub(super) fn first_needed(&self) -> Option<u64> {
+        self.reading.values().filter_map(Reader::first_needed).min()
+    }
+
     pub(super) fn is_waiting(&self) -> bool {
         !self.waiting.is_empty()
     }
