@@ -6,6 +6,7 @@ use core::ops::Range;
 
 use crate::code::{ObjectFault, UnopenedReason};
 use crate::crypto::{OpenError, PeriodKey, Profile, Subkey};
+use crate::inbound::lane::Repeat;
 use crate::time::WallMs;
 use crate::wire::{self, Body, Freshness, PayloadError, Publication, Via};
 use crate::{NodeId, PublicationHash, RealmId, StationRef};
@@ -32,6 +33,8 @@ pub struct Delivery {
     via: Via,
     station: StationRef,
     pub(crate) late: bool,
+    /// Set if its lane has taken another publication with this number.
+    pub(crate) repeat: Option<Repeat>,
     /// The position in the subscription's queue.
     pub(crate) place: u64,
     /// Boxed to keep the common unsealed delivery cheap to move.
@@ -104,6 +107,7 @@ impl Delivery {
             via,
             station,
             late: false,
+            repeat: None,
             place: 0,
             seal,
             policy_check: None,
@@ -191,6 +195,13 @@ impl Delivery {
         self.late
     }
 
+    /// Returns whether another publication with this number was delivered first. Only a
+    /// subscription [`with_conflicts`](crate::Subscribe::with_conflicts) gets such items.
+    #[doc(hidden)]
+    pub fn is_conflicting(&self) -> bool {
+        self.repeat == Some(Repeat::Conflict)
+    }
+
     /// Returns whether the publication had expired when it arrived. Only a subscription that asks
     /// for [history](crate::Subscribe::history) gets such facts.
     pub fn historic(&self) -> bool {
@@ -232,6 +243,13 @@ impl Delivery {
             SealState::Closed => Some((UnopenedReason::NoGroup, seal.key_id)),
             SealState::Unopened(reason) => Some((reason, seal.key_id)),
         }
+    }
+
+    /// Whether the payload is clear or has been decrypted.
+    #[inline]
+    pub(crate) fn is_readable(&self) -> bool {
+        let seal = self.seal.as_ref();
+        seal.is_none_or(|seal| matches!(seal.state, SealState::Opened(_)))
     }
 
     pub(crate) fn set_unopened(&mut self, reason: UnopenedReason) {

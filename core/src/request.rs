@@ -152,6 +152,7 @@ pub struct Subscribe {
     pub(crate) group: Option<GroupId>,
     pub(crate) history: Option<Start>,
     pub(crate) is_reading: bool,
+    pub(crate) wants_conflicts: bool,
 }
 
 impl Subscribe {
@@ -172,6 +173,7 @@ impl Subscribe {
             group: None,
             history: None,
             is_reading: false,
+            wants_conflicts: false,
         }
     }
 
@@ -229,6 +231,15 @@ impl Subscribe {
     #[must_use]
     pub fn holding_back(mut self) -> Self {
         self.withholds_credit.get_or_insert(true);
+        self
+    }
+
+    /// Also queues each publication that a `Conflict` notice counts, as a late fact that
+    /// [`is_conflicting`](crate::Delivery::is_conflicting). A signed export needs it as evidence.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_conflicts(mut self) -> Self {
+        self.wants_conflicts = true;
         self
     }
 

@@ -9,12 +9,17 @@ mod checkpoint;
 mod delays;
 mod discarded;
 mod drops;
+mod eviction;
 mod grace;
 mod holes;
 mod lane_map;
+mod lane_positions;
 mod lanes;
 mod marks;
+mod repeats;
+mod resting;
 mod shared;
+mod start;
 mod status;
 mod stream;
 mod subscriber;
@@ -24,6 +29,8 @@ mod withheld;
 
 use alloc::vec::Vec;
 
+use self::eviction::Evicted;
+use self::lane_positions::saved_sequences;
 use self::shared::{Context, Shared, Timer};
 pub use self::status::SubscriptionStatus;
 use self::subscriber::Subscriber;
@@ -32,12 +39,14 @@ use crate::code::{DropReason, EndReason, SubscribeRefusal};
 use crate::collections::arena::Arena;
 use crate::delivery::Delivery;
 use crate::error::Misuse;
+use crate::inbound::lane::RestingEpoch;
 use crate::limits::{ClientLimits, MemoryReport};
 use crate::notice::{Item, Notice};
 use crate::patience::Delay;
 use crate::request::Subscribe;
 use crate::rng::Rng;
 use crate::time::{Duration, Instant, Now};
+use crate::wire::Positions;
 use crate::{NodeId, RealmId, StationRef, SubscriptionId};
 
 /// The local subscriptions. Methods ignore a subscription that no longer exists.
@@ -87,7 +96,27 @@ impl Subscriptions {
         if request.on_full == crate::OnFull::Pause {
             self.pausing.push(id);
         }
+        if let Some(saved) = &request.resume {
+            self.restore(now, id, request.realm, saved);
+        }
         id
+    }
+
+    /// Lets the sequences of an earlier run rest until they continue.
+    fn restore(&mut self, now: Now, id: SubscriptionId, realm: RealmId, saved: &Positions) {
+        (self.shared.resting).set_evicted(id, Evicted(saved.evicted()));
+        for (lane, until) in saved_sequences(now.wall, saved) {
+            let (publisher, topic) = (lane.publisher, self.intern(realm, &lane.topic));
+            let epoch = (
+                lane.epoch,
+                RestingEpoch::saved(lane.seq, &lane.untold, until),
+            );
+            let Shared {
+                resting, topics, ..
+            } = &mut self.shared;
+            resting.insert(topics, (id, LaneKey { publisher, topic }), epoch, true);
+            topics.release(topic);
+        }
     }
 
     /// Runs `change` on one subscriber.
@@ -139,6 +168,7 @@ impl Subscriptions {
             let removed = self.subscribers.remove(id);
             self.exclusive -= usize::from(removed.is_some_and(|s| s.scope.is_some()));
             self.pausing.retain(|pausing| *pausing != id);
+            self.shared.forget(id);
         }
         Some(item)
     }
@@ -212,10 +242,13 @@ impl Subscriptions {
     /// Returns an id for the topic of `delivery` that stays valid until `release_topic`. `known` is
     /// the result of `matching`.
     pub(crate) fn retain_topic(&mut self, known: Option<TopicId>, delivery: &Delivery) -> TopicId {
-        if let Some(topic) = known.filter(|topic| self.shared.topics.retain(*topic)) {
-            return topic;
-        }
-        let (realm, name, mut readers) = (delivery.realm(), delivery.topic(), Vec::new());
+        let known = known.filter(|topic| self.shared.topics.retain(*topic));
+        known.unwrap_or_else(|| self.intern(delivery.realm(), delivery.topic()))
+    }
+
+    /// Finds or adds a topic, and adds a reference to it.
+    fn intern(&mut self, realm: RealmId, name: &str) -> TopicId {
+        let mut readers = Vec::new();
         match self.all_matching(&realm, name, &mut readers) {
             Some(topic) if self.shared.topics.retain(topic) => topic,
             _ => self.shared.topics.insert(realm, name, readers),
@@ -228,12 +261,13 @@ impl Subscriptions {
 
     /// Whether a subscription has a lane for `key`, in any state.
     pub(crate) fn has_lane(&self, id: SubscriptionId, key: &LaneKey) -> bool {
-        self.get(id).is_some_and(|s| s.lanes.contains(key))
+        self.get(id)
+            .is_some_and(|s| s.lanes.contains(&self.shared.resting, key))
     }
 
-    /// Whether a subscription has admitted the publisher of `key` before.
+    /// Whether a subscription has admitted the publisher of `key` before, also in an earlier run.
     pub(crate) fn knows(&self, id: SubscriptionId, key: &LaneKey) -> bool {
-        self.get(id).is_some_and(|s| s.knows(key))
+        self.has_lane(id, key) || self.shared.resting.has_publisher(id, key.publisher)
     }
 
     /// Whether a subscription has delivered a sequence number or reported it as missing.
@@ -245,7 +279,7 @@ impl Subscriptions {
         seq: u64,
     ) -> bool {
         self.get(id)
-            .is_some_and(|s| s.lanes.is_reported(key, epoch, seq))
+            .is_some_and(|s| s.lanes.is_reported(&self.shared.resting, key, epoch, seq))
     }
 
     /// Whether every reader in a scope that `wants` the publisher would recognise a copy by its
@@ -258,8 +292,9 @@ impl Subscriptions {
         wants: impl Fn(SubscriptionId) -> bool,
     ) -> bool {
         let covers = |id| {
-            self.get(id)
-                .is_none_or(|s| s.scope != scope || s.lanes.covers(key, epoch, seq))
+            self.get(id).is_none_or(|s| {
+                s.scope != scope || s.lanes.covers(&self.shared.resting, key, epoch, seq)
+            })
         };
         let readers = self.shared.topics.readers(key.topic);
         readers.is_some_and(|readers| readers.iter().all(|id| !wants(*id) || covers(*id)))
@@ -289,9 +324,7 @@ impl Subscriptions {
 
     /// Passes over a fact whose explicit time to live has ended, and counts it once.
     pub(crate) fn expire(&mut self, host: &mut dyn Host, id: SubscriptionId, fact: &Fact) {
-        self.update(host, id, |s, cx| {
-            s.expired += u64::from(s.discard(cx, fact, None))
-        });
+        self.update(host, id, |s, cx| s.expire(cx, fact));
     }
 
     /// Lets each lane of an exclusive subscription keep `extra` facts more than its queue holds.
@@ -504,7 +537,7 @@ impl Subscriptions {
         };
     }
 
-    /// Retires silent lanes and forgets expired ones. Examines up to `budget` lanes per table.
+    /// Lets silent lanes rest. Examines up to `budget` lanes of each subscription.
     pub(crate) fn sweep(&mut self, host: &mut dyn Host, budget: usize) {
         for id in self.subscribers.handles() {
             self.update(host, id, |s, cx| s.lanes.sweep(cx, budget));
@@ -512,29 +545,35 @@ impl Subscriptions {
     }
 
     pub(crate) fn needs_sweep(&self) -> bool {
-        self.shared.lanes + self.shared.idle_lanes > 0
+        self.shared.lanes > 0
     }
 
-    /// The number of lanes, not counting idle ones.
+    /// The number of lanes, not counting resting ones.
     pub(crate) fn lanes(&self) -> usize {
         self.shared.lanes
     }
 
     /// `extra` is the memory that the owner uses for these subscriptions, in bytes.
     pub(crate) fn report_memory(&self, report: &mut MemoryReport, extra: usize) {
-        let Shared { limits, topics, .. } = &self.shared;
+        let Shared {
+            limits,
+            topics,
+            resting,
+            ..
+        } = &self.shared;
         let sum = |of: fn(&Subscriber) -> usize| -> usize {
             self.subscribers.iter().map(|(_, s)| of(s)).sum()
         };
-        let bytes = sum(Subscriber::memory) + self.subscribers.memory() + extra;
+        let bytes =
+            sum(Subscriber::memory) + self.subscribers.memory() + resting.memory(true) + extra;
         report.add("subscriptions", self.len(), limits.subscriptions, bytes);
         let spare = self.shared.spare.as_ref().map_or(0, |lane| lane.memory());
         let bytes = sum(|s| s.lanes.memory()) + spare;
         report.add("lanes", self.lanes(), limits.lanes, bytes);
-        let max_topics = limits.lanes + limits.resting_lanes;
+        let max_topics = limits.lanes + limits.resting_lanes + resting.saved();
         report.add("topics", topics.len(), max_topics, topics.memory());
-        let (idle, bytes) = (self.shared.idle_lanes, sum(|s| s.lanes.idle_memory()));
-        report.add("resting_lanes", idle, limits.resting_lanes, bytes);
+        let bytes = resting.memory(false);
+        report.add("resting_lanes", resting.len(), limits.resting_lanes, bytes);
         let held = self.shared.bytes.used();
         report.add("held_bytes", held, limits.held_bytes, held);
     }

@@ -326,6 +326,7 @@ impl ClientConfig {
             ("limits.links", limits.links),
             ("limits.subscriptions", limits.subscriptions),
             ("limits.lanes", limits.lanes),
+            ("limits.lane_epochs", limits.lane_epochs),
             ("limits.queue_capacity", limits.queue_capacity),
             ("limits.order_max_buffer", limits.order_max_buffer),
             ("limits.publish_window", limits.publish_window),

@@ -35,7 +35,7 @@ use crate::link::backoff::Backoff;
 use crate::notice::Notice;
 use crate::request::{Start, Subscribe};
 use crate::rng::Rng;
-use crate::time::{Duration, Instant, Now, WallMs};
+use crate::time::{Duration, Instant, Now};
 use crate::{LinkId, RealmId, StationRef, SubscriptionId};
 
 type Carriers = Continuity<LinkId, Vec<Option<Carrier<LinkId>>>>;
@@ -205,19 +205,6 @@ impl Upstream {
         // A commit keeps the last offset of each station, which must be the one with a gap.
         let ended = continuity.carriers().filter(|carrier| !carrier.is_live());
         Some(continuity.live().chain(ended).map(offset).collect())
-    }
-
-    /// The earliest time whose publications a station may still send to a reader of history.
-    pub(super) fn floor(&self, now: Now, reader: SubscriptionId) -> Option<WallMs> {
-        let subscription = self.of_reader(reader)?;
-        if !subscription.history.as_ref()?.is_told() {
-            return Some(WallMs::new(0));
-        }
-        // The level of a mesh can have risen since one of its stations was asked.
-        let replaying = subscription.requests.values().filter(|of| !of.is_replayed);
-        let floors = replaying.filter_map(|request| Some(request.history?.floor));
-        let level = subscription.continuity.earliest_level(now)?;
-        Some(floors.fold(level, WallMs::min))
     }
 
     /// Whether events for a reader can arrive on this link.

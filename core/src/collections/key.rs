@@ -23,6 +23,20 @@ impl KeyedHash {
         fold(u128::from(a ^ self.0[0]) * u128::from(b ^ self.0[1]))
     }
 
+    /// A hash of any number of bytes.
+    #[cfg(feature = "alloc")]
+    #[inline]
+    pub(crate) fn of_bytes(self, bytes: &[u8]) -> u64 {
+        let (chunks, rest) = bytes.as_chunks::<16>();
+        let mut last = [0; 16];
+        last[..rest.len()].copy_from_slice(rest);
+        let start = self.of([bytes.len() as u64, 0]);
+        chunks.iter().chain([&last]).fold(start, |hash, chunk| {
+            let [a, b] = chunk.prefix();
+            self.of([a ^ hash, b])
+        })
+    }
+
     /// Maps `key` to an index below `slots`, or to 0 if there are no slots.
     pub(crate) fn slot(self, key: &impl TableKey, slots: usize) -> usize {
         ((u128::from(self.of(key.prefix())) * slots as u128) >> 64) as usize

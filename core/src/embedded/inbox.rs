@@ -9,7 +9,7 @@ use super::checkpoint::SavedLane;
 use super::{MAX_TOPIC, Notice, SubscriptionId};
 use crate::code::{DropReason, ObjectFault};
 use crate::inbound::epoch_guess::EpochGuess;
-use crate::inbound::lane::{Lane, LaneConfig, LaneItem, Offer, OfferResult, OrderSlot};
+use crate::inbound::lane::{Knowledge, Lane, LaneConfig, LaneItem, Offer, OfferResult, OrderSlot};
 use crate::wire::{Object, Publication, SKEW_MS};
 use crate::{Instant, NodeId, Now, WallMs};
 
@@ -124,7 +124,11 @@ impl<'a> Inbox<'a> {
         };
         *newest = stamp.max(*newest);
         let covered = lane.covers(offer.epoch, offer.seq);
-        match lane.offer(now, offer, buffer as u8) {
+        let knowledge = Knowledge {
+            published_at: Some(publication.published_at),
+            ..Knowledge::default()
+        };
+        match lane.offer_with(now, offer, knowledge, buffer as u8) {
             OfferResult::Taken => {
                 let len = publication.bytes.len();
                 self.buffers[buffer * self.frame..][..len].copy_from_slice(publication.bytes);
@@ -185,7 +189,7 @@ impl<'a> Inbox<'a> {
     ) -> Result<usize, DropReason> {
         let topic = String::try_from(publication.topic).or(Err(DropReason::BytesFull))?;
         let began = WallMs::new(publication.epoch.unwrap_or(0) / 1000 + SKEW_MS);
-        config.forgotten = self.forgotten_at.is_some_and(|at| began <= at);
+        config.forgotten = publication.seq > 1 && self.forgotten_at.is_some_and(|at| began <= at);
         if publication.one {
             (config.sparse, config.order_max_buffer) = (true, 1);
         }

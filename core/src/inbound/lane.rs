@@ -1,7 +1,7 @@
 //! The facts of one publisher on one topic in one subscription.
 //!
-//! A lane assigns facts to epochs, orders up to two epochs side by side, and reports gaps, restarts
-//! and conflicts. Its timers use the monotonic clock.
+//! A lane assigns facts to epochs, orders two epochs side by side, and reports gaps, restarts and
+//! conflicts. The lanes of a `Client` follow more epochs. Timers use the monotonic clock.
 
 #[cfg(feature = "alloc")]
 mod compact;
@@ -12,7 +12,10 @@ mod gap_clock;
 mod idle;
 mod latest;
 mod notices;
+mod per_epoch;
 mod restart;
+#[cfg(feature = "alloc")]
+mod resting;
 mod types;
 
 use super::epoch_guess::EpochGuess;
@@ -25,16 +28,19 @@ use crate::time::{Instant, Now, WallMs, soonest};
 pub(crate) use compact::CompactLane;
 use conflicts::{Conflict, Conflicts};
 use duplicate_publisher::DuplicatePublisher;
+#[cfg(feature = "alloc")]
+pub(crate) use epochs::is_owed_from_one;
 use gap_clock::GapClock;
 pub(crate) use idle::Coverage;
 pub use idle::{IdleLane, REST_AFTER};
 pub use latest::{LatestDecision, LatestFilter};
 use notices::{LaneNotice, NoticeQueue};
+use per_epoch::PerEpoch;
 use restart::RestartEvidence;
+#[cfg(feature = "alloc")]
+pub(crate) use resting::{Busy, Past, RestingEpoch};
 pub use types::{LaneConfig, LaneItem, LaneStats, Mode, Offer};
 
-/// An epoch that began this long after the subscription was accepted is expected from number 1.
-const JOIN_TOLERANCE_MS: u64 = 5 * 60 * 1000;
 /// The first fact of an epoch can cause this many notices: `Restarted` or `Resynced`,
 /// `TwoCounters`, and a `Conflict`.
 const NOTICES_PER_CALL: usize = 3;
@@ -46,6 +52,8 @@ type Missing = RangeSet<MISSING>;
 struct TrackedEpoch {
     epoch: u64,
     last_seen: Instant,
+    /// When the last of its publications expires.
+    until: WallMs,
 }
 
 /// What the caller knows about the current offer.
@@ -56,6 +64,25 @@ pub(crate) struct Knowledge {
     pub(crate) by_number: bool,
     /// The number was passed without its fact, even if the lane has no room to remember that.
     pub(crate) is_open: bool,
+    /// The fact's date.
+    pub(crate) published_at: Option<WallMs>,
+    /// The caller has compared the fact with the one that the lane took under the same number.
+    pub(crate) repeat: Option<Repeat>,
+}
+
+/// How a fact relates to an earlier one with its number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(
+    not(feature = "alloc"),
+    expect(dead_code, reason = "digests need an allocator")
+)]
+pub(crate) enum Repeat {
+    /// It is the same publication, or a twin.
+    Copy,
+    /// It is another publication.
+    Conflict,
+    /// The caller decides when it polls the fact, which bypasses ordering.
+    Undecided,
 }
 
 /// The queue that holds the next item.
@@ -96,8 +123,8 @@ enum Source {
 #[derive(Debug)]
 pub struct Lane<T, S> {
     config: LaneConfig,
-    orders: [Order<T, S>; 2],
-    tracked: [Option<TrackedEpoch>; 2],
+    orders: PerEpoch<Order<T, S>>,
+    tracked: PerEpoch<Option<TrackedEpoch>>,
     /// The epoch that was replaced last.
     replaced: Option<(u64, EpochSummary)>,
     /// The greatest epoch that was replaced and then forgotten, or 0.
@@ -133,8 +160,8 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
     fn build(orders: [Order<T, S>; 2], config: LaneConfig) -> Self {
         Self {
             config,
-            orders,
-            tracked: [None; 2],
+            orders: PerEpoch::new(orders),
+            tracked: PerEpoch::new([None; 2]),
             replaced: None,
             forgotten_epoch: 0,
             latest: LatestFilter::default(),
@@ -173,6 +200,20 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             _ => (),
         }
         self.refresh();
+        result
+    }
+
+    /// Like `offer`, with what the caller knows about the fact.
+    pub(crate) fn offer_with(
+        &mut self,
+        now: Now,
+        offer: Offer,
+        knowledge: Knowledge,
+        item: T,
+    ) -> OfferResult<T> {
+        self.knowledge = knowledge;
+        let result = self.offer(now, offer, item);
+        self.knowledge = Knowledge::default();
         result
     }
 
@@ -367,7 +408,8 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
     /// The lane's size in bytes, excluding heap memory that items own.
     pub fn memory(&self) -> usize {
         let slots = self.orders.iter().map(Order::slot_bytes).sum::<usize>();
-        size_of::<Self>() + slots + self.notices.memory()
+        let added = self.orders.memory() + self.tracked.memory();
+        size_of::<Self>() + slots + added + self.notices.memory()
     }
 
     fn judge(&mut self, offer: &Offer, item: T) -> OfferResult<T> {
@@ -378,7 +420,16 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             return self.judge_without_epoch(*offer, item);
         }
         self.restart.confirm(offer.epoch);
-        self.judge_in(offer.epoch, offer, item)
+        match self.knowledge.repeat {
+            None => self.judge_in(offer.epoch, offer, item),
+            Some(Repeat::Copy) => OfferResult::Duplicate(item),
+            Some(Repeat::Undecided) => self.bypass(offer.epoch, offer.seq, item),
+            Some(Repeat::Conflict) if self.can_report_conflict(offer.epoch) => {
+                self.record_conflict(offer.epoch, offer.seq);
+                OfferResult::Conflict(item)
+            }
+            Some(Repeat::Conflict) => OfferResult::Busy(item),
+        }
     }
 
     fn judge_in(&mut self, epoch: u64, offer: &Offer, item: T) -> OfferResult<T> {
@@ -402,7 +453,9 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
     ) -> OfferResult<T> {
         let at = self.gap_clock.at(self.clock);
         let seq = offer.seq;
-        let Knowledge { by_number, is_open } = self.knowledge;
+        let Knowledge {
+            by_number, is_open, ..
+        } = self.knowledge;
         // The lane has only a summary of an older epoch, but that still shows which were delivered.
         let copy_possible = match by_number {
             true => self.greatest() != Some(index) && !self.orders[index].history().lost,
@@ -432,6 +485,9 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             _ => (),
         }
         self.mark_seen(index, seq, offer.replayed);
+        if let Some(tracked) = &mut self.tracked[index] {
+            tracked.until = tracked.until.max(offer.until);
+        }
         result
     }
 
@@ -498,7 +554,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         self.notices.push(self.rank, notice);
     }
 
-    /// Lends the rank counter to an order. One shared counter lets `poll` merge both orders and the
+    /// Lends the rank counter to an order. One shared counter lets `poll` merge all orders and the
     /// notices.
     fn with_order<R>(&mut self, index: usize, act: impl FnOnce(&mut Order<T, S>) -> R) -> R {
         let order = &mut self.orders[index];
@@ -516,13 +572,13 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             return;
         }
         loop {
-            let gaps = [0, 1].map(|index| self.gap_due(index));
+            let gap = self.first_gap();
             let report = self.conflicts.next_end();
-            let due = soonest(soonest(gaps[0], gaps[1]), report.map(|(ends, _)| ends));
+            let due = soonest(gap.map(|(due, _)| due), report.map(|(ends, _)| ends));
             let Some(due) = due.filter(|due| *due <= self.clock) else {
                 return;
             };
-            if let Some(index) = gaps.iter().position(|gap| *gap == Some(due)) {
+            if let Some((_, index)) = gap.filter(|gap| gap.0 == due) {
                 let at = self.orders[index].poll_timeout().unwrap_or_default();
                 self.with_order(index, |order| order.handle_timeout(at));
             } else if let Some(conflict) = report.and_then(|(_, epoch)| self.conflicts.end(epoch)) {
@@ -531,31 +587,36 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         }
     }
 
-    fn gap_due(&self, index: usize) -> Option<Instant> {
-        Some(self.gap_clock.when(self.orders[index].poll_timeout()?))
+    /// The earliest deadline of a gap, and the index of its order.
+    fn first_gap(&self) -> Option<(Instant, usize)> {
+        let orders = self.orders.iter().enumerate();
+        let gaps = orders.filter_map(|(index, order)| Some((order.poll_timeout()?, index)));
+        gaps.map(|(at, index)| (self.gap_clock.when(at), index))
+            .min()
     }
 
     /// Recomputes the deadline and the front. Every change ends with this call.
     fn refresh(&mut self) {
-        let gaps = soonest(self.gap_due(0), self.gap_due(1));
-        self.due = soonest(gaps, self.conflicts.next_end().map(|(ends, _)| ends));
+        let gap = self.first_gap().map(|(due, _)| due);
+        self.due = soonest(gap, self.conflicts.next_end().map(|(ends, _)| ends));
         self.refresh_front();
     }
 
     /// Finds the queue whose first item has the lowest rank.
     #[inline]
     fn refresh_front(&mut self) {
-        let ranks = [
-            (self.notices.front_rank(), Source::Notices),
-            (self.orders[0].front_rank(), Source::Order(0)),
-            (self.orders[1].front_rank(), Source::Order(1)),
-        ];
-        let ready = ranks
-            .into_iter()
-            .filter_map(|(rank, source)| Some((rank?, source)));
-        self.front = ready
-            .min_by_key(|(rank, _)| *rank)
-            .map(|(_, source)| source);
+        let mut front = self
+            .notices
+            .front_rank()
+            .map(|rank| (rank, Source::Notices));
+        for (index, order) in self.orders.iter().enumerate() {
+            if let Some(rank) = order.front_rank()
+                && front.is_none_or(|(lowest, _)| rank < lowest)
+            {
+                front = Some((rank, Source::Order(index)));
+            }
+        }
+        self.front = front.map(|(_, source)| source);
     }
 }
 
@@ -567,29 +628,41 @@ impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
         Self::build([Order::growing(order), Order::growing(order)], config)
     }
 
-    /// Like `offer`, with what the caller knows about the fact.
-    pub(crate) fn offer_with(
-        &mut self,
-        now: Now,
-        offer: Offer,
-        knowledge: Knowledge,
-        item: T,
-    ) -> OfferResult<T> {
-        self.knowledge = knowledge;
-        let result = self.offer(now, offer, item);
-        self.knowledge = Knowledge::default();
-        result
+    /// The edge of `epoch`, if the lane tracks it and knows which number comes next.
+    pub(crate) fn edge_of(&self, epoch: u64) -> Option<u64> {
+        self.orders[self.index_of(epoch)?].edge()
     }
 
-    /// Like `coverage`, for a reader that can still get what was skipped.
-    pub(crate) fn coverage_with_holes(&self) -> [Option<Coverage>; 2] {
-        let mut all = self.coverage();
-        for (covered, order) in all.iter_mut().zip(&self.orders) {
-            if let Some(covered) = covered {
-                covered.expect(order.history().missing.as_slice());
-            }
+    /// Whether facts of `epoch` wait for an earlier number. Without an epoch, any fact counts.
+    pub(crate) fn holds(&self, epoch: u64) -> bool {
+        match epoch {
+            0 => self.due.is_some(),
+            _ => (self.index_of(epoch)).is_some_and(|index| self.orders[index].held() > 0),
         }
-        all
+    }
+
+    /// Whether the lane may have taken a fact with this number, and would not call a repeat
+    /// superseded.
+    #[inline]
+    pub(crate) fn may_have_taken(&self, epoch: u64, seq: u64) -> bool {
+        match self.config.mode {
+            Mode::LatestOnly => self.latest.current() == Some((epoch, seq)),
+            _ => self
+                .index_of(epoch)
+                .is_some_and(|index| self.orders[index].has_number(seq)),
+        }
+    }
+
+    /// Counts a conflict that the caller found after `poll`. Returns `false` if there is no room.
+    #[must_use]
+    pub(crate) fn add_conflict(&mut self, now: Now, epoch: u64, seq: u64) -> bool {
+        self.advance(now.mono);
+        let has_room = self.can_report_conflict(epoch);
+        if has_room {
+            self.record_conflict(epoch, seq);
+        }
+        self.refresh();
+        has_room
     }
 
     /// Joins each new sequence at its first fact, without waiting for earlier ones.
@@ -612,8 +685,8 @@ impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
     pub(crate) fn raise_capacity(&mut self, facts: usize) {
         self.notices
             .allow_overflow(2 * facts.max(self.config.order_max_buffer));
-        for order in &mut self.orders {
-            order.raise_capacity(facts);
+        for index in 0..self.orders.len() {
+            self.orders[index].raise_capacity(facts);
         }
     }
 
@@ -621,8 +694,8 @@ impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
     pub(crate) fn renew(&mut self, config: LaneConfig) {
         debug_assert!(self.front.is_none() && self.due.is_none());
         let mut lane = Self::growing(config);
-        for (new, old) in lane.orders.iter_mut().zip(&mut self.orders) {
-            new.reuse_storage(old);
+        for index in 0..lane.orders.len() {
+            lane.orders[index].reuse_storage(&mut self.orders[index]);
         }
         *self = lane;
     }

@@ -85,9 +85,16 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Order<
         if !self.can_begin() {
             return false;
         }
-        self.flush();
-        (self.epoch, self.history) = (epoch, history);
+        self.replace_epoch(epoch, history);
         true
+    }
+
+    /// Like `begin_with`, after a check of `can_begin`. Returns the previous epoch's history.
+    pub(crate) fn replace_epoch(&mut self, epoch: u64, history: History) -> History {
+        debug_assert!(self.can_begin());
+        self.flush();
+        self.epoch = epoch;
+        core::mem::replace(&mut self.history, history)
     }
 
     pub(crate) fn can_begin(&self) -> bool {
@@ -388,6 +395,22 @@ impl<T> Order<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
     pub(crate) fn raise_capacity(&mut self, facts: usize) {
         self.output.ready.raise_limit(facts);
         self.capacity = self.output.ready.capacity();
+    }
+
+    /// The most held and ready entries together.
+    pub(crate) fn capacity(&self) -> usize {
+        self.capacity
+    }
+
+    /// Whether `seq` is decided or held.
+    #[inline]
+    pub(crate) fn has_number(&self, seq: u64) -> bool {
+        self.is_covered(seq) || self.find(seq).is_ok()
+    }
+
+    /// Stops reporting conflicts for the numbers that have been delivered so far.
+    pub(crate) fn treat_repeats_as_copies(&mut self) {
+        self.history.delivered_before = self.history.edge.filter(|edge| *edge > 0);
     }
 
     /// Takes over the allocated slots of `other`. Both orders must be idle.

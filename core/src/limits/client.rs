@@ -15,9 +15,15 @@ pub struct ClientLimits {
     /// Lanes over all subscriptions. Default 4096. A lane is one publisher on one topic in one
     /// subscription. At the limit, a fact that needs a new lane is `Dropped { lanes_full }`.
     pub lanes: usize,
-    /// Idle lanes, which keep only the state that prevents a second delivery. Default 16,384, at
-    /// most 200 bytes each. At the limit, a silent lane is forgotten, and its next fact follows a
-    /// `Resynced`.
+    /// Epochs in which one lane can wait for missing numbers at once. Default 64, and 1 counts as 2.
+    /// Each process that shares a key has its own epoch. At the limit, the epoch seen least
+    /// recently stops waiting and reports its gaps as `Skipped`.
+    pub lane_epochs: usize,
+    /// Sequences that are remembered while they are silent, over all subscriptions. Default 16,384,
+    /// about 200 bytes each. A sequence is one epoch of a lane.
+    ///
+    /// At the limit, the node evicts epochs that a later one has superseded, then runs that were
+    /// brief, and then the quietest. If an evicted sequence continues, its reader gets `Resynced`.
     pub resting_lanes: usize,
     /// Publications remembered for deduplication. Default 1,048,576, at most 80 bytes each. The
     /// table grows as needed. Readers get a `Warning` at 80 %. At the limit, entries that the lanes
@@ -81,6 +87,7 @@ impl Default for ClientLimits {
             links: 16,
             subscriptions: 1024,
             lanes: 4096,
+            lane_epochs: 64,
             resting_lanes: 16_384,
             dedup_entries: 1 << 20,
             held_bytes: 64 << 20,
@@ -124,6 +131,9 @@ pub(crate) const RECENT_DROPS: usize = 4096;
 /// Spans of discarded numbers that one subscription remembers for publishers without a lane.
 pub(crate) const DISCARDED_SPANS: usize = 1024;
 
+/// Facts whose digests one subscription keeps, so that it can tell a conflict from a twin.
+pub(crate) const DIGESTS: usize = 4096;
+
 impl ClientLimits {
     /// The window that applies to small batch-signed publications.
     pub(crate) fn extended_window(&self) -> usize {
@@ -163,17 +173,18 @@ impl ClientLimits {
         let subscription = sum(&[
             (1, 4096),
             (items, 384 + weight),
-            // Each subscription has its own lane tables, which may keep empty slots.
+            // Each subscription has its own table of lanes, which may keep empty slots.
             (self.lanes, 128),
             (self.resting_lanes, 144),
+            (DIGESTS, 40),
             (RECENT_DROPS, 32),
             (DISCARDED_SPANS, 80 + TOPIC),
             // A carrier, a position and a pending answer.
             (self.links, 1024),
         ]);
-        // A reorder buffer for each of two epochs.
-        let places = self.order_max_buffer.saturating_add(2).saturating_mul(2);
-        let lane = sum(&[(1, 4096 + TOPIC), (places, 768)]);
+        // Each epoch has a reorder buffer.
+        let epoch = sum(&[(1, 2048), (self.order_max_buffer.saturating_add(2), 768)]);
+        let lane = sum(&[(1, TOPIC), (self.lane_epochs.max(2), epoch)]);
         let topics = self.lanes.saturating_add(self.resting_lanes);
         // Both the keyring and the client track a pending request.
         let group = sum(&[
@@ -188,7 +199,7 @@ impl ClientLimits {
             (self.subscriptions, subscription),
             (self.lanes, lane),
             (topics, 2 * TOPIC + 512),
-            (self.resting_lanes, 512),
+            (self.resting_lanes, 768),
             (self.dedup_entries, 160),
             (BURST_ENTRIES, 16),
             (1, self.held_bytes),

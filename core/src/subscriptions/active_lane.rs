@@ -3,10 +3,13 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use super::repeats::Repeats;
 use super::topics::Topics;
 use super::types::{Fact, LaneKey, Load};
 use crate::delivery::{Delivery, PolicyCheck};
-use crate::inbound::lane::{Knowledge, Lane, LaneConfig, LaneItem, OfferResult, OrderSlot};
+use crate::inbound::lane::{
+    Knowledge, Lane, LaneConfig, LaneItem, Offer, OfferResult, OrderSlot, Repeat,
+};
 use crate::notice::{Item, Notice, SequenceId};
 use crate::time::{Duration, Instant, Now};
 
@@ -24,6 +27,8 @@ pub(super) struct ActiveLane {
     sealed: usize,
     /// Whether the lane is on its subscriber's list of lanes that wait for room in the queue.
     pub(super) blocked: bool,
+    /// Whether the reader gets conflicting publications too.
+    pub(super) wants_conflicts: bool,
     pub(super) timer: Option<Instant>,
 }
 
@@ -43,17 +48,60 @@ impl ActiveLane {
             waiting: Load::default(),
             sealed: 0,
             blocked: false,
+            wants_conflicts: false,
             timer: None,
         })
     }
 
     /// `is_open` says that the subscription has passed the fact's number without delivering it.
-    pub(super) fn offer(&mut self, now: Now, fact: &Fact, is_open: bool) -> OfferResult<Delivery> {
-        let item = fact.delivery.clone();
+    pub(super) fn offer(
+        &mut self,
+        now: Now,
+        fact: &Fact,
+        is_open: bool,
+        repeats: &mut Repeats,
+    ) -> OfferResult<Delivery> {
+        let Offer { epoch, seq, .. } = fact.offer;
+        let mut repeat = None;
+        if epoch != 0 && !fact.offer.anycast {
+            self.machine
+                .handle_date(epoch, fact.delivery.published_at());
+            if self.machine.may_have_taken(epoch, seq) {
+                repeat = repeats.judge(fact);
+            }
+        }
         let knowledge = Knowledge {
-            by_number: item.historic,
+            by_number: fact.delivery.historic,
             is_open,
+            published_at: Some(fact.delivery.published_at()),
+            repeat,
         };
+        let result = self.offer_as(now, fact, knowledge, repeat);
+        match result {
+            OfferResult::Taken if repeat.is_none() => repeats.insert(fact),
+            OfferResult::Conflict(_) if self.wants_conflicts && epoch != 0 => {
+                let knowledge = Knowledge {
+                    repeat: Some(Repeat::Undecided),
+                    ..knowledge
+                };
+                // Without room, the notice stands alone.
+                drop(self.offer_as(now, fact, knowledge, Some(Repeat::Conflict)));
+            }
+            _ => {}
+        }
+        result
+    }
+
+    #[inline]
+    fn offer_as(
+        &mut self,
+        now: Now,
+        fact: &Fact,
+        knowledge: Knowledge,
+        repeat: Option<Repeat>,
+    ) -> OfferResult<Delivery> {
+        let mut item = fact.delivery.clone();
+        item.repeat = repeat;
         let result = self.machine.offer_with(now, fact.offer, knowledge, item);
         if matches!(result, OfferResult::Taken) {
             self.bytes += fact.delivery.weight();
@@ -69,15 +117,18 @@ impl ActiveLane {
         Load { items, bytes }
     }
 
-    /// Whether the lane knows which number comes next.
-    pub(super) fn has_position(&self) -> bool {
-        self.machine.edges() != [None; 2]
+    /// Whether the lane knows which number of this epoch comes next.
+    pub(super) fn has_position(&self, epoch: u64) -> bool {
+        match epoch {
+            0 => self.machine.edges() != [None; 2],
+            _ => self.machine.edge_of(epoch).is_some(),
+        }
     }
 
     /// Whether the lane still expects an earlier number of this epoch.
     pub(super) fn has_gap_before(&self, epoch: u64, seq: u64) -> bool {
-        let mut edges = self.machine.edges().into_iter().flatten();
-        edges.any(|(tracked, edge)| tracked == epoch && seq.saturating_sub(edge) > 1)
+        let edge = self.machine.edge_of(epoch);
+        edge.is_some_and(|edge| seq.saturating_sub(edge) > 1)
     }
 
     /// Stops waiting for these numbers, as far as the lane has room to record them.
@@ -105,17 +156,67 @@ impl ActiveLane {
         front.awaits_group().then_some(front)
     }
 
-    /// Takes the next item. Returns `None` also for a fact that the seal policy has refused.
-    pub(super) fn poll(&mut self, key: &LaneKey, topics: &Topics) -> Option<Item> {
-        let item = self.machine.poll()?;
-        if let LaneItem::Fact { item, .. } = &item {
+    /// Takes the next item. Returns `None` also for a fact that the seal policy has refused, and
+    /// for a repeat that the reader does not get.
+    pub(super) fn poll(
+        &mut self,
+        now: Now,
+        key: &LaneKey,
+        topics: &Topics,
+        repeats: &mut Repeats,
+    ) -> Option<Item> {
+        let mut next = self.machine.poll()?;
+        if let LaneItem::Fact { item, .. } = &next {
             self.bytes -= item.weight();
             self.sealed -= usize::from(item.needs_group());
             if item.policy_check == Some(PolicyCheck::Refused) {
                 return None;
             }
+            if item.repeat.is_some() {
+                next = self.decide_repeat(now, key, next, repeats)?;
+            } else if item.sealed() {
+                repeats.handle_opened(key, item);
+            }
         }
-        Some(stream_item(key, topics, item))
+        Some(stream_item(key, topics, next))
+    }
+
+    /// Returns what the reader gets for a repeat whose payload the lane has tried to open.
+    #[cold]
+    fn decide_repeat(
+        &mut self,
+        now: Now,
+        key: &LaneKey,
+        repeat: LaneItem<Delivery>,
+        repeats: &Repeats,
+    ) -> Option<LaneItem<Delivery>> {
+        let LaneItem::Fact {
+            epoch,
+            seq,
+            mut item,
+            ..
+        } = repeat
+        else {
+            return None;
+        };
+        if !item.is_conflicting() {
+            repeats.differs(key, &item).then_some(())?;
+            if !self.machine.add_conflict(now, epoch, seq) {
+                return Some(LaneItem::Conflict {
+                    epoch,
+                    first: seq,
+                    last: seq,
+                    count: 1,
+                });
+            }
+        }
+        item.repeat = Some(Repeat::Conflict);
+        (self.wants_conflicts && item.unopened().is_none()).then_some(LaneItem::Fact {
+            epoch,
+            seq,
+            late: true,
+            item,
+        })
     }
 
     /// Returns a pending `Conflict` notice before it is due.

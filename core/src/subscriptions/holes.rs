@@ -56,6 +56,15 @@ impl Ranges {
         }
     }
 
+    /// Removes and returns the first range, if it starts at or below `number`.
+    #[inline]
+    pub(super) fn take_first_up_to(&mut self, number: u64) -> Option<(u64, u64)> {
+        let ranges = self.0.as_mut().filter(|ranges| ranges[0].0 <= number)?;
+        let first = Arc::make_mut(ranges).remove(0);
+        self.0.take_if(|ranges| ranges.is_empty());
+        Some(first)
+    }
+
     pub(super) fn memory(&self) -> usize {
         let capacity = self.0.as_ref().map_or(0, |ranges| ranges.capacity() + 3);
         capacity * size_of::<(u64, u64)>()

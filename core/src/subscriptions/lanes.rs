@@ -1,27 +1,30 @@
 //! The lanes of one subscription, one per publisher and topic.
 //!
 //! A lane is *active* while it holds facts or tracks a gap, and *compact* otherwise. After ten
-//! silent minutes it becomes *idle* and keeps only enough to prevent a second delivery. An idle
-//! lane is forgotten when its publications have expired.
+//! silent minutes it *rests*: its epochs move to the table [`Resting`], from which its next fact
+//! brings them back.
 //!
 //! History brings the publishers of days within seconds. The lanes of such a subscription therefore
-//! also give way at the limits, oldest first, and their publications expire by its floor.
+//! also rest when their limit is reached, oldest first.
 
+use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::mem;
 
 use super::active_lane::ActiveLane;
-use super::checkpoint::{Checkpoints, LanePositions};
-use super::holes::Holes;
+use super::holes::{Holes, Ranges};
 use super::lane_map::LaneMap;
+use super::lane_positions::{LanePositions, Progress};
+use super::resting::{Owner, Resting};
 use super::shared::{Context, Shared, Timer};
-use super::topics::Topics;
+use super::start::StreamStart;
 use super::types::{Fact, LaneId, LaneKey, LaneRef, Load};
-use crate::inbound::lane::{CompactLane, Coverage, IdleLane, LaneConfig, Mode};
+use crate::inbound::epoch_guess::EpochGuess;
+use crate::inbound::lane::{Busy, CompactLane, LaneConfig, Mode, Offer, Past, RestingEpoch};
 use crate::request::Subscribe;
-use crate::time::{Duration, Instant, Now, WallMs};
-use crate::wire::SKEW_MS;
+use crate::time::{Duration, Instant, Now};
+use crate::wire::MAX_UNREPORTED;
 use crate::{NodeId, SubscriptionId};
 
 /// The number of lanes among which the oldest one gives way.
@@ -34,11 +37,18 @@ enum LaneState {
 }
 
 impl LaneState {
-    /// When the lane may become idle. `None` while it has anything pending.
+    /// When the lane may rest. `None` while it has anything pending.
     fn rest_at(&self) -> Option<Instant> {
         match self {
             Self::Compact(lane) => Some(lane.rest_at()),
             Self::Active(lane) => lane.machine.rest_at(),
+        }
+    }
+
+    fn resting_epochs(&self) -> Vec<(u64, RestingEpoch)> {
+        match self {
+            Self::Compact(lane) => alloc::vec![lane.resting_epoch()],
+            Self::Active(lane) => lane.machine.resting_epochs(),
         }
     }
 }
@@ -53,15 +63,15 @@ struct Settings {
     /// The facts that a blocked lane can keep, if that is more than `order_max_buffer`.
     burst: usize,
     reads_history: bool,
-    /// When a station first accepted the subscription.
-    accepted_at: Option<WallMs>,
+    wants_conflicts: bool,
 }
 
 impl Settings {
     fn new_lane(&self, cx: &mut Context<'_>, key: &LaneKey, forgotten: bool) -> Box<ActiveLane> {
         let config = LaneConfig {
             mode: self.mode,
-            accepted_wall: self.accepted_at.unwrap_or(cx.now.wall),
+            // `follow` decides whether an epoch is owed from number 1.
+            accepted_wall: cx.now.wall,
             sparse: self.sparse.contains(&key.publisher),
             forgotten,
             order_timeout: cx.shared.order_timeout,
@@ -69,6 +79,7 @@ impl Settings {
         };
         let mut lane = ActiveLane::new(cx.shared.spare.take(), config);
         lane.machine.raise_capacity(self.burst);
+        lane.wants_conflicts = self.wants_conflicts;
         lane
     }
 }
@@ -78,11 +89,7 @@ pub(super) struct Lanes {
     subscription: SubscriptionId,
     settings: Settings,
     live: LaneMap<LaneState>,
-    idle: LaneMap<IdleLane>,
-    /// When a lane was last forgotten.
-    forgotten_at: Option<WallMs>,
-    /// The greatest epoch of any forgotten lane.
-    forgotten_epoch: u64,
+    pub(super) start: StreamStart,
     /// The size of the facts in all lanes.
     bytes: usize,
     /// The facts that could leave their lanes.
@@ -103,19 +110,13 @@ impl Lanes {
                 sparse: request.sparse.clone(),
                 burst,
                 reads_history: request.history.is_some(),
-                accepted_at: None,
+                wants_conflicts: request.wants_conflicts,
             },
             live: LaneMap::new(shared.limits.lanes, &mut shared.rng),
-            idle: LaneMap::new(shared.limits.resting_lanes, &mut shared.rng),
-            forgotten_at: None,
-            forgotten_epoch: 0,
+            start: StreamStart::new(request),
             bytes: 0,
             waiting: Load::default(),
         }
-    }
-
-    pub(super) fn handle_accepted(&mut self, now: Now) {
-        self.settings.accepted_at.get_or_insert(now.wall);
     }
 
     /// Lets each blocked lane keep at least this many facts, from its next activation on.
@@ -133,8 +134,13 @@ impl Lanes {
         self.live.find(key).map(|(id, _)| id)
     }
 
-    pub(super) fn contains(&self, key: &LaneKey) -> bool {
-        self.live.find(key).is_some() || self.idle.find(key).is_some()
+    fn owner(&self, key: &LaneKey) -> Owner {
+        (self.subscription, *key)
+    }
+
+    /// Whether the lane exists, at rest or not.
+    pub(super) fn contains(&self, resting: &Resting, key: &LaneKey) -> bool {
+        self.live.find(key).is_some() || resting.of_lane(self.owner(key)).next().is_some()
     }
 
     pub(super) fn holds_facts(&self) -> bool {
@@ -149,76 +155,91 @@ impl Lanes {
         self.settings.reads_history
     }
 
-    /// The time by which idle lanes expire.
-    fn expiry_clock(&self, cx: &Context<'_>) -> Now {
-        let floor = self
-            .reads_history()
-            .then(|| cx.host.floor(self.subscription));
-        let wall = floor
-            .flatten()
-            .map_or(cx.now.wall, |floor| floor.min(cx.now.wall));
-        Now::new(cx.now.mono, wall)
-    }
-
     /// Whether the lane has moved past this number.
-    pub(super) fn covers(&self, key: &LaneKey, epoch: u64, seq: u64) -> bool {
-        match self.live.find(key) {
-            Some((_, LaneState::Compact(lane))) => lane.covers(epoch, seq),
-            Some((_, LaneState::Active(lane))) => lane.machine.covers(epoch, seq),
-            None => matches!(self.idle.find(key), Some((_, lane)) if lane.covers(epoch, seq)),
-        }
+    pub(super) fn covers(&self, resting: &Resting, key: &LaneKey, epoch: u64, seq: u64) -> bool {
+        let is_covered = self.live.find(key).is_some_and(|(_, state)| match state {
+            LaneState::Compact(lane) => lane.covers(epoch, seq),
+            LaneState::Active(lane) => lane.machine.covers(epoch, seq),
+        });
+        is_covered || (resting.get(self.owner(key), epoch)).is_some_and(|known| seq <= known.edge)
     }
 
     /// Whether the lane has delivered this number or reported it as missing.
-    pub(super) fn is_reported(&self, key: &LaneKey, epoch: u64, seq: u64) -> bool {
-        match self.live.find(key) {
-            Some((_, LaneState::Compact(lane))) => lane.is_accounted_for(epoch, seq),
-            Some((_, LaneState::Active(lane))) => lane.machine.is_accounted_for(epoch, seq),
-            None => {
-                matches!(self.idle.find(key), Some((_, lane)) if lane.is_accounted_for(epoch, seq))
-            }
-        }
+    pub(super) fn is_reported(
+        &self,
+        resting: &Resting,
+        key: &LaneKey,
+        epoch: u64,
+        seq: u64,
+    ) -> bool {
+        let is_reported = self.live.find(key).is_some_and(|(_, state)| match state {
+            LaneState::Compact(lane) => lane.is_accounted_for(epoch, seq),
+            LaneState::Active(lane) => lane.machine.is_accounted_for(epoch, seq),
+        });
+        let known = || resting.get(self.owner(key), epoch);
+        is_reported || known().is_some_and(|known| known.is_accounted_for(seq))
     }
 
     pub(super) fn is_latest_only(&self) -> bool {
         self.settings.mode == Mode::LatestOnly
     }
 
-    /// How far each lane has advanced in each of its epochs. History leaves its holes open, because
-    /// a peer's backlog can fill them after a restart.
-    fn coverage(&self) -> impl Iterator<Item = (&LaneKey, Coverage)> {
-        let has_holes = self.reads_history();
-        let live = self.live.iter().map(move |(_, key, state)| match state {
-            LaneState::Compact(lane) => (key, [Some(lane.coverage()), None]),
-            LaneState::Active(lane) if has_holes => (key, lane.machine.coverage_with_holes()),
-            LaneState::Active(lane) => (key, lane.machine.coverage()),
-        });
-        let idle = self.idle.iter().map(move |(_, key, lane)| match has_holes {
-            true => (key, lane.coverage_with_holes()),
-            false => (key, lane.coverage()),
-        });
-        live.chain(idle)
-            .flat_map(|(key, epochs)| epochs.into_iter().flatten().map(move |epoch| (key, epoch)))
+    /// Whether a `latest_only` lane has had this fact in an epoch that it no longer tracks.
+    #[inline]
+    pub(super) fn has_passed_epoch(&self, resting: &Resting, fact: &Fact) -> bool {
+        let known = || resting.get(self.owner(&fact.key), fact.offer.epoch);
+        self.is_latest_only()
+            && !fact.offer.anycast
+            && known().is_some_and(|known| fact.offer.seq <= known.edge)
     }
 
-    /// The positions of all lanes, including those that carry over from an earlier run.
+    /// How far each sequence has advanced, including those that carry over from an earlier run.
     pub(super) fn positions<'a>(
         &self,
-        checkpoints: &'a Checkpoints,
+        shared: &'a Shared,
         holes: Option<&Holes>,
-        topics: &'a Topics,
     ) -> LanePositions<'a> {
-        let mut positions = checkpoints.saved_positions();
-        for (key, covered) in self.coverage() {
-            let sequence = (key.publisher, topics.name(key.topic), covered.epoch);
-            let open = holes.and_then(|holes| holes.of(sequence));
-            let mut open = open.cloned().unwrap_or_default();
-            for (first, last) in covered.unreported.as_slice() {
-                open.insert(*first, *last);
+        let progress = |key: &LaneKey, epoch, known: &RestingEpoch| {
+            let sequence = (key.publisher, shared.topics.name(key.topic), epoch);
+            let holes = holes.and_then(|holes| holes.of(sequence));
+            Progress {
+                sequence,
+                seq: known.edge,
+                open: self.open_numbers(known, holes),
+                until: known.until,
             }
-            positions.add(sequence, covered.edge, open.as_slice());
+        };
+        let mut all = Vec::new();
+        for (_, key, state) in self.live.iter() {
+            let epochs = state.resting_epochs();
+            all.extend(
+                epochs
+                    .iter()
+                    .map(|(epoch, known)| progress(key, *epoch, known)),
+            );
         }
-        positions
+        let resting = shared.resting.of_subscription(self.subscription);
+        all.extend(resting.map(|(key, epoch, known)| progress(key, epoch, known)));
+        LanePositions::new(all, shared.resting.evicted(self.subscription))
+    }
+
+    /// The numbers of an epoch that the next run still delivers. History leaves its holes open,
+    /// because a peer's backlog can fill them after a restart.
+    fn open_numbers(
+        &self,
+        known: &RestingEpoch,
+        holes: Option<&Ranges>,
+    ) -> Cow<'static, [(u64, u64)]> {
+        let room = match self.reads_history() {
+            true => MAX_UNREPORTED - known.unreported().len(),
+            false => 0,
+        };
+        let missing = known.missing().iter().rev().take(room);
+        let mut open = holes.cloned().unwrap_or_default();
+        for (first, last) in known.unreported().iter().chain(missing) {
+            open.insert(*first, *last);
+        }
+        open.as_slice().to_vec().into()
     }
 
     pub(super) fn active(&self) -> impl Iterator<Item = (LaneId, &ActiveLane)> {
@@ -244,6 +265,7 @@ impl Lanes {
     /// caller then delivers the fact.
     pub(super) fn advance(&mut self, now: Now, id: LaneId, fact: &Fact) -> bool {
         if let Some((_, LaneState::Compact(lane))) = self.live.get_mut(id)
+            && lane.until() >= fact.delivery.published_at()
             && let Some(next) = lane.after_next(now.mono, &fact.offer)
         {
             *lane = next;
@@ -264,12 +286,7 @@ impl Lanes {
     }
 
     /// Finds, wakes or creates the lane of a fact. Returns `None` at `ClientLimits::lanes`.
-    pub(super) fn open(
-        &mut self,
-        cx: &mut Context<'_>,
-        fact: &Fact,
-        checkpoints: Option<&mut Checkpoints>,
-    ) -> Option<LaneId> {
+    pub(super) fn open(&mut self, cx: &mut Context<'_>, fact: &Fact) -> Option<LaneId> {
         let key = &fact.key;
         if let Some(id) = self.find(key) {
             return Some(id);
@@ -277,33 +294,94 @@ impl Lanes {
         if cx.shared.lanes >= cx.shared.limits.lanes || !self.live.has_room() {
             return None;
         }
-        // A forgotten lane was silent for ten minutes, and a publisher's clock is at most five
-        // minutes ahead. The lane cannot have seen an epoch from its last five minutes.
-        let began = WallMs::new(fact.offer.epoch / 1000 + SKEW_MS);
-        let forgotten = match self.reads_history() {
-            true => self.forgotten_at.is_some() && fact.offer.epoch <= self.forgotten_epoch,
-            false => self.forgotten_at.is_some_and(|at| began <= at),
-        };
-        // An idle record is the lane's own history, so nothing of this lane is forgotten.
-        let forgotten = forgotten && !(self.reads_history() && self.idle.find(key).is_some());
-        let mut lane = self.settings.new_lane(cx, key, forgotten);
         cx.shared.topics.retain(key.topic);
-        if let Some((id, &idle)) = self.idle.find(key) {
-            let mut clock = self.expiry_clock(cx);
-            if self.reads_history() {
-                // The floor may have passed this fact while it waited for a check or a lookup.
-                clock.wall = clock.wall.min(fact.offer.until);
-            }
-            lane.machine.wake(clock, idle);
-            self.remove_idle(cx, id);
-        } else if let Some(checkpoints) = checkpoints {
-            for saved in checkpoints.take_saved(&key.publisher, fact.delivery.topic()) {
-                let resumed = lane.machine.resume(saved.epoch, saved.seq, &saved.untold);
-                debug_assert!(resumed, "a new lane has room for two epochs");
-            }
-        }
         cx.shared.lanes += 1;
+        let lane = self.wake(cx, fact);
         Some(self.live.insert(*key, LaneState::Active(lane)))
+    }
+
+    /// Creates a lane with its leading epoch, if it has rested. `follow` brings the others back.
+    fn wake(&self, cx: &mut Context<'_>, fact: &Fact) -> Box<ActiveLane> {
+        let (owner, Offer { epoch, seq, .. }) = (self.owner(&fact.key), fact.offer);
+        let Shared {
+            resting, topics, ..
+        } = cx.shared;
+        let mut take_leading = || {
+            let ranks = resting.of_lane(owner);
+            let (_, epoch) = ranks.map(|(epoch, of)| (of.was_leading, epoch)).max()?;
+            Some((epoch, resting.remove(topics, owner, epoch)?))
+        };
+        let leading = take_leading();
+        // These lanes have no use for `follow`, so they need their second epoch at once.
+        let is_on_its_own = epoch == 0 || self.is_latest_only();
+        let next = is_on_its_own.then(take_leading).flatten();
+        // A publisher without epochs has restarted if it repeats a number after a long silence.
+        let has_restarted = leading.as_ref().is_some_and(|(leading, known)| {
+            let is_after = known.until < fact.delivery.published_at();
+            epoch == 0 && EpochGuess::made_up(*leading) && seq <= known.edge && is_after
+        });
+        let is_unknown = has_restarted || leading.is_none() && self.may_be_evicted(resting, fact);
+        let forgotten = is_on_its_own && is_unknown && seq > 1 && !fact.offer.anycast;
+        let mut lane = self.settings.new_lane(cx, &fact.key, forgotten);
+        match &leading {
+            Some((epoch, _)) if has_restarted => {
+                let next = next.map_or(0, |(next, _)| next);
+                lane.machine.begin_after(*epoch, next);
+            }
+            Some((epoch, known)) => {
+                let next = next.as_ref().map(|(epoch, known)| (*epoch, known));
+                lane.machine.wake_with(cx.now, (*epoch, known), next);
+            }
+            None => {}
+        }
+        lane
+    }
+
+    /// Whether a fact whose epoch is unknown may continue a sequence that was evicted.
+    fn may_be_evicted(&self, resting: &Resting, fact: &Fact) -> bool {
+        // The table of copies knows whether it has left an unexpired fact to the lanes.
+        let may_be_copy = fact.offer.copy_possible && !fact.delivery.historic;
+        let evicted = resting.evicted(self.subscription);
+        (fact.offer.seq > 1 || may_be_copy) && evicted.may_include(fact.offer.epoch)
+    }
+
+    /// Returns the active form of a lane, which tracks the epoch of `fact`. Call `store` afterwards.
+    ///
+    /// The flag is false if the lane is too full to begin that epoch.
+    pub(super) fn follow(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: LaneId,
+        fact: &Fact,
+    ) -> Option<(&mut ActiveLane, bool)> {
+        let (owner, epoch) = (self.owner(&fact.key), fact.offer.epoch);
+        if fact.offer.anycast || !self.activate(cx, id)?.machine.lacks(epoch) {
+            return Some((self.activate(cx, id)?, true));
+        }
+        let Shared {
+            resting,
+            topics,
+            limits,
+            ..
+        } = cx.shared;
+        let past = match resting.get(owner, epoch) {
+            Some(known) => Past::Known(known),
+            None if self.may_be_evicted(resting, fact) => Past::Evicted,
+            None => Past::New {
+                at_one: self.start.owes_from_one(cx.now.wall, fact),
+            },
+        };
+        let (_, lane) = self.get_mut(id)?;
+        match lane.machine.follow(cx.now, epoch, past, limits.lane_epochs) {
+            Ok(replaced) => {
+                resting.remove(topics, owner, epoch);
+                if let Some(replaced) = replaced {
+                    resting.insert(topics, owner, replaced, false);
+                }
+                Some((lane, true))
+            }
+            Err(Busy) => Some((lane, false)),
+        }
     }
 
     /// Updates the byte budget and the timer of a changed lane, and compacts the lane if possible.
@@ -339,87 +417,64 @@ impl Lanes {
         cx.shared.timers.advance(timer, &mut lane.timer, deadline);
     }
 
-    /// Makes a lane idle if it has been silent for long enough. At `ClientLimits::resting_lanes`
-    /// the lane is forgotten instead, and the reader gets `Resynced` if the publisher returns.
+    /// Lets a lane rest if it has been silent for long enough.
     pub(super) fn retire(&mut self, cx: &mut Context<'_>, id: LaneId) {
-        let floor = self.reads_history().then(|| self.expiry_clock(cx).wall);
-        let Some(idle) = self.activate(cx, id).and_then(|lane| match floor {
-            Some(floor) => lane.machine.rest_above(cx.now, floor),
-            None => lane.machine.rest(cx.now),
-        }) else {
-            return self.store(cx, id);
-        };
-        self.replace_with_idle(cx, id, idle);
+        match self
+            .get_mut(id)
+            .map(|(_, lane)| lane.machine.may_rest(cx.now))
+        {
+            Some(true) => self.rest(cx, id, false),
+            _ => self.store(cx, id),
+        }
     }
 
-    /// Makes an old lane idle that holds nothing, and returns whether there was one.
+    /// Lets an old lane rest that holds nothing, and returns whether there was one.
     pub(super) fn retire_oldest(&mut self, cx: &mut Context<'_>) -> bool {
         let oldest = self.live.scan_oldest(CANDIDATES, LaneState::rest_at);
         let oldest = oldest.or_else(|| self.live.scan_oldest(usize::MAX, LaneState::rest_at));
-        let now = cx.now;
-        let idle =
-            oldest.and_then(|id| Some((id, self.activate(cx, id)?.machine.rest_early(now)?)));
-        idle.map(|(id, idle)| self.replace_with_idle(cx, id, idle))
-            .is_some()
+        oldest.map(|id| self.rest(cx, id, false)).is_some()
     }
 
-    fn replace_with_idle(&mut self, cx: &mut Context<'_>, id: LaneId, idle: IdleLane) {
-        let has_room = |cx: &Context<'_>| cx.shared.idle_lanes < cx.shared.limits.resting_lanes;
-        if self.reads_history()
-            && !has_room(cx)
-            && let Some(oldest) = self.idle.scan_oldest(CANDIDATES, |lane| Some(lane.until()))
-        {
-            self.forget_idle(cx, oldest);
-        }
-        if let Some((&key, _)) = self.live.get_mut(id)
-            && has_room(cx)
-            && self.idle.has_room()
-        {
-            cx.shared.topics.retain(key.topic);
-            cx.shared.idle_lanes += 1;
-            self.idle.insert(key, idle);
-        } else {
-            self.record_forgotten(cx.now, &idle);
-        }
-        self.remove(cx, id);
-    }
-
-    fn forget_idle(&mut self, cx: &mut Context<'_>, id: LaneId) {
-        if let Some(lane) = self.remove_idle(cx, id) {
-            self.record_forgotten(cx.now, &lane);
-        }
-    }
-
-    fn record_forgotten(&mut self, now: Now, lane: &IdleLane) {
-        self.forgotten_at = Some(now.wall);
-        for (epoch, _) in lane.edges().into_iter().flatten() {
-            self.forgotten_epoch = self.forgotten_epoch.max(epoch);
-        }
-    }
-
-    /// Retires silent compact lanes and forgets expired idle ones.
+    /// Lets the silent compact lanes rest.
     pub(super) fn sweep(&mut self, cx: &mut Context<'_>, budget: usize) {
         let now = cx.now;
         let silent = |state: &_| matches!(state, LaneState::Compact(l) if l.rest_at() <= now.mono);
         for id in self.live.scan(budget, silent) {
-            self.retire(cx, id);
-        }
-        let clock = self.expiry_clock(cx);
-        for id in self.idle.scan(budget, |lane| lane.is_expired(clock)) {
-            self.forget_idle(cx, id);
+            self.rest(cx, id, false);
         }
     }
 
-    pub(super) fn clear(&mut self, cx: &mut Context<'_>) {
+    fn rest(&mut self, cx: &mut Context<'_>, id: LaneId, is_saved: bool) {
+        if let Some((&key, state)) = self.live.get_mut(id) {
+            let (owner, shared) = ((self.subscription, key), &mut *cx.shared);
+            for epoch in state.resting_epochs() {
+                (shared.resting).insert(&mut shared.topics, owner, epoch, is_saved);
+            }
+        }
+        self.remove(cx, id);
+    }
+
+    /// Removes all lanes. With `keeps_positions`, the reader can still commit while it drains its
+    /// stream. A lane with blocked output has no known position, so the next run may repeat its
+    /// facts.
+    pub(super) fn clear(&mut self, cx: &mut Context<'_>, keeps_positions: bool) {
         for id in self.live.scan(usize::MAX, |_| true) {
-            self.remove(cx, id);
+            match self.get_mut(id).filter(|(_, lane)| lane.machine.is_ready()) {
+                None if keeps_positions => self.rest(cx, id, true),
+                None => self.remove(cx, id),
+                Some((&key, _)) => {
+                    let shared = &mut *cx.shared;
+                    (shared.resting).remove_lane(&mut shared.topics, self.owner(&key));
+                    self.remove(cx, id);
+                }
+            }
         }
-        for id in self.idle.scan(usize::MAX, |_| true) {
-            self.remove_idle(cx, id);
+        if !keeps_positions {
+            cx.shared.forget(self.subscription);
         }
     }
 
-    pub(super) fn remove(&mut self, cx: &mut Context<'_>, id: LaneId) {
+    fn remove(&mut self, cx: &mut Context<'_>, id: LaneId) {
         let timer = Timer::Lane(self.reference(id));
         let Some((key, state)) = self.live.remove(id) else {
             return;
@@ -434,18 +489,7 @@ impl Lanes {
         cx.shared.topics.release(key.topic);
     }
 
-    fn remove_idle(&mut self, cx: &mut Context<'_>, id: LaneId) -> Option<IdleLane> {
-        let (key, lane) = self.idle.remove(id)?;
-        cx.shared.idle_lanes -= 1;
-        cx.shared.topics.release(key.topic);
-        Some(lane)
-    }
-
     pub(super) fn memory(&self) -> usize {
         self.live.memory() + self.active().map(|(_, lane)| lane.memory()).sum::<usize>()
-    }
-
-    pub(super) fn idle_memory(&self) -> usize {
-        self.idle.memory()
     }
 }

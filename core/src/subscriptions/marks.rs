@@ -1,23 +1,25 @@
 //! How far a reader has come in each sequence, counted from the items that it takes.
 //!
-//! The lanes run ahead of the reader and know only their two latest epochs. These marks follow the
-//! reader itself, so they are exact after every item. A commit only starts a new generation: each
-//! mark keeps its committed value when it first changes after that.
+//! The lanes run ahead of the reader. These marks follow the reader itself, so they are exact after
+//! every item. A commit only starts a new generation: each mark keeps its committed value when it
+//! first changes after that.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use super::checkpoint::LanePositions;
+use super::eviction::{self, Candidate, Evicted, LIFETIME_MS};
 use super::holes::{MAX_HOLES, MAX_SEQUENCES, Ranges, merge};
+use super::lane_positions::{LanePositions, Progress, saved_sequences};
 use super::withheld::Withheld;
 use crate::NodeId;
-use crate::notice::{Item, Notice};
+use crate::delivery::Delivery;
+use crate::notice::{Item, Notice, SequenceId};
 use crate::time::{Now, WallMs};
-use crate::wire::LanePosition;
+use crate::wire::Positions;
 
-/// How long copies are expected for a sequence of an earlier run, or one that had only a notice.
-const ASSUMED_LIFE_MS: u64 = 15 * 60_000;
+/// The most ranges of passed numbers per sequence. Further numbers stay open as holes.
+const MAX_PASSED: usize = 16;
 
 /// The numbers of one sequence that the reader has had.
 #[derive(Clone, Debug, Default)]
@@ -48,21 +50,43 @@ impl Mark {
 #[derive(Debug)]
 struct Sequence {
     topic: Box<str>,
+    epoch: u64,
     read: Mark,
     /// The value of `read` at the last commit, while `generation` is the current one.
     committed: Mark,
     generation: u64,
-    /// The queue position behind its last item.
-    end: u64,
+    /// Numbers without an item, which `read` passes once the reader has taken the earlier ones.
+    passed: Ranges,
     /// When its last fact expires.
     until: WallMs,
 }
 
+impl Sequence {
+    /// Moves the edge over the passed numbers that directly follow it.
+    #[inline]
+    fn absorb_passed(&mut self) {
+        while let Some((_, last)) = self.passed.take_first_up_to(self.read.edge + 1) {
+            self.read.edge = self.read.edge.max(last);
+        }
+    }
+
+    fn holes(&self) -> usize {
+        self.read.holes.len()
+    }
+}
+
+/// A publisher, with the start of its id as a number. That is faster to compare, and sorts alike.
+type Publisher = (u64, NodeId);
+
+/// A publisher, the bytes of a topic, and an epoch.
+type Key<'a> = (NodeId, &'a [u8], u64);
+
 #[derive(Debug, Default)]
 pub(super) struct Marks {
-    /// The sequences of each epoch and publisher, sorted by topic.
-    sequences: BTreeMap<(u64, NodeId), Vec<Sequence>>,
+    /// The sequences of each publisher, sorted by topic and epoch.
+    sequences: BTreeMap<Publisher, Vec<Sequence>>,
     len: usize,
+    evicted: Evicted,
     /// The number of holes in all `read` marks.
     holes: usize,
     generation: u64,
@@ -72,11 +96,14 @@ pub(super) struct Marks {
 }
 
 impl Marks {
-    pub(super) fn new(now: Now, earlier: &[LanePosition]) -> Self {
-        let mut marks = Self::default();
-        let until = now.wall.saturating_add(ASSUMED_LIFE_MS);
-        for lane in earlier {
-            marks.change((lane.epoch, lane.publisher), &*lane.topic, until, |mark| {
+    pub(super) fn new(now: Now, earlier: &Positions) -> Self {
+        let mut marks = Self {
+            evicted: Evicted(earlier.evicted()),
+            ..Self::default()
+        };
+        for (lane, until) in saved_sequences(now.wall, earlier) {
+            let key = (lane.publisher, lane.topic.as_bytes(), lane.epoch);
+            marks.change(key, until, |mark| {
                 mark.edge = lane.seq;
                 for (first, last) in &lane.untold {
                     mark.holes.insert(*first, *last);
@@ -95,9 +122,8 @@ impl Marks {
         self.taken = end;
         match item {
             Item::Fact(fact) => {
-                if let Some(epoch) = fact.epoch().filter(|_| !fact.anycast()) {
-                    let (key, until) = ((epoch, fact.publisher()), fact.expires_at());
-                    self.change(key, fact.topic_bytes(), until, |mark| mark.pass(fact.seq()));
+                if let Some(key) = key_of(fact).filter(|_| !fact.is_conflicting()) {
+                    self.change(key, fact.expires_at(), |mark| mark.pass(fact.seq()));
                 }
             }
             Item::Notice(notice) => {
@@ -110,85 +136,116 @@ impl Marks {
     }
 
     fn handle_notice(&mut self, now: Now, notice: &Notice, withheld: &Withheld) {
-        let until = now.wall.saturating_add(ASSUMED_LIFE_MS);
+        fn key(of: &SequenceId) -> Key<'_> {
+            (of.publisher, of.topic.as_bytes(), of.epoch)
+        }
+        let until = now.wall.saturating_add(LIFETIME_MS);
         match notice {
             // A peer's backlog can still bring these numbers.
             Notice::Skipped { of, last, .. } => {
-                self.change((of.epoch, of.publisher), &of.topic, until, |mark| {
-                    mark.reach(*last)
-                })
+                self.change(key(of), until, |mark| mark.reach(*last))
             }
             Notice::Unopened {
                 of, seq, reason, ..
-            } if !withheld.keeps(*reason) => {
-                self.change((of.epoch, of.publisher), &of.topic, until, |mark| {
-                    mark.pass(*seq)
-                })
-            }
+            } if !withheld.keeps(*reason) => self.change(key(of), until, |mark| mark.pass(*seq)),
             _ => {}
         }
     }
 
-    #[inline]
-    fn change(
-        &mut self,
-        key: (u64, NodeId),
-        topic: impl AsRef<[u8]>,
-        until: WallMs,
-        change: impl FnOnce(&mut Mark),
-    ) {
-        if self.len >= MAX_SEQUENCES {
-            self.evict_oldest();
+    /// Records a number for which the reader gets no item, in this run or a later one. It needs no
+    /// commit of its own. With `has_lane`, earlier facts may still be on their way to the reader.
+    pub(super) fn pass_over(&mut self, fact: &Delivery, has_lane: bool) {
+        if let Some(key) = key_of(fact) {
+            let seq = fact.seq();
+            self.update(key, fact.expires_at(), |sequence, _| {
+                if !has_lane || seq <= sequence.read.edge {
+                    sequence.read.pass(seq);
+                } else if sequence.passed.len() < MAX_PASSED {
+                    sequence.passed.insert(seq, seq);
+                }
+            });
         }
-        let (topics, topic) = (self.sequences.entry(key).or_default(), topic.as_ref());
-        let at = topics.binary_search_by(|known| known.topic.as_bytes().cmp(topic));
+    }
+
+    /// Changes what the reader has had, and keeps the committed value.
+    #[inline]
+    fn change(&mut self, key: Key<'_>, until: WallMs, change: impl FnOnce(&mut Mark)) {
+        self.update(key, until, |sequence, generation| {
+            if sequence.generation != generation {
+                (sequence.committed, sequence.generation) = (sequence.read.clone(), generation);
+            }
+            change(&mut sequence.read);
+        });
+    }
+
+    /// Finds or adds a sequence, and calls `change` with it and the current generation.
+    #[inline]
+    fn update(
+        &mut self,
+        (publisher, topic, epoch): Key<'_>,
+        until: WallMs,
+        change: impl FnOnce(&mut Sequence, u64),
+    ) {
+        let start = publisher
+            .as_bytes()
+            .first_chunk()
+            .copied()
+            .unwrap_or_default();
+        let entry = self.sequences.entry((u64::from_be_bytes(start), publisher));
+        let all = entry.or_default();
+        let at = all.binary_search_by(|of| (of.topic.as_bytes(), of.epoch).cmp(&(topic, epoch)));
         let at = at.unwrap_or_else(|at| {
             let sequence = Sequence {
                 topic: str::from_utf8(topic).unwrap_or_default().into(),
+                epoch,
                 read: Mark::default(),
                 committed: Mark::default(),
-                generation: self.generation,
-                end: 0,
+                generation: self.generation.wrapping_sub(1),
+                passed: Ranges::default(),
                 until,
             };
-            // Most epochs have one topic.
-            topics.reserve_exact(usize::from(topics.is_empty()));
-            topics.insert(at, sequence);
+            // Most publishers have one sequence.
+            all.reserve_exact(usize::from(all.is_empty()));
+            all.insert(at, sequence);
             self.len += 1;
             at
         });
-        let sequence = &mut topics[at];
-        if sequence.generation != self.generation {
-            (sequence.committed, sequence.generation) = (sequence.read.clone(), self.generation);
+        let sequence = &mut all[at];
+        sequence.until = sequence.until.max(until);
+        self.holes -= sequence.holes();
+        change(sequence, self.generation);
+        sequence.absorb_passed();
+        self.holes += sequence.holes();
+        if self.len > MAX_SEQUENCES {
+            self.evict();
         }
-        (sequence.end, sequence.until) = (self.taken, sequence.until.max(until));
-        self.holes -= sequence.read.holes.len();
-        change(&mut sequence.read);
-        self.holes += sequence.read.holes.len();
         if self.holes > MAX_HOLES {
             let all = self.sequences.values_mut().flatten();
             self.holes = merge(all.map(|sequence| &mut sequence.read.holes), self.holes);
         }
     }
 
-    /// Forgets the quarter that was read longest ago. The station offsets pass those first.
     #[cold]
-    fn evict_oldest(&mut self) {
-        let all = self.sequences.iter();
-        let ages = all.flat_map(|((epoch, _), topics)| topics.iter().map(|s| (s.end, *epoch)));
-        let mut ages: Vec<_> = ages.collect();
-        let (_, &mut limit, _) = ages.select_nth_unstable(self.len / 4);
-        self.retain(|epoch, sequence| (sequence.end, epoch) > limit);
+    fn evict(&mut self) {
+        let candidates = self.iter().map(|(publisher, of)| {
+            let (epoch, edge, until) = (of.epoch, of.read.edge, of.until);
+            ((publisher, &of.topic), Candidate { epoch, edge, until })
+        });
+        let count = eviction::excess(self.len, MAX_SEQUENCES);
+        let mut chosen = eviction::choose(candidates, count).into_iter();
+        self.sequences.retain(|_, all| {
+            for sequence in all.extract_if(.., |_| chosen.next() == Some(true)) {
+                (self.len, self.holes) = (self.len - 1, self.holes - sequence.holes());
+                self.evicted.add(sequence.epoch);
+            }
+            all.shrink_to(2 * all.len());
+            !all.is_empty()
+        });
     }
 
-    fn retain(&mut self, keep: impl Fn(u64, &Sequence) -> bool) {
-        self.sequences.retain(|(epoch, _), topics| {
-            topics.retain(|sequence| keep(*epoch, sequence));
-            !topics.is_empty()
-        });
-        self.len = self.sequences.values().map(Vec::len).sum();
-        let all = self.sequences.values().flatten();
-        self.holes = all.map(|sequence| sequence.read.holes.len()).sum();
+    fn iter(&self) -> impl Iterator<Item = (&NodeId, &Sequence)> {
+        let all = self.sequences.iter();
+        all.flat_map(|((_, publisher), all)| all.iter().map(move |of| (publisher, of)))
     }
 
     #[inline]
@@ -202,35 +259,36 @@ impl Marks {
         self.committed
     }
 
-    /// Forgets the sequences that no station sends again: the committed offsets cover the queue up
-    /// to `end`, and everything that was accepted before `level`.
-    pub(super) fn forget_before(&mut self, end: u64, level: WallMs) {
-        self.retain(|_, sequence| sequence.end > end || sequence.until >= level);
-    }
-
     /// The lane positions at the last commit.
-    pub(super) fn positions(&self) -> Vec<LanePosition> {
-        let mut positions = LanePositions::default();
-        for ((epoch, publisher), topics) in &self.sequences {
-            for sequence in topics {
-                let mark = match sequence.generation == self.generation {
-                    true => &sequence.committed,
-                    false => &sequence.read,
-                };
-                if mark.edge > 0 {
-                    let key = (*publisher, &*sequence.topic, *epoch);
-                    positions.add(key, mark.edge, mark.holes.as_slice());
-                }
-            }
-        }
-        positions.finish()
+    pub(super) fn positions(&self) -> LanePositions<'_> {
+        let mut lanes = Vec::with_capacity(self.len);
+        lanes.extend(self.iter().filter_map(|(publisher, sequence)| {
+            let mark = match sequence.generation == self.generation {
+                true => &sequence.committed,
+                false => &sequence.read,
+            };
+            (mark.edge > 0).then(|| Progress {
+                sequence: (*publisher, &sequence.topic, sequence.epoch),
+                seq: mark.edge,
+                open: mark.holes.as_slice().into(),
+                until: sequence.until,
+            })
+        }));
+        LanePositions::new(lanes, self.evicted)
     }
 
     pub(super) fn memory(&self) -> usize {
-        let sequences = self.sequences.values().flatten();
-        let holes = |s: &Sequence| s.read.holes.memory() + s.committed.holes.memory();
-        sequences
-            .map(|s| 2 * size_of_val(s) + s.topic.len() + holes(s))
-            .sum()
+        let holes =
+            |s: &Sequence| s.read.holes.memory() + s.committed.holes.memory() + s.passed.memory();
+        let each = self
+            .iter()
+            .map(|(_, s)| 2 * size_of_val(s) + s.topic.len() + holes(s));
+        each.sum()
     }
+}
+
+#[inline]
+fn key_of(fact: &Delivery) -> Option<Key<'_>> {
+    let epoch = fact.epoch().filter(|_| !fact.anycast())?;
+    Some((fact.publisher(), fact.topic_bytes(), epoch))
 }

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use super::active_lane::ActiveLane;
 use super::budget::ByteBudget;
+use super::resting::Resting;
 use super::topics::Topics;
 use super::types::{Host, LaneRef};
 use crate::SubscriptionId;
@@ -36,7 +37,7 @@ pub(super) struct Shared {
     pub(super) in_grace: Vec<SubscriptionId>,
     /// The number of active and compact lanes.
     pub(super) lanes: usize,
-    pub(super) idle_lanes: usize,
+    pub(super) resting: Resting,
     /// Storage for the next lane that becomes active, so that a fact in order allocates nothing.
     pub(super) spare: Option<Box<ActiveLane>>,
     /// The source of hash keys.
@@ -53,10 +54,15 @@ impl Shared {
             timers: Deadlines::default(),
             in_grace: Vec::new(),
             lanes: 0,
-            idle_lanes: 0,
+            resting: Resting::new(limits.resting_lanes),
             spare: None,
             rng,
         }
+    }
+
+    /// Forgets the resting sequences of a subscription.
+    pub(super) fn forget(&mut self, id: SubscriptionId) {
+        self.resting.remove_subscription(&mut self.topics, id);
     }
 
     pub(super) fn context<'a>(&'a mut self, host: &'a mut dyn Host) -> Context<'a> {

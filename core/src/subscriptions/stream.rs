@@ -135,7 +135,7 @@ impl Stream {
             return;
         }
         let late = match &item {
-            Item::Fact(delivery) => Some(delivery.late()),
+            Item::Fact(delivery) => (!delivery.is_conflicting()).then(|| delivery.late()),
             Item::Notice(notice) => {
                 self.count_missed(notice, item.missed());
                 None

@@ -12,12 +12,11 @@ use super::discarded::DiscardedNumbers;
 use super::holes::Holes;
 use super::lanes::Lanes;
 use super::marks::Marks;
+use super::repeats::Repeats;
 use super::shared::{Context, Shared};
 use super::status::SubscriptionStatus;
 use super::stream::Stream;
-use super::types::{
-    Backlog, Fact, KeyAccess, LaneId, LaneKey, Load, Opening, Paced, Scope, StationOffset,
-};
+use super::types::{Backlog, Fact, KeyAccess, LaneId, Load, Opening, Paced, Scope, StationOffset};
 use super::withheld::Withheld;
 use crate::code::{DropReason, EndReason, ObjectFault, SubscribeRefusal};
 use crate::delivery::Delivery;
@@ -27,7 +26,6 @@ use crate::notice::{Item, Notice};
 use crate::patience::{Delay, Patience};
 use crate::request::Subscribe;
 use crate::time::{Instant, Now, WallMs};
-use crate::wire::Positions;
 use crate::{RealmId, SubscriptionId, topic};
 
 #[derive(Debug)]
@@ -40,6 +38,7 @@ pub(crate) struct Subscriber {
     pub(super) lanes: Lanes,
     pub(super) stream: Stream,
     discarded: DiscardedNumbers,
+    repeats: Repeats,
     /// Lanes with output for which a pausing stream has no room.
     blocked: VecDeque<LaneId>,
     /// Present if the application commits positions.
@@ -52,7 +51,7 @@ pub(crate) struct Subscriber {
     delays: DelayNotices,
     pub(super) refused: Option<(SubscribeRefusal, Option<u64>)>,
     superseded: u64,
-    pub(super) expired: u64,
+    expired: u64,
     /// Whether the subscription has asked for history and has not had `CaughtUp` yet.
     is_catching_up: bool,
     /// Whether a station holds publications back, in a replay or for lack of credit.
@@ -83,9 +82,10 @@ impl Subscriber {
             lanes: Lanes::new(id, request, burst, shared),
             stream: Stream::new(id, request, shared),
             discarded: DiscardedNumbers::default(),
+            repeats: Repeats::new(&mut shared.rng),
             blocked: VecDeque::new(),
             checkpoints: saved.map(|saved| Box::new(Checkpoints::new(now, saved))),
-            marks: marked.map(|saved| Box::new(Marks::new(now, saved.lanes()))),
+            marks: marked.map(|saved| Box::new(Marks::new(now, saved))),
             holes: has_holes.then(|| Holes::new(saved.map_or(&[], |saved| saved.lanes()))),
             withheld: Withheld::new(request.history.is_some()),
             delays: DelayNotices::default(),
@@ -102,7 +102,7 @@ impl Subscriber {
     }
 
     pub(super) fn handle_accepted(&mut self, now: Now, offset: Option<StationOffset>) {
-        self.lanes.handle_accepted(now);
+        self.lanes.start.handle_accepted(now.wall);
         self.refused = None;
         if let (Some(checkpoints), Some(offset)) = (&mut self.checkpoints, offset) {
             checkpoints.add_station(offset);
@@ -112,9 +112,10 @@ impl Subscriber {
     /// Passes a fact to its lane. Returns false if the fact was dropped.
     pub(super) fn offer(&mut self, cx: &mut Context<'_>, fact: &Fact) -> bool {
         let (Offer { epoch, seq, .. }, publisher) = (fact.offer, &fact.key.publisher);
-        let id = self.lanes.open(cx, fact, self.checkpoints.as_deref_mut());
+        self.lanes.start.handle_fact(fact);
+        let id = self.lanes.open(cx, fact);
         if let Some(id) = id
-            && self.checkpoints.as_ref().is_some_and(|c| c.was_read(fact))
+            && self.lanes.has_passed_epoch(&cx.shared.resting, fact)
         {
             cx.host.count_fault(ObjectFault::Duplicate);
             self.sync(cx, id);
@@ -123,10 +124,18 @@ impl Subscriber {
         if id.is_some_and(|id| self.deliver_directly(cx, id, fact)) {
             return true;
         }
-        let Some((id, lane)) = id.and_then(|id| Some((id, self.lanes.activate(cx, id)?))) else {
+        let Some((id, (lane, has_room))) =
+            id.and_then(|id| Some((id, self.lanes.follow(cx, id, fact)?)))
+        else {
             self.discard(cx, fact, Some(DropReason::LanesFull));
             return false;
         };
+        if !has_room {
+            self.stream
+                .record_drop(cx, DropReason::BytesFull, publisher, fact.id);
+            self.sync(cx, id);
+            return false;
+        }
         if self.is_behind || cx.host.is_replaying(self.id) {
             lane.machine.replay_progress(cx.now);
         }
@@ -134,12 +143,12 @@ impl Subscriber {
         if !fact.offer.anycast && lane.has_gap_before(epoch, seq) {
             lane.pass_over(cx.now, epoch, self.discarded.take_before(fact));
         }
-        let was_new = !lane.has_position() && lane.machine.poll_timeout().is_none();
+        let was_new = !lane.has_position(epoch) && !lane.machine.holds(epoch);
         let holes = self
             .holes
             .as_mut()
             .filter(|holes| holes.contains(&fact.delivery));
-        let result = lane.offer(cx.now, fact, holes.is_some());
+        let result = lane.offer(cx.now, fact, holes.is_some(), &mut self.repeats);
         if let Some(holes) = holes.filter(|_| !matches!(result, OfferResult::Busy(_))) {
             holes.remove(&fact.delivery);
         }
@@ -168,13 +177,13 @@ impl Subscriber {
         }
         // In a new sequence, the gap shows only now, as a timer.
         if !fact.offer.anycast && lane.machine.poll_timeout().is_some() {
-            if lane.has_position() || !was_new {
+            if lane.has_position(epoch) || !was_new {
                 lane.pass_over(cx.now, epoch, self.discarded.take_before(fact));
             } else {
                 // A lane that joins its sequence at this fact expects no earlier number so far.
                 self.discarded.set_aside_before(fact);
             }
-            if !lane.has_position() {
+            if !lane.has_position(epoch) {
                 lane.pass_over(cx.now, epoch, self.discarded.take_set_aside_after(fact));
             }
         }
@@ -193,6 +202,7 @@ impl Subscriber {
         if is_direct {
             self.stream.drops.settle(fact.id);
             self.withheld.remove(&fact.delivery);
+            self.repeats.insert(fact);
             self.stream.push(cx, Item::Fact(fact.delivery.clone()));
             self.sync(cx, id);
         }
@@ -206,7 +216,8 @@ impl Subscriber {
     /// it as `Skipped` if the publisher is admitted again.
     pub(super) fn refuse(&mut self, cx: &mut Context<'_>, fact: &Fact) -> bool {
         let Offer { epoch, seq, .. } = fact.offer;
-        if !self.lanes.contains(&fact.key) || self.lanes.covers(&fact.key, epoch, seq) {
+        let (key, resting) = (&fact.key, &cx.shared.resting);
+        if !self.lanes.contains(resting, key) || self.lanes.covers(resting, key, epoch, seq) {
             return self.discard(cx, fact, None);
         }
         self.stream.drops.settle(fact.id);
@@ -221,13 +232,10 @@ impl Subscriber {
         fact: &Fact,
         reason: Option<DropReason>,
     ) -> bool {
+        let Offer { epoch, seq, .. } = fact.offer;
+        let is_reported = (self.lanes).is_reported(&cx.shared.resting, &fact.key, epoch, seq);
         // After an early eviction from the duplicate table, only the lane recognises a copy.
-        if fact.offer.copy_possible
-            && self
-                .lanes
-                .is_reported(&fact.key, fact.offer.epoch, fact.offer.seq)
-            && !self.stream.drops.is_withdrawn(fact.id)
-        {
+        if fact.offer.copy_possible && is_reported && !self.stream.drops.is_withdrawn(fact.id) {
             // A `latest_only` lane cannot tell a copy from a fact that a newer one has overtaken.
             if reason.is_some() && self.lanes.is_latest_only() {
                 self.superseded += 1;
@@ -236,14 +244,7 @@ impl Subscriber {
             return false;
         }
         // A copy of a fact that is already done must not move the position back.
-        if reason.is_some_and(DropReason::is_passing)
-            && self
-                .checkpoints
-                .as_ref()
-                .is_some_and(|c| !c.was_saved(fact))
-            && !self
-                .lanes
-                .is_reported(&fact.key, fact.offer.epoch, fact.offer.seq)
+        if reason.is_some_and(DropReason::is_passing) && self.checkpoints.is_some() && !is_reported
         {
             self.withheld.insert(cx.now.wall, &fact.delivery);
         }
@@ -256,12 +257,30 @@ impl Subscriber {
             .record_drop(cx, reason, &fact.key.publisher, fact.id)
     }
 
+    /// Passes over a fact whose explicit time to live has ended, and counts it once. The next run
+    /// must not miss its number either.
+    pub(super) fn expire(&mut self, cx: &mut Context<'_>, fact: &Fact) {
+        self.lanes.start.handle_fact(fact);
+        if let Some(marks) = &mut self.marks {
+            let has_lane = self.lanes.contains(&cx.shared.resting, &fact.key);
+            marks.pass_over(&fact.delivery, has_lane);
+        }
+        self.expired += u64::from(self.discard(cx, fact, None));
+    }
+
     /// Records that no lane should wait for a fact. A blocked lane may have no room for that
     /// record. It then reports the number as `Skipped`, and the result is true.
     fn mark_dropped(&mut self, cx: &mut Context<'_>, fact: &Fact) -> bool {
-        let (Offer { epoch, seq, .. }, id) = (fact.offer, self.lanes.find(&fact.key));
-        let Some((id, lane)) = id.and_then(|id| Some((id, self.lanes.activate(cx, id)?))) else {
+        let Offer { epoch, seq, .. } = fact.offer;
+        let has_lane = self.lanes.contains(&cx.shared.resting, &fact.key);
+        let id = has_lane.then(|| self.lanes.open(cx, fact)).flatten();
+        let Some((id, (lane, true))) =
+            id.and_then(|id| Some((id, self.lanes.follow(cx, id, fact)?)))
+        else {
             self.discarded.insert(fact);
+            if let Some(id) = id {
+                self.sync(cx, id);
+            }
             return false;
         };
         lane.pass_over(cx.now, epoch, self.discarded.take_before(fact));
@@ -304,18 +323,20 @@ impl Subscriber {
                     Opening::Pending => return,
                     Opening::Delayed(delay) => return self.handle_delay(cx, delay),
                 }
-                if self.checkpoints.is_some() {
+                if self.checkpoints.is_some() && sealed.repeat.is_none() {
                     self.withheld.insert_unopened(cx.now.wall, sealed);
                 }
             }
-            let Some(item) = lane.poll(key, &cx.shared.topics) else {
+            let Some(item) = lane.poll(cx.now, key, &cx.shared.topics, &mut self.repeats) else {
                 continue;
             };
-            if let Item::Fact(fact) = &item {
-                self.withheld.remove(fact);
-            }
-            if let Some(holes) = &mut self.holes {
-                holes.handle_item(&item);
+            if !matches!(&item, Item::Fact(fact) if fact.is_conflicting()) {
+                if let Item::Fact(fact) = &item {
+                    self.withheld.remove(fact);
+                }
+                if let Some(holes) = &mut self.holes {
+                    holes.handle_item(&item);
+                }
             }
             self.stream.push(cx, item);
         }
@@ -350,12 +371,6 @@ impl Subscriber {
         if self.marks.is_some() {
             self.checkpoint(cx);
         }
-    }
-
-    /// Whether the subscription has admitted a publisher before, also in an earlier run.
-    pub(super) fn knows(&self, key: &LaneKey) -> bool {
-        let checkpoints = self.checkpoints.as_ref();
-        self.lanes.contains(key) || checkpoints.is_some_and(|c| c.has_saved(&key.publisher))
     }
 
     pub(super) fn poll_item(&mut self, cx: &mut Context<'_>) -> Option<Item> {
@@ -484,35 +499,13 @@ impl Subscriber {
         self.flush_conflicts(cx);
         if self.marks.is_some() {
             self.checkpoint(cx);
-        } else if self.checkpoints.is_some() {
-            self.save_positions(cx);
         }
         if let Some(checkpoints) = &mut self.checkpoints {
             checkpoints.fix_times(wall_time(cx, self.id));
         }
-        self.lanes.clear(cx);
+        let keeps_positions = self.checkpoints.is_some() && self.marks.is_none();
+        self.lanes.clear(cx, keeps_positions);
         self.stream.close(cx, reason);
-    }
-
-    /// Keeps the lane positions, so that the reader can still commit while it drains the stream.
-    /// A lane with blocked output has no known position. The next run may repeat its facts.
-    fn save_positions(&mut self, cx: &mut Context<'_>) {
-        for id in self.lanes.active_ids() {
-            if self
-                .lanes
-                .get_mut(id)
-                .is_some_and(|(_, lane)| lane.machine.is_ready())
-            {
-                self.lanes.remove(cx, id);
-            }
-        }
-        if let Some(checkpoints) = &mut self.checkpoints {
-            let positions = self
-                .lanes
-                .positions(checkpoints, self.holes.as_ref(), &cx.shared.topics)
-                .finish();
-            checkpoints.save(&positions);
-        }
     }
 
     /// Records the station offsets, provided that everything before them has reached the queue.
@@ -563,14 +556,11 @@ impl Subscriber {
             .wall_time(self.id, cx.now)
             .ok_or(Misuse::DeadHandle)?;
         let checkpoints = self.checkpoints.as_mut().ok_or(Misuse::NotCommitting)?;
-        let (stations, _) =
-            checkpoints.stations_before(queue.places().start, wall_time(cx, self.id));
-        let mut lanes = self
-            .lanes
-            .positions(checkpoints, self.holes.as_ref(), &cx.shared.topics);
+        let stations = checkpoints.stations_before(queue.places().start, wall_time(cx, self.id));
+        let mut lanes = self.lanes.positions(cx.shared, self.holes.as_ref());
         queue.held().for_each(|item| lanes.exclude(item));
         self.withheld.exclude_from(&mut lanes);
-        Ok(Positions::new(lanes.finish(), stations).encode())
+        Ok(lanes.encode(stations))
     }
 
     /// Commits all items that were taken, if the subscription has marks.
@@ -588,12 +578,8 @@ impl Subscriber {
         }
         let parts = self.marks.as_mut().zip(self.checkpoints.as_mut());
         let (marks, checkpoints) = parts.ok_or(Misuse::NotCommitting)?;
-        let (stations, end) =
-            checkpoints.stations_before(marks.committed(), wall_time(cx, self.id));
-        if let Some(level) = stations.iter().map(|station| station.from).min() {
-            marks.forget_before(end, level);
-        }
-        Ok(Positions::new(marks.positions(), stations).encode())
+        let stations = checkpoints.stations_before(marks.committed(), wall_time(cx, self.id));
+        Ok(marks.positions().encode(stations))
     }
 
     /// Whether `Ended` is the only item left.
@@ -629,6 +615,7 @@ impl Subscriber {
     pub(super) fn memory(&self) -> usize {
         self.stream.memory()
             + self.discarded.memory()
+            + self.repeats.memory()
             + self.withheld.memory()
             + self.holes.as_ref().map_or(0, Holes::memory)
             + self.marks.as_ref().map_or(0, |marks| marks.memory())

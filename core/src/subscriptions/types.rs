@@ -38,10 +38,6 @@ pub(crate) trait Host {
     /// Whether a station is replaying publications to the subscription.
     fn is_replaying(&self, id: SubscriptionId) -> bool;
 
-    /// The earliest time whose publications a station may still send to a subscription that asks
-    /// for history.
-    fn floor(&self, id: SubscriptionId) -> Option<WallMs>;
-
     /// How far each station has been read. `None` while the owner still holds a publication from
     /// before these offsets.
     fn offsets(&self, id: SubscriptionId) -> Option<Vec<StationOffset>>;
@@ -124,12 +120,24 @@ pub(crate) struct Backlog {
 }
 
 /// A topic that has a lane or a publication in progress.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct TopicId {
     index: u32,
     generation: u32,
 }
 arena_handle!(TopicId);
+
+impl TopicId {
+    /// The lowest and the greatest id.
+    pub(super) const BOUNDS: [Self; 2] = [Self::filled(0), Self::filled(u32::MAX)];
+
+    const fn filled(part: u32) -> Self {
+        Self {
+            index: part,
+            generation: part,
+        }
+    }
+}
 
 /// A lane within its subscription.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -147,7 +155,7 @@ pub(crate) struct LaneRef {
 }
 
 /// One publisher on one topic.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LaneKey {
     pub(crate) publisher: NodeId,
     pub(crate) topic: TopicId,

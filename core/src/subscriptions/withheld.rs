@@ -4,7 +4,7 @@
 use alloc::collections::btree_map::{BTreeMap, Entry};
 use alloc::string::String;
 
-use super::checkpoint::LanePositions;
+use super::lane_positions::LanePositions;
 use crate::NodeId;
 use crate::code::UnopenedReason;
 use crate::collections::RangeSet;
@@ -123,9 +123,9 @@ impl Withheld {
     }
 
     /// Moves the lane positions back to just before the facts.
-    pub(super) fn exclude_from<'a>(&'a self, lanes: &mut LanePositions<'a>) {
+    pub(super) fn exclude_from(&self, lanes: &mut LanePositions<'_>) {
         if self.sequences.len() > MAX_SEQUENCES {
-            *lanes = LanePositions::default();
+            lanes.clear();
         }
         for ((publisher, topic, epoch), numbers) in &self.sequences {
             let first = numbers.first().unwrap_or(numbers.lowest);

@@ -109,6 +109,20 @@ impl core::error::Error for PositionsFault {}
 pub struct Positions {
     lanes: Vec<LanePosition>,
     stations: Vec<StationPosition>,
+    /// The lowest and the greatest epoch of the sequences for which there was no room.
+    evicted: Option<(u64, u64)>,
+    /// For each lane, when the last of its publications expires.
+    expiries: Option<Vec<WallMs>>,
+}
+
+/// A [`LanePosition`] that borrows its contents.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LaneView<'a> {
+    pub(crate) publisher: &'a NodeId,
+    pub(crate) topic: &'a str,
+    pub(crate) epoch: u64,
+    pub(crate) seq: u64,
+    pub(crate) untold: &'a [(u64, u64)],
 }
 
 impl Positions {
@@ -120,7 +134,11 @@ impl Positions {
         stations.reverse();
         stations.sort_by_key(|station| station.station);
         stations.dedup_by_key(|station| station.station);
-        Self { lanes, stations }
+        Self {
+            lanes,
+            stations,
+            ..Self::default()
+        }
     }
 
     /// The lanes by publisher, topic and epoch.
@@ -131,6 +149,18 @@ impl Positions {
     /// The stations by id.
     pub fn stations(&self) -> &[StationPosition] {
         &self.stations
+    }
+
+    /// The lowest and the greatest epoch of the sequences for which there was no room.
+    #[doc(hidden)]
+    pub fn evicted(&self) -> Option<(u64, u64)> {
+        self.evicted
+    }
+
+    /// For each lane, when the last of its publications expires. Only large positions have this.
+    #[doc(hidden)]
+    pub fn expiries(&self) -> Option<&[WallMs]> {
+        self.expiries.as_deref()
     }
 
     /// Clears all read times if any lies after `wall`. The clock was then set back by an unknown
@@ -145,30 +175,14 @@ impl Positions {
 
     /// Encodes the positions for storage.
     pub fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(64 + 160 * (self.lanes.len() + self.stations.len()));
-        let w = &mut Writer::new(&mut out);
-        w.map(3).text("lanes").array(self.lanes.len());
-        for lane in &self.lanes {
-            let (untold, more) = lane.untold.split_at(lane.untold.len().min(MAX_UNREPORTED));
-            w.map(5 + usize::from(!more.is_empty()));
-            w.text("seq").unsigned(lane.seq);
-            w.text("epoch").unsigned(lane.epoch);
-            w.text("topic").text(&lane.topic);
-            write_ranges(w.text("untold"), untold);
-            w.text("publisher").bytes(lane.publisher.as_bytes());
-            if !more.is_empty() {
-                write_ranges(w.text("untold_more"), more);
-            }
-        }
-        w.text("version").unsigned(VERSION.into());
-        w.text("stations").array(self.stations.len());
-        for station in &self.stations {
-            w.map(4).text("from").unsigned(station.from.as_millis());
-            w.text("mesh").bytes(&station.mesh);
-            w.text("station").bytes(station.station.as_bytes());
-            write_position(w.text("position"), station.position);
-        }
-        out
+        let lanes = self.lanes.iter().map(|lane| LaneView {
+            publisher: &lane.publisher,
+            topic: &lane.topic,
+            epoch: lane.epoch,
+            seq: lane.seq,
+            untold: &lane.untold,
+        });
+        encode_positions(lanes, &self.stations, self.evicted, self.expiries())
     }
 
     /// Decodes the output of [`encode`](Self::encode).
@@ -190,23 +204,78 @@ impl Positions {
         if version.ok_or(PositionsFault::MissingField)? != Value::Unsigned(VERSION.into()) {
             return Err(PositionsFault::BadVersion);
         }
-        let (mut lanes, mut stations) = (None, None);
+        let (mut lanes, mut stations, mut evicted, mut expiries) = (None, None, None, None);
         let mut all = entries;
         while let Some(Some(entry)) = all.next_entry() {
             match entry {
                 (b"version", _) => {}
                 (b"lanes", value) => lanes = Some(list(value, lane, LanePosition::before)?),
+                (b"evicted", value) => evicted = Some(span(value).ok_or(PositionsFault::BadField)?),
+                (b"expires", value) => {
+                    expiries = Some(times(value).ok_or(PositionsFault::BadField)?);
+                }
                 (b"stations", value) => {
                     stations = Some(list(value, station, StationPosition::before)?);
                 }
                 _ => return Err(PositionsFault::UnknownField),
             }
         }
+        let (lanes, stations) = lanes.zip(stations).ok_or(PositionsFault::MissingField)?;
+        if expiries
+            .as_ref()
+            .is_some_and(|all| all.len() != lanes.len())
+        {
+            return Err(PositionsFault::BadField);
+        }
         Ok(Self {
-            lanes: lanes.ok_or(PositionsFault::MissingField)?,
-            stations: stations.ok_or(PositionsFault::MissingField)?,
+            lanes,
+            stations,
+            evicted,
+            expiries,
         })
     }
+}
+
+/// Encodes positions whose lists are sorted and without duplicates.
+pub(crate) fn encode_positions<'a>(
+    lanes: impl ExactSizeIterator<Item = LaneView<'a>>,
+    stations: &[StationPosition],
+    evicted: Option<(u64, u64)>,
+    expiries: Option<&[WallMs]>,
+) -> Vec<u8> {
+    let mut out = Vec::with_capacity(64 + 160 * (lanes.len() + stations.len()));
+    let w = &mut Writer::new(&mut out);
+    w.map(3 + usize::from(evicted.is_some()) + usize::from(expiries.is_some()));
+    w.text("lanes").array(lanes.len());
+    for lane in lanes {
+        let (untold, more) = lane.untold.split_at(lane.untold.len().min(MAX_UNREPORTED));
+        w.map(5 + usize::from(!more.is_empty()));
+        w.text("seq").unsigned(lane.seq);
+        w.text("epoch").unsigned(lane.epoch);
+        w.text("topic").text(lane.topic);
+        write_ranges(w.text("untold"), untold);
+        w.text("publisher").bytes(lane.publisher.as_bytes());
+        if !more.is_empty() {
+            write_ranges(w.text("untold_more"), more);
+        }
+    }
+    if let Some(epochs) = evicted {
+        write_ranges(w.text("evicted"), &[epochs]);
+    }
+    if let Some(expiries) = expiries {
+        let bytes = expiries.iter().map(|time| time.as_millis().to_be_bytes());
+        w.text("expires")
+            .bytes(bytes.collect::<Vec<_>>().as_flattened());
+    }
+    w.text("version").unsigned(VERSION.into());
+    w.text("stations").array(stations.len());
+    for station in stations {
+        w.map(4).text("from").unsigned(station.from.as_millis());
+        w.text("mesh").bytes(&station.mesh);
+        w.text("station").bytes(station.station.as_bytes());
+        write_position(w.text("position"), station.position);
+    }
+    out
 }
 
 fn write_ranges(w: &mut Writer<'_, Vec<u8>>, ranges: &[(u64, u64)]) {
@@ -243,6 +312,21 @@ fn ranges(value: Value<'_>) -> Option<Vec<(u64, u64)>> {
         return None;
     };
     Some(ranges.iter().map(|[first, last]| (*first, *last)).collect())
+}
+
+fn span(value: Value<'_>) -> Option<(u64, u64)> {
+    match ranges(value)?[..] {
+        [(first, last)] if first <= last => Some((first, last)),
+        _ => None,
+    }
+}
+
+fn times(value: Value<'_>) -> Option<Vec<WallMs>> {
+    let (times, []) = value.bytes()?.as_chunks() else {
+        return None;
+    };
+    let time = |bytes: &[u8; 8]| WallMs::new(u64::from_be_bytes(*bytes));
+    Some(times.iter().map(time).collect())
 }
 
 /// Joins and validates the two parts of [`LanePosition::untold`].

@@ -82,8 +82,8 @@ fn copies_for_six_hours_are_delivered_once() {
         assert_eq!(node.faults(fault), before + 1, "at {time}");
     }
     node.time(at(22_000_000));
-    // After six hours the entry is gone, and the copy is reported as out of date.
-    assert_eq!(node.words(), ["dropped out_of_date 1"]);
+    // After six hours the entry is gone, but the number shows that nothing is lost.
+    assert!(node.words().is_empty());
     let memory = node.client.memory();
     assert_eq!(memory.line("dedup").expect("a line").used, 0);
 }

@@ -149,7 +149,7 @@ fn new_facts_are_accepted_after_the_wall_clock_is_set_back() {
     };
     node.fact(back, 0, fact);
     node.time(Now::new(at(2_001_000).mono, at(201_000).wall));
-    assert_eq!(node.words(), ["resynced", "2"]);
+    assert_eq!(node.words(), ["2"]);
 }
 
 #[test]

@@ -229,7 +229,7 @@ fn the_previous_key_works_until_it_expires_and_is_then_wiped() {
     assert_eq!(held(&member), 0);
     member.fact(at(OPENS + 1), published(OPENS - 1000, OPENS, 2), 0);
     let words = member.words();
-    assert_eq!(words, ["1", "unopened 2 period_expired"]);
+    assert_eq!(words, ["restarted", "1", "unopened 2 period_expired"]);
 }
 
 /// A replay guard took the second copy of a fact for an attack.

@@ -107,15 +107,6 @@ impl Host for ClientHost<'_> {
         self.upstream.is_replaying(id)
     }
 
-    fn floor(&self, id: SubscriptionId) -> Option<WallMs> {
-        // The levels may have passed the facts that are held.
-        let floor = self.upstream.floor(self.now, id);
-        floor.map(|floor| match self.holds_facts(id) {
-            true => WallMs::new(0),
-            false => floor,
-        })
-    }
-
     fn offsets(&self, id: SubscriptionId) -> Option<Vec<StationOffset>> {
         let nothing_held = !self.is_within_event && !self.holds_facts(id);
         nothing_held.then(|| self.upstream.offsets(id))?

@@ -81,10 +81,6 @@ impl HistoryPlan {
         self.progress == Progress::Due
     }
 
-    pub(super) fn is_told(&self) -> bool {
-        self.progress == Progress::Told
-    }
-
     pub(super) fn is_reading(&self) -> bool {
         self.progress == Progress::Reading
     }

@@ -11,12 +11,6 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         selected.map(|carrier| self.shown(carrier.level, now)).max()
     }
 
-    /// The earliest level of any carrier.
-    pub(crate) fn earliest_level(&self, now: Now) -> Option<WallMs> {
-        let carriers = self.carriers();
-        carriers.map(|carrier| self.shown(carrier.level, now)).min()
-    }
-
     /// Records that a carrier brings everything that the subscription is still owed.
     pub(crate) fn cover_from_start(&mut self, link: L) {
         if let Some(carrier) = self.carrier_mut(link) {

@@ -3,8 +3,8 @@
 use core::num::NonZeroU64;
 
 use super::{
-    Coverage, EpochGuess, EpochSummary, Lane, LatestFilter, Missing, Mode, Offer, OrderSlot,
-    REST_AFTER, Unreported,
+    EpochGuess, EpochSummary, History, Lane, LatestFilter, Missing, Mode, Offer, OrderSlot,
+    REST_AFTER, RestingEpoch, Unreported,
 };
 use crate::time::{Instant, WallMs};
 
@@ -72,17 +72,34 @@ impl CompactLane {
         self.covers(epoch, seq) && (self.until & JOINED == 0 || seq >= self.first_known())
     }
 
-    /// As `Lane::coverage`.
-    pub(crate) fn coverage(&self) -> Coverage {
-        let mut unreported = Unreported::new(0);
-        if self.until & JOINED != 0 {
-            unreported.insert(1, self.first_known().saturating_sub(1));
-        }
-        Coverage {
-            epoch: self.epoch(),
+    /// As `Lane::resting_epochs`.
+    pub(crate) fn resting_epoch(&self) -> (u64, RestingEpoch) {
+        let mut resting = RestingEpoch::new(self.edge, &self.history(), self.until());
+        resting.was_leading = true;
+        (self.epoch(), resting)
+    }
+
+    fn history(&self) -> History {
+        let (unreported, floor) = match self.until & JOINED {
+            0 => (Unreported::new(0), self.first_known()),
+            _ => (
+                Unreported::with_ranges(0, &[(1, self.first_known().saturating_sub(1))]),
+                1,
+            ),
+        };
+        let summary = EpochSummary {
             edge: self.edge,
             unreported,
-        }
+            delivered_before: (self.delivered_before.checked_sub(1))
+                .map(|below| self.edge - u64::from(below)),
+            history_lost: false,
+        };
+        History::restore(&summary, Missing::new(floor))
+    }
+
+    /// When the last of its publications expires.
+    pub(crate) fn until(&self) -> WallMs {
+        WallMs::new(self.until >> FLAGS)
     }
 
     /// As `Lane::rest_at`.
@@ -123,9 +140,9 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             let (epoch, edge) = self.latest.only_position(self.last_seen)?;
             (epoch, edge, self.latest.contiguous_from, None)
         } else {
-            let index = match self.tracked {
-                [Some(_), None] => 0,
-                [None, Some(_)] => 1,
+            let index = match (self.tracked[0], self.tracked[1], self.tracked.len()) {
+                (Some(_), None, 2) => 0,
+                (None, Some(_), 2) => 1,
                 _ => return None,
             };
             let (tracked, history) = (self.tracked[index]?, self.orders[index].history());
@@ -166,7 +183,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         } = *compact;
         let epoch = compact.epoch();
         self.clock = self.clock.max(last_seen);
-        (self.last_seen, self.until) = (last_seen, WallMs::new(compact.until >> FLAGS));
+        (self.last_seen, self.until) = (last_seen, compact.until());
         self.guess.commit(epoch);
         if compact.until & SEEN_LIVE != 0 {
             self.duplicate_publisher.record(last_seen, epoch, edge);
@@ -176,19 +193,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             self.latest.contiguous_from = compact.first_known();
             return;
         }
-        let summary = EpochSummary {
-            edge,
-            unreported: compact.coverage().unreported,
-            delivered_before: (compact.delivered_before.checked_sub(1))
-                .map(|below| edge - u64::from(below)),
-            history_lost: false,
-        };
-        let floor = if compact.until & JOINED != 0 {
-            1
-        } else {
-            compact.first_known()
-        };
-        self.restore_epoch(0, epoch, &summary, Missing::new(floor));
+        self.restore_epoch(0, epoch, compact.history(), self.until);
     }
 }
 

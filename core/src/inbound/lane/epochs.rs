@@ -1,12 +1,45 @@
 //! The epochs that a lane tracks.
 //!
-//! A lane orders two epochs and keeps a summary of a third. Of older epochs it remembers only the
-//! greatest.
+//! On its own, a lane orders two epochs and keeps a summary of a third. Of older epochs it
+//! remembers only the greatest.
 
 use super::{
-    EpochGuess, History, JOIN_TOLERANCE_MS, Lane, LaneNotice, Mode, NOTICES_PER_CALL, OrderSlot,
-    RangeSet, TrackedEpoch,
+    EpochGuess, History, Lane, LaneNotice, Mode, NOTICES_PER_CALL, OrderSlot, RangeSet,
+    TrackedEpoch,
 };
+use crate::time::{Instant, WallMs};
+use crate::wire::SKEW_MS;
+
+/// How an epoch enters a lane.
+pub(super) enum Beginning {
+    /// The lane has not seen the epoch, or has only a summary of it. It reports `Restarted`.
+    Other(History),
+    /// The lane may have forgotten the epoch. It reports `Resynced`.
+    Evicted(History),
+    /// The epoch continues without a notice. Its publications expire at this time.
+    #[cfg(feature = "alloc")]
+    Known(History, WallMs),
+}
+
+impl Beginning {
+    /// A new epoch. With `at_one` it expects number 1, and otherwise it joins at its first facts.
+    pub(super) fn new(at_one: bool) -> Self {
+        Self::Other(match at_one {
+            true => History::starting_at(1),
+            false => History::default(),
+        })
+    }
+}
+
+/// Whether a stream that is complete from `since` on is owed an epoch from number 1.
+///
+/// An epoch can be ahead of its publisher's clock, so the date of a fact also bounds its start.
+pub(crate) fn is_owed_from_one(epoch: u64, published_at: Option<WallMs>, since: WallMs) -> bool {
+    let joined = since.saturating_add(SKEW_MS);
+    !EpochGuess::made_up(epoch)
+        && epoch > joined.as_millis().saturating_mul(1000)
+        && published_at.is_none_or(|date| date > joined)
+}
 
 impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T, S> {
     /// Returns the index of `epoch` and starts to track it if necessary. Returns `None` if the
@@ -19,55 +52,69 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             return None;
         }
         let index = self.next_index();
-        let known = self.tracked.iter().flatten().count() > 0;
-        let greater = self
-            .tracked
-            .iter()
-            .flatten()
-            .all(|tracked| self.restart.rank(tracked.epoch) < self.restart.rank(epoch));
-        let mut forgotten = core::mem::take(&mut self.resync);
-        let old = self.tracked[index].map(|old| old.epoch);
-        let ended = old.and_then(|old| self.conflicts.end(old));
-        let at_one = !forgotten && self.starts_at_one(epoch);
-        let returning = self.replaced.take_if(|replaced| replaced.0 == epoch);
-        // Such an epoch may be a forgotten one or a new one. The lane cannot tell which.
-        let history_lost = returning.is_none() && epoch <= self.forgotten_epoch;
-        let (summary, begun) = self.with_order(index, |order| {
-            order.flush();
-            let summary = order.history().summary();
-            let begun = match returning {
-                Some((_, returning)) => {
-                    let missing = RangeSet::new(returning.edge.saturating_add(1));
-                    order.begin_with(epoch, History::restore(&returning, missing))
-                }
-                None if history_lost => order.begin_with(epoch, History::discarded()),
-                None => order.begin(epoch, at_one),
-            };
-            (summary, begun)
-        });
-        debug_assert!(begun, "checked by can_track");
-        if let Some(summary) = old.zip(summary)
+        let (date, since) = (self.knowledge.published_at, self.config.accepted_wall);
+        let beginning = match self.replaced.take_if(|replaced| replaced.0 == epoch) {
+            Some((_, returning)) => {
+                let missing = RangeSet::new(returning.edge.saturating_add(1));
+                Beginning::Other(History::restore(&returning, missing))
+            }
+            // Such an epoch may be a forgotten one or a new one. The lane cannot tell which.
+            None if epoch <= self.forgotten_epoch => Beginning::Evicted(History::discarded()),
+            None if self.resync => Beginning::Evicted(History::default()),
+            None => Beginning::new(is_owed_from_one(epoch, date, since)),
+        };
+        let old = self.begin(index, epoch, beginning);
+        if let Some(summary) = old.and_then(|(old, history)| Some((old.epoch, history.summary()?)))
             && let Some((forgotten_epoch, _)) = self.replaced.replace(summary)
         {
             self.forgotten_epoch = self.forgotten_epoch.max(forgotten_epoch);
         }
-        forgotten |= history_lost;
-        if let Some(conflict) = ended {
+        Some(index)
+    }
+
+    /// Tracks `epoch` at `index`. Returns the epoch that was there, which has skipped its gaps.
+    pub(super) fn begin(
+        &mut self,
+        index: usize,
+        epoch: u64,
+        beginning: Beginning,
+    ) -> Option<(TrackedEpoch, History)> {
+        let rank = self.restart.rank(epoch);
+        let greater = self
+            .greatest_epoch()
+            .map(|greatest| self.restart.rank(greatest) < rank);
+        let restarted = greater.map(|greater| LaneNotice::Restarted { epoch, greater });
+        let (history, until, notice) = match beginning {
+            Beginning::Other(history) => (history, WallMs::new(0), restarted),
+            Beginning::Evicted(history) => {
+                let notice = LaneNotice::Resynced { epoch };
+                (history, WallMs::new(0), Some(notice))
+            }
+            #[cfg(feature = "alloc")]
+            Beginning::Known(history, until) => (history, until, None),
+        };
+        let old = self.tracked[index];
+        let old_history = self.with_order(index, |order| order.replace_epoch(epoch, history));
+        if let Some(conflict) = old.and_then(|old| self.conflicts.end(old.epoch)) {
             self.report_conflict(conflict);
         }
+        self.set_tracked(index, epoch, until);
+        self.guess.commit(epoch);
+        self.resync = false;
+        if let Some(notice) = notice {
+            self.stats.restarts += u64::from(matches!(notice, LaneNotice::Restarted { .. }));
+            self.notify(notice);
+        }
+        old.map(|old| (old, old_history))
+    }
+
+    pub(super) fn set_tracked(&mut self, index: usize, epoch: u64, until: WallMs) {
         self.tracked[index] = Some(TrackedEpoch {
             epoch,
             last_seen: self.clock,
+            until,
         });
         self.mark_outdated();
-        self.guess.commit(epoch);
-        if forgotten {
-            self.notify(LaneNotice::Resynced { epoch });
-        } else if known {
-            self.stats.restarts += 1;
-            self.notify(LaneNotice::Restarted { epoch, greater });
-        }
-        Some(index)
     }
 
     pub(super) fn can_track(&self) -> bool {
@@ -82,11 +129,14 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         if self.knowledge.by_number
             && let Some(greatest) = self.greatest()
         {
-            return 1 - greatest;
+            return usize::from(greatest == 0);
         }
-        let age =
-            |index: usize| self.tracked[index].map(|tracked| (tracked.last_seen, tracked.epoch));
-        usize::from(age(1) < age(0))
+        usize::from(self.age(1) < self.age(0))
+    }
+
+    /// Sorts a free index first, and then the epoch seen least recently.
+    pub(super) fn age(&self, index: usize) -> Option<(Instant, u64)> {
+        self.tracked[index].map(|tracked| (tracked.last_seen, tracked.epoch))
     }
 
     pub(super) fn index_of(&self, epoch: u64) -> Option<usize> {
@@ -96,25 +146,20 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
     }
 
     pub(super) fn greatest(&self) -> Option<usize> {
-        let epoch = self
-            .tracked
-            .iter()
-            .flatten()
-            .map(|tracked| tracked.epoch)
-            .max_by_key(|epoch| self.restart.rank(*epoch))?;
-        self.index_of(epoch)
+        self.index_of(self.greatest_epoch()?)
+    }
+
+    fn greatest_epoch(&self) -> Option<u64> {
+        let epochs = self.tracked.iter().flatten().map(|tracked| tracked.epoch);
+        epochs.max_by_key(|epoch| self.restart.rank(*epoch))
     }
 
     pub(super) fn mark_outdated(&mut self) {
         let greatest = self.greatest();
-        for (index, order) in self.orders.iter_mut().enumerate() {
-            order.set_outdated(self.tracked[index].is_some() && greatest != Some(index));
+        for index in 0..self.orders.len() {
+            let is_outdated = self.tracked[index].is_some() && greatest != Some(index);
+            self.orders[index].set_outdated(is_outdated);
         }
-    }
-
-    pub(super) fn starts_at_one(&self, epoch: u64) -> bool {
-        let joined = self.config.accepted_wall.saturating_add(JOIN_TOLERANCE_MS);
-        !EpochGuess::made_up(epoch) && epoch > joined.as_millis().saturating_mul(1000)
     }
 
     /// The epoch of a publication. Without one, the newest synthetic epoch that fits `seq`.
@@ -138,7 +183,8 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         let replaced = self
             .replaced
             .map(|(epoch, summary)| (epoch, Some(summary.edge)));
-        let newest = self.greatest().unwrap_or(0);
+        // Synthetic epochs use only the first two indices.
+        let newest = usize::from(self.greatest() == Some(1));
         [tracked(newest), tracked(1 - newest), replaced].map(Option::unwrap_or_default)
     }
 }

@@ -1,12 +1,10 @@
 //! The 64-byte record that replaces a lane whose publisher is silent.
 //!
 //! The record holds two edges, one missing range, and one unreported range from 1 per edge. A lane
-//! with more state stays active until all its publications have expired.
+//! with more state stays active until all its publications have expired. A `Client` keeps resting
+//! epochs instead, which lose nothing.
 
-use super::{
-    EpochGuess, EpochSummary, History, Lane, LatestFilter, Mode, OrderSlot, TrackedEpoch,
-    Unreported,
-};
+use super::{EpochGuess, EpochSummary, History, Lane, LatestFilter, Mode, OrderSlot, Unreported};
 use crate::collections::RangeSet;
 use crate::time::{Duration, Instant, Now, WallMs};
 
@@ -25,18 +23,6 @@ pub(crate) struct Coverage {
     pub(crate) edge: u64,
     /// Numbers below the edge that were neither delivered nor reported.
     pub(crate) unreported: Unreported,
-}
-
-#[cfg(feature = "alloc")]
-impl Coverage {
-    /// Counts these holes as unreported, the newest first and as far as there is room.
-    pub(crate) fn expect(&mut self, holes: &[(u64, u64)]) {
-        for (first, last) in holes.iter().rev() {
-            if self.unreported.len() < crate::wire::MAX_UNREPORTED {
-                self.unreported.insert(*first, *last);
-            }
-        }
-    }
 }
 
 /// The record of a silent lane: its edges, its highest missing range and its unreported numbers.
@@ -83,38 +69,6 @@ impl IdleLane {
                 || self.lower == epoch && seq <= self.lower_edge)
     }
 
-    /// As `Lane::is_accounted_for`.
-    #[cfg(feature = "alloc")]
-    pub(crate) fn is_accounted_for(&self, epoch: u64, seq: u64) -> bool {
-        let at = usize::from(self.epoch != epoch);
-        self.covers(epoch, seq) && !self.unreported(at).contains(seq)
-    }
-
-    /// As `Lane::coverage`.
-    #[cfg(feature = "alloc")]
-    pub(crate) fn coverage(&self) -> [Option<Coverage>; 2] {
-        let edges = self.edges();
-        [0, 1].map(|at| {
-            let (epoch, edge) = edges[at]?;
-            let unreported = self.unreported(at);
-            Some(Coverage {
-                epoch,
-                edge,
-                unreported,
-            })
-        })
-    }
-
-    /// As `Lane::coverage_with_holes`.
-    #[cfg(feature = "alloc")]
-    pub(crate) fn coverage_with_holes(&self) -> [Option<Coverage>; 2] {
-        let [mut newest, lower] = self.coverage();
-        if let Some(covered) = &mut newest {
-            covered.expect(self.missing().as_slice());
-        }
-        [newest, lower]
-    }
-
     /// The highest missing range of the newest epoch.
     fn missing(&self) -> super::Missing {
         let first = from_above(self.edge, self.first);
@@ -135,14 +89,19 @@ impl IdleLane {
         unreported
     }
 
-    fn summary(&self, at: usize) -> EpochSummary {
+    fn history(&self, at: usize) -> History {
         let edge = [self.edge, self.lower_edge][at];
-        EpochSummary {
+        let summary = EpochSummary {
             edge,
             unreported: self.unreported(at),
             delivered_before: (self.until & RESUMED[at] != 0).then_some(edge),
             history_lost: false,
-        }
+        };
+        let missing = match at {
+            0 => self.missing(),
+            _ => RangeSet::new(edge.saturating_add(1)),
+        };
+        History::restore(&summary, missing)
     }
 }
 
@@ -167,35 +126,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
     /// Returns the record that replaces this lane, or `None` if the lane must stay active.
     pub fn rest(&mut self, now: Now) -> Option<IdleLane> {
         self.rest_at().filter(|at| *at <= now.mono)?;
-        self.record(now, now.wall <= self.until)
-    }
-
-    /// Like `rest`, for history. Until `floor` has passed the expiry of its publications, a station
-    /// may send copies that only this lane recognises.
-    #[cfg(feature = "alloc")]
-    pub(crate) fn rest_above(&mut self, now: Now, floor: WallMs) -> Option<IdleLane> {
-        self.rest_at().filter(|at| *at <= now.mono)?;
-        let must_fit = floor <= self.until;
-        let has_holes = |order: &super::Order<T, S>| !order.history().missing.is_empty();
-        let idle = match must_fit && self.orders.iter().any(has_holes) {
-            true => None,
-            false => self.record(now, must_fit),
-        };
-        if idle.is_none() {
-            self.active_until = now.mono.saturating_add(REST_AFTER);
-        }
-        idle
-    }
-
-    /// Like `rest`, but the lane need not be silent. It forgets what the record cannot hold.
-    #[cfg(feature = "alloc")]
-    pub(crate) fn rest_early(&mut self, now: Now) -> Option<IdleLane> {
-        self.rest_at()?;
-        self.record(now, false)
-    }
-
-    /// Returns the record, unless it `must_fit` and does not.
-    fn record(&mut self, now: Now, must_fit: bool) -> Option<IdleLane> {
+        let must_fit = now.wall <= self.until;
         let mut idle = IdleLane {
             epoch: 0,
             edge: 0,
@@ -208,7 +139,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             unreported: [0; 2],
         };
         let latest_only = self.config.mode == Mode::LatestOnly;
-        if (self.restart.is_pending() || self.latest.has_three_epochs()) && must_fit {
+        if self.has_passing_state() && must_fit {
             self.stay_active(now);
             return None;
         }
@@ -258,8 +189,14 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         Some(idle)
     }
 
+    /// Whether the lane has state that no record keeps, and that matters until its publications
+    /// have expired.
+    pub(super) fn has_passing_state(&self) -> bool {
+        self.restart.is_pending() || self.latest.has_three_epochs() || self.replaced.is_some()
+    }
+
     /// Keeps the lane active until its last publication has expired.
-    fn stay_active(&mut self, now: Now) {
+    pub(super) fn stay_active(&mut self, now: Now) {
         let more = time_until(self.until, now.wall).saturating_add(Duration::from_millis(1));
         self.active_until = now.mono.saturating_add(more);
     }
@@ -284,66 +221,62 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         let Some(index) = self.tracked.iter().position(Option::is_none) else {
             return false;
         };
-        let mut summary = EpochSummary {
-            edge: seq,
-            unreported: Unreported::new(0),
-            delivered_before: Some(seq),
-            history_lost: false,
-        };
-        for (first, last) in unreported {
-            summary.unreported.insert(*first, *last);
-        }
-        // The numbers between the ranges are known to be delivered.
-        let floor = match unreported {
-            [] => seq.saturating_add(1),
-            _ => 1,
-        };
-        let missing = RangeSet::new(floor);
-        self.index_of(epoch).is_none() && self.restore_epoch(index, epoch, &summary, missing)
+        let history = History::resumed(seq, unreported);
+        self.index_of(epoch).is_none() && self.restore_epoch(index, epoch, history, self.until)
     }
 
-    /// Restores the lane from its idle record. Call this before the first offer. An expired record
-    /// only causes a `Resynced`.
+    /// Restores the lane from its idle record, of any age. Call this before the first offer.
+    ///
+    /// The lane reports `Resynced` instead if the record could not hold its state, or if the record
+    /// has expired and its publisher sends no epochs.
     pub fn wake(&mut self, now: Now, idle: IdleLane) {
-        self.advance(now.mono);
-        self.last_seen = self.clock;
+        self.begin_waking(now, idle.epoch, idle.lower);
         if idle.epoch == 0 {
             return;
         }
-        self.guess.commit(idle.epoch.max(idle.lower));
-        if idle.is_expired(now) {
-            self.resync = true;
+        if idle.until == 0 || EpochGuess::made_up(idle.epoch) && idle.is_expired(now) {
+            (self.resync, self.restart) = (true, Default::default());
             return;
         }
         self.until = self.until.max(idle.until());
-        if idle.lower > idle.epoch && EpochGuess::made_up(idle.lower) {
-            self.restart.mark_unconfirmed(idle.lower);
-        }
         if self.config.mode == Mode::LatestOnly {
             let summary = (idle.lower != 0).then_some((idle.lower, idle.lower_edge));
             self.latest = LatestFilter::after(idle.epoch, idle.edge, summary, self.clock);
             return;
         }
-        self.restore_epoch(0, idle.epoch, &idle.summary(0), idle.missing());
+        self.restore_epoch(0, idle.epoch, idle.history(0), self.until);
         if idle.lower != 0 {
-            let missing = RangeSet::new(idle.lower_edge.saturating_add(1));
-            self.restore_epoch(1, idle.lower, &idle.summary(1), missing);
+            self.restore_epoch(1, idle.lower, idle.history(1), self.until);
         }
     }
 
-    /// Tracks `epoch` at `index`, continuing from a summary. Returns whether that was possible.
+    /// Restores the clock, and the ranks of the leading and the next epoch. An absent one is 0.
+    pub(super) fn begin_waking(&mut self, now: Now, leading: u64, next: u64) {
+        self.advance(now.mono);
+        self.last_seen = self.clock;
+        self.begin_after(leading, next);
+        if next > leading && EpochGuess::made_up(next) {
+            self.restart.mark_unconfirmed(next);
+        }
+    }
+
+    /// Keeps the lane from assigning these synthetic epochs again, which it used before it rested.
+    pub(crate) fn begin_after(&mut self, leading: u64, next: u64) {
+        self.guess.commit(leading);
+        self.guess.commit(next);
+    }
+
+    /// Tracks `epoch` at `index` and continues its history. Returns whether that was possible.
     pub(super) fn restore_epoch(
         &mut self,
         index: usize,
         epoch: u64,
-        summary: &EpochSummary,
-        missing: super::Missing,
+        history: History,
+        until: WallMs,
     ) -> bool {
-        let begun = self.orders[index].begin_with(epoch, History::restore(summary, missing));
+        let begun = self.orders[index].begin_with(epoch, history);
         if begun {
-            let last_seen = self.clock;
-            self.tracked[index] = Some(TrackedEpoch { epoch, last_seen });
-            self.mark_outdated();
+            self.set_tracked(index, epoch, until);
         }
         begun
     }

@@ -19,7 +19,7 @@ pub(crate) struct History {
     pub(crate) missing: RangeSet<MISSING>,
     /// Numbers from before the order joined.
     pub(crate) unreported: Unreported,
-    /// The edge up to which an earlier run delivered.
+    /// A repeat up to this edge is a copy. An earlier run delivered it, or its original expired.
     pub(crate) delivered_before: Option<u64>,
     /// An earlier history of this epoch was discarded, so possible copies count as duplicates.
     pub(crate) lost: bool,
@@ -51,6 +51,23 @@ impl History {
             unreported: summary.unreported,
             delivered_before: summary.delivered_before,
             lost: summary.history_lost,
+        }
+    }
+
+    /// The history of an epoch that an earlier run delivered up to `edge`, except for the
+    /// ascending, disjoint ranges in `unreported`.
+    pub(crate) fn resumed(edge: u64, unreported: &[(u64, u64)]) -> Self {
+        // The numbers between the ranges are known to be delivered.
+        let floor = match unreported {
+            [] => edge.saturating_add(1),
+            _ => 1,
+        };
+        Self {
+            edge: Some(edge),
+            missing: RangeSet::new(floor),
+            unreported: Unreported::with_ranges(0, unreported),
+            delivered_before: Some(edge),
+            lost: false,
         }
     }
 

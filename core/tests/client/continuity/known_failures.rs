@@ -25,13 +25,8 @@ fn an_outage_of_any_length_is_reported() {
         node.time(to + 1000);
         let words = node.words(stream);
         let gap = format!("gap 0..{to} expired");
-        // After six hours, the publisher's lane has been forgotten.
-        let after: &[&str] = match outage {
-            6 => &["skipped 2..2", "3"],
-            _ => &["resynced", "3"],
-        };
         assert_eq!(words[..3], ["1", "interrupted 0 io", gap.as_str()]);
-        assert_eq!(words[3..], *after);
+        assert_eq!(words[3..], ["skipped 2..2", "3"]);
     }
 }
 

@@ -18,6 +18,7 @@ pub const NODE_LIMITS: &[Limit<ClientLimits>] = limits![
     group_pulls,
     groups,
     held_bytes,
+    lane_epochs,
     lanes,
     links,
     open_publishers,

@@ -1,0 +1,234 @@
+//! Epochs that leave a lane and return to it, so that its owner can remember any number of them.
+//!
+//! The owner calls [`Lane::follow`] before it offers a fact of an epoch that the lane does not
+//! track. The lane hands back an epoch that has nothing to wait for. It grows only while all of its
+//! epochs hold facts, so it never skips a gap to make room below its limit.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use super::epochs::Beginning;
+use super::{
+    EpochSummary, History, Lane, LatestFilter, Missing, Mode, NOTICES_PER_CALL, Order, OrderSlot,
+    Unreported,
+};
+use crate::time::{Now, WallMs};
+
+/// The complete history of one epoch, in little memory.
+#[derive(Clone, Debug)]
+pub(crate) struct RestingEpoch {
+    /// Every number up to this one has been decided.
+    pub(crate) edge: u64,
+    /// When the last of its publications expires.
+    pub(crate) until: WallMs,
+    /// Whether it ranked above the lane's other epochs when the lane came to rest.
+    pub(crate) was_leading: bool,
+    /// As [`History::delivered_before`], with 0 for none.
+    delivered_before: u64,
+    /// The unreported ranges, followed by the missing ones.
+    ranges: Box<[(u64, u64)]>,
+    unreported: u8,
+    /// The floors of those two sets.
+    floors: [u64; 2],
+    lost: bool,
+}
+
+impl RestingEpoch {
+    /// An epoch that an earlier run delivered up to `edge`, except for the ranges in `unreported`.
+    pub(crate) fn saved(edge: u64, unreported: &[(u64, u64)], until: WallMs) -> Self {
+        Self::new(edge, &History::resumed(edge, unreported), until)
+    }
+
+    pub(super) fn new(edge: u64, history: &History, until: WallMs) -> Self {
+        let (unreported, missing) = (&history.unreported, &history.missing);
+        Self {
+            edge,
+            until,
+            was_leading: false,
+            delivered_before: history.delivered_before.unwrap_or(0),
+            ranges: [unreported.as_slice(), missing.as_slice()].concat().into(),
+            unreported: unreported.len() as u8,
+            floors: [unreported.floor(), missing.floor()],
+            lost: history.lost,
+        }
+    }
+
+    fn history(&self) -> History {
+        let summary = EpochSummary {
+            edge: self.edge,
+            unreported: Unreported::with_ranges(self.floors[0], self.unreported()),
+            delivered_before: Some(self.delivered_before).filter(|edge| *edge > 0),
+            history_lost: self.lost,
+        };
+        let missing = Missing::with_ranges(self.floors[1], self.missing());
+        History::restore(&summary, missing)
+    }
+
+    /// The numbers below the edge that were neither delivered nor reported.
+    pub(crate) fn unreported(&self) -> &[(u64, u64)] {
+        &self.ranges[..self.unreported.into()]
+    }
+
+    /// The numbers below the edge that were skipped or closed.
+    pub(crate) fn missing(&self) -> &[(u64, u64)] {
+        &self.ranges[self.unreported.into()..]
+    }
+
+    /// Whether `seq` was delivered or reported as lost.
+    pub(crate) fn is_accounted_for(&self, seq: u64) -> bool {
+        let mut unreported = self.unreported().iter();
+        seq <= self.edge && !unreported.any(|(first, last)| (*first..=*last).contains(&seq))
+    }
+
+    /// The allocated bytes.
+    pub(crate) fn memory(&self) -> usize {
+        size_of_val(&*self.ranges)
+    }
+}
+
+/// What the owner of a lane knows about an epoch that the lane does not track.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Past<'a> {
+    /// The subscription has not seen the epoch. With `at_one`, it is owed every number.
+    New {
+        at_one: bool,
+    },
+    /// The subscription may have seen the epoch and evicted it.
+    Evicted,
+    Known(&'a RestingEpoch),
+}
+
+/// The lane cannot begin an epoch until its caller has polled.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Busy;
+
+impl<T> Lane<T, Vec<Option<OrderSlot<T>>>> {
+    /// Whether a fact of `epoch` needs [`follow`](Self::follow) first.
+    #[inline]
+    pub(crate) fn lacks(&self, epoch: u64) -> bool {
+        // A publisher that also sends without an epoch can make the lane replace one on its own.
+        let is_replaced = epoch <= self.forgotten_epoch || self.replaced_epoch() == Some(epoch);
+        self.config.mode != Mode::LatestOnly && !is_replaced && self.index_of(epoch).is_none()
+    }
+
+    fn replaced_epoch(&self) -> Option<u64> {
+        self.replaced.as_ref().map(|(epoch, _)| *epoch)
+    }
+
+    /// Starts to track an epoch that the lane lacks, and returns the one that has made way.
+    ///
+    /// With `limit` epochs that all hold facts, the one seen least recently skips its gaps.
+    pub(crate) fn follow(
+        &mut self,
+        now: Now,
+        epoch: u64,
+        past: Past<'_>,
+        limit: usize,
+    ) -> Result<Option<(u64, RestingEpoch)>, Busy> {
+        self.advance(now.mono);
+        let index = self
+            .has_notice_room(NOTICES_PER_CALL)
+            .then(|| self.vacancy(limit));
+        let Some(index) = index.flatten() else {
+            self.refresh();
+            return Err(Busy);
+        };
+        let beginning = match past {
+            Past::New { at_one } => Beginning::new(at_one),
+            Past::Evicted => Beginning::Evicted(History::discarded()),
+            Past::Known(known) => Beginning::Known(known.history(), known.until),
+        };
+        let old = self.begin(index, epoch, beginning);
+        self.refresh();
+        Ok(old.and_then(|(old, history)| {
+            let resting = RestingEpoch::new(history.edge?, &history, old.until);
+            Some((old.epoch, resting))
+        }))
+    }
+
+    /// The index for another epoch. The greatest one stays, because it shows which facts are late.
+    fn vacancy(&mut self, limit: usize) -> Option<usize> {
+        let greatest = self.greatest();
+        let usable = (0..self.orders.len()).filter(|index| {
+            let order = &self.orders[*index];
+            Some(*index) != greatest && order.can_begin() && order.has_room()
+        });
+        let best = usable.min_by_key(|index| (self.orders[*index].held() > 0, self.age(*index)));
+        if best.is_some_and(|index| self.orders[index].held() == 0) || self.orders.len() >= limit {
+            return best;
+        }
+        let mut order = Order::growing(self.config.order());
+        order.raise_capacity(self.orders[0].capacity() - 1);
+        self.tracked.push(None);
+        Some(self.orders.push(order))
+    }
+
+    /// Notes the date of a fact that is about to be offered. If the earlier facts of its epoch had
+    /// all expired by then, a repeat of any of their numbers counts as a copy from now on.
+    #[inline]
+    pub(crate) fn handle_date(&mut self, epoch: u64, published_at: WallMs) {
+        if let Some(index) = self.index_of(epoch)
+            && self.tracked[index].is_some_and(|tracked| tracked.until < published_at)
+        {
+            self.orders[index].treat_repeats_as_copies();
+        }
+    }
+
+    /// Every epoch that has an edge.
+    pub(crate) fn resting_epochs(&self) -> Vec<(u64, RestingEpoch)> {
+        let mut all = Vec::new();
+        if self.config.mode == Mode::LatestOnly {
+            let positions = self.latest.positions().into_iter().flatten();
+            let resting = |edge| RestingEpoch::new(edge, &History::default(), self.until);
+            all.extend(positions.map(|(epoch, edge)| (epoch, resting(edge))));
+        }
+        let greatest = self.greatest();
+        let others = (0..self.orders.len()).filter(|index| Some(*index) != greatest);
+        all.extend(greatest.into_iter().chain(others).filter_map(|index| {
+            let (tracked, history) = (self.tracked[index]?, self.orders[index].history());
+            let resting = RestingEpoch::new(history.edge?, history, tracked.until);
+            Some((tracked.epoch, resting))
+        }));
+        all.extend(self.replaced.map(|(epoch, summary)| {
+            let history = History::restore(&summary, Missing::new(summary.edge.saturating_add(1)));
+            (epoch, RestingEpoch::new(summary.edge, &history, self.until))
+        }));
+        if let Some((_, leading)) = all.first_mut() {
+            leading.was_leading = true;
+        }
+        all
+    }
+
+    /// Whether the lane has been silent for long enough, and its resting epochs say all that it
+    /// knows. Otherwise it postpones [`rest_at`](Self::rest_at) as far as necessary.
+    pub(crate) fn may_rest(&mut self, now: Now) -> bool {
+        if self.rest_at().is_none_or(|at| at > now.mono) {
+            return false;
+        }
+        let must_stay = now.wall <= self.until && self.has_passing_state();
+        if must_stay {
+            self.stay_active(now);
+        }
+        !must_stay
+    }
+
+    /// Restores the leading epoch of a lane that has rested, and optionally the next one. Call this
+    /// before the first offer.
+    pub(crate) fn wake_with(
+        &mut self,
+        now: Now,
+        (epoch, leading): (u64, &RestingEpoch),
+        next: Option<(u64, &RestingEpoch)>,
+    ) {
+        self.begin_waking(now, epoch, next.map_or(0, |(next, _)| next));
+        self.until = next.map_or(leading.until, |(_, next)| next.until.max(leading.until));
+        if self.config.mode == Mode::LatestOnly {
+            let previous = next.map(|(epoch, next)| (epoch, next.edge));
+            self.latest = LatestFilter::after(epoch, leading.edge, previous, self.clock);
+            return;
+        }
+        for (index, (epoch, resting)) in [(epoch, leading)].into_iter().chain(next).enumerate() {
+            self.restore_epoch(index, epoch, resting.history(), resting.until);
+        }
+    }
+}
