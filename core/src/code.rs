@@ -356,6 +356,9 @@ closed_set! {
         Outstanding = 17, "outstanding",
             "the publications of the station `peer` have not arrived for `waited_ms`, and are not lost; local only",
             "start that station or restore its link, or remove it from the peers";
+        SourceRefused = 18, "source_refused",
+            "the subscription's sources do not admit `publisher`, so its publications are not delivered; table 10.15; local only",
+            "see the reason, or choose other sources";
     }
 }
 

@@ -5,7 +5,8 @@ use alloc::string::String;
 use core::fmt;
 
 use crate::code::{
-    CloseReason, DropReason, EndReason, GapReason, NoticeCode, SubscribeRefusal, UnopenedReason,
+    CloseReason, DropReason, EndReason, GapReason, NoticeCode, SourceRefusal, SubscribeRefusal,
+    UnopenedReason,
 };
 use crate::delivery::Delivery;
 use crate::time::{Duration, WallMs};
@@ -202,6 +203,16 @@ pub enum Notice {
         /// The time since the subscription's stations have lacked them.
         waited: Duration,
     },
+    /// The subscription's sources refuse the publisher of a verified publication. That is no loss.
+    ///
+    /// Only a [`reading`](crate::Subscribe::reading) subscription to members or to an organisation
+    /// gets this notice: once for each publisher, and for at most 64 publishers.
+    SourceRefused {
+        /// The publisher whose facts are not delivered.
+        publisher: NodeId,
+        /// Why the source does not admit it.
+        reason: SourceRefusal,
+    },
 }
 
 impl Notice {
@@ -221,6 +232,7 @@ impl Notice {
             Self::Resumed { .. } => NoticeCode::Resumed,
             Self::Resynced { .. } => NoticeCode::Resynced,
             Self::Skipped { .. } => NoticeCode::Skipped,
+            Self::SourceRefused { .. } => NoticeCode::SourceRefused,
             Self::SubscriptionRefused { .. } => NoticeCode::SubscriptionRefused,
             Self::TwoCounters { .. } => NoticeCode::TwoCounters,
             Self::Unopened { .. } => NoticeCode::Unopened,
@@ -247,6 +259,7 @@ impl Notice {
             | Self::Outstanding { .. }
             | Self::Restarted { .. }
             | Self::Resumed { .. }
+            | Self::SourceRefused { .. }
             | Self::SubscriptionRefused { .. }
             | Self::TwoCounters { .. }
             | Self::Warning { .. } => false,
@@ -348,6 +361,13 @@ impl fmt::Display for Notice {
             Self::Resynced { .. } => f.write_str("earlier numbers may be missing"),
             Self::Skipped { first, last, .. } => {
                 write!(f, "numbers {first}..={last} did not arrive in time")
+            }
+            Self::SourceRefused { publisher, reason } => {
+                let means = reason.explain().means;
+                write!(
+                    f,
+                    "the facts of publisher {publisher} are not delivered ({reason}: {means})"
+                )
             }
             Self::SubscriptionRefused { station, reason } => {
                 write!(f, "by station {} ({reason})", station.0)

@@ -185,6 +185,8 @@ impl Subscribe {
     /// - Each sealed fact opens with the joined group that covers its topic.
     /// - Facts wait for a failing distributor or lookup, and the stream gets
     ///   [`Notice::Delayed`](crate::Notice::Delayed).
+    /// - [`Notice::SourceRefused`](crate::Notice::SourceRefused) names the publishers that a lookup
+    ///   refuses.
     /// - In `Ordered` mode, [`Client::checkpoint`](crate::Client::checkpoint) succeeds after every
     ///   item, and covers exactly the items that were taken.
     #[must_use]

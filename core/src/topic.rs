@@ -171,6 +171,19 @@ pub fn has_wildcard(filter: &str) -> bool {
     filter.contains('*')
 }
 
+/// The hint for a filter with the wildcards of MQTT or NATS, which are plain names here.
+#[doc(hidden)]
+pub fn wildcard_hint(filter: &str) -> Option<&'static str> {
+    let is_foreign = filter.split('/').any(|segment| {
+        let mut parts = segment.split('.');
+        segment != "*" && parts.any(|part| ["#", "+", ">", "*"].contains(&part))
+    });
+    is_foreign.then_some(
+        "#, + and > are not wildcards here. segments are joined by /; * matches one whole segment, \
+         and a final ** matches one or more, as in shop/**",
+    )
+}
+
 /// Whether a topic equals `prefix`, or continues it with further segments.
 pub(crate) fn is_under(name: &str, prefix: &str) -> bool {
     name.strip_prefix(prefix)

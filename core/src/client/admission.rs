@@ -119,7 +119,8 @@ impl Admission {
         key.is_some_and(|key| matches!(self.verdicts.verdict(now, &key), Some(Err(_))))
     }
 
-    /// Returns the rejection that a publication would get even with a valid signature.
+    /// Returns the rejection that a publication would get even with a valid signature, unless the
+    /// signature must be checked anyway.
     pub(super) fn screen(
         &mut self,
         now: Now,
@@ -136,6 +137,10 @@ impl Admission {
                 Some(verdict) => verdict.err().map(Rejection::Refused),
                 None => Some(Rejection::Dropped(DropReason::OutOfDate)),
             };
+        }
+        // Only a verified publication can name its publisher.
+        if policy.would_name(&publisher) {
+            return None;
         }
         if policy.patience != Patience::None {
             return self

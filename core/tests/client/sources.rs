@@ -5,6 +5,7 @@ mod flood;
 mod holds;
 mod known_failures;
 mod lookup_node;
+mod naming;
 mod patience;
 mod races;
 mod rules;

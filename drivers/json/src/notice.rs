@@ -85,6 +85,10 @@ pub fn write_notice(out: &mut Vec<u8>, notice: &Notice, stations: &[String]) {
             object.put("first", first);
             object.put("last", last);
         }
+        Notice::SourceRefused { publisher, reason } => {
+            object.put_hex("publisher", publisher.as_bytes());
+            object.put("reason", reason.text());
+        }
         Notice::SubscriptionRefused { station, reason } => {
             object.put("station", station_name(*station, stations));
             object.put("reason", reason.text());

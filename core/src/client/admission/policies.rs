@@ -6,11 +6,15 @@ use alloc::vec::Vec;
 use sha2::{Digest, Sha256};
 
 use crate::action::{Source, SourceQuestion};
+use crate::code::SourceRefusal;
 use crate::collections::TableKey;
 use crate::inbound::verdicts::{LinkShare, LookupRateLimit};
 use crate::patience::Patience;
 use crate::request::{Sources, Subscribe};
-use crate::{LinkId, NodeId, RealmId, SubscriptionId};
+use crate::{LinkId, NodeId, Notice, RealmId, SubscriptionId};
+
+/// The most refused publishers that a reader is told of.
+const MAX_NAMED: usize = 64;
 
 /// Half of the hash of a realm and a source. Only local subscriptions determine its input.
 pub(super) type SourceId = u128;
@@ -38,11 +42,19 @@ pub(super) struct Policy {
     /// Whether a failed lookup is repeated. A driver's resolver may mean its answer to be final.
     pub(super) retries: bool,
     refused: u64,
+    /// The refused publishers that the reader was told of. `None` if it is told of none.
+    named: Option<Vec<NodeId>>,
 }
 
 impl Policy {
     pub(super) fn key(&self, publisher: NodeId) -> Option<VerdictKey> {
         self.source.map(|source| VerdictKey { publisher, source })
+    }
+
+    /// Whether the reader would be told of a refusal of this publisher.
+    pub(super) fn would_name(&self, publisher: &NodeId) -> bool {
+        let named = self.named.as_ref();
+        named.is_some_and(|named| named.len() < MAX_NAMED && !named.contains(publisher))
     }
 
     pub(super) fn question(&self, publisher: NodeId) -> SourceQuestion {
@@ -99,6 +111,7 @@ impl Policies {
             patience,
             retries: has_realm_key || patience == Patience::Unlimited,
             refused: 0,
+            named: request.is_reading.then(Vec::new),
         };
         self.policies.insert(reader, policy);
     }
@@ -144,13 +157,33 @@ impl Policies {
         self.policies.entry(reader).and_modify(|p| p.refused += 1);
     }
 
+    /// Returns the notice for the refusal of a verified publication, if the reader is owed one.
+    pub(crate) fn name_refused(
+        &mut self,
+        reader: SubscriptionId,
+        publisher: NodeId,
+        reason: SourceRefusal,
+    ) -> Option<Notice> {
+        let policy = self.policies.get_mut(&reader);
+        let policy = policy.filter(|policy| policy.would_name(&publisher))?;
+        policy.named.as_mut()?.push(publisher);
+        // The missing record is the organisation's. The publisher may well be a member.
+        let reason = match (&policy.sources, reason) {
+            (Sources::Org(_), SourceRefusal::NotFound) => SourceRefusal::NotDelegated,
+            _ => reason,
+        };
+        Some(Notice::SourceRefused { publisher, reason })
+    }
+
     pub(crate) fn refused_for(&self, reader: SubscriptionId) -> u64 {
         self.policies.get(&reader).map_or(0, |p| p.refused)
     }
 
     pub(super) fn memory(&self) -> usize {
         let per_realm = |rate: &RateLimit| rate.memory() + 2 * size_of::<(RealmId, RateLimit)>();
-        self.rate_limits.values().map(per_realm).sum()
+        let named = self.policies.values().flat_map(|policy| &policy.named);
+        let named: usize = named.map(Vec::capacity).sum();
+        self.rate_limits.values().map(per_realm).sum::<usize>() + named * size_of::<NodeId>()
     }
 }
 

@@ -497,6 +497,12 @@ impl Client {
             .loss()
             .or_else(|| fact.is_last.then_some(DropReason::LastRefused));
         for id in readers {
+            if let Rejection::Refused(reason) = rejection
+                && let Some(notice) =
+                    (self.admission.policies).name_refused(*id, fact.key.publisher, reason)
+            {
+                self.with_subscriptions(|all, host| all.notify(host, *id, notice));
+            }
             let is_new = self.with_subscriptions(|all, host| match loss {
                 None => all.refuse(host, *id, fact),
                 loss => all.discard(host, *id, fact, loss),

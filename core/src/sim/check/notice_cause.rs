@@ -141,7 +141,9 @@ impl Run {
             Notice::Unopened { reason, .. } => self.unopened(sub, *reason),
             Notice::CaughtUp => Err("it did not ask for history"),
             Notice::Outstanding { .. } => Err("no station keeps the realm"),
-            Notice::Delayed { .. } => Err("it is not a reading subscription"),
+            Notice::Delayed { .. } | Notice::SourceRefused { .. } => {
+                Err("it is not a reading subscription")
+            }
             Notice::SubscriptionRefused { .. }
             | Notice::Ended { .. }
             | Notice::Interrupted { .. }

@@ -104,7 +104,7 @@ fn a_refusal_is_never_awaited() {
     node.fact(10, 1);
     let ask = node.one();
     node.told(11, ask, refused());
-    assert_eq!(node.later(60_000), [""; 0]);
+    assert_eq!(node.later(60_000), ["source_refused"]);
     assert_eq!((node.asked().len(), committed_offset(&mut node)), (0, 1));
 }
 

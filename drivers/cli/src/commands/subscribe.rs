@@ -39,13 +39,8 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
     if topic::is_system(filter) {
         return Err(refuse(node::SYSTEM_TOPIC));
     }
-    if let Some(foreign) = filter
-        .split(['/', '.'])
-        .find(|segment| ["#", "+", ">"].contains(segment))
-    {
-        log(format_args!(
-            "hint: {foreign} is a plain character here, not a wildcard. segments are joined by /; {WILDCARDS}"
-        ));
+    if let Some(hint) = topic::wildcard_hint(filter) {
+        log(format_args!("hint: {hint}"));
     }
     let realm = realm::select(args.node.realm.as_deref(), filter)?;
     let sources = args::sources(&args.from)?;

@@ -3,13 +3,13 @@
 use tidings::RealmId;
 use tidings::topic::{check_filter, check_topic};
 
+use super::cycles;
 use super::error::ConfigError;
 use super::schema::{
     Acks, Destination, File, Lag, OnFailure, Policies, Propagation, Receiver, Route, Source,
     SubscriptionMode,
 };
 use super::scope::Scope;
-use super::{cycles, hints};
 use crate::{Mode, OnFull};
 
 /// Whether a rule is broken, the key relative to the entry, and the problem.
@@ -162,7 +162,7 @@ fn subscription(filter: &str) -> Rule {
     (
         check_filter(filter).is_err() || RealmId::of_topic(filter).is_none(),
         ".from.subscription",
-        hints::filter(filter)
+        tidings::topic::wildcard_hint(filter)
             .unwrap_or("must be a filter that starts with a realm, such as shop/orders/*"),
     )
 }

@@ -1,11 +1,11 @@
 //! Warns about values that are valid, but probably habits from other systems.
 
+use tidings::topic::wildcard_hint;
+
 use super::schema::{File, Policies, Source};
 use super::scope::Scope;
 
 const MONTHS: &str = "M means months; write m for minutes, or months to confirm it";
-const WILDCARDS: &str = "separate segments with /, and write * for one segment or ** for the rest, \
-                         as in shop/**; #, + and > are not wildcards";
 
 pub(super) fn log(file: &File) {
     for scope in Scope::all(file) {
@@ -30,19 +30,10 @@ pub(super) fn log(file: &File) {
         }
         for (name, route) in scope.routes {
             if let Source::Subscription(text) = &route.from
-                && let Some(hint) = filter(text)
+                && let Some(hint) = wildcard_hint(text)
             {
                 warn("routes", name, "from.subscription", hint);
             }
         }
     }
-}
-
-/// The hint for a filter with the wildcards of MQTT or NATS, which are plain names here.
-pub(super) fn filter(filter: &str) -> Option<&'static str> {
-    let is_foreign = filter.split('/').any(|segment| {
-        let mut parts = segment.split('.');
-        segment != "*" && parts.any(|part| ["#", "+", ">", "*"].contains(&part))
-    });
-    is_foreign.then_some(WILDCARDS)
 }

@@ -58,6 +58,9 @@ pub(super) fn remedy(code: &CodeInfo) -> Option<&'static str> {
         ("NoticeCode", "conflict") => {
             "give each pub a --key of its own, and keep the key's --epochs file"
         }
+        ("NoticeCode", "source_refused") => {
+            "check sub --from; tidings realm admit adds a member, and tidings org delegate a delegate"
+        }
         ("NoticeCode", "lagged") => "raise node.limits.queue_capacity",
         ("GapReason", "lost") => "station --keep and sub --resume prevent most gaps",
         ("GapReason", "expired") => "store the realm for longer with station --keep REALM=AGE",

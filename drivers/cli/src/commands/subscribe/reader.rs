@@ -468,7 +468,7 @@ impl<'a> Reader<'a> {
         };
         if status.source_refused > 0 && first_time(&mut self.logged.source_refused) {
             log(
-                "refused: a fact whose publisher --from does not admit. tidings id KEYFILE prints the id to add, or to pass to tidings realm admit; further ones are only counted",
+                "refused: a fact whose publisher --from does not admit. tidings id KEYFILE prints the id to add, or to pass to tidings realm admit; the ledger counts such facts",
             );
             if matches!(self.args.from[..], [Source::Org(_)]) {
                 log(

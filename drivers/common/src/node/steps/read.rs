@@ -5,11 +5,11 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use tidings::reader::{Acceptance, Reader};
-use tidings::{Sources, Start, Subscribe, WallMs};
+use tidings::{Sources, Start, Subscribe, WallMs, topic};
 
 use super::position::{PositionSaver, file_error};
 use super::wait::{self, Wait};
-use super::{Driver, Reading};
+use super::{Driver, Reading, Subject};
 use crate::{CheckpointFile, Clock, NodeError, WaitError, log_subscription, timeouts};
 
 /// The start of a reader in the history of a kept realm. It converts from a [`Start`], from an age
@@ -139,6 +139,10 @@ impl<N: Driver> Read<N> {
         }
         log_subscription(&request);
         let id = node.with_client(|client, now| client.subscribe(now, request))?;
+        if let Some(hint) = topic::wildcard_hint(&filter) {
+            let text = format_args!("reading {filter:?}: {hint}");
+            context.log.warn(Subject::Reader, text);
+        }
         let reading = Reading {
             rules: Reader::new(id, self.until_now),
             saver: None,

@@ -48,10 +48,11 @@ impl Reading {
 
     #[cold]
     fn check(&self, notice: Box<Notice>) -> Result<(), NodeError> {
-        use Notice::{Delayed, Interrupted, Outstanding, TwoCounters, Warning};
+        use Notice::{Delayed, Interrupted, Outstanding, SourceRefused, TwoCounters, Warning};
         if let Delayed { .. }
         | Interrupted { .. }
         | Outstanding { .. }
+        | SourceRefused { .. }
         | TwoCounters { .. }
         | Warning { .. } = *notice
         {
