@@ -2,6 +2,9 @@
 //!
 //! A new epoch is the wall time in microseconds, but always greater than every earlier epoch. At
 //! capacity, the least recently used sequence is evicted. Its topic then starts a new epoch.
+//!
+//! Processes that share a key could read the same time. Their driver therefore reserves a *block*
+//! of epochs near the clock for each of them, and a process takes its new epochs from its block.
 
 use alloc::borrow::ToOwned;
 use alloc::collections::BTreeMap;
@@ -11,6 +14,11 @@ use crate::RealmId;
 use crate::collections::name_map::NameMap;
 use crate::error::Refusal;
 use crate::time::WallMs;
+
+/// A block serves until the clock is this many microseconds past its end.
+const BLOCK_LIFE: u64 = 1_000_000;
+/// The same for its first epoch, because the driver may have waited for a slow disk.
+const UNUSED_BLOCK_LIFE: u64 = 30_000_000;
 
 /// A realm, and whether the sequences are for anycast.
 type Scope = (RealmId, bool);
@@ -33,6 +41,8 @@ pub(crate) struct Sequences {
     last_epoch: u64,
     /// The greatest epoch that is stored durably. No later run reuses an epoch up to it.
     kept: u64,
+    /// The number of epochs in a block, which ends at `kept`.
+    block: Option<u64>,
     capacity: usize,
 }
 
@@ -62,8 +72,14 @@ impl Sequences {
             uses: 0,
             last_epoch,
             kept: kept.unwrap_or(u64::MAX),
+            block: None,
             capacity,
         }
+    }
+
+    /// With a size, each value for [`keep`](Self::keep) is the end of a block.
+    pub(crate) fn in_blocks(self, block: Option<u64>) -> Self {
+        Self { block, ..self }
     }
 
     pub(crate) fn last_epoch(&self) -> u64 {
@@ -78,6 +94,9 @@ impl Sequences {
     /// Records that `upto` is stored durably.
     pub(crate) fn keep(&mut self, upto: u64) {
         self.kept = self.kept.max(upto);
+        if let Some(block) = self.block.filter(|_| upto < 1 << 53) {
+            self.skip(upto.saturating_sub(block));
+        }
     }
 
     /// Whether the number's epoch is stored durably, which makes the number usable.
@@ -114,14 +133,24 @@ impl Sequences {
                 epoch: sequence.epoch,
                 seq: sequence.last + 1,
             },
-            None => {
-                let clock = wall.as_millis().saturating_mul(1000);
-                SequenceNumber {
-                    epoch: clock.max(self.last_epoch + 1),
-                    seq: 1,
-                }
-            }
+            None => SequenceNumber {
+                epoch: self.next_epoch(wall),
+                seq: 1,
+            },
         }
+    }
+
+    fn next_epoch(&self, wall: WallMs) -> u64 {
+        let (clock, next) = (wall.as_millis().saturating_mul(1000), self.last_epoch + 1);
+        let is_in_block = self.block.is_some_and(|block| {
+            let life = match self.kept.checked_sub(self.last_epoch) {
+                Some(left) if left == block => UNUSED_BLOCK_LIFE,
+                Some(left) if (1..block).contains(&left) => BLOCK_LIFE,
+                _ => return false,
+            };
+            clock <= self.kept.saturating_add(life)
+        });
+        if is_in_block { next } else { clock.max(next) }
     }
 
     /// Marks a number as used.
@@ -246,6 +275,24 @@ mod tests {
         assert!(!sequences.is_kept(sequences.next(WallMs::new(9), REALM, "b", false)));
         sequences.keep(1);
         assert!(sequences.is_kept(first), "the stored epoch never decreases");
+    }
+
+    #[test]
+    fn a_block_serves_until_it_is_used_up_or_a_second_old() {
+        let mut sequences = Sequences::new(0, Some(0), 10).in_blocks(Some(3));
+        let needs = |sequences: &Sequences, wall| {
+            let number = sequences.next(WallMs::new(wall), REALM, "new", false);
+            (!sequences.is_kept(number)).then_some(number.epoch)
+        };
+        assert_eq!(needs(&sequences, 5), Some(5000));
+        sequences.keep(9000);
+        assert_eq!(needs(&sequences, 30_009), None, "the disk was slow");
+        assert_eq!(needs(&sequences, 30_010), Some(30_010_000));
+        assert_eq!(publish(&mut sequences, 5, "a").epoch, 8998);
+        assert_eq!(needs(&sequences, 1010), Some(1_010_000));
+        assert_eq!(publish(&mut sequences, 1009, "b").epoch, 8999);
+        assert_eq!(publish(&mut sequences, 6, "c").epoch, 9000);
+        assert_eq!(needs(&sequences, 6), Some(9001));
     }
 
     #[test]

@@ -76,6 +76,7 @@ pub struct ClientConfig {
     pub(crate) batches: Batches,
     pub(crate) last_epoch: u64,
     pub(crate) keep_epochs: bool,
+    pub(crate) epoch_block: Option<u64>,
     pub(crate) realm_keys: BTreeMap<RealmId, KeyId>,
     pub(crate) limits: ClientLimits,
     held_per_key: Option<u32>,
@@ -100,6 +101,7 @@ impl ClientConfig {
             batches: Batches::Off,
             last_epoch: 0,
             keep_epochs: false,
+            epoch_block: None,
             realm_keys: BTreeMap::new(),
             limits: ClientLimits::default(),
             held_per_key: None,
@@ -220,6 +222,15 @@ impl ClientConfig {
     pub fn keep_epochs(mut self, keep: bool) -> Self {
         self.keep_epochs = keep;
         self
+    }
+
+    /// Like `keep_epochs`, for a driver that shares its key. Each value for `Client::epochs_kept`
+    /// ends a block of `size` epochs that no other process uses.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn keep_epochs_in_blocks(mut self, size: u64) -> Self {
+        self.epoch_block = Some(size);
+        self.keep_epochs(true)
     }
 
     /// Sets the keepalive interval, from 1 second to 1 hour. Default: 30 seconds. A probe must be

@@ -87,7 +87,8 @@ impl Outbox {
             batch: PendingBatch::default(),
             singly: SinglySigned::default(),
             loads: Vec::new(),
-            sequences: Sequences::new(config.last_epoch, persisted, config.limits.counters),
+            sequences: Sequences::new(config.last_epoch, persisted, config.limits.counters)
+                .in_blocks(config.epoch_block),
             submissions: Submissions::default(),
             announcements_dropped: 0,
             signatures_failed: 0,

@@ -21,7 +21,7 @@ pub use steps::*;
 pub mod stored {
     #[cfg(feature = "checkpoint-file")]
     pub use crate::files::checkpoint_file::{checkpoint_text, parse_checkpoint};
-    pub use crate::files::epoch::{ahead_of, first_epoch, parse_epoch};
+    pub use crate::files::epoch::{BLOCK, next_block, parse_epoch};
     #[cfg(feature = "files")]
     pub use crate::files::key::parse_key;
 }

@@ -167,14 +167,14 @@ impl NodeSettings {
         let clock = Clock::start();
         let claim = |path| match self.late_claim {
             Some(late) => Ok(EpochFile::unclaimed(path, late)),
-            None => EpochFile::claim(path, clock.now().wall),
+            None => EpochFile::claim(path),
         };
         let epochs = self.epoch_file.map(claim).transpose()?;
         if let Some(epochs) = &epochs {
             let (_, last_epoch, _) = config.chosen();
             config = config
                 .last_epoch(last_epoch.max(epochs.kept()))
-                .keep_epochs(true);
+                .keep_epochs_in_blocks(crate::files::epoch::BLOCK);
         }
         let config = config.build()?;
         let (seed, entropy) = crate::generate_seeds()?;

@@ -2,7 +2,7 @@
 
 use tidings::{Client, WallMs};
 use tidings_common::EpochFileError;
-use tidings_common::node::stored::{ahead_of, first_epoch, parse_epoch};
+use tidings_common::node::stored::{next_block, parse_epoch};
 
 #[derive(Debug, Default)]
 pub(crate) struct Epochs {
@@ -21,21 +21,10 @@ impl Epochs {
         self.wanted.is_some()
     }
 
-    /// Returns the text that must replace `stored`. The client skips the epochs of other runs.
-    pub(crate) fn reserve(
-        &mut self,
-        client: &mut Client,
-        wall: WallMs,
-        stored: &str,
-    ) -> Result<String, EpochFileError> {
+    /// Returns the text that must replace `stored`.
+    pub(crate) fn reserve(&mut self, wall: WallMs, stored: &str) -> Result<String, EpochFileError> {
         let stored = parse_epoch(stored.as_bytes())?;
-        let mut needed = self.wanted.unwrap_or_default();
-        if self.reserved != Some(stored) {
-            let first = first_epoch(wall)(stored);
-            client.skip_epochs(first);
-            needed = needed.max(first);
-        }
-        let upto = ahead_of(needed).max(stored);
+        let upto = next_block(stored, self.wanted.unwrap_or_default(), wall);
         self.reserved = Some(upto);
         Ok(format!("{upto}\n"))
     }

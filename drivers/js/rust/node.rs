@@ -35,7 +35,10 @@ impl Node {
         let (settings, group) = target.settings(key.0)?;
         let settings = settings
             .resend_for(resend_for.map_or(NodeConfig::RESEND_FOR, duration))
-            .configure(|config| config.keep_epochs(keeps_epochs))
+            .configure(|config| match keeps_epochs {
+                true => config.keep_epochs_in_blocks(steps::stored::BLOCK),
+                false => config,
+            })
             .log_with(Log::to(|_, text| warn(&text.to_string())));
         let node = Driver::start(settings, target.addresses())?;
         if let Some(group) = group {
@@ -108,10 +111,7 @@ impl Node {
     #[wasm_bindgen(js_name = reserveEpochs)]
     pub fn reserve_epochs(&self, name: &str, stored: &str) -> Result<String, Failure> {
         let wall = self.0.now().wall;
-        let reserved = {
-            let State { pump, epochs, .. } = &mut *self.0.lock();
-            epochs.reserve(pump.client_mut(), wall, stored)
-        };
+        let reserved = self.0.lock().epochs.reserve(wall, stored);
         reserved.map_err(|why| Failure::stored(name, why))
     }
 

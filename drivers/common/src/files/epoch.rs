@@ -1,4 +1,7 @@
 //! The epoch file: one decimal line with the greatest epoch that a key may have used.
+//!
+//! A node reserves a block of epochs when a new topic needs one. Blocks never overlap, so the
+//! processes of one key share no epoch.
 
 use core::fmt;
 use std::fs::{File, OpenOptions};
@@ -13,10 +16,18 @@ use tidings::{Publish, Refusal, Refused, WallMs};
 use crate::requests::NodeHandle;
 use crate::{Clock, StateFile, StateFileError, random};
 
-/// Microseconds reserved beyond the needed epoch, so that new topics cost one write per 10 s.
-const AHEAD: u64 = 10_000_000;
-/// A run begins up to this many microseconds after its clock or its stored epoch.
+/// The epochs in a block, which are 4 ms of the clock.
+pub const BLOCK: u64 = 4_000;
+/// A block begins at random within this many microseconds after the clock, if they are free.
 const SPREAD: u64 = 1_000_000;
+/// The spread that remains when other runs have taken those epochs.
+const LEAST_SPREAD: u64 = 16_000;
+/// A stored epoch that is this many microseconds ahead shows that a clock is or was wrong.
+const WRONG_CLOCK: u64 = 3_600_000_000;
+/// Microseconds reserved for a client that takes each epoch from its clock, and not from a block.
+const AHEAD: u64 = 10_000_000;
+/// How many reservations one publication may cause. Other threads can use a block up meanwhile.
+const ATTEMPTS: usize = 3;
 /// The exclusive upper bound of epochs.
 const LIMIT: u64 = 1 << 53;
 /// The most bytes read from the file.
@@ -82,6 +93,8 @@ pub struct EpochFile {
     path: PathBuf,
     /// The greatest epoch known to be on disk.
     kept: Mutex<u64>,
+    /// Whether the file's client takes its epochs from blocks, as that of `NodeSettings` does.
+    has_blocks: bool,
     /// Present if the first publication claims the file.
     late: Option<LateClaim>,
 }
@@ -121,9 +134,12 @@ impl EpochFile {
     /// # Errors
     /// The file is missing, unreadable or invalid.
     pub fn open(path: PathBuf) -> Result<Self, EpochFileError> {
-        let kept = Mutex::new(read(&path)?);
-        let late = None;
-        Ok(Self { path, kept, late })
+        Ok(Self {
+            kept: Mutex::new(read(&path)?),
+            path,
+            has_blocks: false,
+            late: None,
+        })
     }
 
     /// The greatest epoch known to be on disk.
@@ -141,21 +157,23 @@ impl EpochFile {
         request: Publish,
         mut publish: impl FnMut(Publish, Option<u64>) -> Result<T, Refused<Publish>>,
     ) -> Result<T, Refused<Publish>> {
-        let refused = match publish(request, None) {
-            Ok(published) => return Ok(published),
-            Err(refused) => refused,
-        };
-        let Refusal::EpochNotKept { epoch } = refused.reason else {
-            return Err(refused);
-        };
-        match epochs.map(|epochs| epochs.keep(epoch)) {
-            Some(Ok(upto)) => publish(refused.request, Some(upto)),
-            Some(Err(error)) => {
-                tracing::error!(target: "tidings", "publication refused: {error}");
-                Err(refused)
+        let mut result = publish(request, None);
+        for _ in 0..ATTEMPTS {
+            let (Some(epochs), Err(refused)) = (epochs, &result) else {
+                break;
+            };
+            let Refusal::EpochNotKept { epoch } = refused.reason else {
+                break;
+            };
+            match epochs.keep(epoch) {
+                Ok(upto) => result = result.or_else(|refused| publish(refused.request, Some(upto))),
+                Err(error) => {
+                    tracing::error!(target: "tidings", "publication refused: {error}");
+                    break;
+                }
             }
-            None => Err(refused),
         }
+        result
     }
 
     /// Reserves `epoch` and some beyond it, and returns the new bound. Blocks for the disk, and for
@@ -167,8 +185,10 @@ impl EpochFile {
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         if *kept < epoch {
             // Another process with this key may have stored a greater epoch.
-            let upto = ahead_of(epoch);
-            *kept = self.update(|stored| stored.max(upto))?.max(upto);
+            *kept = self.update(|stored| match self.has_blocks {
+                true => next_block(stored, epoch, Clock::start().now().wall),
+                false => stored.max(epoch.saturating_add(AHEAD).min(LIMIT - 1)),
+            })?;
         }
         Ok(*kept)
     }
@@ -178,26 +198,33 @@ impl EpochFile {
     /// # Errors
     /// The errors of [`keep`](Self::keep).
     pub fn check(&self) -> Result<(), EpochFileError> {
-        self.update(|stored| stored).map(drop)
+        self.raise(0)
     }
 
-    /// Opens the file for a starting node and advances it. Without that, two processes that start
-    /// together would read the same number and publish under the same epoch.
-    pub(crate) fn claim(path: PathBuf, wall: WallMs) -> Result<Self, EpochFileError> {
+    /// Replaces the file with one that holds at least `epoch`.
+    pub(super) fn raise(&self, epoch: u64) -> Result<(), EpochFileError> {
+        self.update(|stored| stored.max(epoch)).map(drop)
+    }
+
+    /// Opens the file for a starting node, which must skip the epochs up to [`kept`](Self::kept).
+    pub(crate) fn claim(path: PathBuf) -> Result<Self, EpochFileError> {
         let mut file = Self::open(path)?;
-        let start = first_epoch(wall);
-        match file.update(|stored| ahead_of(start(stored))) {
-            Ok(stored) => file.kept = Mutex::new(start(stored)),
-            // The node can still subscribe.
-            Err(error) => tracing::warn!(target: "tidings", "{error}"),
+        file.has_blocks = true;
+        // The node can still subscribe.
+        if let Err(error) = file.check() {
+            tracing::warn!(target: "tidings", "{error}");
         }
         Ok(file)
     }
 
     /// A file that is not touched before [`claim_late`](Self::claim_late).
     pub(crate) fn unclaimed(path: PathBuf, late: LateClaim) -> Self {
-        let (kept, late) = (Mutex::new(0), Some(late));
-        Self { path, kept, late }
+        Self {
+            path,
+            kept: Mutex::new(0),
+            has_blocks: true,
+            late: Some(late),
+        }
     }
 
     /// Claims the file for a running node, unless that has been done.
@@ -210,8 +237,7 @@ impl EpochFile {
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         if is_due(&late) {
             (late.prepare)(&late.key, &self.path)?;
-            let claimed = Self::claim(self.path.clone(), Clock::start().now().wall);
-            *kept = claimed.map_err(|error| self.describe(error))?.kept();
+            *kept = read(&self.path).map_err(|error| self.describe(error))?;
             node.with_client(|client, _| client.skip_epochs(*kept));
             late.is_done.store(true, Ordering::Release);
         }
@@ -222,28 +248,30 @@ impl EpochFile {
         format!("cannot use {}: {error}", self.path.display())
     }
 
-    /// Reads and replaces the stored epoch under the file's lock. Returns the previous value.
+    /// Reads and replaces the stored epoch under the file's lock. Returns the new value.
     fn update(&self, change: impl FnOnce(u64) -> u64) -> Result<u64, EpochFileError> {
         let file = StateFile::new(&self.path)?;
         let _lock = file.lock(LOCK_TIMEOUT)?;
-        let stored = read(&self.path)?;
-        file.replace(format!("{}\n", change(stored)).as_bytes())?;
-        Ok(stored)
+        let changed = change(read(&self.path)?);
+        file.replace(format!("{changed}\n").as_bytes())?;
+        Ok(changed)
     }
 }
 
-/// Returns the function from the stored epoch to the one after which a run begins.
+/// Returns the end of a new block, which begins after `stored` and no earlier than `needed`.
 ///
-/// A snapshot turns back both the file and the clock, so the run also skips a random number of
-/// epochs. A subscriber would otherwise take its publications for copies of an earlier run's.
-pub fn first_epoch(wall: WallMs) -> impl Fn(u64) -> u64 {
-    let (clock, skipped) = (wall.as_millis().saturating_mul(1000), random::below(SPREAD));
-    move |stored| stored.max(clock).saturating_add(skipped).min(LIMIT - 1)
-}
-
-/// The bound to store for an epoch that a publication needs.
-pub fn ahead_of(epoch: u64) -> u64 {
-    epoch.saturating_add(AHEAD).min(LIMIT - 1)
+/// A snapshot turns back both the file and the clock, so the block also skips a random number of
+/// epochs. A subscriber would otherwise take its publications for copies of an earlier run's. The
+/// skips of quick runs add up, so they shrink as the stored epoch gets ahead of the clock.
+pub fn next_block(stored: u64, needed: u64, wall: WallMs) -> u64 {
+    let clock = wall.as_millis().saturating_mul(1000);
+    let used = stored.max(needed).max(clock);
+    let spread = match used - clock {
+        WRONG_CLOCK.. => SPREAD,
+        lead => SPREAD.saturating_sub(lead).max(LEAST_SPREAD),
+    };
+    used.saturating_add(random::below(spread) + BLOCK)
+        .min(LIMIT - 1)
 }
 
 fn read(path: &Path) -> Result<u64, EpochFileError> {
@@ -272,133 +300,4 @@ pub fn parse_epoch(bytes: &[u8]) -> Result<u64, EpochFileError> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn folder(name: &str) -> PathBuf {
-        let name = format!("tidings-epoch-{name}-{}", std::process::id());
-        let folder = std::env::temp_dir().join(name);
-        std::fs::create_dir_all(&folder).unwrap();
-        folder
-    }
-
-    #[test]
-    fn the_stored_epoch_never_decreases() {
-        let folder = folder("kept");
-        let path = folder.join("key.epoch");
-        EpochFile::create(&path).unwrap();
-        assert_eq!(EpochFile::create(&path), Err(EpochFileError::Exists));
-        let (one, other) = (
-            EpochFile::open(path.clone()).unwrap(),
-            EpochFile::open(path.clone()).unwrap(),
-        );
-        assert_eq!(one.kept(), 0);
-        let upto = one.keep(5).unwrap();
-        assert!(upto >= 5);
-        assert_eq!(one.keep(upto), Ok(upto), "nothing is written for it");
-        let more = one.keep(upto + 1).unwrap();
-        assert!(more > upto);
-        assert_eq!(other.keep(7), Ok(more), "of two the greater one stays");
-        assert_eq!(EpochFile::open(path).unwrap().kept(), more);
-        std::fs::remove_dir_all(&folder).unwrap();
-    }
-
-    #[test]
-    fn a_missing_or_corrupt_file_names_the_next_step() {
-        let folder = folder("spoilt");
-        let path = folder.join("key.epoch");
-        let open = |path: &Path| EpochFile::open(path.to_owned()).map(|file| file.kept());
-        assert_eq!(open(&path), Err(EpochFileError::Missing));
-        for text in [
-            "",
-            "\n",
-            "12",
-            "-1\n",
-            "9007199254740992\n",
-            "1\n2\n",
-            "x\n",
-        ] {
-            std::fs::write(&path, text).unwrap();
-            assert_eq!(open(&path), Err(EpochFileError::Corrupt), "{text:?}");
-        }
-        std::fs::write(&path, [0xff, b'\n']).unwrap();
-        assert_eq!(open(&path), Err(EpochFileError::Corrupt));
-        assert!(matches!(open(&folder), Err(EpochFileError::Io(_))));
-        std::fs::write(&path, "9007199254740991\n").unwrap();
-        assert_eq!(open(&path), Ok((1 << 53) - 1));
-        for error in [EpochFileError::Missing, EpochFileError::Corrupt] {
-            assert!(error.to_string().contains("restore it"), "{error}");
-        }
-        std::fs::remove_dir_all(&folder).unwrap();
-    }
-
-    #[test]
-    fn a_failed_write_reserves_nothing() {
-        let folder = folder("gone");
-        let path = folder.join("key.epoch");
-        EpochFile::create(&path).unwrap();
-        let file = EpochFile::open(path).unwrap();
-        std::fs::remove_dir_all(&folder).unwrap();
-        assert!(file.keep(5).is_err());
-        assert_eq!(file.kept(), 0);
-    }
-
-    #[test]
-    fn files_saved_on_windows_open_or_name_their_encoding() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        for text in ["12\r\n", "\u{feff}12\n", "\u{feff}12 \r\n\r\n"] {
-            std::fs::write(&file, text).unwrap();
-            assert_eq!(read(file.path()), Ok(12), "{text:?}");
-        }
-        std::fs::write(&file, b"\xff\xfe0\0\n\0").unwrap();
-        assert_eq!(read(file.path()), Err(EpochFileError::Utf16));
-    }
-
-    #[test]
-    fn concurrent_writers_lose_no_update() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("key.epoch");
-        EpochFile::create(&path).unwrap();
-        std::thread::scope(|scope| {
-            for _ in 0..8 {
-                scope.spawn(|| {
-                    let file = EpochFile::open(path.clone()).unwrap();
-                    file.update(|stored| stored + 1).unwrap();
-                    file.check().unwrap();
-                });
-            }
-        });
-        assert_eq!(read(&path), Ok(8));
-    }
-
-    #[test]
-    fn runs_that_start_together_begin_ten_to_eleven_seconds_apart() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("key.epoch");
-        EpochFile::create(&path).unwrap();
-        let start = || {
-            EpochFile::claim(path.clone(), WallMs::new(5_000))
-                .unwrap()
-                .kept()
-        };
-        let [first, second, third] = [start(), start(), start()];
-        assert!((5_000_000..6_000_000).contains(&first), "{first}");
-        for step in [second - first, third - second] {
-            assert!((10_000_000..11_000_000).contains(&step), "{step}");
-        }
-    }
-
-    #[test]
-    fn runs_from_one_snapshot_begin_at_different_epochs() {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        // The stored epoch is behind the clock, and then ahead of it.
-        for snapshot in ["0\n", "9000000\n"] {
-            let starts = [(); 3].map(|()| {
-                std::fs::write(&file, snapshot).unwrap();
-                let claimed = EpochFile::claim(file.path().into(), WallMs::new(5_000));
-                claimed.unwrap().kept()
-            });
-            assert_ne!(starts, [starts[0]; 3]);
-        }
-    }
-}
+mod tests;

@@ -92,7 +92,7 @@ pub(super) fn prepare_epochs(key: &Path, epochs: &Path) -> Result<(), FileError>
         if epochs != default
             && let Ok(earlier) = EpochFile::open(default.clone())
         {
-            file.keep(earlier.kept())?;
+            return file.raise(earlier.kept());
         }
         file.check()
     };
