@@ -18,6 +18,8 @@ mod net;
 pub mod node;
 mod random;
 mod report;
+#[doc(hidden)]
+pub mod secrets;
 mod settings;
 mod store;
 pub mod timeouts;

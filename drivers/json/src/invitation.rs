@@ -29,9 +29,10 @@ pub struct Invitation {
 }
 
 impl Invitation {
-    /// Whether a text is JSON, and so neither an address, nor a path, nor TOML.
+    /// Whether a text is JSON, and so neither an address, nor a path, nor TOML. That is also true
+    /// of an invitation with other text around it, so that [`parse`](Self::parse) can say so.
     pub fn is_json(text: &str) -> bool {
-        trimmed(text).starts_with('{')
+        trimmed(text).starts_with('{') || is_wrapped(text)
     }
 
     /// Reads an invitation. Unknown fields are ignored.
@@ -39,6 +40,9 @@ impl Invitation {
     /// # Errors
     /// The message names the cause and the next step. It never quotes the text.
     pub fn parse(text: &str) -> Result<Self, String> {
+        if is_wrapped(text) {
+            return Err("other text surrounds it, such as quotes, a Markdown fence or a warning. keep only what tidings invite --json wrote, from { to }".into());
+        }
         let json: Value = serde_json::from_str(trimmed(text))
             .map_err(|error| format!("it is not valid JSON ({error}). copy all of it again"))?;
         match json[FORMAT_FIELD].as_u64() {
@@ -78,6 +82,15 @@ impl fmt::Debug for Invitation {
             .field("group", &self.group)
             .finish_non_exhaustive()
     }
+}
+
+/// Whether an invitation begins after other text, and not in a comment of TOML.
+fn is_wrapped(text: &str) -> bool {
+    let is_field = |rest: &str| rest.starts_with(['"', '\\']);
+    let mut lines = text.lines().filter_map(|line| line.split('#').next());
+    !trimmed(text).starts_with('{')
+        && text.contains('{')
+        && lines.any(|line| line.split(FORMAT_FIELD).skip(1).any(is_field))
 }
 
 /// Editors on Windows may put a byte order mark first.
@@ -146,6 +159,27 @@ mod tests {
             assert_eq!(read.grants, [vec![1, 255], vec![2]]);
             let id = SecretKey::from_seed([0x5e; 32]).node_id();
             assert_eq!(read.key().unwrap().node_id(), id);
+        }
+    }
+
+    #[test]
+    fn text_around_an_invitation_is_named_as_the_cause() {
+        let json = example().to_string();
+        for text in [
+            format!("```json\n{:#}\n```", example()),
+            format!("'{json}'"),
+            format!("{json:?}"),
+            format!("warning: low disk\n{json}"),
+        ] {
+            assert!(Invitation::is_json(&text));
+            let message = Invitation::parse(&text).unwrap_err();
+            assert!(message.starts_with("other text surrounds it"), "{message}");
+        }
+        for text in [
+            format!("# {json}\n[node]"),
+            "node = { key = \"tidings_invitation.key\" }".into(),
+        ] {
+            assert!(!Invitation::is_json(&text), "{text}");
         }
     }
 

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
+use tidings_common::secrets;
 
 use super::bench::args::BenchCommand;
 use super::config::ConfigCommand;
@@ -140,13 +141,16 @@ impl Command {
 /// Parses the command line and loads its configuration file. `Err` is the result of a run that ends
 /// here, after help, the version or a usage error.
 pub(crate) fn parse() -> Result<Cli, Result<Exit, Failure>> {
+    let arguments = std::env::args_os().skip(1);
+    let arguments = Vec::from_iter(arguments.map(|word| word.to_string_lossy().into_owned()));
+    refuse_secrets(&arguments).map_err(|why| Err(usage(&why)))?;
     let mut cli = Cli::try_parse().map_err(|error| match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => print(&error.to_string()),
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             error.to_string().lines().for_each(stderr::log);
             Ok(Exit::Usage)
         }
-        _ => Err(Failure::usage(one_line(&error.to_string()))),
+        _ => Err(usage(&one_line(&error.to_string()))),
     })?;
     logging::init(&cli.log, cli.command.is_service());
     if let Some(node) = cli.command.node() {
@@ -155,7 +159,29 @@ pub(crate) fn parse() -> Result<Cli, Result<Exit, Failure>> {
     Ok(cli)
 }
 
-/// Clap's message without its usage block, as `what: why. next step`.
+/// Refuses the contents of a secret file anywhere but in a message. A parser might quote a part of
+/// them, and a run might take them for a file's name or a topic.
+fn refuse_secrets(arguments: &[String]) -> Result<(), String> {
+    let (mut words, mut is_next) = (Vec::new(), false);
+    for word in arguments {
+        let has_flag = word.starts_with("-m") || word.starts_with("--message=");
+        if !(is_next || has_flag) || secrets::check(word).is_ok() {
+            words.push(word.as_str());
+        }
+        is_next = word == "-m" || word == "--message";
+    }
+    // Without quotes, a shell splits the contents into words.
+    secrets::check(&words.join(" "))
+}
+
+fn usage(why: &str) -> Failure {
+    let path = subcommand_path();
+    Failure::usage(format!(
+        "cannot read the command line: {why}. see {path} --help"
+    ))
+}
+
+/// Clap's message without its usage block.
 fn one_line(message: &str) -> String {
     let lines = message
         .lines()
@@ -165,11 +191,7 @@ fn one_line(message: &str) -> String {
         .map(|line| line.trim().trim_start_matches("error: "))
         .filter(|line| !line.is_empty())
         .collect();
-    format!(
-        "cannot read the command line: {}. see {} --help",
-        why.join(" "),
-        subcommand_path()
-    )
+    why.join(" ")
 }
 
 /// The subcommand path on the command line, as far as it is valid.

@@ -39,7 +39,7 @@ impl Failure {
     pub(crate) fn new(exit: Exit, line: impl Into<String>) -> Self {
         Self {
             exit,
-            line: line.into(),
+            line: tidings_common::secrets::hide(&line.into()),
         }
     }
 

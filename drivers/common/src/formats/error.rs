@@ -3,12 +3,13 @@
 use std::fmt;
 
 /// A file cannot be read or written. The message names the file, the cause and the next step.
+/// It never quotes a secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileError(String);
 
 impl FileError {
     pub(crate) fn new(message: impl Into<String>) -> Self {
-        Self(message.into())
+        Self(crate::secrets::hide(&message.into()))
     }
 }
 

@@ -11,6 +11,7 @@ use super::{FileError, textfile};
 /// Writes a secret to a new file that only its owner can read. `kind` names the file in errors.
 pub(crate) fn write_new(file: &Path, kind: &str, text: &str) -> Result<(), FileError> {
     let shown = file.display();
+    crate::secrets::check(&file.to_string_lossy()).map_err(FileError::new)?;
     let mut options = OpenOptions::new();
     options.write(true).create_new(true);
     #[cfg(unix)]

@@ -11,6 +11,7 @@ use strsim::osa_distance;
 use toml::de::{DeTable, DeValue};
 
 use super::{FileError, parse, textfile};
+use crate::secrets;
 
 const MAX_CONFIG_BYTES: u64 = 1 << 20;
 
@@ -27,14 +28,14 @@ pub struct Fault {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.file.display())?;
+        f.write_str(&secrets::hide(&self.file.to_string_lossy()))?;
         if self.line > 0 {
             write!(f, ":{}", self.line)?;
         }
         if !self.key.is_empty() {
-            write!(f, ": {}", self.key)?;
+            write!(f, ": {}", secrets::hide(&self.key))?;
         }
-        write!(f, ": {}", self.what)
+        write!(f, ": {}", secrets::hide(&self.what))
     }
 }
 
@@ -385,9 +386,10 @@ impl<'t> Section<'t> {
 }
 
 fn text<'v>(value: &'v DeValue<'_>) -> Result<&'v str, String> {
-    value
+    let text = value
         .as_str()
-        .ok_or_else(|| expected("a quoted string", value))
+        .ok_or_else(|| expected("a quoted string", value))?;
+    secrets::check(text).map(|()| text)
 }
 
 fn expected(what: &str, found: &DeValue<'_>) -> String {

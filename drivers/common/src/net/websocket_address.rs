@@ -28,6 +28,7 @@ impl WebSocketAddress {
     /// The message says what to write.
     pub fn parse(text: &str, station: Option<NodeId>) -> Result<Self, String> {
         let refuse = |why| {
+            let text = crate::secrets::shown_address(text);
             format!(
                 "{why} in {text:?}: write ws://NODE_ID@HOST:PORT/, or wss://NODE_ID@HOST/PATH for a proxy"
             )

@@ -4,6 +4,7 @@
 //! repeats it after every change of the node, and at least every [`TICK`].
 
 mod bindings;
+mod failures;
 mod grants;
 mod log;
 mod position;
@@ -13,7 +14,6 @@ mod sending;
 mod target;
 mod wait;
 
-use std::sync::atomic::AtomicBool;
 use std::sync::{Mutex, OnceLock};
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use tidings::{Client, Group, Now, Publish, RealmId, Refused};
 use tidings_tls::TlsFaults;
 
 pub use self::bindings::{ErrorKind, call, call_failure, is_answer_sent, service_accepted};
+use self::failures::FailureLog;
 use self::grants::Follower;
 pub use self::grants::join_with_grants;
 pub use self::log::{Log, Subject};
@@ -29,9 +30,9 @@ pub use self::reading::Reading;
 pub use self::sending::{enqueue, flush, keys, publication, submit};
 pub use self::target::{Target, connect, first_link};
 pub use self::wait::{LASTING, log_unanswered};
-use crate::files::GrantSource;
+use crate::files::{FileError, GrantSource};
 use crate::requests::NodeHandle;
-use crate::{ClientRef, EpochFile, NodeError};
+use crate::{ClientRef, EpochFile, NodeError, secrets};
 
 /// The longest time between two attempts of a step.
 pub const TICK: Duration = Duration::from_millis(250);
@@ -79,21 +80,22 @@ pub struct Context {
     /// The group to join, and its grants.
     pub(crate) grant: Option<(Group, GrantSource)>,
     followers: Mutex<Vec<Follower>>,
-    /// Whether a failed submission has been logged since the last flush.
-    has_warned: AtomicBool,
+    failures: FailureLog,
 }
 
 impl Context {
     /// The realm of a topic or a filter.
     ///
     /// # Errors
-    /// [`NodeError::NoRealm`].
+    /// [`NodeError::NoRealm`], or the topic holds the contents of a secret file.
     pub fn realm_of(&self, topic: &str) -> Result<RealmId, NodeError> {
         let name = topic.split_once('/').map_or(topic, |(name, _)| name);
         let first = self.first_realm.get().filter(|(first, _)| first == name);
         if let (Some(realm), _) | (_, Some(&(_, realm))) = (self.realm, first) {
             return Ok(realm);
         }
+        // Logs and stations would show a secret that is taken for a topic.
+        secrets::check(name).map_err(FileError::new)?;
         let realm = RealmId::of_topic(name).ok_or(NodeError::NoRealm)?;
         self.first_realm.get_or_init(|| (name.to_owned(), realm));
         Ok(realm)

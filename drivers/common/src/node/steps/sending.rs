@@ -1,6 +1,5 @@
 //! The steps of `send`, `submit` and `flush`.
 
-use std::sync::atomic::Ordering;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -39,21 +38,37 @@ pub fn submit(
     node: &impl Driver,
     request: Publish,
 ) -> impl FnMut() -> Option<Result<(), NodeError>> {
-    offer(node, request.submitted(), |request| {
-        let failed =
+    let mut step = offer(node, request.submitted(), |request| {
+        let mut failed = None;
+        let result =
             requests::publish_with_epochs(node, node.epochs(), request, |request, kept| {
                 node.poll_client(|client, now| {
-                    requests::publish(client, now, request, kept).map(|_| client.submissions().1)
+                    let result = requests::publish(client, now, request, kept);
+                    failed = client.submissions().1.zip(Some(now.mono));
+                    result.map(drop)
                 })
-            })?;
+            });
         // A program that submits without end may not flush for a long time.
-        let context = node.context();
-        if let Some(failed) = failed.filter(|_| !context.has_warned.swap(true, Ordering::Relaxed)) {
-            let text = format_args!("the next flush will fail: {failed}");
-            context.log.warn(Subject::Publications, text);
+        if let Some((failed, now)) = failed {
+            node.context()
+                .failures
+                .log_if_due(node.context().log, failed, now);
         }
-        Ok(())
-    })
+        result
+    });
+    move || {
+        let result = step()?;
+        // The error may end the program, so the total cannot wait.
+        if result.is_err()
+            && let (Some(failed), now) =
+                node.poll_client(|client, now| (client.submissions().1, now))
+        {
+            node.context()
+                .failures
+                .log_now(node.context().log, failed, now.mono);
+        }
+        Some(result)
+    }
 }
 
 /// Repeats `attempt` while its refusal may pass.
@@ -161,7 +176,7 @@ pub fn flush(node: &impl Driver) -> impl FnMut() -> Option<Result<(), NodeError>
                 .is_closed()
                 .then_some(Err(NodeError::Refused(Refusal::Closed)));
         };
-        node.context().has_warned.store(false, Ordering::Relaxed);
+        node.context().failures.handle_flushed();
         Some(result.map_err(NodeError::NotAccepted))
     }
 }
