@@ -15,6 +15,7 @@
 //! | `--mesh` | Simulate meshes of stations. |
 //! | `--membership` | Simulate revocations, lying stations and distributor restarts. |
 //! | `--resending` | Simulate short link faults that must lose nothing. |
+//! | `--weeks` | Simulate quiet publishers, shared keys and readers that return after days. |
 //! | `--step N` | Run every Nth seed of the range. |
 //! | `--trace` | Print the trace of a single seed. Add `--lazily` for small, delayed reads. |
 //! | `--check-habits` | Require the same trace from a repeat and, without credit, lazy reads. |
@@ -37,6 +38,7 @@ struct Args {
     step: u64,
     single: bool,
     accidents: bool,
+    weeks: bool,
     mesh: bool,
     backbone: bool,
     kept: bool,
@@ -57,6 +59,7 @@ impl Args {
     fn options(&self) -> Options {
         let mut options = Options::default();
         options.accidents = self.accidents;
+        options.weeks = self.weeks;
         options.mesh = self.mesh;
         options.backbone = self.backbone;
         options.kept = self.kept;
@@ -74,6 +77,7 @@ fn parse() -> Result<Args, String> {
         step: 1,
         single: false,
         accidents: false,
+        weeks: false,
         mesh: false,
         backbone: false,
         kept: false,
@@ -116,6 +120,7 @@ fn parse() -> Result<Args, String> {
             "--batches" => args.batches = true,
             "--kept" => args.kept = true,
             "--resending" => args.resending = true,
+            "--weeks" => args.weeks = true,
             "--mesh" => args.mesh = true,
             "--membership" => (args.membership, args.allow_absent) = (true, true),
             "--trace" => args.trace = true,
@@ -202,7 +207,7 @@ fn check_seed(seed: u64, args: &Args) -> Outcomes {
 fn one(args: &Args) -> (Tally, u64) {
     let seed = args.seeds.start;
     let is_other = args.mesh || args.backbone || args.membership || args.kept || args.resending;
-    if !args.json && !is_other && !args.accidents {
+    if !args.json && !is_other && !args.accidents && !args.weeks {
         println!("seed {seed}, drawn {:#018x}", drawn(seed));
     }
     let outcome = check_seed(seed, args);

@@ -1,7 +1,7 @@
 //! Prints the trace hash of each of the first N simulator seeds (2,000 by default).
 //!
-//! Usage: `traces [--mesh | --backbone | --kept | --resending | --accidents] [--batches] [N]`. The
-//! flags are those of the `sim` example.
+//! Usage: `traces [--mesh | --backbone | --kept | --resending | --accidents | --weeks]
+//! [--batches] [N]`. The flags are those of the `sim` example.
 //!
 //! A refactoring must not change the output. Run this before and after, and compare with `diff`.
 
@@ -17,6 +17,7 @@ fn main() -> Result<(), String> {
             "--kept" => options.kept = true,
             "--mesh" => options.mesh = true,
             "--resending" => options.resending = true,
+            "--weeks" => options.weeks = true,
             _ => {
                 let wrong = |_| format!("{word} is neither a known flag nor a count");
                 count = word.parse().map_err(wrong)?;

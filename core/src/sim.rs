@@ -50,6 +50,7 @@ mod small_limits;
 mod spawn;
 mod timing_bounds;
 mod trace;
+mod weeks;
 mod world;
 
 use alloc::vec::Vec;
@@ -97,19 +98,22 @@ pub struct Options {
     /// Such a run ignores `mesh`, and [`drawn`] does not describe it.
     pub backbone: bool,
     /// Whether the seed generates stations that keep the realm, power cuts and readers of history.
-    /// Only `accidents` wins over it, and [`drawn`] does not describe it.
+    /// Only `weeks` and `accidents` win over it, and [`drawn`] does not describe it.
     pub kept: bool,
     /// Whether the seed generates resending publishers, slow readers that pause, and short link
-    /// faults, which must lose nothing. Only `accidents` and `kept` win over it, and [`drawn`] does
-    /// not describe it.
+    /// faults, which must lose nothing. Only `weeks`, `accidents` and `kept` win over it, and
+    /// [`drawn`] does not describe it.
     pub resending: bool,
     /// Whether all stations lack credit, as those of 0.1.1 do. Credit shows on the wire when a
     /// reader reads, so only such a run has the same trace under every [`Habit`]. The other kinds
     /// of run ignore this.
     pub without_credit: bool,
     /// Whether the seed generates a kept realm whose disks fail or damage entries, and whose clocks
-    /// jump. It wins over all other kinds, and [`drawn`] does not describe it.
+    /// jump. Only `weeks` wins over it, and [`drawn`] does not describe it.
     pub accidents: bool,
+    /// Whether the seed generates weeks in a kept realm: quiet publishers, shared keys, and readers
+    /// that return after days. It wins over all other kinds, and [`drawn`] does not describe it.
+    pub weeks: bool,
 }
 
 impl Options {
@@ -136,6 +140,9 @@ pub enum Habit {
 
 /// Runs one seed.
 pub fn run(seed: u64, options: &Options) -> Outcomes {
+    if options.weeks {
+        return weeks::run(seed, options);
+    }
     if options.accidents {
         return accidents::run(seed, options);
     }

@@ -34,6 +34,8 @@ pub struct Tally {
     resending_runs: u64,
     /// How many of the runs had failing disks and jumping clocks.
     accident_runs: u64,
+    /// How many of the runs lasted for weeks.
+    weeks_runs: u64,
     faults: Faults,
     notices: [u64; NoticeCode::ALL.len() + 1],
     gaps: [u64; GapReason::ALL.len() + 1],
@@ -78,6 +80,14 @@ impl Tally {
         }
     }
 
+    pub(super) fn of_weeks_run() -> Self {
+        Self {
+            runs: 1,
+            weeks_runs: 1,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn fault(&mut self, fault: Fault, times: u64) {
         self.faults.0[fault as usize] += times;
     }
@@ -103,6 +113,7 @@ impl Tally {
         self.kept_runs += other.kept_runs;
         self.resending_runs += other.resending_runs;
         self.accident_runs += other.accident_runs;
+        self.weeks_runs += other.weeks_runs;
         self.published += other.published;
         self.refused += other.refused;
         self.delivered += other.delivered;
@@ -164,6 +175,9 @@ impl Tally {
     }
 
     fn expects(&self, event: (&str, &str)) -> bool {
+        if self.weeks_runs > 0 && WEEKS.contains(&event) {
+            return true;
+        }
         if MESH.contains(&event) {
             return self.mesh_runs > 0;
         }
@@ -177,7 +191,7 @@ impl Tally {
             return self.accident_runs > 0;
         }
         let others = self.mesh_runs + self.backbone_runs + self.kept_runs + self.resending_runs;
-        let others = others + self.accident_runs;
+        let others = others + self.accident_runs + self.weeks_runs;
         (others == 0 || others < self.runs) && !OPTIONAL.contains(&event)
     }
 }
@@ -215,6 +229,20 @@ const KEPT: &[(&str, &str)] = &[
 
 /// Events that only runs with accidents produce.
 const ACCIDENTS: &[(&str, &str)] = &[("fault", Fault::ReadFailed.text()), ("gap", "damaged")];
+
+/// Events that runs of weeks must produce. Other runs produce them too.
+const WEEKS: &[(&str, &str)] = &[
+    ("fault", Fault::BackupRestored.text()),
+    ("fault", Fault::Import.text()),
+    ("fault", Fault::LongAbsence.text()),
+    ("fault", Fault::PublisherRestored.text()),
+    ("fault", Fault::ShortRetention.text()),
+    ("notice", "conflict"),
+    ("notice", "restarted"),
+    ("notice", "resynced"),
+    ("notice", "skipped"),
+    ("notice", "two_counters"),
+];
 
 /// Events that a range of seeds is not required to produce.
 const OPTIONAL: &[(&str, &str)] = &[

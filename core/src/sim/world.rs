@@ -1,8 +1,8 @@
 //! Stations, nodes and their storage on one network. The world executes a scenario and records
 //! its history.
 //!
-//! [`mesh`](super::mesh), [`lossless`](super::lossless) and [`accidents`](super::accidents) each
-//! draw scenarios, say when a run is over, and check its history.
+//! [`mesh`](super::mesh), [`lossless`](super::lossless), [`accidents`](super::accidents) and
+//! [`weeks`](super::weeks) each draw scenarios, say when a run is over, and check its history.
 //!
 //! A new fault needs an [`Op`], its effect in [`World::apply`], and a scenario that draws it. The
 //! world itself checks the rules `credit`, `deadlines`, `memory`, `store` and `wire`.
@@ -12,6 +12,7 @@ mod changes;
 mod disk;
 pub(super) mod history;
 pub(super) mod outstanding;
+pub(super) mod publishers;
 mod readers;
 pub(super) mod scenario;
 mod stores;
@@ -22,20 +23,19 @@ use alloc::vec::Vec;
 
 use self::changes::Changes;
 use self::history::History;
+use self::publishers::Processes;
 use self::scenario::{Condition, DiskOp, Op, Pair, Scenario};
 use self::stores::{Change, Stores};
 use super::check::{check_wakeups, memory_violations};
 use super::connection::LinkModel;
 use super::credit_audit::CreditAudit;
 use super::findings::Findings;
-use super::frame_log::payload_of;
 use super::keys::Keys;
 use super::net::{Kind, Net, Observation};
 use super::{Fault, Options, Outcomes, Tally};
 use crate::code::HandshakeRefusal;
 use crate::{
-    ClientConfig, ClientLimits, Duration, Instant, LinkError, LinkState, Now, Publish, Station,
-    StationConfig, soonest,
+    ClientConfig, Duration, Instant, LinkError, LinkState, Now, Station, StationConfig, soonest,
 };
 
 /// The longest wait of [`World::wait_for`], in seconds.
@@ -52,6 +52,7 @@ pub(super) struct World<'a> {
     /// The first station of each pair does not list the second as a peer.
     removed: BTreeSet<Pair>,
     changes: Changes,
+    processes: Processes,
     credit: CreditAudit,
     found: Findings,
     pub(super) history: History,
@@ -61,7 +62,7 @@ impl<'a> World<'a> {
     /// Creates the hosts and their links. No host runs yet.
     pub(super) fn new(scenario: &'a Scenario, options: &'a Options, tally: Tally) -> Self {
         let stations = scenario.stations.len();
-        let keys = Keys::new(options.real_keys, scenario.nodes.len(), stations);
+        let keys = Keys::new(options.real_keys, scenario.keys(), stations);
         let mut world = Self {
             scenario,
             options,
@@ -70,6 +71,7 @@ impl<'a> World<'a> {
             restarts: 0,
             removed: BTreeSet::new(),
             changes: Changes::default(),
+            processes: Processes::default(),
             credit: CreditAudit::default(),
             found: Findings::default(),
             history: History::new(scenario, &keys, tally, options.trace),
@@ -146,7 +148,8 @@ impl<'a> World<'a> {
 
     fn client_config(&self, node: usize) -> ClientConfig {
         let plan = &self.scenario.nodes[node];
-        let mut config = self.keys.client_config(node).limits(client_limits());
+        let config = self.keys.client_config(self.processes.key_of(node));
+        let mut config = config.limits(self.scenario.client_limits.clone());
         for station in &plan.stations {
             config = config.station(Some(self.keys.station_id(*station)));
         }
@@ -247,7 +250,7 @@ impl<'a> World<'a> {
         let (plans, kept) = (&self.scenario.stations, self.scenario.is_kept());
         let most = |host: usize| match plans.get(host) {
             Some(station) => station.limits.worst_case_bytes(kept.into()),
-            None => client_limits().worst_case_bytes(),
+            None => self.scenario.client_limits.worst_case_bytes(),
         };
         for how in memory_violations(&mut self.net, most, at_rest) {
             self.found.add("memory", || how);
@@ -335,6 +338,14 @@ impl<'a> World<'a> {
                 self.wait(1);
                 self.restart(self.scenario.host(node));
             }
+            Op::Launch {
+                node,
+                key,
+                reserves,
+            } => self.launch(node, key, reserves),
+            Op::Exit(node) => self.stop(self.scenario.host(node), false),
+            Op::AdvanceEpoch(key, time) => self.advance_epoch(key, time),
+            Op::SignAgain(plan) => self.sign_again(plan),
             Op::Set(hosts, condition) => {
                 if condition == Condition::Normal {
                     // The queues are at their longest when a fault ends.
@@ -346,6 +357,7 @@ impl<'a> World<'a> {
             Op::Suspend(host, mono_stops) => self.suspend(host, mono_stops),
             Op::Wake(host) => self.net.wake(host),
             Op::Pass(time, mono_stops) => self.pass(time, mono_stops),
+            Op::Wait(time) => self.run_until(self.now().saturating_add(time)),
             Op::Jump(millis) => {
                 (0..self.net.hosts.len()).for_each(|host| self.net.step_host(host, millis));
             }
@@ -376,20 +388,6 @@ impl<'a> World<'a> {
                 let change = self.stores.apply_to_log(op);
                 self.record(change);
             }
-        }
-    }
-
-    fn publish(&mut self, node: usize, topic: u8, one: bool) {
-        let payload = payload_of(self.history.publications.len() as u32, 8);
-        let mut request = Publish::raw(Keys::realm(), self.scenario.topics.name(topic), payload);
-        if let Some(ttl) = self.scenario.ttl {
-            request = request.ttl(ttl);
-        }
-        let request = if one { request.one() } else { request };
-        let (at, now) = (self.now(), self.net.now_of(self.scenario.host(node)));
-        match self.net.at(node).publish(now, request) {
-            Ok(ticket) => self.history.published(at, node, topic, one, ticket),
-            Err(_) => self.history.tally.refused += 1,
         }
     }
 
@@ -439,16 +437,5 @@ impl<'a> World<'a> {
             }
         }
         self.net.set_host_model([a, b], model);
-    }
-}
-
-/// Limits that no node reaches, so that every loss is the stations' doing.
-fn client_limits() -> ClientLimits {
-    ClientLimits {
-        links: 4,
-        subscriptions: 16,
-        dedup_entries: 1 << 12,
-        publishers: 16,
-        ..ClientLimits::default()
     }
 }

@@ -63,6 +63,14 @@ impl Client {
         self.outbox.sequences.skip(used);
     }
 
+    /// Continues a sequence after the number `last`, as a process from a snapshot does.
+    #[cfg(feature = "sim")]
+    pub(crate) fn continue_after(&mut self, request: &Publish, (epoch, last): (u64, u64)) {
+        let number = crate::sequences::SequenceNumber { epoch, seq: last };
+        let sequences = &mut self.outbox.sequences;
+        sequences.commit(request.realm, &request.topic, request.one, number);
+    }
+
     /// Whether [`poll_action`](Self::poll_action) has anything to return.
     #[doc(hidden)]
     #[inline]

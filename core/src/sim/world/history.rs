@@ -9,7 +9,7 @@ use super::scenario::{Op, ReaderPlan, Scenario};
 use super::stores::Change;
 use crate::crypto::Profile;
 use crate::sim::external_log::ExternalLog;
-use crate::sim::frame_log::{FrameSummary, fact_of, number_of};
+use crate::sim::frame_log::{Fact, FrameSummary, fact_of, number_of};
 use crate::sim::hash::Hash;
 use crate::sim::keys::Keys;
 use crate::sim::net::{Net, Observation};
@@ -23,6 +23,10 @@ use crate::{
 #[derive(Debug)]
 pub(in crate::sim) struct Publication {
     pub(in crate::sim) node: usize,
+    /// The key of its process. A node's own key has the index of the node.
+    pub(in crate::sim) key: usize,
+    /// The number in its payload: its own index, or that of the publication whose twin it is.
+    pub(in crate::sim) payload: usize,
     pub(in crate::sim) topic: u8,
     pub(in crate::sim) one: bool,
     pub(in crate::sim) at: Instant,
@@ -41,6 +45,25 @@ pub(in crate::sim) struct Publication {
 }
 
 impl Publication {
+    /// A publication that a node's client has just taken.
+    pub(super) fn new(at: Instant, node: usize, topic: u8, payload: usize, ticket: Ticket) -> Self {
+        Self {
+            node,
+            key: node,
+            payload,
+            topic,
+            one: false,
+            at,
+            ticket,
+            place: None,
+            admitted: Vec::new(),
+            stored: Vec::new(),
+            witnesses: Vec::new(),
+            forwarded: Vec::new(),
+            outcomes: Vec::new(),
+        }
+    }
+
     pub(in crate::sim) fn is_routed(&self) -> bool {
         matches!(self.outcomes[..], [(_, Outcome::Routed { .. })])
     }
@@ -80,11 +103,59 @@ pub(in crate::sim) struct Stream {
     /// When the reader unsubscribed.
     pub(in crate::sim) ended: Option<Instant>,
     pub(in crate::sim) entries: Vec<(Instant, Entry)>,
+    pub(in crate::sim) runs: Vec<ReaderRun>,
     /// The number of entries that the checkpoint covers, and its bytes.
     pub(super) checkpoint: Option<(usize, Vec<u8>)>,
     /// When the reader takes its next item. `None` while it waits for one.
     pub(super) due: Option<Instant>,
     pub(super) hash: Hash,
+}
+
+impl Stream {
+    /// Records a start from a checkpoint that covers this many entries.
+    pub(super) fn begin_run(&mut self, now: Instant, resumes_at: usize) {
+        let undone = self.entries.split_off(resumes_at);
+        if let Some(before) = self.runs.last_mut() {
+            before.undone = undone;
+        }
+        self.runs.push(ReaderRun {
+            resumes_at,
+            ..ReaderRun::default()
+        });
+        self.entries.push((now, Entry::Start));
+    }
+
+    pub(super) fn end_run(&mut self, now: Instant) {
+        if let Some((_, run)) = self.id.take().zip(self.runs.last_mut()) {
+            run.ended = Some(now);
+        }
+    }
+
+    /// The entries as they were at the end of a run.
+    pub(in crate::sim) fn entries_after(
+        &self,
+        run: usize,
+    ) -> impl Iterator<Item = &(Instant, Entry)> + Clone {
+        let next = self.runs.get(run + 1);
+        let kept = next.map_or(self.entries.len(), |next| next.resumes_at);
+        self.entries[..kept].iter().chain(&self.runs[run].undone)
+    }
+}
+
+/// One run of a reader, from its start to its death.
+#[derive(Debug, Default)]
+pub(in crate::sim) struct ReaderRun {
+    /// The index of its `Start` among the entries.
+    pub(in crate::sim) resumes_at: usize,
+    pub(in crate::sim) ended: Option<Instant>,
+    /// When the first `subscribed` arrived.
+    pub(in crate::sim) accepted: Option<Instant>,
+    /// When the first `progress` arrived, and its `behind_ms`.
+    pub(in crate::sim) first_progress: Option<(Instant, u64)>,
+    /// The publications that arrived at its node.
+    pub(in crate::sim) events: Vec<(Instant, Fact)>,
+    /// The entries behind the checkpoint from which the next run has started.
+    undone: Vec<(Instant, Entry)>,
 }
 
 #[derive(Debug)]
@@ -104,7 +175,7 @@ pub(in crate::sim) struct History {
     has_backbone: bool,
     topics: Topics,
     profile: Profile,
-    /// Maps the id of each node to its index.
+    /// Maps the id of each key to its index.
     pub(in crate::sim) nodes: BTreeMap<NodeId, usize>,
     pub(in crate::sim) ops: Vec<(Instant, Op)>,
     pub(in crate::sim) publications: Vec<Publication>,
@@ -135,7 +206,7 @@ impl History {
         for (node, plan) in scenario.nodes.iter().enumerate() {
             trace.line(start, Name::Node(node), format_args!("{plan:?}"));
         }
-        let nodes = (0..scenario.nodes.len()).map(|node| (keys.node_id(node), node));
+        let nodes = (0..scenario.keys()).map(|key| (keys.node_id(key), key));
         let mut history = Self {
             stations: scenario.stations.len(),
             has_backbone: scenario.has_backbone(),
@@ -169,6 +240,7 @@ impl History {
             accepted: None,
             ended: None,
             entries: Vec::new(),
+            runs: Vec::new(),
             checkpoint: None,
             due: None,
             hash: Hash::default(),
@@ -196,28 +268,9 @@ impl History {
         self.ops.push((now, op));
     }
 
-    pub(super) fn published(
-        &mut self,
-        at: Instant,
-        node: usize,
-        topic: u8,
-        one: bool,
-        ticket: Ticket,
-    ) {
+    pub(super) fn published(&mut self, made: Publication) {
         self.tally.published += 1;
-        self.publications.push(Publication {
-            node,
-            topic,
-            one,
-            at,
-            ticket,
-            place: None,
-            admitted: Vec::new(),
-            stored: Vec::new(),
-            witnesses: Vec::new(),
-            forwarded: Vec::new(),
-            outcomes: Vec::new(),
-        });
+        self.publications.push(made);
     }
 
     pub(super) fn observe(&mut self, net: &Net, seen: Observation) {
@@ -308,9 +361,28 @@ impl History {
                     stream.accepted.get_or_insert(written);
                     stream.entries.push((now, Entry::Accepted));
                 }
+                if let Some(run) = self.run_of(conn, id) {
+                    run.accepted.get_or_insert(now);
+                }
+            }
+            (Name::Node(_), FrameSummary::Progress { id, behind_ms, .. }) => {
+                if let Some(run) = self.run_of(conn, id) {
+                    run.first_progress.get_or_insert((now, behind_ms));
+                }
+            }
+            (Name::Node(_), FrameSummary::Event { id, fact, .. }) => {
+                if let Some(run) = self.run_of(conn, id) {
+                    run.events.push((now, fact));
+                }
             }
             _ => {}
         }
+    }
+
+    /// The current run of the reader behind a connection and a wire id.
+    fn run_of(&mut self, conn: usize, id: u64) -> Option<&mut ReaderRun> {
+        let reader = *self.wire_ids.get(&(conn, id))?;
+        self.streams[reader].runs.last_mut()
     }
 
     pub(super) fn changed(&mut self, now: Instant, change: Change) {
@@ -343,10 +415,10 @@ impl History {
             return self.tally.fault(Fault::CommitFailed, 1);
         };
         for (number, topic, rank) in entries {
-            let (node, topic) = (self.nodes[&rank.publisher], self.topics.number(&topic));
-            let place = (node, topic, Some((rank.epoch, rank.seq)));
+            let (key, topic) = (self.nodes[&rank.publisher], self.topics.number(&topic));
+            let place = (key, topic, Some((rank.epoch, rank.seq)));
             let mut all = self.publications.iter();
-            let made = all.rposition(|made| (made.node, made.topic, made.place) == place);
+            let made = all.rposition(|made| (made.key, made.topic, made.place) == place);
             self.store(
                 now,
                 station,

@@ -55,9 +55,7 @@ impl World<'_> {
         let mut request = self.request(reader, plan);
         let stream = &mut self.history.streams[reader];
         let saved = stream.checkpoint.as_ref();
-        stream
-            .entries
-            .truncate(saved.map_or(0, |(count, _)| *count));
+        let resumes_at = saved.map_or(0, |(count, _)| *count);
         if let Some((_, bytes)) = saved {
             let resumed = request.resume_from(bytes);
             request = resumed.expect("the client has written it");
@@ -66,7 +64,7 @@ impl World<'_> {
         let now = self.net.now_of(host);
         let id = self.net.at(plan.node).subscribe(now, request);
         stream.id = Some(id.expect("room for every subscription"));
-        stream.entries.push((self.net.true_time(), Entry::Start));
+        stream.begin_run(self.net.true_time(), resumes_at);
     }
 
     fn request(&self, reader: usize, plan: ReaderPlan) -> Subscribe {
@@ -100,7 +98,7 @@ impl World<'_> {
 
     pub(super) fn kill_reader(&mut self, reader: usize) {
         let stream = &mut self.history.streams[reader];
-        stream.id = None;
+        stream.end_run(self.net.true_time());
         self.net.kill_client(stream.plan.node);
     }
 

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::sim::Fault;
 use crate::sim::plan::Topics;
 use crate::store::Retention;
-use crate::{Batches, Duration, Instant, OnFull, StationLimits};
+use crate::{Batches, ClientLimits, Duration, Instant, OnFull, StationLimits};
 
 #[derive(Debug)]
 pub(in crate::sim) struct Scenario {
@@ -16,6 +16,10 @@ pub(in crate::sim) struct Scenario {
     pub(in crate::sim) named: bool,
     pub(in crate::sim) stations: Vec<StationPlan>,
     pub(in crate::sim) nodes: Vec<NodePlan>,
+    /// The number of keys that no node has of its own. They follow those of the nodes.
+    pub(in crate::sim) spare_keys: usize,
+    /// The limits of every node. No node reaches the default ones.
+    pub(in crate::sim) client_limits: ClientLimits,
     /// How many of the first nodes publish. Any other node starts with its reader.
     pub(in crate::sim) publishers: usize,
     /// The readers that [`Op::StartReader`] starts. [`Op::Subscribe`] adds further ones.
@@ -49,6 +53,14 @@ impl Scenario {
             named: true,
             stations: Vec::new(),
             nodes: Vec::new(),
+            spare_keys: 0,
+            client_limits: ClientLimits {
+                links: 4,
+                subscriptions: 16,
+                dedup_entries: 1 << 12,
+                publishers: 16,
+                ..ClientLimits::default()
+            },
             publishers: 0,
             readers: Vec::new(),
             delays: Vec::new(),
@@ -81,6 +93,10 @@ impl Scenario {
 
     pub(in crate::sim) fn host(&self, node: usize) -> usize {
         self.stations.len() + node
+    }
+
+    pub(super) fn keys(&self) -> usize {
+        self.nodes.len() + self.spare_keys
     }
 
     pub(in crate::sim) fn is_kept(&self) -> bool {
@@ -242,6 +258,18 @@ pub(in crate::sim) enum Op {
     RestartPublisher(usize),
     /// Like `RestartPublisher`, but the node's clock returns to the time of its last start.
     RestorePublisher(usize),
+    /// Starts a process on a node, in place of the one that runs there. It takes its epochs from
+    /// the epoch file of its key, and reserves this much time beyond each.
+    Launch {
+        node: usize,
+        key: usize,
+        reserves: Duration,
+    },
+    /// Ends the process on a node.
+    Exit(usize),
+    /// Puts the epoch file of a key this far ahead of the clock.
+    AdvanceEpoch(usize, Duration),
+    SignAgain(SignAgain),
     Set(Pair, Condition),
     /// Cuts a link. The second host notices after the delay.
     Cut(Pair, Duration),
@@ -250,6 +278,8 @@ pub(in crate::sim) enum Op {
     Wake(usize),
     /// Lets time pass while every host is suspended. The flag stops their monotonic clocks.
     Pass(Duration, bool),
+    /// Lets time pass while the hosts run.
+    Wait(Duration),
     /// Moves the wall clocks of all hosts by this many milliseconds.
     Jump(i64),
     /// Waits until the publishers have all their outcomes.
@@ -265,6 +295,19 @@ pub(in crate::sim) enum Op {
     Retire(usize, Leaving),
     Disk(usize, DiskOp),
     Log(LogOp),
+}
+
+/// A process signs numbers that its key has used before.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::sim) struct SignAgain {
+    /// The node of that process.
+    pub(in crate::sim) node: usize,
+    /// Selects the first number among all publications of the key.
+    pub(in crate::sim) pick: usize,
+    /// The most numbers that are signed.
+    pub(in crate::sim) count: u64,
+    /// Whether the payloads are the same, as from an outbox. It signs only what has expired.
+    pub(in crate::sim) is_twin: bool,
 }
 
 /// What a station does while its peers remove it.
@@ -327,7 +370,7 @@ impl Op {
             Self::Checkpoint(_) => Fault::Commit,
             Self::KillReader(_) | Self::RestartPublisher(_) => Fault::CrashForgetful,
             Self::StallReader(..) => Fault::Stall,
-            Self::RestorePublisher(_) => Fault::PublisherRestored,
+            Self::RestorePublisher(_) | Self::SignAgain(_) => Fault::PublisherRestored,
             Self::Retire(..) => Fault::StationRetired,
             Self::Set(_, Condition::Normal) => return None,
             Self::Set(_, Condition::Slow) => Fault::SlowLink,
