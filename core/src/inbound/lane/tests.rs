@@ -465,7 +465,7 @@ fn an_idle_lane_shrinks_to_64_bytes_and_wakes_as_it_was() {
 }
 
 #[test]
-fn expired_idle_record_causes_resynced() {
+fn expired_idle_record_still_shows_a_hole() {
     let mut first = lane(Mode::Ordered);
     taken(&mut first, 0, E1, 7);
     tick(&mut first, 250);
@@ -475,7 +475,10 @@ fn expired_idle_record_causes_resynced() {
     assert!(!resting.is_expired(at(900_000)) && resting.is_expired(at(900_001)));
     assert!(!resting.is_expired(wall(700_000, 1_700_009_000_000)));
     assert!(!resting.is_expired(wall(9_000_000, 1_700_000_000_000)));
-    for mode in [Mode::Ordered, Mode::LatestOnly] {
+    for (mode, expected) in [
+        (Mode::Ordered, "SKIP(e1:8..8) D(e1:9)"),
+        (Mode::LatestOnly, "D(e1:9)"),
+    ] {
         let mut woken = Lane::growing(LaneConfig {
             mode,
             ..LaneConfig::default()
@@ -483,11 +486,7 @@ fn expired_idle_record_causes_resynced() {
         woken.wake(at(900_001), resting);
         let mut out = taken(&mut woken, 900_002, E1, 9);
         out += &tick(&mut woken, 900_252);
-        assert_eq!(
-            out.replace("RESYNC(e1)D", "RESYNC(e1) D"),
-            "RESYNC(e1) D(e1:9)",
-            "joined in the middle"
-        );
+        assert_eq!(out, expected);
     }
 }
 

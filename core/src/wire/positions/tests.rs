@@ -48,15 +48,15 @@ fn duplicates_keep_the_furthest_position() {
 fn unsorted_lists_are_refused() {
     let unsorted = Positions {
         lanes: vec![lane(2, "a", 1, 1), lane(1, "a", 1, 1)],
-        stations: Vec::new(),
+        ..Positions::new(Vec::new(), Vec::new())
     };
     assert_eq!(
         Positions::decode(&unsorted.encode()),
         Err(PositionsFault::BadField)
     );
     let doubled = Positions {
-        lanes: Vec::new(),
         stations: vec![station(1, 1), station(1, 2)],
+        ..Positions::new(Vec::new(), Vec::new())
     };
     assert_eq!(
         Positions::decode(&doubled.encode()),

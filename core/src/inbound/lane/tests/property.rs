@@ -233,7 +233,7 @@ fn output_is_independent_of_polling_and_timer_calls() {
 fn often_next(lane: &Growing, op: &Op) -> Op {
     match (op, lane.compact()) {
         (Op::Offer { wait, offer }, Some(compact)) if offer.seq % 3 != 0 => {
-            let Coverage { epoch, edge, .. } = compact.coverage();
+            let (epoch, RestingEpoch { edge, .. }) = compact.resting_epoch();
             let offer = Offer {
                 epoch,
                 seq: edge.saturating_add(1),

@@ -142,19 +142,15 @@ fn idle_record_keeps_unreported_numbers() {
     taken(&mut first, 1000, E2, 4);
     tick(&mut first, 1250);
     let resting = first.rest(at(601_000)).unwrap();
-    assert!(resting.is_accounted_for(E1, 7) && !resting.is_accounted_for(E1, 6));
-    assert!(resting.is_accounted_for(E2, 4) && !resting.is_accounted_for(E2, 3));
-    let unreported = |coverage: &Option<Coverage>| {
-        coverage.map(|coverage| coverage.unreported.as_slice().to_vec())
-    };
-    let coverage = resting.coverage();
-    assert_eq!(
-        coverage.iter().map(unreported).collect::<Vec<_>>(),
-        [Some([(1, 3)].to_vec()), Some([(1, 6)].to_vec())]
-    );
     let mut woken = lane(Mode::Ordered);
     woken.wake(at(601_001), resting);
-    assert!(!woken.is_accounted_for(E1, 6) && !woken.is_accounted_for(E2, 3));
+    assert!(woken.is_accounted_for(E1, 7) && !woken.is_accounted_for(E1, 6));
+    assert!(woken.is_accounted_for(E2, 4) && !woken.is_accounted_for(E2, 3));
+    let unreported = |of: Option<Coverage>| of.map(|of| of.unreported.as_slice().to_vec());
+    assert_eq!(
+        woken.coverage().map(unreported),
+        [Some([(1, 3)].to_vec()), Some([(1, 6)].to_vec())]
+    );
     for (epoch, seq) in [(E1, 6), (E2, 1)] {
         assert_eq!(
             offered(&mut woken, 601_002, copy(epoch, seq)).0,
@@ -231,7 +227,7 @@ fn unreported_numbers_survive_a_resume() {
     assert_eq!(taken(&mut next, 3, E1, 6), "D*(e1:6)");
     let compact = next.compact().expect("one range");
     assert!(!compact.is_accounted_for(E1, 3) && compact.is_accounted_for(E1, 4));
-    assert_eq!(compact.coverage().unreported.as_slice(), [(1, 3)]);
+    assert_eq!(compact.resting_epoch().1.unreported(), [(1, 3)]);
     next.renew(next.config);
     next.expand(&compact);
     let known = offered(&mut next, 4, fact(E1, 4)).0;
