@@ -16,7 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 import files
 import streams
 import wire
-from releases import RELEASES, build_commands, check_programs
+from releases import RELEASES, Release, build_commands, check_programs
 from scene import Check, Failure
 
 # Each job's checks, and how many of them run at once. A stream needs the whole machine.
@@ -30,21 +30,24 @@ def main() -> None:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("jobs", nargs="+", choices=["build", "programs", *SCENES], metavar="JOB")
-    jobs = parser.parse_args().jobs
+    parser.add_argument("--latest", action="store_true", help="check only the latest release")
+    arguments = parser.parse_args()
+    jobs = arguments.jobs
+    releases = RELEASES[-1:] if arguments.latest else RELEASES
     if jobs != ["programs"]:
-        build_commands()
+        build_commands(releases)
     if "programs" in jobs:
-        check_programs()
-    passed = [run_scenes(job) for job in jobs if job in SCENES]
+        check_programs(releases)
+    passed = [run_scenes(job, releases) for job in jobs if job in SCENES]
     if not all(passed):
         sys.exit("a compatibility check failed: see the lines that start with FAILED")
 
 
-def run_scenes(job: str) -> bool:
+def run_scenes(job: str, releases: list[Release]) -> bool:
     checks_of, at_once = SCENES[job]
     checks = [
         (f"{release.version} {job}: {description}", function)
-        for release in RELEASES
+        for release in releases
         for description, function in checks_of(release)
     ]
     passed = True

@@ -49,20 +49,20 @@ SECOND = Release("0.1.1", "3855931")
 RELEASES = [FIRST, SECOND, Release("0.1.2", "5ff95525")]
 
 
-def build_commands() -> None:
+def build_commands(releases: list[Release]) -> None:
     """Builds the current command, and the command of each release without optimisation."""
     # With an example among the targets, cargo selects the features of the test build.
     cargo(ROOT, "build", "--locked", "--bin=tidings", "--example=own_loop")
-    write_mirror()
-    examples = [f"--example={release.command.name}" for release in RELEASES]
+    write_mirror(releases)
+    examples = [f"--example={release.command.name}" for release in releases]
     cargo(MIRROR, "build", *examples, "--config=profile.dev.package.tidings.opt-level=0")
 
 
-def check_programs() -> None:
+def check_programs(releases: list[Release]) -> None:
     """Compiles each release's examples, tests and command against the current crates."""
-    write_mirror()
+    write_mirror(releases)
     cargo(MIRROR, "check", "--keep-going", "--test=released-*", CARGO_BIN_EXE_tidings="tidings")
-    for release in RELEASES:
+    for release in releases:
         in_c = list(release.tree.glob("drivers/c/examples/*.c"))
         for source in in_c:
             compiler = ["cc", "-std=c11", "-fsyntax-only", "-Wall", "-Werror"]
@@ -78,7 +78,7 @@ def cargo(workspace: Path, *arguments: str, **environment: str) -> None:
     subprocess.run(command, cwd=ROOT, env=os.environ | environment, check=True)
 
 
-def write_mirror() -> None:
+def write_mirror(releases: list[Release]) -> None:
     """Writes a workspace of links to the current crates, and of packages for the released code."""
     shutil.rmtree(MIRROR, ignore_errors=True)
     MIRROR.mkdir(parents=True)
@@ -90,7 +90,7 @@ def write_mirror() -> None:
     (MIRROR / "Cargo.toml").write_text(manifest)
 
     current = {crate["name"]: MIRROR / folder_of(crate, ROOT) for crate in members_of(ROOT)}
-    for release in RELEASES:
+    for release in releases:
         for crate in crates_of(release):
             if programs_of(crate):
                 write_programs(release, crate, current)
