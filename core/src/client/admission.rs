@@ -205,7 +205,8 @@ impl Admission {
             return Some((*decision, false));
         }
         let (limits, mut was_admitted) = (*self.verdicts.limits(), false);
-        let decision = self.verdicts.judge(now, &key, |known| {
+        let is_patient = policy.patience != Patience::None;
+        let decision = self.verdicts.judge_with(now, &key, is_patient, |known| {
             was_admitted = known;
             rate.take(now.mono, &limits, known, link)
         });

@@ -6,6 +6,9 @@
 //! clock back does not revive an admission that was seen to expire. An admitted publisher stays
 //! *known* for another `cache_ttl_ms`, which lets it use the reserved half of a
 //! [`LookupRateLimit`]. A full cache evicts only expired admissions, oldest first.
+//!
+//! A reader that withholds credit must not wait for an admission to expire. Its lookups may
+//! therefore borrow the room of the refusals. An admission without room is used but not cached.
 
 mod entry;
 mod limits;
@@ -145,8 +148,20 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
     /// that can no longer be answered.
     #[inline]
     pub fn judge(&mut self, now: Now, key: &K, budget: impl FnOnce(bool) -> bool) -> Decision {
+        self.judge_with(now, key, false, budget)
+    }
+
+    /// Like `judge`. With `may_borrow`, a lookup can start although the admissions fill their room.
+    #[inline]
+    pub(crate) fn judge_with(
+        &mut self,
+        now: Now,
+        key: &K,
+        may_borrow: bool,
+        budget: impl FnOnce(bool) -> bool,
+    ) -> Decision {
         let Some(at) = self.slots.find(key) else {
-            return self.try_lookup(now, key, None, budget);
+            return self.try_lookup(now, key, None, may_borrow, budget);
         };
         match self.slots[at].entry.verdict {
             Verdict::Admitted(end) if !end.is_expired(now) => {
@@ -157,7 +172,7 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
                 self.refresh(now, at, budget)
             }
             Verdict::Refused(end, reason) if !end.is_expired(now) => Decision::Refuse(reason),
-            _ => self.wait(now, at, key, budget),
+            _ => self.wait(now, at, key, may_borrow, budget),
         }
     }
 
@@ -198,7 +213,7 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
         let dropped = match lookup {
             Some(lookup) if lookup.held < self.limits.held_per_key => return None,
             Some(_) => SourceDrop::HoldFull,
-            None => match self.placement(now, verdict) {
+            None => match self.placement(now, verdict, false) {
                 Err(full) => full,
                 Ok(placement) if budget(placement.known) => return None,
                 Ok(_) => SourceDrop::WindowSpent,
@@ -215,7 +230,14 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
     }
 
     /// Handles a fact whose publisher has an entry but no valid verdict.
-    fn wait(&mut self, now: Now, at: u32, key: &K, budget: impl FnOnce(bool) -> bool) -> Decision {
+    fn wait(
+        &mut self,
+        now: Now,
+        at: u32,
+        key: &K,
+        may_borrow: bool,
+        budget: impl FnOnce(bool) -> bool,
+    ) -> Decision {
         let limit = self.limits.held_per_key;
         let known_for = self.limits.cache_ttl_ms;
         let entry = &mut self.slots[at].entry;
@@ -232,7 +254,7 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
             self.held += 1;
             return Decision::Wait(id);
         }
-        self.try_lookup(now, key, Some(at), budget)
+        self.try_lookup(now, key, Some(at), may_borrow, budget)
     }
 
     /// Starts a lookup if there is a slot and a budget for it. `at` is the publisher's slot, if
@@ -242,6 +264,7 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
         now: Now,
         key: &K,
         at: Option<u32>,
+        may_borrow: bool,
         budget: impl FnOnce(bool) -> bool,
     ) -> Decision {
         let verdict = at.map_or(Verdict::None, |at| self.slots[at].entry.verdict);
@@ -249,7 +272,7 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
             known,
             reuses_slot,
             evict,
-        } = match self.placement(now, verdict) {
+        } = match self.placement(now, verdict, may_borrow) {
             Ok(placement) => placement,
             Err(full) => return Decision::Drop(full),
         };
@@ -275,12 +298,26 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
     }
 
     /// Finds a slot for a new lookup without changing anything.
-    fn placement(&self, now: Now, verdict: Verdict) -> Result<Placement, SourceDrop> {
+    fn placement(
+        &self,
+        now: Now,
+        verdict: Verdict,
+        may_borrow: bool,
+    ) -> Result<Placement, SourceDrop> {
         let known = matches!(verdict, Verdict::Expired(until) if now.mono < until);
         let reuses_slot = matches!(verdict, Verdict::Expired(_));
-        let evict = match reuses_slot || self.has_room() {
-            true => None,
-            false => Some(self.oldest_expired(now).ok_or(SourceDrop::VerdictsFull)?),
+        let evict = if reuses_slot || self.has_room() {
+            None
+        } else if let Some(expired) = self.oldest_expired(now) {
+            Some(expired)
+        } else if !may_borrow {
+            return Err(SourceDrop::VerdictsFull);
+        } else if self.slots.len() < self.slots.capacity()
+            || matches!(verdict, Verdict::Refused(..))
+        {
+            None
+        } else {
+            Some(self.refusals.first().ok_or(SourceDrop::VerdictsFull)?)
         };
         Ok(Placement {
             known,
@@ -309,8 +346,11 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
 
     /// Whether another admission or lookup fits.
     fn has_room(&self) -> bool {
-        let limit = self.slots.capacity() - self.max_refusals;
-        self.slots.len() - self.refusals.len() < limit
+        self.slots.len() - self.refusals.len() < self.max_admissions()
+    }
+
+    fn max_admissions(&self) -> usize {
+        self.slots.capacity() - self.max_refusals
     }
 
     /// The oldest expired admission without a pending lookup.
@@ -418,8 +458,12 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
             SourceAnswer::Admit { until } if until > now.wall => {
                 let end = Expiry::after(now, self.limits.cache_ttl_ms, until);
                 self.unlist(at);
-                self.slots[at].entry.verdict = Verdict::Admitted(end);
-                self.slots.attach(&mut self.verdicts, at);
+                if self.verdicts.len() < self.max_admissions() {
+                    self.slots[at].entry.verdict = Verdict::Admitted(end);
+                    self.slots.attach(&mut self.verdicts, at);
+                } else {
+                    self.slots.remove(at);
+                }
                 LookupResult::Admit
             }
             SourceAnswer::Admit { .. } => self.refuse(now, at, SourceRefusal::Expired),

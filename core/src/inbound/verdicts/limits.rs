@@ -15,7 +15,8 @@ const MAX_PUBLISHERS: usize = 1 << 24;
 pub struct SourceLimits {
     /// Publishers that are admitted or being looked up. Default 4096, at least 1.
     ///
-    /// The cache also holds a quarter as many refusals. An entry takes about 200 bytes.
+    /// The cache also holds a quarter as many refusals. An entry takes about 200 bytes. A reader
+    /// that withholds credit gets the facts of further publishers too, but looks them up each time.
     pub max_publishers: usize,
     /// Facts that may wait for one lookup. Default 64, at least 1.
     pub held_per_key: u32,

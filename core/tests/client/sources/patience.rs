@@ -2,7 +2,7 @@
 
 use tidings::inbound::verdicts::SourceAnswer;
 use tidings::wire::Positions;
-use tidings::{ClientConfig, Item, Notice, OnFull, Subscribe};
+use tidings::{ClientConfig, ClientLimits, Item, Notice, OnFull, Subscribe};
 
 use super::lookup_node::{LookupNode, admitted, members, refused, until};
 use crate::common::{Node, at, items, secs, signer};
@@ -77,6 +77,71 @@ fn publishers_beyond_the_rate_of_lookups_wait_for_later_windows() {
     }
     assert_eq!(rounds, [16, 16, 16, 2]);
     assert_eq!(node.words(), ["1"; 50]);
+}
+
+/// A node whose cache is full, with eight admissions and two refusals.
+fn with_full_cache() -> LookupNode {
+    let mut limits = ClientLimits::default();
+    limits.sources.max_publishers = 8;
+    let config = ClientConfig::new(signer(1)).limits(limits);
+    let request = members().on_full(OnFull::Pause);
+    let node = Node::with(config.lookups_per_window(4096), 1, request);
+    let mut node = LookupNode { node };
+    for publisher in 10..20 {
+        node.publisher(publisher);
+        node.fact(1, 1);
+        let ask = node.one();
+        node.told(
+            1,
+            ask,
+            if publisher < 18 {
+                admitted()
+            } else {
+                refused()
+            },
+        );
+    }
+    assert_eq!(node.words(), ["1"; 8]);
+    node
+}
+
+#[test]
+fn publishers_beyond_the_cache_wait_for_no_admission_to_expire() {
+    let mut node = with_full_cache();
+    for seq in [1, 2] {
+        for publisher in 20..50 {
+            node.publisher(publisher);
+            node.admit(2, seq);
+        }
+        assert_eq!(node.words(), vec![seq.to_string(); 30]);
+    }
+    assert_eq!(node.counts(), (0, 8, 0));
+}
+
+#[test]
+fn lookups_beyond_the_cache_are_limited_and_displace_no_admission() {
+    let mut node = with_full_cache();
+    // The refusals have expired, and their publishers come first.
+    for publisher in 18..23 {
+        node.publisher(publisher);
+        node.fact(20_000, 1);
+    }
+    let mut rounds = Vec::new();
+    for millis in [20_000, 21_000, 22_000] {
+        node.node.time(at(millis));
+        let asked = node.asked();
+        for it in &asked {
+            node.told(millis, it.ask, refused());
+        }
+        rounds.push(asked.len());
+    }
+    assert_eq!(rounds, [2, 2, 1]);
+    for publisher in 10..18 {
+        node.publisher(publisher);
+        node.fact(22_000, 2);
+    }
+    assert_eq!(node.words(), ["2"; 8]);
+    assert_eq!(node.counts(), (0, 8, 0));
 }
 
 #[test]
