@@ -14,6 +14,9 @@ use crate::{CheckpointFile, CheckpointFileError, ClientRef, NodeError, StartErro
 
 /// Leaves the disk half a second, so that a commit is stored within one.
 const SAVE_INTERVAL: Duration = Duration::from_millis(500);
+/// Without a commit, only the stations' progress changes. A large position then waits one interval
+/// for each this many bytes, so that an idle reader does not wear its disk out.
+const IDLE_BYTES: usize = 1024;
 
 /// Saves the last commit from a thread, and once more when it is dropped.
 #[derive(Debug)]
@@ -31,6 +34,8 @@ struct Shared {
     reader: Reader,
     /// Whether the last attempt to save has failed.
     is_failing: AtomicBool,
+    /// Whether the reader has committed since the thread last looked.
+    has_commit: AtomicBool,
 }
 
 impl PositionSaver {
@@ -47,14 +52,20 @@ impl PositionSaver {
             client,
             reader,
             is_failing: AtomicBool::new(false),
+            has_commit: AtomicBool::new(false),
         });
         shared.save()?;
         let ((keep, stop), own) = (channel(), Arc::clone(&shared));
         let thread = std::thread::Builder::new().name("tidings-commits".to_owned());
         let spawned = thread.spawn(move || {
+            let mut waited = 0;
             while stop.recv_timeout(SAVE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                // The next commit returns a failure.
-                own.save().ok();
+                waited += 1;
+                if own.has_commit.swap(false, Ordering::Acquire) || own.is_overdue(waited) {
+                    waited = 0;
+                    // The next commit returns a failure.
+                    own.save().ok();
+                }
             }
         });
         let thread = spawned.map_err(|error| StartError::Io { kind: error.kind() })?;
@@ -65,9 +76,16 @@ impl PositionSaver {
         })
     }
 
-    /// Fails while the file cannot be written.
+    /// Makes the thread save at the end of the interval.
     #[inline]
-    pub(super) fn check(&self) -> Result<(), NodeError> {
+    pub(super) fn schedule(&self) {
+        self.shared.has_commit.store(true, Ordering::Release);
+    }
+
+    /// Schedules a save. Fails while the file cannot be written.
+    #[inline]
+    pub(super) fn handle_commit(&self) -> Result<(), NodeError> {
+        self.schedule();
         match self.shared.is_failing.load(Ordering::Relaxed) {
             true => self.shared.save(),
             false => Ok(()),
@@ -83,6 +101,13 @@ impl PositionSaver {
 }
 
 impl Shared {
+    /// Whether a position without a new commit has waited for enough intervals.
+    fn is_overdue(&self, intervals: usize) -> bool {
+        let file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let size = file.checkpoint().map_or(0, <[u8]>::len);
+        size <= intervals * IDLE_BYTES || self.is_failing.load(Ordering::Relaxed)
+    }
+
     fn save(&self) -> Result<(), NodeError> {
         // The lock comes first, so that an older position never replaces a newer one.
         let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);

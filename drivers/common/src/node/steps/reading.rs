@@ -77,7 +77,9 @@ impl Reading {
     pub fn commit(&self, node: &impl Driver) -> Result<(), NodeError> {
         let committed = node.lock_client(|client| self.rules.commit(client));
         committed.or(Err(NodeError::NotResuming))?;
-        self.saver.as_ref().map_or(Ok(()), PositionSaver::check)
+        self.saver
+            .as_ref()
+            .map_or(Ok(()), PositionSaver::handle_commit)
     }
 
     /// Commits everything that was read, and returns the position.
@@ -86,6 +88,7 @@ impl Reading {
     /// The reader does not resume.
     pub fn position(&self, node: &impl Driver) -> Result<Vec<u8>, NodeError> {
         let position = node.poll_client(|client, _| client.checkpoint(self.id()));
+        self.saver.iter().for_each(PositionSaver::schedule);
         position.or(Err(NodeError::NotResuming))
     }
 
