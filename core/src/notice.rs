@@ -126,11 +126,11 @@ pub enum Notice {
     /// A station carries the subscription again and replayed what was missed.
     Resumed {
         /// The number of publications that the stations announced for replay. It includes
-        /// duplicates, and each mesh counts separately.
+        /// duplicates, and each mesh counts separately. A replay from a kept log announces none.
         recovered: u64,
     },
-    /// This node evicted a sequence's state, because the sequence was idle or its publisher had too
-    /// many epochs. Earlier numbers may be missing.
+    /// This node has reached a limit, and may have forgotten how far the sequence had come. Earlier
+    /// numbers may be missing.
     Resynced {
         /// The affected sequence.
         of: SequenceId,
@@ -357,6 +357,9 @@ impl fmt::Display for Notice {
             }
             Self::Restarted { greater: true, .. } => f.write_str("a new epoch began"),
             Self::Restarted { greater: false, .. } => f.write_str("an older epoch appeared"),
+            Self::Resumed { recovered: 0 } => {
+                f.write_str("a station carries the subscription again")
+            }
             Self::Resumed { recovered } => write!(f, "{recovered} recovered"),
             Self::Resynced { .. } => f.write_str("earlier numbers may be missing"),
             Self::Skipped { first, last, .. } => {

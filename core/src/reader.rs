@@ -4,11 +4,12 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 use core::task::Poll;
 
 use crate::code::{NoticeCode, SubscribeRefusal};
 pub use crate::patience::{PATIENCE, PEER_PATIENCE};
-use crate::{Client, Item, Misuse, Notice, SubscriptionId};
+use crate::{Client, Item, Misuse, Notice, SubscriptionId, WallMs};
 
 /// Why a reader cannot return the next fact. It can read on after all but `Closed`.
 #[derive(Debug)]
@@ -144,4 +145,10 @@ impl Reader {
     pub fn committed(&self, client: &mut Client) -> Result<Vec<u8>, Misuse> {
         client.committed(self.id)
     }
+}
+
+/// Whether two publications of one number, with these lifetimes, are twins if their payloads are
+/// equal. A publisher signs a fact again only after its first signature has expired.
+pub fn may_be_twins(one: RangeInclusive<WallMs>, other: RangeInclusive<WallMs>) -> bool {
+    one.end() < other.start() || other.end() < one.start()
 }

@@ -29,7 +29,8 @@ pub(crate) use compact::CompactLane;
 use conflicts::{Conflict, Conflicts};
 use duplicate_publisher::DuplicatePublisher;
 #[cfg(feature = "alloc")]
-pub(crate) use epochs::is_owed_from_one;
+#[doc(hidden)]
+pub use epochs::is_owed_from_one;
 use gap_clock::GapClock;
 pub(crate) use idle::Coverage;
 pub use idle::{IdleLane, REST_AFTER};

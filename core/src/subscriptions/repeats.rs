@@ -12,6 +12,7 @@ use crate::collections::key::KeyedHash;
 use crate::delivery::Delivery;
 use crate::inbound::lane::Repeat;
 use crate::limits::DIGESTS;
+use crate::reader::may_be_twins;
 use crate::rng::Rng;
 use crate::time::WallMs;
 
@@ -91,11 +92,13 @@ impl Repeats {
     pub(super) fn judge(&self, fact: &Fact) -> Option<Repeat> {
         let repeat = &fact.delivery;
         let first = self.digests[self.find(&fact.key, repeat)?];
-        let overlaps =
-            repeat.published_at() <= first.expires_at && first.published_at <= repeat.expires_at();
+        let may_be_twins = may_be_twins(
+            first.published_at..=first.expires_at,
+            repeat.published_at()..=repeat.expires_at(),
+        );
         Some(match first.payload.zip(self.payload(repeat)) {
             _ if first.id == fact.id => Repeat::Copy,
-            _ if overlaps => Repeat::Conflict,
+            _ if !may_be_twins => Repeat::Conflict,
             Some((first, repeat)) if first == repeat => Repeat::Copy,
             Some(_) => Repeat::Conflict,
             None => Repeat::Undecided,

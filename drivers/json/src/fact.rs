@@ -1,7 +1,8 @@
 //! The JSON form of a fact.
 
-use tidings::{Delivery, NodeId, WallMs};
+use tidings::{Delivery, NodeId, Notice, SequenceId, WallMs};
 
+use crate::notice::put_notice;
 use crate::object::Object;
 use crate::payload;
 
@@ -22,11 +23,30 @@ pub fn write_fact(out: &mut Vec<u8>, fact: &Delivery) {
 /// does. A [`Verifier`](crate::Verifier) can check such lines later.
 pub fn write_signed_fact(out: &mut Vec<u8>, fact: &Delivery) {
     let mut object = Object::new(out);
-    put_fact(&mut object, fact);
+    match fact.is_conflicting() {
+        true => put_conflicting(&mut object, fact),
+        false => put_fact(&mut object, fact),
+    }
     object.put_hex("realm", fact.realm().as_bytes());
     object.put("form", FORM);
     object.put_hex("signed", fact.bytes());
     object.end();
+}
+
+/// The second publication of a number is a notice without a payload, so that no program takes it
+/// for a fact. Its count is 0, because the notice of the conflict counts it.
+fn put_conflicting(object: &mut Object<'_>, fact: &Delivery) {
+    let notice = Notice::Conflict {
+        of: SequenceId {
+            publisher: fact.publisher(),
+            topic: fact.topic().into(),
+            epoch: fact.epoch().unwrap_or_default(),
+        },
+        first: fact.seq(),
+        last: fact.seq(),
+        count: 0,
+    };
+    put_notice(object, &notice, &[]);
 }
 
 fn put_fact(object: &mut Object<'_>, fact: &Delivery) {

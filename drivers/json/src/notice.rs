@@ -9,6 +9,11 @@ use crate::object::Object;
 /// `stations` names the node's stations in the order in which they were added. It may be empty.
 pub fn write_notice(out: &mut Vec<u8>, notice: &Notice, stations: &[String]) {
     let mut object = Object::new(out);
+    put_notice(&mut object, notice, stations);
+    object.end();
+}
+
+pub(crate) fn put_notice(object: &mut Object<'_>, notice: &Notice, stations: &[String]) {
     object.put("notice", notice.code().text());
     match notice {
         Notice::Conflict {
@@ -17,7 +22,7 @@ pub fn write_notice(out: &mut Vec<u8>, notice: &Notice, stations: &[String]) {
             last,
             count,
         } => {
-            put_sequence(&mut object, of);
+            put_sequence(object, of);
             object.put("first", first);
             object.put("last", last);
             object.put("count", count);
@@ -36,7 +41,7 @@ pub fn write_notice(out: &mut Vec<u8>, notice: &Notice, stations: &[String]) {
             object.put("reason", reason.text());
             object.put("count", count);
             object.put("publishers", publishers);
-            put_window(&mut object, *from, *to);
+            put_window(object, *from, *to);
         }
         Notice::Ended { reason } => object.put("reason", reason.text()),
         Notice::Gap {
@@ -46,7 +51,7 @@ pub fn write_notice(out: &mut Vec<u8>, notice: &Notice, stations: &[String]) {
             count,
         } => {
             object.put("reason", reason.text());
-            put_window(&mut object, *from, *to);
+            put_window(object, *from, *to);
             if let Some(count) = count {
                 object.put("count", count);
             }
@@ -65,23 +70,23 @@ pub fn write_notice(out: &mut Vec<u8>, notice: &Notice, stations: &[String]) {
             object.put("missed", missed);
             object.put("notices", notices);
             if let Some(first) = first {
-                put_sequence(&mut object, &first.0);
+                put_sequence(object, &first.0);
                 object.put("first", first.1);
             }
-            put_window(&mut object, *from, *to);
+            put_window(object, *from, *to);
         }
         Notice::Outstanding { peer, waited } => {
             object.put_hex("peer", peer.as_bytes());
             object.put("waited_ms", waited.as_millis() as u64);
         }
         Notice::Restarted { of, greater } => {
-            put_sequence(&mut object, of);
+            put_sequence(object, of);
             object.put("greater", greater);
         }
         Notice::Resumed { recovered } => object.put("recovered", recovered),
-        Notice::Resynced { of } | Notice::TwoCounters { of } => put_sequence(&mut object, of),
+        Notice::Resynced { of } | Notice::TwoCounters { of } => put_sequence(object, of),
         Notice::Skipped { of, first, last } => {
-            put_sequence(&mut object, of);
+            put_sequence(object, of);
             object.put("first", first);
             object.put("last", last);
         }
@@ -99,7 +104,7 @@ pub fn write_notice(out: &mut Vec<u8>, notice: &Notice, stations: &[String]) {
             seal_key_id,
             reason,
         } => {
-            put_sequence(&mut object, of);
+            put_sequence(object, of);
             object.put("seq", seq);
             object.put_hex("seal_key_id", seal_key_id);
             object.put("reason", reason.text());
@@ -110,7 +115,6 @@ pub fn write_notice(out: &mut Vec<u8>, notice: &Notice, stations: &[String]) {
         }
         _ => {}
     }
-    object.end();
 }
 
 /// The name of a station, or its number if it has none.

@@ -1,5 +1,6 @@
 //! Checks saved lines: their signatures, their printed fields and their sequence numbers.
 
+mod digest;
 mod error;
 mod line;
 mod opener;
@@ -15,6 +16,7 @@ use std::io::{BufRead, Read};
 use tidings::NodeId;
 use tidings::wire::Publication;
 
+use self::digest::Digest;
 pub use self::error::VerifyError;
 use self::line::Line;
 pub use self::opener::GroupKeys;
@@ -34,9 +36,12 @@ const MAX_LINE_BYTES: u64 = 192 << 20;
 /// Each signature must be valid, each printed field must equal the signed one, and no sequence
 /// number may be missing. Notices are unsigned and excuse no hole. Expiry is not judged.
 ///
+/// A number may have only one publication, and its *twins*: those with the same payload whose
+/// lifetimes do not overlap with its own.
+///
 /// Memory grows with the number of [ranges](Report::ranges) and of late facts, not with the number
 /// of lines. Beyond 1 MiB, the hashes that recognise a repeated line go to a temporary file. It
-/// takes 32 bytes per fact.
+/// takes 80 bytes per fact.
 ///
 /// ```no_run
 /// # use std::{fs::File, io::BufReader};
@@ -66,7 +71,7 @@ pub struct Report {
     pub facts: u64,
     /// Facts that are marked late, or that follow a higher number of their sequence.
     pub late: u64,
-    /// Lines that hold the same publication as an earlier line.
+    /// Lines that hold the same publication as an earlier line, or a twin of it.
     pub repeated: u64,
     /// Anycast facts and facts without an epoch. They belong to no range, so neither a missing nor
     /// a repeated one is noticed.
@@ -131,19 +136,30 @@ impl Verifier {
             return Ok(());
         }
         let mut line = Line::parse(text).map_err(invalid)?;
-        if line.is_notice().map_err(invalid)? {
+        let is_conflicting = line.is_conflicting();
+        if !is_conflicting && line.is_notice().map_err(invalid)? {
             self.report.notices += 1;
             return Ok(());
         }
         let signed = line.take_signed().map_err(invalid)?;
         let marked_late = line.take_flags().map_err(invalid)?;
         let (publication, hash) = self.signatures.check(&signed).map_err(invalid)?;
-        self.check_fact(&publication, &line).map_err(invalid)?;
-
+        self.check_publisher(publication.publisher)
+            .map_err(invalid)?;
+        let payload = self.opener.payload(&publication).map_err(invalid)?;
+        if !is_conflicting {
+            compare(&line, &publication, payload).map_err(invalid)?;
+        }
+        let digest = Digest::of(&publication, &hash, payload);
         let (report, arrival) = (
             &mut self.report,
-            self.sequences.add(number, &publication, &hash)?,
+            self.sequences.add(number, &publication, &digest)?,
         );
+        // Otherwise such a line could fill a hole with a fact that no program sees.
+        if is_conflicting {
+            let why = "it reports a conflict, but no earlier line has the other publication. export the whole history, and verify that";
+            return Err(VerifyError::at(number, why));
+        }
         if arrival == Arrival::Repeated {
             report.repeated += 1;
             return Ok(());
@@ -154,35 +170,34 @@ impl Verifier {
         Ok(())
     }
 
-    /// Checks the publisher of a verified publication, and compares the line with it.
-    fn check_fact(&mut self, publication: &Publication<'_>, line: &Line) -> Result<(), String> {
-        let publisher = publication.publisher;
-        if self
-            .publishers
-            .as_ref()
-            .is_some_and(|accepted| !accepted.contains(&publisher))
-        {
-            return Err(format!(
+    fn check_publisher(&self, publisher: NodeId) -> Result<(), String> {
+        match &self.publishers {
+            Some(accepted) if !accepted.contains(&publisher) => Err(format!(
                 "its publisher {publisher} is not among the accepted ones"
-            ));
+            )),
+            _ => Ok(()),
         }
-        let fields = SignedFields {
-            topic: publication.topic,
-            publisher,
-            epoch: publication.epoch,
-            seq: publication.seq,
-            published_at: publication.published_at,
-            seal_key_id: publication.sealed().map(|(sealed, _)| *sealed.key_id),
-            payload: self.opener.payload(publication)?,
-        };
-        let mut expected = Vec::new();
-        let mut object = Object::new(&mut expected);
-        fields.put_origin(&mut object);
-        fields.put_payload(&mut object);
-        object.put_hex("realm", publication.realm.as_bytes());
-        object.end();
-        line.compare(&Line::parse(&expected)?)
     }
+}
+
+/// Compares a line with its verified publication, whose `payload` is decrypted.
+fn compare(line: &Line, publication: &Publication<'_>, payload: &[u8]) -> Result<(), String> {
+    let fields = SignedFields {
+        topic: publication.topic,
+        publisher: publication.publisher,
+        epoch: publication.epoch,
+        seq: publication.seq,
+        published_at: publication.published_at,
+        seal_key_id: publication.sealed().map(|(sealed, _)| *sealed.key_id),
+        payload,
+    };
+    let mut expected = Vec::new();
+    let mut object = Object::new(&mut expected);
+    fields.put_origin(&mut object);
+    fields.put_payload(&mut object);
+    object.put_hex("realm", publication.realm.as_bytes());
+    object.end();
+    line.compare(&Line::parse(&expected)?)
 }
 
 impl fmt::Debug for Verifier {

@@ -34,7 +34,7 @@ impl Beginning {
 /// Whether a stream that is complete from `since` on is owed an epoch from number 1.
 ///
 /// An epoch can be ahead of its publisher's clock, so the date of a fact also bounds its start.
-pub(crate) fn is_owed_from_one(epoch: u64, published_at: Option<WallMs>, since: WallMs) -> bool {
+pub fn is_owed_from_one(epoch: u64, published_at: Option<WallMs>, since: WallMs) -> bool {
     let joined = since.saturating_add(SKEW_MS);
     !EpochGuess::made_up(epoch)
         && epoch > joined.as_millis().saturating_mul(1000)

@@ -57,6 +57,9 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
 
     let summary = format!("hears {filter} from {sources}");
     let mut request = Subscribe::new(realm, filter, sources).mode(args.mode.into());
+    if args.signed {
+        request = request.with_conflicts();
+    }
     if let Some(file) = &position_file {
         request = file.resume(request)?;
     }

@@ -96,23 +96,35 @@ fn describe(report: &Report) -> String {
             count(report.unsequenced)
         );
     }
+    let lacking = report.ranges.iter().filter(|range| range.lacks_start);
+    text.extend(lacking.map(describe_lacking_start));
     text + "each range above is complete. the file proves nothing about earlier or later numbers, or about other epochs, topics and publishers\n"
 }
 
 fn describe_range(range: &SequenceRange) -> String {
-    let SequenceRange {
-        publisher,
-        epoch,
-        first,
-        last,
-        ..
-    } = range;
+    let (sequence, first, last) = (sequence(range), range.first, range.last);
+    format!("{sequence}: numbers {first} to {last}\n")
+}
+
+fn describe_lacking_start(range: &SequenceRange) -> String {
+    let numbers = match range.first - 1 {
+        1 => "number 1".to_owned(),
+        last => format!("numbers 1 to {last}"),
+    };
+    format!(
+        "warning: the file lacks {numbers} of {}, although that run began after the file's first fact. that is a loss, unless the export began with --last\n",
+        sequence(range)
+    )
+}
+
+fn sequence(range: &SequenceRange) -> String {
+    let (publisher, epoch) = (range.publisher, range.epoch);
     let realm = match RealmId::of_topic(&range.topic) == Some(range.realm) {
         true => String::new(),
         false => format!(" in realm {}", range.realm),
     };
     let topic = printable(&range.topic);
-    format!("{topic}{realm} from {publisher}, epoch {epoch}: numbers {first} to {last}\n")
+    format!("{topic}{realm} from {publisher}, epoch {epoch}")
 }
 
 /// The file to check. On a terminal, it shows how much has been read.

@@ -53,6 +53,11 @@ impl Line {
         })
     }
 
+    /// Whether the line holds the second publication of a number.
+    pub(super) fn is_conflicting(&self) -> bool {
+        self.get("notice").and_then(text) == Some(b"conflict") && self.get("signed").is_some()
+    }
+
     /// Whether the line is a notice.
     pub(super) fn is_notice(&self) -> Result<bool, String> {
         if self.get("notice").is_none() {

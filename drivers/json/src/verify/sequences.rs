@@ -1,21 +1,21 @@
 //! Finds missing, repeated and reused sequence numbers.
 //!
-//! Memory holds only *spans* of consecutive numbers. The hash of each number lies in a file. A span
-//! takes space there in extents that double in size, so its index grows with the logarithm of its
-//! length.
+//! Memory holds only *spans* of consecutive numbers. The digest of each number lies in a file. A
+//! span takes space there in extents that double in size, so its index grows with the logarithm of
+//! its length.
 
 use std::collections::BTreeMap;
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Seek, SeekFrom, Write};
 
 use tempfile::SpooledTempFile;
+use tidings::inbound::lane::is_owed_from_one;
 use tidings::wire::Publication;
-use tidings::{NodeId, PublicationHash, RealmId};
+use tidings::{NodeId, RealmId, WallMs};
 
+use super::digest::Digest;
 use super::error::VerifyError;
 
-/// The stored part of a publication's hash, in bytes.
-const HASH_BYTES: usize = 32;
-/// The hashes stay in memory up to this size.
+/// The digests stay in memory up to this size.
 const SPOOL_BYTES: usize = 1 << 20;
 /// The most spans in one file. Each sequence has one, and a fact out of order may begin another.
 const MAX_SPANS: usize = 1 << 20;
@@ -36,6 +36,10 @@ pub struct SequenceRange {
     pub first: u64,
     /// The highest number.
     pub last: u64,
+    /// Whether `first` is above 1, although the sequence began more than five minutes after the
+    /// file's first fact. The lower numbers are then missing, unless the export left them out, as
+    /// one of last values does.
+    pub lacks_start: bool,
 }
 
 /// How a fact relates to the earlier facts of its sequence.
@@ -53,8 +57,10 @@ type SequenceKey = (RealmId, String, NodeId, u64);
 struct Span {
     /// The line of its first number.
     line: u64,
+    /// The date of its first number.
+    published_at: WallMs,
     length: u64,
-    /// The file offsets of its extents. Extent `n` holds 2^n hashes.
+    /// The file offsets of its extents. Extent `n` holds 2^n digests.
     extents: Vec<u64>,
 }
 
@@ -62,7 +68,9 @@ pub(super) struct Sequences {
     /// The spans of each sequence, by their first number.
     sequences: BTreeMap<SequenceKey, BTreeMap<u64, Span>>,
     spans: usize,
-    hashes: Hashes,
+    digests: Digests,
+    /// The date of the file's first fact.
+    began_at: Option<WallMs>,
 }
 
 impl Default for Sequences {
@@ -70,7 +78,8 @@ impl Default for Sequences {
         Self {
             sequences: BTreeMap::new(),
             spans: 0,
-            hashes: Hashes {
+            began_at: None,
+            digests: Digests {
                 file: SpooledTempFile::new(SPOOL_BYTES),
                 end: 0,
             },
@@ -84,12 +93,13 @@ impl Sequences {
         &mut self,
         line: u64,
         publication: &Publication<'_>,
-        hash: &PublicationHash,
+        digest: &Digest,
     ) -> Result<Arrival, VerifyError> {
+        let (seq, published_at) = (publication.seq, publication.published_at);
+        self.began_at.get_or_insert(published_at);
         let Some(epoch) = publication.epoch.filter(|_| !publication.one) else {
             return Ok(Arrival::Unsequenced);
         };
-        let (seq, hash) = (publication.seq, &hash.as_bytes()[..HASH_BYTES]);
         let key = (
             publication.realm,
             publication.topic.to_owned(),
@@ -103,8 +113,8 @@ impl Sequences {
         };
         let span = match spans.range_mut(..=seq).next_back() {
             Some((first, span)) if seq - first < span.length => {
-                let stored = self.hashes.read(span, seq - first);
-                return match stored.map_err(VerifyError::TemporaryFile)? == hash {
+                let stored = self.digests.read(span, seq - first);
+                return match digest.is_copy_of(&stored.map_err(VerifyError::TemporaryFile)?) {
                     true => Ok(Arrival::Repeated),
                     false => Err(VerifyError::at(
                         line,
@@ -123,12 +133,13 @@ impl Sequences {
                 self.spans += 1;
                 spans.entry(seq).or_insert(Span {
                     line,
+                    published_at,
                     length: 0,
                     extents: Vec::new(),
                 })
             }
         };
-        let appended = self.hashes.append(span, hash);
+        let appended = self.digests.append(span, digest);
         appended.map_err(VerifyError::TemporaryFile)?;
         Ok(arrival)
     }
@@ -153,49 +164,50 @@ impl Sequences {
         let ranges = self.sequences.into_iter().filter_map(|(key, spans)| {
             let (realm, topic, publisher, epoch) = key;
             let (start, span) = spans.last_key_value()?;
+            let (&first, lowest) = spans.first_key_value()?;
+            let is_owed = is_owed_from_one(epoch, Some(lowest.published_at), self.began_at?);
             Some(SequenceRange {
                 realm,
                 topic,
                 publisher,
                 epoch,
-                first: *spans.first_key_value()?.0,
+                first,
                 last: start + span.length - 1,
+                lacks_start: first > 1 && is_owed,
             })
         });
         Ok(ranges.collect())
     }
 }
 
-/// The hashes of all spans.
-struct Hashes {
+/// The digests of all spans.
+struct Digests {
     file: SpooledTempFile,
     /// The end of the last extent.
     end: u64,
 }
 
-impl Hashes {
-    fn append(&mut self, span: &mut Span, hash: &[u8]) -> io::Result<()> {
+impl Digests {
+    fn append(&mut self, span: &mut Span, digest: &Digest) -> io::Result<()> {
         let index = span.length;
         span.length += 1;
         if span.length.is_power_of_two() {
             span.extents.push(self.end);
-            self.end += span.length * HASH_BYTES as u64;
+            self.end += span.length * Digest::BYTES as u64;
         }
         self.seek(span, index)?;
-        self.file.write_all(hash)
+        self.file.write_all(&digest.to_bytes())
     }
 
-    fn read(&mut self, span: &Span, index: u64) -> io::Result<[u8; HASH_BYTES]> {
-        let mut hash = [0; HASH_BYTES];
+    fn read(&mut self, span: &Span, index: u64) -> io::Result<Digest> {
         self.seek(span, index)?;
-        self.file.read_exact(&mut hash)?;
-        Ok(hash)
+        Digest::read(&mut self.file)
     }
 
     fn seek(&mut self, span: &Span, index: u64) -> io::Result<()> {
         let extent = (index + 1).ilog2();
         let place = index + 1 - (1 << extent);
-        let offset = span.extents[extent as usize] + place * HASH_BYTES as u64;
+        let offset = span.extents[extent as usize] + place * Digest::BYTES as u64;
         self.file.seek(SeekFrom::Start(offset)).map(drop)
     }
 }
@@ -205,25 +217,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn interleaved_runs_keep_their_hashes_when_they_move_to_the_disk() {
-        let mut hashes = Sequences::default().hashes;
+    fn interleaved_runs_keep_their_digests_when_they_move_to_the_disk() {
+        let mut digests = Sequences::default().digests;
         let mut spans = [0, 1, 2].map(|line| Span {
             line,
+            published_at: WallMs::new(0),
             length: 0,
             extents: Vec::new(),
         });
-        let hash = |span: &Span, index: u64| (index * 3 + span.line).to_be_bytes().repeat(4);
+        let digest = |span: &Span, index: u64| {
+            let words = (0..10).map(|word| (index * 30 + span.line * 10 + word).to_be_bytes());
+            Digest::read(&mut Vec::from_iter(words).as_flattened()).unwrap()
+        };
         for index in 0..12_000 {
             for span in &mut spans {
-                let hash = hash(span, index);
-                hashes.append(span, &hash).unwrap();
+                let digest = digest(span, index);
+                digests.append(span, &digest).unwrap();
             }
         }
-        assert!(hashes.file.is_rolled());
+        assert!(digests.file.is_rolled());
         for span in &spans {
             assert_eq!(span.extents.len(), 14);
             for index in 0..12_000 {
-                assert_eq!(hashes.read(span, index).unwrap(), hash(span, index)[..]);
+                assert_eq!(digests.read(span, index).unwrap(), digest(span, index));
             }
         }
     }

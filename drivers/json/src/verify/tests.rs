@@ -29,14 +29,16 @@ fn line_with(seed: u8, seq: u64, text: &str, change: impl FnOnce(&mut Draft<'_>)
         realm,
         topic,
         publisher,
+        published_at,
         ..
     } = draft;
+    let published_at = published_at.as_millis();
     let epoch = draft
         .epoch
         .map_or_else(|| "null".into(), |epoch| epoch.to_string());
     let signed = base16ct::lower::encode_string(&signed);
     format!(
-        r#"{{"topic":"{topic}","publisher":"{publisher}","epoch":{epoch},"seq":{seq},"published_at":1000,"late":false,"payload_type":"array","payload":["{text}",1.5],"realm":"{realm}","form":"tidings-signed-v1","signed":"{signed}"}}"#
+        r#"{{"topic":"{topic}","publisher":"{publisher}","epoch":{epoch},"seq":{seq},"published_at":{published_at},"late":false,"payload_type":"array","payload":["{text}",1.5],"realm":"{realm}","form":"tidings-signed-v1","signed":"{signed}"}}"#
     ) + "\n"
 }
 
@@ -106,6 +108,67 @@ fn a_number_with_two_contents_fails() {
         &text,
         "line 4: its publisher also signed an earlier line as number 2",
     );
+}
+
+/// Number 1, signed at this time. The default lifetime is 15 minutes.
+fn dated(millis: u64, text: &str) -> String {
+    line_with(1, 1, text, |draft| draft.published_at = WallMs::new(millis))
+}
+
+#[test]
+fn equal_payloads_with_disjoint_lifetimes_are_copies_in_either_order() {
+    let conflict = "line 2: its publisher also signed an earlier line as number 1";
+    for (millis, text, is_twin) in [
+        (901_001, "paid", true),
+        (901_000, "paid", false),
+        (901_001, "unpaid", false),
+    ] {
+        let (one, other) = (dated(1000, "paid"), dated(millis, text));
+        for text in [one.clone() + &other, other + &one] {
+            match is_twin {
+                true => {
+                    let report = verify(&text.repeat(2)).unwrap();
+                    assert_eq!((report.facts, report.repeated), (1, 3));
+                }
+                false => fails(&text, conflict),
+            }
+        }
+    }
+}
+
+#[test]
+fn a_conflicting_publication_fails_and_fills_no_hole() {
+    let conflicting = |line: String| {
+        let signed = &line[line.find(r#""form""#).unwrap()..];
+        format!(r#"{{"notice":"conflict",{signed}"#)
+    };
+    let second = conflicting(line_with(1, 2, "unpaid", |_| {}));
+    fails(
+        &(lines(&[1, 2]) + &second),
+        "line 3: its publisher also signed an earlier line as number 2",
+    );
+    fails(
+        &(line(1) + &second + &line(3)),
+        "line 2: it reports a conflict",
+    );
+}
+
+#[test]
+fn a_range_lacks_its_start_only_if_its_run_began_five_minutes_after_the_first_fact() {
+    for (began, published_at, first, lacks_start) in [
+        (301_001, 301_001, 51, true),
+        (301_001, 301_001, 1, false),
+        (301_000, 900_000, 51, false),
+        // The epoch is ahead of its publisher's clock.
+        (900_000, 301_000, 51, false),
+    ] {
+        let later = line_with(1, first, "paid", |draft| {
+            (draft.epoch, draft.published_at) = (Some(began * 1000), WallMs::new(published_at));
+        });
+        let ranges = verify(&(line(9) + &later)).unwrap().ranges;
+        let found = Vec::from_iter(ranges.iter().map(|range| range.lacks_start));
+        assert_eq!(found, [false, lacks_start], "{began} {published_at}");
+    }
 }
 
 #[test]

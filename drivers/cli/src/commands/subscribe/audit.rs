@@ -12,8 +12,8 @@ use tidings::{Delivery, Mode, NodeId, Notice, SubscriptionStatus};
 use super::missing::MissingNumbers;
 use crate::terminal::format::count;
 
-/// The most lanes that are tracked. Facts of further lanes count as "not watched".
-pub(crate) const MAX_LANES: usize = 65_536;
+/// The most lanes that are tracked. At this limit, the ledger closes a quarter of them.
+const MAX_LANES: usize = 65_536;
 
 /// One publisher's numbers on one topic in one epoch.
 #[derive(Debug)]
@@ -26,23 +26,36 @@ struct Lane {
     holes: MissingNumbers,
     /// How many numbers were reported as skipped and have not arrived since.
     missing: u64,
+    /// The value of `Audit::uses` at its last number or notice.
+    used: u64,
+}
+
+impl Lane {
+    /// Sorts the lanes that need no late fact first, and then by their last use.
+    fn rank(&self) -> (bool, u64) {
+        (self.missing > 0 || self.holes.count() > 0, self.used)
+    }
 }
 
 /// Totals of the items received so far.
 #[derive(Debug, Default)]
 pub(crate) struct Audit {
     lanes: BTreeMap<(NodeId, u64, String), Lane>,
+    uses: u64,
     unwatched: u64,
     pub(crate) delivered: u64,
     late: u64,
-    /// Skipped in lanes that are not watched.
-    missing_elsewhere: u64,
+    /// The missing numbers of the closed lanes.
+    closed_missing: u64,
+    /// The holes of the closed lanes.
+    closed_holes: u64,
     out_of_order: u64,
     gaps: u64,
     lagged: u64,
     dropped: u64,
     unopened: u64,
     conflicts: u64,
+    resynced: u64,
     interruptions: u64,
 }
 
@@ -73,13 +86,13 @@ impl Audit {
         {
             return;
         }
-        let Some(lane) = self.lane(publisher, epoch, topic, seq.saturating_sub(1)) else {
-            self.unwatched += 1;
-            return;
-        };
+        let lane = self.lane(publisher, epoch, topic, seq.saturating_sub(1));
         if seq > lane.edge {
             lane.holes.insert(lane.edge + 1, seq - 1);
             lane.edge = seq;
+        } else if late && lane.holes.contains(seq) {
+            // Every fact of an older epoch is late, also one that was never skipped.
+            lane.holes.remove(seq, seq);
         } else if late {
             lane.missing = lane.missing.saturating_sub(u64::from(seq > lane.start));
         } else {
@@ -95,10 +108,7 @@ impl Audit {
             Notice::Skipped { of, first, last } => {
                 let total = last.saturating_sub(*first).saturating_add(1);
                 let edge = first.saturating_sub(1);
-                let Some(lane) = self.lane(of.publisher, of.epoch, &of.topic, edge) else {
-                    self.missing_elsewhere = self.missing_elsewhere.saturating_add(total);
-                    return;
-                };
+                let lane = self.lane(of.publisher, of.epoch, &of.topic, edge);
                 lane.missing = lane.missing.saturating_add(total);
                 if *last > lane.edge {
                     lane.holes.insert(lane.edge + 1, edge);
@@ -120,8 +130,11 @@ impl Audit {
             Notice::Interrupted { .. } => self.interruptions += 1,
             Notice::Lagged { missed, .. } => self.lagged = self.lagged.saturating_add(*missed),
             Notice::Resynced { of } => {
-                self.lanes
-                    .remove(&(of.publisher, of.epoch, of.topic.clone()));
+                self.resynced += 1;
+                let key = (of.publisher, of.epoch, of.topic.clone());
+                if let Some(lane) = self.lanes.remove(&key) {
+                    self.close_lane(&lane);
+                }
             }
             _ => {}
         }
@@ -141,24 +154,43 @@ impl Audit {
         }
     }
 
-    fn lane(&mut self, publisher: NodeId, epoch: u64, topic: &str, edge: u64) -> Option<&mut Lane> {
-        let full = self.lanes.len() >= MAX_LANES;
+    fn lane(&mut self, publisher: NodeId, epoch: u64, topic: &str, edge: u64) -> &mut Lane {
         let key = (publisher, epoch, topic.to_owned());
-        if full && !self.lanes.contains_key(&key) {
-            return None;
+        if self.lanes.len() >= MAX_LANES && !self.lanes.contains_key(&key) {
+            self.make_room();
         }
-        Some(self.lanes.entry(key).or_insert_with(|| Lane {
+        let lane = self.lanes.entry(key).or_insert_with(|| Lane {
             start: edge,
             edge,
             holes: MissingNumbers::default(),
             missing: 0,
-        }))
+            used: 0,
+        });
+        self.uses += 1;
+        lane.used = self.uses;
+        lane
+    }
+
+    /// A closed lane that continues is watched again from its next number.
+    fn make_room(&mut self) {
+        let mut ranks = Vec::from_iter(self.lanes.values().map(Lane::rank));
+        let (_, &mut limit, _) = ranks.select_nth_unstable(MAX_LANES / 4);
+        let mut lanes = std::mem::take(&mut self.lanes);
+        for (_, lane) in lanes.extract_if(.., |_, lane| lane.rank() < limit) {
+            self.close_lane(&lane);
+        }
+        self.lanes = lanes;
+    }
+
+    fn close_lane(&mut self, lane: &Lane) {
+        self.closed_missing = self.closed_missing.saturating_add(lane.missing);
+        self.closed_holes = self.closed_holes.saturating_add(lane.holes.count());
     }
 
     /// How many numbers neither arrived nor were covered by a notice.
     fn silently_lost(&self) -> u64 {
         let holes = self.lanes.values().map(|lane| lane.holes.count());
-        let holes = holes.fold(0, u64::saturating_add);
+        let holes = holes.fold(self.closed_holes, u64::saturating_add);
         // Conflicts are not subtracted, because their numbers did arrive.
         holes.saturating_sub(self.dropped.saturating_add(self.lagged))
     }
@@ -172,12 +204,9 @@ impl Audit {
         clear_refused: u64,
     ) -> (String, bool) {
         let mut text = format!("delivered {}", count(self.delivered));
-        let missing = self
-            .lanes
-            .values()
-            .fold(self.missing_elsewhere, |sum, lane| {
-                sum.saturating_add(lane.missing)
-            });
+        let missing = self.lanes.values().fold(self.closed_missing, |sum, lane| {
+            sum.saturating_add(lane.missing)
+        });
         let refused = status.map_or(0, |status| status.source_refused);
         let expired = status.map_or(0, |status| status.expired);
         let silent = self.silently_lost().saturating_sub(expired);
@@ -194,6 +223,7 @@ impl Audit {
             ("dropped", self.dropped),
             ("unopened", self.unopened),
             ("conflicts", self.conflicts),
+            ("resynced", self.resynced),
             ("not watched", self.unwatched),
         ];
         for (name, number) in figures {
@@ -202,7 +232,7 @@ impl Audit {
             }
         }
         let reported = self.gaps + self.lagged + self.dropped + self.unopened + self.conflicts;
-        let mut bad = missing + reported > 0;
+        let mut bad = missing > 0 || reported + self.resynced > 0;
         match mode {
             Mode::Ordered => {
                 let wrong = self.out_of_order;
@@ -223,58 +253,7 @@ impl Audit {
     }
 }
 
+// The test `namespaces` includes this file by its path.
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn receive(audit: &mut Audit, topic: &str, seqs: &[u64]) {
-        for seq in seqs {
-            audit.number(NodeId::new([1; 32]), 7, topic, *seq, false);
-        }
-    }
-
-    fn refused(audit: &mut Audit, topic: &str, first: u64, last: u64) {
-        audit.refused(NodeId::new([1; 32]), 7, topic, (first, last));
-    }
-
-    #[test]
-    fn late_facts_for_the_holes_of_an_earlier_run_are_no_loss_and_hide_none() {
-        let mut audit = Audit::default();
-        let late = |audit: &mut Audit, seq| audit.number(NodeId::new([1; 32]), 7, "a", seq, true);
-        late(&mut audit, 2);
-        late(&mut audit, 9);
-        receive(&mut audit, "a", &[21, 22]);
-        assert_eq!(audit.silently_lost(), 0);
-        let of = tidings::SequenceId {
-            publisher: NodeId::new([1; 32]),
-            topic: "a".into(),
-            epoch: 7,
-        };
-        let (first, last) = (23, 23);
-        audit.notice(&Notice::Skipped { of, first, last });
-        late(&mut audit, 12);
-        assert!(audit.close(Mode::Ordered, None, 0).1, "23 is missing");
-        late(&mut audit, 23);
-        assert!(!audit.close(Mode::Ordered, None, 0).1);
-    }
-
-    #[test]
-    fn unsealed_refusals_are_not_losses_and_hide_none() {
-        let mut audit = Audit::default();
-        receive(&mut audit, "a", &[3, 6, 8]);
-        assert_eq!(audit.silently_lost(), 3);
-        refused(&mut audit, "a", 4, 5);
-        assert_eq!(audit.silently_lost(), 1, "7 is nowhere");
-        // Refusals before the first fact, after the last or on another topic fill no hole.
-        refused(&mut audit, "a", 1, 2);
-        refused(&mut audit, "a", 9, 20);
-        refused(&mut audit, "b", 7, 7);
-        receive(&mut audit, "b", &[1, 2]);
-        assert_eq!(audit.silently_lost(), 1);
-        // The status repeats the whole range on every query.
-        receive(&mut audit, "a", &[10]);
-        refused(&mut audit, "a", 9, 9);
-        refused(&mut audit, "a", 9, 9);
-        assert_eq!(audit.silently_lost(), 1);
-    }
-}
+#[path = "audit/tests.rs"]
+mod tests;

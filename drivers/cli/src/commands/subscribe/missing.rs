@@ -48,6 +48,12 @@ impl MissingNumbers {
         }
     }
 
+    /// Whether a stored range has the number.
+    pub(crate) fn contains(&self, number: u64) -> bool {
+        let before = self.ranges.range(..=number).next_back();
+        before.is_some_and(|(_, last)| number <= *last)
+    }
+
     /// The size of the set.
     pub(crate) fn count(&self) -> u64 {
         let ranges = self.ranges.iter().map(|(first, last)| last - first + 1);

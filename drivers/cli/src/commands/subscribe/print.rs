@@ -171,7 +171,11 @@ impl Printer {
                     let lasted = now.saturating_sub(from.as_millis());
                     format!(" after {}", format::duration(Duration::from_millis(lasted)))
                 });
-                format!("{code}{after}: {} recovered", count(*recovered))
+                match recovered {
+                    // A replay from a kept log announces no count.
+                    0 => format!("{code}{after}: a station carries the subscription again"),
+                    _ => format!("{code}{after}: {} recovered", count(*recovered)),
+                }
             }
             Notice::Resynced { of } => {
                 format!("{code}: earlier numbers unknown, {}", sequence(of))
@@ -283,6 +287,10 @@ mod tests {
         assert_eq!(
             printer.notice_line(&resumed, NOON + 41_000),
             "resumed: 20,512 recovered"
+        );
+        assert_eq!(
+            printer.notice_line(&Notice::Resumed { recovered: 0 }, NOON),
+            "resumed: a station carries the subscription again"
         );
     }
 

@@ -114,6 +114,8 @@ impl<'a> Reader<'a> {
         let read = Shutdown::cancels(self.read()).await.unwrap_or(Ok(()));
         self.final_checkpoint();
         let status = self.subscription.status();
+        self.delayed_for
+            .take_if(|_| status.as_ref().is_some_and(|status| status.waiting == 0));
         let node = self.node.clone();
         self.clock_advice = Some(node::clock_advice(&node, &self.args.node));
         // Closing makes the core report the losses that it was still counting. The wait for the
@@ -254,6 +256,10 @@ impl<'a> Reader<'a> {
 
     fn handle(&mut self, item: Item) {
         match item {
+            // A `Conflict` notice counts it.
+            Item::Fact(fact) if fact.is_conflicting() => {
+                self.printer.fact(self.output.buffer(), &fact);
+            }
             Item::Fact(fact) => {
                 self.audit.fact(&fact);
                 self.progress.reached = Some(fact.published_at());
@@ -263,6 +269,8 @@ impl<'a> Reader<'a> {
                 }
             }
             Item::Notice(notice) if matches!(*notice, Notice::CaughtUp) => {
+                // No fact of the history waits any more.
+                self.delayed_for.take_if(|_| self.args.history.until_now);
                 self.is_caught_up = true;
                 self.progress.finish(self.audit.delivered);
                 if self.args.history.is_given() {
@@ -326,7 +334,7 @@ impl<'a> Reader<'a> {
             }
             match self.queued_item() {
                 // The previous checkpoint stands, so the next run repeats some facts.
-                Some(Item::Fact(_)) if self.is_complete() => return,
+                Some(Item::Fact(fact)) if self.is_complete() && !fact.is_conflicting() => return,
                 Some(item) => self.handle(item),
                 None => return,
             }
@@ -374,6 +382,7 @@ impl<'a> Reader<'a> {
                     }
                     _ => printing,
                 },
+                Item::Fact(fact) if fact.is_conflicting() => is_open,
                 Item::Fact(fact) => is_open && !self.is_repeatable(fact) && !self.is_complete(),
                 _ => printing,
             };

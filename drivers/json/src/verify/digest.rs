@@ -1,0 +1,63 @@
+//! What the verifier keeps of a fact, to judge a later line with the same number.
+
+use std::io::{self, Read};
+use std::ops::RangeInclusive;
+
+use tidings::reader::may_be_twins;
+use tidings::wire::Publication;
+use tidings::{PublicationHash, WallMs};
+
+/// The kept part of a hash, in bytes.
+const HASH_BYTES: usize = 32;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Digest {
+    publication: [u8; HASH_BYTES],
+    payload: [u8; HASH_BYTES],
+    lifetime: RangeInclusive<WallMs>,
+}
+
+impl Digest {
+    /// The length of the stored form.
+    pub(super) const BYTES: usize = 2 * HASH_BYTES + 2 * size_of::<u64>();
+
+    /// `payload` is the decrypted one.
+    pub(super) fn of(
+        publication: &Publication<'_>,
+        hash: &PublicationHash,
+        payload: &[u8],
+    ) -> Self {
+        let shorten = |hash: &PublicationHash| std::array::from_fn(|at| hash.as_bytes()[at]);
+        Self {
+            publication: shorten(hash),
+            payload: shorten(&PublicationHash::of_tbs(payload)),
+            lifetime: publication.published_at..=publication.expires_at(),
+        }
+    }
+
+    /// Whether both stand for one publication, or for twins.
+    pub(super) fn is_copy_of(&self, first: &Self) -> bool {
+        self.publication == first.publication
+            || self.payload == first.payload
+                && may_be_twins(self.lifetime.clone(), first.lifetime.clone())
+    }
+
+    pub(super) fn to_bytes(&self) -> Vec<u8> {
+        let times = [self.lifetime.start(), self.lifetime.end()];
+        let times = times.map(|time| time.as_millis().to_be_bytes());
+        [&self.publication, &self.payload, times.as_flattened()].concat()
+    }
+
+    pub(super) fn read(from: &mut impl Read) -> io::Result<Self> {
+        let (mut hashes, mut times) = ([[0; HASH_BYTES]; 2], [[0; size_of::<u64>()]; 2]);
+        from.read_exact(hashes.as_flattened_mut())?;
+        from.read_exact(times.as_flattened_mut())?;
+        let [publication, payload] = hashes;
+        let [start, end] = times.map(|time| WallMs::new(u64::from_be_bytes(time)));
+        Ok(Self {
+            publication,
+            payload,
+            lifetime: start..=end,
+        })
+    }
+}
