@@ -2,7 +2,8 @@
 //!
 //! A subscriber gets each publication once, in its publisher's order or marked late. Otherwise it
 //! gets a [`Notice`] that says what may be missing and why. Nothing unverified, unwanted or
-//! unreadable is delivered.
+//! unreadable is delivered. The repository's `docs/guarantees.md` lists the exceptions, such as a
+//! station that withholds a publisher's last publications.
 //!
 //! This crate has no sockets, clocks, threads or source of randomness. A *driver* passes in bytes
 //! and timestamps, and carries out the resulting [`Action`]s. Most applications use `tidings-tokio`

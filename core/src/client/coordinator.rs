@@ -231,10 +231,12 @@ impl Client {
     /// Returns the positions from which a later run continues after `delivery`, which must be the
     /// last fact taken from the stream. Pass them to [`Subscribe::resume_from`].
     ///
-    /// Every item taken so far counts as processed. The call examines every lane and every queued
-    /// item of the subscription. In `as_arrives` mode, the next run may repeat a fact that overtook
-    /// a missing one. It may also repeat facts if the lanes exceed the size limit of the format,
-    /// which WIRE.md section 11 defines.
+    /// Every item taken so far counts as processed. The call examines every queued item, and every
+    /// sequence that the subscription remembers, including silent ones. With many publishers, commit
+    /// at intervals or use a [`Reader`](crate::reader::Reader), whose commits take constant time.
+    ///
+    /// In `as_arrives` mode, the next run may repeat a fact that overtook a missing one. It may also
+    /// repeat facts if the sequences exceed the size limit of the format (WIRE.md section 11).
     ///
     /// The positions stay before facts that a later run may still deliver: those that need a new
     /// grant, and those that were lost to a failing distributor or lookup. That lasts until they

@@ -16,6 +16,7 @@ mod endings;
 mod error_messages;
 mod idle_lanes;
 mod limits;
+mod long_lived;
 mod loss_reports;
 mod order;
 mod pump;

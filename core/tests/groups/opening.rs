@@ -513,3 +513,27 @@ fn a_lane_that_waits_for_a_key_keeps_the_facts_of_many_epochs() {
     member.node.time(at(20_000));
     assert_eq!(member.words().join(" "), ["1"; 20].join(" restarted "));
 }
+
+#[test]
+fn sealed_repeats_are_compared_after_opening() {
+    for (value, expected) in [(10, &[][..]), (99, &["conflict 1..1 1"])] {
+        let mut member = Member::new(SealPolicy::Preferred);
+        let periods = keys(SealPolicy::Preferred, &[1]);
+        let paying = |value, now: Now| Fact {
+            value,
+            published_at: now.wall,
+            ..Fact::numbered(1)
+        };
+        member.fact(at(1), paying(10, at(1)), 0);
+        assert_eq!(member.words(), ["1"]);
+        // The second is sealed with the next key, for which it has to wait.
+        let later = at(R + 300_000);
+        member.node.time(later);
+        member.asked.clear();
+        member.fact(later, paying(value, later), 1);
+        let which = KeySelector::One(key_id(1));
+        assert_eq!(member.answer(later, which, periods), Ok(()));
+        member.node.time(at(R + 320_000));
+        assert_eq!(member.words(), expected);
+    }
+}

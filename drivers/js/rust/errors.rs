@@ -5,12 +5,18 @@ use std::fmt::Display;
 use js_sys::Array;
 use tidings::call::CallError;
 use tidings_common::node::ErrorKind;
-use tidings_common::{NodeError, StartError};
+use tidings_common::{NodeError, StartError, secrets};
 use wasm_bindgen::prelude::*;
 
 use crate::bridge::new_error;
 use crate::links::WEBSOCKET_FAILED;
 use crate::reader::notice;
+
+/// Refuses the contents of a secret file as the name of an entry, which a store's errors quote.
+#[wasm_bindgen(js_name = refuseSecret)]
+pub fn refuse_secret(name: &str) -> Result<(), Failure> {
+    secrets::check(name).map_err(Failure::invalid)
+}
 
 /// A `TidingsError`.
 pub struct Failure(JsValue);
@@ -22,7 +28,7 @@ impl Failure {
             list.push(&JsValue::from_str(name));
             list.push(value);
         }
-        Self(new_error(code, message, list))
+        Self(new_error(code, &secrets::hide(message), list))
     }
 
     pub(crate) fn invalid(message: impl AsRef<str>) -> Self {

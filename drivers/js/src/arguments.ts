@@ -1,6 +1,7 @@
 /** Checks the arguments of programs without types, before the module sees them. */
 
 import { invalid } from "./errors.js";
+import { refuseSecret } from "./native.js";
 
 /** Refuses an unknown option, because a misspelt one would silently have no effect. */
 export function checkOptions(options: unknown, names: readonly string[]): void {
@@ -21,10 +22,12 @@ export function text(name: string, value: unknown): string {
   throw invalid(`${name} has a lone surrogate; remove it`);
 }
 
-/** The name of an entry in the store. */
+/** The name of an entry in the store. The module must be loaded. */
 export function entryName(name: string, value: unknown): string {
   if (value === "") throw invalid(`${name} is empty; choose a name, or leave the option out`);
-  return text(name, value);
+  const entry = text(name, value);
+  refuseSecret(entry);
+  return entry;
 }
 
 export function checkStore(store: unknown): void {

@@ -57,6 +57,7 @@ export interface Notice {
   readonly reason?: string;
   readonly from?: Date;
   readonly to?: Date;
+  /** The sequence's publisher, or for `source_refused` the one that `sources` does not admit. */
   readonly publisher?: string;
   readonly topic?: string;
   readonly epoch?: number;
@@ -67,6 +68,7 @@ export interface Notice {
   readonly missed?: number;
   readonly notices?: number;
   readonly publishers?: number;
+  /** How many facts the stations announced for replay. A kept log announces none. */
   readonly recovered?: number;
   readonly greater?: boolean;
   readonly waitedMs?: number;

@@ -3,7 +3,7 @@ import { describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { PATIENCE, range } from "./support/processes.js";
-import { history, opened, payloads, station, take } from "./support/stations.js";
+import { history, opened, payloads, realm, station, take } from "./support/stations.js";
 
 const OPEN = { sources: "open" };
 
@@ -42,6 +42,25 @@ describe("reading", { concurrency: 4 }, () => {
       if (payload === 39) break;
     }
     assert.ok(hasRun);
+  });
+
+  it("a refused publisher is named once and is no loss, and a foreign wildcard gets a hint", async (t) => {
+    const node = await opened(t, await (await realm(t)).invite());
+    const { mock } = t.mock.method(console, "warn", () => {});
+    const warnings = (part) => mock.calls.filter((call) => call.arguments[1].includes(part));
+    for (const word of ["one", "two"]) await node.send("demo/acme/a", word);
+    const [options, items] = [{ sources: "org:acme", since: "start", untilNow: true }, []];
+    for await (const { notice, publisher, reason, isLoss } of await node.read("demo/**", options)) {
+      items.push([notice, publisher, reason, isLoss]);
+    }
+    assert.deepEqual(items, [
+      ["source_refused", node.id, "not_delegated", false],
+      ["caught_up", undefined, undefined, false],
+    ]);
+    assert.deepEqual(await history(node, "demo/**", options), []);
+    assert.equal(warnings(`source_refused: the facts of publisher ${node.id}`).length, 1);
+    assert.deepEqual(await history(node, "demo/#"), []);
+    assert.equal(warnings('reading "demo/#": ').length, 1);
   });
 
   it("a possible loss is an error with its notice, and the reader goes on", async (t) => {

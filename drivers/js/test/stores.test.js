@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, it } from "node:test";
+import { inspect } from "node:util";
 
 import { eventually, PACKAGE, range, start } from "./support/processes.js";
 import { history, opened, payloads, realm, station, take } from "./support/stations.js";
@@ -161,6 +162,24 @@ describe("keys", { concurrency: 4 }, () => {
     assert.deepEqual([first.payload, second.payload, rest], [1, 2, []]);
     assert.ok(ahead < first.epoch && first.epoch <= bound);
     assert.ok(bound < second.epoch && second.epoch <= stored());
+  });
+
+  it("no error quotes a secret that was passed in place of a name", async (t) => {
+    const server = await realm(t);
+    const invitation = await server.invite();
+    const [{ key }, node] = [JSON.parse(invitation), await opened(t, invitation)];
+    const refused = (message) => (error) => {
+      assert.equal(error.code, "invalid_argument");
+      assert.match(error.message, message);
+      return !inspect(error).includes(key.trim().slice(-16));
+    };
+    for (const secret of [invitation, key]) {
+      await assert.rejects(opened(t, server.address, { key: secret }), refused(/contents of/));
+      const reading = node.read("demo/acme/a", { ...OPEN, resume: secret });
+      await assert.rejects(reading, refused(/contents of/));
+    }
+    await assert.rejects(opened(t, key), refused(/no address and no invitation/));
+    await assert.rejects(opened(t, `'${invitation}'`), refused(/other text surrounds it/));
   });
 
   it("nothing is sent while the epoch cannot be stored", async (t) => {

@@ -6,6 +6,7 @@ use pyo3::prelude::*;
 use pyo3::types::{PyDelta, PyString};
 use tidings::{NodeId, RealmId, Sources};
 use tidings_common::formats::{parse, realm};
+use tidings_common::secrets;
 
 use crate::errors::InvalidArgument;
 
@@ -17,7 +18,7 @@ pub(crate) fn duration(name: &str, value: &Bound<'_, PyAny>) -> PyResult<Duratio
     };
     let duration = seconds.map(Duration::try_from_secs_f64);
     duration.ok().and_then(Result::ok).ok_or_else(|| {
-        InvalidArgument::new_err(format!(
+        refusal(format!(
             "{name} is {value:?}; pass a timedelta or seconds, finite and not negative"
         ))
     })
@@ -31,7 +32,7 @@ pub(crate) fn seconds(name: &str, value: &Bound<'_, PyAny>) -> PyResult<f64> {
 
 pub(crate) fn sources(value: &Bound<'_, PyAny>) -> PyResult<Sources> {
     let invalid = || {
-        InvalidArgument::new_err(format!(
+        refusal(format!(
             "sources is {value:?}; pass 'open', 'members', 'org:NAME' or a list of node ids"
         ))
     };
@@ -45,12 +46,17 @@ pub(crate) fn sources(value: &Bound<'_, PyAny>) -> PyResult<Sources> {
 
 pub(crate) fn node(id: &str) -> PyResult<NodeId> {
     NodeId::from_hex(id).map_err(|_| {
-        InvalidArgument::new_err(format!(
+        refusal(format!(
             "{id:?} is no node id; pass the 64 hex digits of `node.id` or `tidings id`"
         ))
     })
 }
 
 pub(crate) fn realm(name: &str) -> PyResult<RealmId> {
-    realm::parse(name).map_err(InvalidArgument::new_err)
+    realm::parse(name).map_err(refusal)
+}
+
+/// The text quotes an argument, which may be a secret in the wrong place.
+fn refusal(text: String) -> PyErr {
+    InvalidArgument::new_err(secrets::hide(&text))
 }

@@ -9,6 +9,7 @@ use pyo3::prelude::*;
 use tidings::Sources;
 use tidings::code::SealPolicy;
 use tidings_common::formats::realm;
+use tidings_common::secrets;
 use tidings_mio::json::{self, Verifier};
 use tidings_mio::{StaticResolver, files};
 
@@ -51,7 +52,7 @@ pub(crate) struct Report {
     repeated: u64,
     unsequenced: u64,
     notices: u64,
-    ranges: Vec<(String, String, u64, u64, u64)>,
+    ranges: Vec<(String, String, u64, u64, u64, bool)>,
 }
 
 #[pyfunction]
@@ -68,15 +69,15 @@ pub(crate) fn verify(
             return Err(InvalidArgument::new_err(text).into());
         }
     };
-    let secrets = group_keys.map(files::load_group_keys).transpose()?;
+    let groups = group_keys.map(files::load_group_keys).transpose()?;
     let mut raised = None;
     let verified = sources.py().detach(|| {
         let mut verifier = Verifier::new();
         if let Some(ids) = publishers {
             verifier = verifier.publishers(ids);
         }
-        if let Some(secrets) = secrets.map(Vec::into_iter) {
-            verifier = verifier.keys(secrets.fold(StaticResolver::new(), StaticResolver::group));
+        if let Some(groups) = groups.map(Vec::into_iter) {
+            verifier = verifier.keys(groups.fold(StaticResolver::new(), StaticResolver::group));
         }
         let input = Interruptible {
             file: File::open(&file).map_err(json::VerifyError::Read)?,
@@ -85,7 +86,7 @@ pub(crate) fn verify(
         verifier.verify(BufReader::with_capacity(1 << 16, input))
     });
     let report = verified.map_err(|error| {
-        let text = format!("cannot verify {}: {error}", file.display());
+        let text = secrets::hide(&format!("cannot verify {}: {error}", file.display()));
         raised.unwrap_or_else(|| match error {
             json::VerifyError::Line { line, .. } => VerifyError::new_err((text, line)),
             json::VerifyError::NoFacts => VerifyError::new_err((text, None::<u64>)),
@@ -107,6 +108,7 @@ pub(crate) fn verify(
                     it.epoch,
                     it.first,
                     it.last,
+                    it.lacks_start,
                 )
             })
             .collect(),

@@ -27,6 +27,49 @@ def test_sealed_facts_pass_both_ways_in_a_realm_of_up(team, command):
         assert line["publisher"] == alice.id
 
 
+def test_a_refused_publisher_is_named_once_and_is_no_loss(team, caplog):
+    with tidings.open("alice/node.toml") as alice:
+        for word in "one", "two":
+            alice.send(NEWS, word)
+        options = {"sources": "org:acme", "since": "start", "until_now": True}
+        refused, caught_up = alice.read(NEWS, **options)
+        assert (refused.notice, caught_up.notice) == ("source_refused", "caught_up")
+        assert (refused.publisher, refused.reason) == (alice.id, "not_delegated")
+        assert not refused.is_loss
+        assert list(alice.read(NEWS, **options).facts()) == []
+    assert caplog.text.count(f"source_refused: the facts of publisher {alice.id}") == 1
+
+
+def test_the_wildcard_of_another_system_logs_a_hint(node, caplog):
+    assert history(node, "demo/#") == []
+    assert 'reading "demo/#": ' in caplog.text and "**" in caplog.text
+
+
+def test_no_error_quotes_a_secret_that_was_passed_in_place_of_a_path(
+    team, station, node, command, caplog
+):
+    output = command("invite team carol --json").finish()
+    (invitation,) = (line for line in output.splitlines() if line.startswith("{"))
+    key = json.loads(invitation)["key"]
+    for secret in invitation, key:
+        for call in [
+            lambda secret: tidings.open(Path(secret)),
+            lambda secret: tidings.open(station.address, key=secret),
+            lambda secret: tidings.open(station.address, group_keys=secret),
+            lambda secret: tidings.verify(secret, sources="open"),
+            lambda secret: node.read(NEWS, sources="open", resume=secret),
+            lambda secret: node.read(NEWS, sources=secret),
+            lambda secret: node.read(NEWS, sources=[secret]),
+            tidings.create_key,
+            tidings.node_id,
+        ]:
+            with pytest.raises(tidings.Error, match="holds the contents of") as raised:
+                call(secret)
+            assert key.split()[-1][:16] not in repr(raised.value) + caplog.text
+    with pytest.raises(tidings.Error, match="other text surrounds it"):
+        tidings.open(f"```json\n{invitation}\n```")
+
+
 def test_the_command_continues_from_a_readers_position(station, node, command):
     with node.read("demo/a", sources="open", resume="positions") as reader:
         node.send("demo/a", "first")

@@ -1,8 +1,8 @@
 //! Decides what a subscription that asks for history requests from each station (WIRE.md 9.11).
 //!
-//! Only the lanes recognise copies of expired publications, and they know only three epochs. One
-//! station at a time therefore replays such publications. The others wait, and then continue from
-//! the level that their mesh has reached.
+//! Only the lanes recognise copies of expired publications, and a long replay can evict sequences.
+//! One station at a time therefore replays such publications. The others wait, and then continue
+//! from the level that their mesh has reached.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 

@@ -87,11 +87,15 @@ pub(crate) struct Publisher {
 
 impl Publisher {
     pub(crate) fn connect(station: &Station) -> Self {
+        Self::connect_as(station, SecretKey::from_seed([5; 32]))
+    }
+
+    pub(crate) fn connect_as(station: &Station, key: SecretKey) -> Self {
         let address = station.address.strip_prefix("tcp://").unwrap();
         let address = address.rsplit_once('@').map_or(address, |(_, at)| at);
         let stream = TcpStream::connect(address).unwrap();
         stream.set_read_timeout(Some(LONG)).unwrap();
-        let key = SecretKey::from_seed([5; 32]);
+        stream.set_nodelay(true).unwrap();
         let settings = LinkSettings {
             allow_local: true,
             ..LinkSettings::new(Profile::ED25519, key.public_key(), Role::Node)
@@ -118,6 +122,16 @@ impl Publisher {
 
     pub(crate) fn id(&self) -> NodeId {
         self.link.id()
+    }
+
+    /// Sets the number of the next publication.
+    pub(crate) fn continue_at(&mut self, seq: u64) {
+        self.seq = seq - 1;
+    }
+
+    /// Begins another epoch at this time.
+    pub(crate) fn restart_at(&mut self, wall: u64) {
+        (self.epoch, self.seq) = (wall * 1000, 0);
     }
 
     fn transmit(&mut self) {

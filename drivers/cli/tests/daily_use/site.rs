@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
-use crate::common::{Running, Station, TIMEOUT, folder, tidings, wait_until};
+use crate::common::{Running, Station, TIMEOUT, folder, shifted_clock, tidings, wait_until};
 
 /// `text` as UTF-16 with a byte order mark.
 pub(crate) fn utf16(text: &str, order: fn(u16) -> [u8; 2]) -> Vec<u8> {
@@ -49,6 +49,18 @@ impl Site {
             folder: folder("site"),
             environment: Vec::new(),
         }
+    }
+
+    /// A site whose processes share a clock that the test can shift. `None` without libfaketime.
+    pub(crate) fn shifted() -> Option<Self> {
+        let mut site = Self::new();
+        site.environment = shifted_clock::environment(&site.folder)?.0;
+        site.environment.push(("FAKETIME_NO_CACHE", "1".into()));
+        Some(site)
+    }
+
+    pub(crate) fn shift(&self, offset: &str) {
+        shifted_clock::set(&self.folder.join("clock"), offset);
     }
 
     /// Writes a file that only its owner can read.

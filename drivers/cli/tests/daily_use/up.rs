@@ -2,6 +2,8 @@
 
 mod accidents;
 mod invitations;
+mod secrets;
+mod sources;
 mod unattended;
 mod websocket;
 

@@ -32,8 +32,15 @@ it("the dashboard shows last values, publishers, text as text, an outage and a g
   assert.deepEqual(await page.locator(".badge").allTextContents(), ["No loss reported", "Link up"]);
   assert.equal((await fetch(`${url}invitation`, { method: "POST", body: member.id })).status, 403);
 
-  // A station that has lost its log cannot say what the page has missed.
+  // A kept log does not announce how many facts it replays.
   process.kill(Number(pid), "SIGKILL");
+  const resumed = await page.locator("li", { hasText: "resumed" }).locator("span").textContent();
+  assert.equal(resumed, "a station carries the subscription again");
+  assert.equal(await page.locator("#losses").textContent(), "No loss reported");
+
+  // A station that has lost its log cannot say what the page has missed.
+  const [, next] = await server.expect(new RegExp(`kill -9 (?!${pid}\\b)(\\d+)`));
+  process.kill(Number(next), "SIGKILL");
   const logs = readdirSync(join(folder, "data")).filter((name) => name.includes(".sqlite"));
   for (const name of logs) rmSync(join(folder, "data", name), { recursive: true });
   await page.locator('#link:not([data-state="up"])').waitFor();

@@ -32,6 +32,7 @@ class Notice:
     from_: datetime | None = None
     to: datetime | None = None
     publisher: str | None = None
+    """The sequence's publisher, or for "source_refused" the one that `sources` does not admit."""
     topic: str | None = None
     epoch: int | None = None
     seq: int | None = None
@@ -42,6 +43,7 @@ class Notice:
     notices: int | None = None
     publishers: int | None = None
     recovered: int | None = None
+    """How many facts the stations announced for replay. A kept log announces none."""
     greater: bool | None = None
     waited_ms: int | None = None
     station: str | None = None

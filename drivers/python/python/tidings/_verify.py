@@ -15,6 +15,9 @@ class Range:
     epoch: int
     first: int
     last: int
+    lacks_start: bool = False
+    """Whether `first` is above 1, although the run began over five minutes after the export's
+    first fact. The lower numbers are then lost, unless the export began with last values."""
 
 
 @dataclass(frozen=True)
@@ -36,7 +39,7 @@ def verify(file: Path, *, sources: Sources, group_keys: Path | None = None) -> R
     `sources` lists the ids of the accepted publishers. With "open", anybody can sign a file that
     passes. Sealed facts need `group_keys`.
 
-    Raises `VerifyError` for a bad signature, a changed field or a missing number.
+    Raises `VerifyError` for a bad signature, a changed field, a missing number or a conflict.
     """
     fields = _native.verify(file, sources, group_keys)
     ranges = [Range(*each) for each in fields.pop("ranges")]

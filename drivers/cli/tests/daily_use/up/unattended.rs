@@ -9,21 +9,9 @@ use tidings::wire::cbor::Writer;
 use super::invitations::state;
 use super::{publish, sub, up};
 use crate::common::raw_publisher::{Keys, Publisher, wall};
-use crate::common::{Station, numbers, shifted_clock, wait_until};
+use crate::common::{Station, numbers, wait_until};
 use crate::monitoring::{between, request};
 use crate::site::{Process, Site};
-
-/// A site whose processes share a clock that the test can shift. `None` without libfaketime.
-fn shifted() -> Option<Site> {
-    let mut site = Site::new();
-    site.environment = shifted_clock::environment(&site.folder)?.0;
-    site.environment.push(("FAKETIME_NO_CACHE", "1".into()));
-    Some(site)
-}
-
-fn shift(site: &Site, offset: &str) {
-    shifted_clock::set(&site.folder.join("clock"), offset);
-}
 
 fn invite(site: &Site, lines: &[&str]) {
     for line in lines {
@@ -47,7 +35,7 @@ fn make_old(site: &Site) {
 
 #[test]
 fn members_stay_members_for_400_days_and_former_ones_stay_out() {
-    let Some(site) = shifted() else { return };
+    let Some(site) = Site::shifted() else { return };
     let service = up(&site, "");
     invite(&site, &["alice", "bob", "away", "eve", "guest --for 8h"]);
     site.shell("cp -r team older").exits(0);
@@ -55,11 +43,11 @@ fn members_stay_members_for_400_days_and_former_ones_stay_out() {
     let mut writer = publish(&site, "bob", "").feed("day 0\n");
     reader = reader.awaits("day 0\n");
     sends(&site, "guest", "visit");
-    shift(&site, "+2d");
+    site.shift("+2d");
     invite(&site, &["--revoke eve"]);
 
     for day in (16..=400).step_by(16) {
-        shift(&site, &format!("+{day}d"));
+        site.shift(&format!("+{day}d"));
         let line = format!("day {day}\n");
         writer = writer.feed(&line);
         reader = reader.awaits(&line);
@@ -84,12 +72,12 @@ fn members_stay_members_for_400_days_and_former_ones_stay_out() {
 
 #[test]
 fn an_existing_folder_keeps_its_30_days_until_the_setting_is_added() {
-    let Some(site) = shifted() else { return };
+    let Some(site) = Site::shifted() else { return };
     let service = up(&site, "");
     invite(&site, &["alice"]);
     service.stops("-TERM", 0);
     make_old(&site);
-    shift(&site, "+25d");
+    site.shift("+25d");
     let service = up(&site, "--keep demo=30d --metrics 127.0.0.1:0")
         .logged("a grant to alice (")
         .logged("extend_grants = true")
@@ -101,7 +89,7 @@ fn an_existing_folder_keeps_its_30_days_until_the_setting_is_added() {
             .contains("\ntidings_grants_ending 1")
     );
     sends(&site, "alice", "soon").logged("a grant in alice/node.grant ends at");
-    shift(&site, "+31d");
+    site.shift("+31d");
     publish(&site, "alice", "-m late")
         .exits(2)
         .logged("the grant has expired");
@@ -118,15 +106,15 @@ fn an_existing_folder_keeps_its_30_days_until_the_setting_is_added() {
 
 #[test]
 fn a_realm_recovers_from_a_wrong_clock_and_keeps_its_revocations() {
-    let Some(site) = shifted() else { return };
+    let Some(site) = Site::shifted() else { return };
     let mut service = up(&site, "");
     invite(&site, &["alice", "eve", "--revoke eve"]);
     sends(&site, "alice", "before");
     for offset in ["+1h", "+15d", "+365d", "-365d"] {
         service.stops("-TERM", 0);
-        shift(&site, offset);
+        site.shift(offset);
         up(&site, "").stops("-TERM", 0);
-        shift(&site, "+0");
+        site.shift("+0");
         service = up(&site, "");
         sends(&site, "alice", "after");
         publish(&site, "eve", "-m no").exits(4);
@@ -138,11 +126,11 @@ fn a_realm_recovers_from_a_wrong_clock_and_keeps_its_revocations() {
 
 #[test]
 fn sealed_traffic_resumes_after_a_sleep_and_after_a_step_back() {
-    let Some(site) = shifted() else { return };
+    let Some(site) = Site::shifted() else { return };
     let _up = up(&site, "");
     invite(&site, &["alice"]);
     for offset in ["+8h", "+0"] {
-        shift(&site, offset);
+        site.shift(offset);
         let start = Instant::now();
         sends(&site, "alice", "awake");
         println!("sent {:?} after the step to {offset}", start.elapsed());
@@ -151,7 +139,7 @@ fn sealed_traffic_resumes_after_a_sleep_and_after_a_step_back() {
 
 #[test]
 fn lapsed_members_cost_one_summary_and_top_marks_their_links() {
-    let Some(site) = shifted() else { return };
+    let Some(site) = Site::shifted() else { return };
     let service = up(&site, "--metrics 127.0.0.1:0");
     invite(&site, &["alice", "bob", "carol"]);
     let _reader = sub(&site, "alice", "").awaits("carried by");
@@ -161,7 +149,7 @@ fn lapsed_members_cost_one_summary_and_top_marks_their_links() {
     wait_until(|| site.start(&top).exits(0).out().contains("not admitted: "));
     // Each step starts a round of the renewal, and the station reports every ten seconds.
     for day in 40..46 {
-        shift(&site, &format!("+{day}d"));
+        site.shift(&format!("+{day}d"));
         std::thread::sleep(Duration::from_secs(2));
     }
     let log = service.err();
@@ -176,12 +164,12 @@ fn lapsed_members_cost_one_summary_and_top_marks_their_links() {
 
 #[test]
 fn the_keys_of_a_new_folder_last_as_long_as_its_log() {
-    let Some(site) = shifted() else { return };
+    let Some(site) = Site::shifted() else { return };
     let service = up(&site, "--keep demo=30d");
     invite(&site, &["alice"]);
     sends(&site, "alice", "old");
     service.stops("-TERM", 0);
-    shift(&site, "+7d");
+    site.shift("+7d");
     let _up = up(&site, "");
     invite(&site, &["bob"]);
     let last = sub(&site, "bob", "--last --until-now").exits(0);
@@ -192,7 +180,7 @@ fn the_keys_of_a_new_folder_last_as_long_as_its_log() {
 fn a_new_member_opens_a_month_of_history_and_a_revoked_one_none() {
     const PERIOD_MS: u64 = 900_000;
     const PERIODS: u64 = 30 * 96;
-    let Some(site) = shifted() else { return };
+    let Some(site) = Site::shifted() else { return };
     up(&site, "--keep demo=31d").stops("-TERM", 0);
     let open = site
         .start("station --config team/station.toml --admit demo=open")
@@ -217,7 +205,7 @@ fn a_new_member_opens_a_month_of_history_and_a_revoked_one_none() {
         .bytes(&[7; 32])
         .array(PERIODS as usize);
     for number in 0..PERIODS {
-        shift(&site, &format!("+{}m", number * 15));
+        site.shift(&format!("+{}m", number * 15));
         let now = wall() + number * PERIOD_MS;
         let (period, key) = keys.at(now);
         writer.publish_at(now, Some(&period), &number.to_string());
@@ -239,7 +227,7 @@ fn a_new_member_opens_a_month_of_history_and_a_revoked_one_none() {
 
     // A start that states no time keeps that of the store.
     make_old(&site);
-    shift(&site, "+30d");
+    site.shift("+30d");
     let service = up(&site, "");
     assert!(!service.err().contains("their keys only"));
     invite(&site, &["carol", &format!("writer --id {id}")]);
@@ -252,7 +240,7 @@ fn a_new_member_opens_a_month_of_history_and_a_revoked_one_none() {
     assert_eq!(read("--since start").exits(0).out(), numbers(0, PERIODS));
     println!("replayed {PERIODS} periods in {:?}", start.elapsed());
 
-    shift(&site, "+37d");
+    site.shift("+37d");
     assert_eq!(
         read("--last --wait 45s").exits(0).out(),
         format!("{}\n", PERIODS - 1)

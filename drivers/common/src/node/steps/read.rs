@@ -10,7 +10,8 @@ use tidings::{Sources, Start, Subscribe, WallMs, topic};
 use super::position::{PositionSaver, file_error};
 use super::wait::{self, Wait};
 use super::{Driver, Reading, Subject};
-use crate::{CheckpointFile, Clock, NodeError, WaitError, log_subscription, timeouts};
+use crate::files::FileError;
+use crate::{CheckpointFile, Clock, NodeError, WaitError, log_subscription, secrets, timeouts};
 
 /// The start of a reader in the history of a kept realm. It converts from a [`Start`], from an age
 /// as a [`Duration`], and from a `SystemTime`.
@@ -129,6 +130,9 @@ impl<N: Driver> Read<N> {
             && !(has_realm_key || context.knows_members)
         {
             return Err(NodeError::UnknownMembers);
+        }
+        if let Some(file) = &self.file {
+            secrets::check(&file.to_string_lossy()).map_err(FileError::new)?;
         }
         let file = self
             .file

@@ -1,0 +1,255 @@
+//! Notices stay true through days of silence, many processes on one key, and full tables.
+
+use tidings::reader::Reader;
+use tidings::sim::START;
+use tidings::wire::Positions;
+use tidings::{ClientConfig, ClientLimits, Item, Notice, Subscribe};
+
+use crate::common::{EPOCH, Fact, NOTHING, Node, at, items, open, signer, words};
+
+const MINUTE: u64 = 60_000;
+const DAY: u64 = 24 * 60 * MINUTE;
+
+/// A reader that commits every item, and its clock in milliseconds.
+struct Site {
+    node: Node,
+    now: u64,
+}
+
+impl Site {
+    fn new() -> Self {
+        Self::with(ClientLimits::default(), open().reading().committing())
+    }
+
+    fn with(limits: ClientLimits, request: Subscribe) -> Self {
+        let node = Node::with(ClientConfig::new(signer(1)).limits(limits), 1, request);
+        Self { node, now: 0 }
+    }
+
+    /// Starts a new process from the position of this one.
+    fn restart(&mut self) {
+        let request = open().reading().resume_from(&self.position()).unwrap();
+        self.node = Node::with(ClientConfig::new(signer(1)), 1, request);
+        self.wait(0);
+        // The scripted station does not resume, so the reader reports a gap.
+        self.take();
+    }
+
+    fn position(&mut self) -> Vec<u8> {
+        let reader = Reader::new(self.node.stream, false);
+        reader.committed(&mut self.node.client).unwrap()
+    }
+
+    fn wait(&mut self, millis: u64) {
+        self.now += millis;
+        self.node.time(at(self.now));
+    }
+
+    /// The publisher with this seed sends a fact that is dated now.
+    fn send(&mut self, publisher: u64, fact: Fact<'_>) {
+        let (now, published_at) = (at(self.now), at(self.now).wall);
+        let fact = Fact {
+            published_at,
+            ..fact
+        };
+        self.node.object(now, 0, &fact.sign(&signer(publisher)));
+    }
+
+    fn take(&mut self) -> Vec<Item> {
+        let items = items(&mut self.node.client, self.node.stream);
+        let reader = Reader::new(self.node.stream, false);
+        reader.commit(&mut self.node.client).unwrap();
+        items
+    }
+
+    /// What the reader gets for one fact, once it has stopped waiting for earlier ones.
+    fn reads(&mut self, publisher: u64, fact: Fact<'_>) -> Vec<String> {
+        self.send(publisher, fact);
+        self.wait(11_000);
+        words(&self.take())
+    }
+
+    /// A fact of a run that begins now.
+    fn of_new_run(&self, seq: u64) -> Fact<'static> {
+        in_epoch(at(self.now).wall.as_millis() * 1000, seq)
+    }
+}
+
+fn in_epoch(epoch: u64, seq: u64) -> Fact<'static> {
+    Fact {
+        epoch: Some(epoch),
+        ..Fact::numbered(seq)
+    }
+}
+
+fn paying(value: u64) -> Fact<'static> {
+    Fact {
+        value,
+        ..Fact::numbered(1)
+    }
+}
+
+#[test]
+fn a_quiet_sensor_causes_a_notice_only_for_a_missing_reading() {
+    for missing in [0, 4, 8] {
+        let mut site = Site::new();
+        for seq in 1..=10 {
+            let mut expected = vec![seq.to_string()];
+            if missing > 0 && seq == missing + 1 {
+                expected.insert(0, format!("skipped {missing}..{missing}"));
+            }
+            if seq != missing {
+                assert_eq!(site.reads(7, Fact::numbered(seq)), expected);
+            }
+            site.wait(60 * MINUTE);
+            if seq == 3 || seq == 6 {
+                site.restart();
+            }
+        }
+    }
+}
+
+#[test]
+fn the_workers_of_one_key_keep_their_own_order_without_a_loss() {
+    let mut site = Site::new();
+    let mut all = Vec::new();
+    // Every worker has a fact that waits for an earlier one at the same time.
+    for seq in [1, 3, 2, 4] {
+        for worker in 0..64 {
+            site.send(7, in_epoch(EPOCH + worker, seq));
+        }
+        all.extend(site.take());
+    }
+    site.wait(MINUTE);
+    all.extend(site.take());
+    let mut next = [1; 64];
+    for item in all {
+        match item {
+            Item::Fact(fact) => {
+                let next = &mut next[(fact.epoch().unwrap() - EPOCH) as usize];
+                assert_eq!(fact.seq(), std::mem::replace(next, fact.seq() + 1));
+            }
+            Item::Notice(notice) => assert!(!notice.is_loss(), "{notice:?}"),
+            other => panic!("{other:?}"),
+        }
+    }
+    assert_eq!(next, [5; 64]);
+}
+
+#[test]
+fn a_lane_at_its_limit_of_epochs_reports_the_gap_that_it_stops_waiting_for() {
+    for (lane_epochs, skips) in [(3, 1), (4, 0)] {
+        let mut limits = ClientLimits::default();
+        limits.lane_epochs = lane_epochs;
+        let mut site = Site::with(limits, open().reading().committing());
+        for seq in [1, 3] {
+            (0..4).for_each(|worker| site.send(7, in_epoch(EPOCH + worker, seq)));
+        }
+        let words = words(&site.take());
+        let skipped = words.iter().filter(|word| *word == "skipped 2..2");
+        assert_eq!(skipped.count(), skips, "{words:?}");
+    }
+}
+
+#[test]
+fn an_epoch_ahead_of_the_clock_does_not_make_an_old_run_look_new() {
+    let ahead = (START.as_millis() + 620_000) * 1000;
+    assert_eq!(Site::new().reads(7, in_epoch(ahead, 40)), ["40"]);
+    let mut site = Site::new();
+    site.wait(620_000);
+    assert_eq!(site.reads(7, in_epoch(ahead, 40)), ["skipped 1..39", "40"]);
+}
+
+#[test]
+fn a_repeated_number_is_judged_by_its_payload_after_any_time() {
+    for (pause, value, expected) in [
+        (MINUTE, 10, &["conflict 1..1 1"][..]),
+        (MINUTE, 99, &["conflict 1..1 1"]),
+        (20 * MINUTE, 10, &[]),
+        (20 * MINUTE, 99, &["conflict 1..1 1"]),
+        (DAY, 10, &[]),
+        (DAY, 99, &["conflict 1..1 1"]),
+    ] {
+        let mut site = Site::new();
+        assert_eq!(site.reads(7, paying(10)), ["1"]);
+        site.wait(pause);
+        assert_eq!(site.reads(7, paying(value)), expected, "{pause} {value}");
+    }
+}
+
+#[test]
+fn without_its_digest_an_expired_number_is_a_copy() {
+    let mut site = Site::new();
+    assert_eq!(site.reads(7, paying(10)), ["1"]);
+    for seq in 1..=4096 {
+        site.send(8, Fact::numbered(seq));
+        assert_eq!(site.take().len(), 1);
+    }
+    site.wait(20 * MINUTE);
+    assert_eq!(site.reads(7, paying(99)), NOTHING);
+}
+
+#[test]
+fn an_export_gets_the_second_publication_of_a_conflict() {
+    let request = open().reading().committing().with_conflicts();
+    let mut site = Site::with(ClientLimits::default(), request);
+    site.send(7, paying(10));
+    site.wait(20 * MINUTE);
+    site.send(7, paying(99));
+    site.wait(MINUTE);
+    let seen = site.take().into_iter().map(|item| match item {
+        Item::Fact(fact) => Some((fact.decode::<u64>().unwrap(), fact.is_conflicting())),
+        Item::Notice(notice) if matches!(*notice, Notice::Conflict { .. }) => None,
+        other => panic!("{other:?}"),
+    });
+    let mut seen = Vec::from_iter(seen);
+    seen.sort_unstable();
+    assert_eq!(seen, [None, Some((10, false)), Some((99, true))]);
+}
+
+#[test]
+fn a_small_position_has_only_the_keys_of_earlier_releases() {
+    let mut site = Site::new();
+    site.reads(7, Fact::numbered(1));
+    site.wait(DAY);
+    let position = Positions::decode(&site.position()).unwrap();
+    assert_eq!(position.lanes().len(), 1);
+    assert_eq!((position.evicted(), position.expiries()), (None, None));
+}
+
+#[test]
+fn sensors_keep_their_notices_among_more_brief_runs_than_any_table_holds() {
+    const SENSORS: std::ops::Range<u64> = 1000..1050;
+    let mut site = Site::new();
+    let first_run = site.of_new_run(2);
+    let mut keys = 10_000..;
+    for round in 1..=12 {
+        for sensor in SENSORS {
+            site.send(sensor, Fact::numbered(round));
+        }
+        assert_eq!(words(&site.take()), vec![round.to_string(); 50]);
+        for _ in 0..20 {
+            for key in keys.by_ref().take(100) {
+                site.send(key, site.of_new_run(1));
+            }
+            assert_eq!(words(&site.take()), ["1"; 100]);
+            site.wait(MINUTE);
+        }
+    }
+    let memory = site.node.client.memory();
+    let resting = memory.line("resting_lanes").unwrap().used;
+    assert!(resting <= ClientLimits::default().resting_lanes);
+    let position = Positions::decode(&site.position()).unwrap();
+    assert!(position.lanes().len() <= 8192 && position.evicted().is_some());
+
+    // Each reader meets other publishers, so that the second relies on the position alone.
+    for reader in 0..2 {
+        let sensor = SENSORS.start + 2 * reader;
+        assert_eq!(site.reads(sensor, Fact::numbered(13)), ["13"]);
+        let hole = site.reads(sensor + 1, Fact::numbered(15));
+        assert_eq!(hole, ["skipped 13..14", "15"]);
+        assert_eq!(site.reads(10_000 + reader, first_run), ["resynced", "2"]);
+        assert_eq!(site.reads(50_000 + reader, site.of_new_run(1)), ["1"]);
+        site.restart();
+    }
+}

@@ -1,0 +1,58 @@
+//! The contents of a secret file in the wrong place, and an invitation with text around it.
+
+use serde_json::Value;
+
+use super::realm;
+
+#[test]
+fn no_error_quotes_a_secret_that_was_passed_in_place_of_a_path() {
+    let (site, _service) = realm(&[]);
+    let invitation = site.start("invite team alice --json").exits(0).out();
+    let key = invitation.parse::<Value>().unwrap()["key"].take();
+    let key = key.as_str().unwrap();
+    let secret = key.split_whitespace().last().unwrap();
+    for (kind, contents) in [("an invitation", &*invitation), ("a key file", key)] {
+        site.write("secret", contents);
+        for line in [
+            r#"pub demo/a -m x --config "$(cat secret)""#,
+            r#"pub demo/a -m x --config $(cat secret)"#,
+            r#"pub demo/a -m x $AT --key="$(cat secret)""#,
+            r#"sub demo/a --from open $AT --resume "$(cat secret)""#,
+            r#"sub demo/a --from open --station "$(cat secret)""#,
+            r#"verify "$(cat secret)""#,
+            r#"id "$(cat secret)""#,
+        ] {
+            let run = site.shell(&format!("$T {line}")).exits(2);
+            let run = run.logged(&format!("the contents of {kind}"));
+            assert!(!(run.err() + &run.out()).contains(&secret[..16]), "{line}");
+        }
+    }
+}
+
+#[test]
+fn text_around_an_invitation_is_named_as_the_cause() {
+    let (site, _service) = realm(&[]);
+    let invitation = site.start("invite team alice --json").exits(0).out();
+    for (text, code, message) in [
+        (
+            format!("```json\n{invitation}```\n"),
+            2,
+            "other text surrounds it",
+        ),
+        (
+            format!("'{}'", invitation.trim()),
+            2,
+            "other text surrounds it",
+        ),
+        (
+            format!("warning: low disk\n{invitation}"),
+            2,
+            "other text surrounds it",
+        ),
+        (invitation.clone(), 0, "sealed for group"),
+    ] {
+        site.write("invitation.json", text);
+        let run = site.start("pub demo/acme/news -m x --config invitation.json");
+        assert!(!run.exits(code).logged(message).err().contains("ed25519"));
+    }
+}
