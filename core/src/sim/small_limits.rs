@@ -1,7 +1,7 @@
 //! Sets a few limits of each host to very small values, in about one run of seven.
 //!
-//! A separate random stream leaves the base plan unchanged. The base plan and `lookups` vary the
-//! limits that are not listed here.
+//! A separate random stream leaves the base plan unchanged. The base plan, `lookups` and `weeks`
+//! vary the limits that are not listed here.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -190,7 +190,7 @@ mod tests {
         assert_covered(
             CLIENT,
             "links lanes resting_lanes dedup_entries held_bytes queue_capacity order_max_buffer \
-             sources batch_window",
+             sources batch_window lane_epochs",
         );
     }
 }

@@ -10,6 +10,7 @@ mod mesh;
 mod regressions;
 mod rig;
 mod scripted;
+mod weeks;
 
 use tidings::sim::{Fault, Habit, Options, Outcomes, Sabotage, Tally, run, shrink};
 

@@ -121,9 +121,6 @@ impl Run {
             ),
             Notice::Warning { .. } => ensure(plan.dedup_entries < 1024, "the table is large"),
             Notice::Resynced { .. } => {
-                // A lane tracks two epochs and remembers one more. A commit adds two.
-                let before = if this.after.is_some() { 2 } else { 0 };
-                let replaced = self.arrived_epochs(sub, key, topic, at).len() + before > 3;
                 // Each late or dropped fact below the join point can add one unreported range.
                 let late = sorted.facts.iter().filter(|(at, number, late)| {
                     let of = self.place_of(*number).map(|(of, _)| of);
@@ -134,8 +131,8 @@ impl Run {
                     || this.after.is_some()
                     || late.count().saturating_add(missed) + 1 >= MAX_UNREPORTED;
                 ensure(
-                    plan.resting_lanes < 64 || self.was_silent(sub, at) || replaced || scattered,
-                    "no limit, long silence, evicted epoch or late fact explains it",
+                    plan.resting_lanes < 64 || scattered,
+                    "no limit or late fact explains it",
                 )
             }
             Notice::Unopened { reason, .. } => self.unopened(sub, *reason),
@@ -150,20 +147,6 @@ impl Run {
             | Notice::Resumed { .. }
             | Notice::Gap { .. } => Ok(()),
         }
-    }
-
-    /// Whether a publisher may have been silent for ten minutes. The client then forgets it and
-    /// cannot distinguish it from a new publisher.
-    fn was_silent(&self, sub: usize, at: Instant) -> bool {
-        let mut last: BTreeMap<(u8, u8), Instant> = BTreeMap::new();
-        for (number, came) in self.arrivals(sub).iter().filter(|(_, came)| **came <= at) {
-            let made = &self.oracle.publications[*number as usize];
-            let last = last.entry((made.key, made.topic)).or_insert(*came);
-            *last = (*last).min(*came);
-        }
-        let silence = Duration::from_secs(590);
-        last.values()
-            .any(|first| at.saturating_since(*first) > silence)
     }
 
     /// Returns a publisher's epochs that reached the client by `at`, in ascending order.

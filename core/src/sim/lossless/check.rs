@@ -292,12 +292,11 @@ impl<'a> Reader<'a> {
                 Notice::Dropped { reason, .. } => {
                     *reason == DropReason::OutOfDate && self.may_lose()
                 }
-                // A lane is forgotten when it is silent, or when late facts split too many ranges.
+                // A lane loses track only when late facts split too many ranges.
                 Notice::Resynced { of } => {
                     let node = self.history.nodes.get(&of.publisher);
                     let mut own = all.iter().filter(|made| Some(&made.node) == node);
-                    self.history.passed > LIFETIME
-                        || own.any(|made| self.is_overtaken(made) || self.is_outdated(made))
+                    own.any(|made| self.is_overtaken(made))
                 }
                 Notice::Outstanding { .. } => {
                     may_lack_a_peer(self.scenario, self.history, self.plan.node, at)
@@ -327,12 +326,11 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Checks that a notice covers a traceless publication between two punctual facts. A reader
-    /// forgets a sequence whose facts have expired.
+    /// Checks that a notice covers a traceless publication between two punctual facts.
     fn check_traceless(&self, found: &mut Findings) {
         let all = &self.history.publications;
-        let punctual = self.entries.iter().filter_map(|(at, entry)| match entry {
-            Entry::Fact(number, fact) if !fact.late() => Some((*at, *number, all.get(*number)?)),
+        let punctual = self.entries.iter().filter_map(|(_, entry)| match entry {
+            Entry::Fact(number, fact) if !fact.late() => Some((*number, all.get(*number)?)),
             _ => None,
         });
         let delivered = self.delivered(self.entries.len());
@@ -342,10 +340,8 @@ impl<'a> Reader<'a> {
             }
             let mut own = punctual
                 .clone()
-                .filter(|(.., of)| is_same_sequence(of, made));
-            let before = own.clone().rfind(|(_, other, _)| *other < number);
-            if let Some((.., before)) = before
-                && own.any(|(at, other, _)| other > number && !has_expired(before, at))
+                .filter(|(_, of)| is_same_sequence(of, made));
+            if own.clone().any(|(other, _)| other < number) && own.any(|(other, _)| other > number)
             {
                 found.add("ledger", || {
                     format!("q{} passed over #{number}", self.index)

@@ -233,7 +233,7 @@ impl Checker<'_> {
     /// `order` rule still demands a `Skipped` before the publisher's next publication.
     ///
     /// A station can report only the entries that it had read. It keeps that knowledge in memory,
-    /// so a restart after the rollback also loses the gap. backbone.md states that limit.
+    /// so a restart after the rollback also loses the gap. guarantees.md states that limit.
     fn may_vanish(&self, stations: &[usize], made: &Publication) -> bool {
         let knows = |station: &usize| {
             let mut witnesses = made.witnesses.iter();

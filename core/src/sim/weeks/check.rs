@@ -70,8 +70,10 @@ struct Known {
     /// The greatest number that was delivered, or 0.
     edge: u64,
     delivered: BTreeSet<u64>,
-    /// The payload under each number that the current run has delivered.
-    payloads: BTreeMap<u64, usize>,
+    /// The numbers that were delivered before the reader evicted the sequence.
+    forgotten: BTreeSet<u64>,
+    /// When the current run last delivered each number, and the payload.
+    payloads: BTreeMap<u64, (Instant, usize)>,
     skipped: BTreeSet<u64>,
     /// The numbers for which the current run has reported a conflict.
     conflicts: BTreeSet<u64>,
@@ -103,10 +105,13 @@ impl Reader<'_> {
                 if core::mem::take(&mut known.is_resynced) || is_repeat {
                     // The reader has forgotten the sequence, and joins it again here.
                     (known.edge, known.resynced_below) = (0, known.resynced_below.max(seq));
-                    known.delivered = BTreeSet::from([seq]);
+                    known.forgotten.append(&mut known.delivered);
+                    known.delivered.insert(seq);
                 }
                 known.edge = known.edge.max(seq);
-                known.payloads.extend(is_own.then_some((seq, *number)));
+                known
+                    .payloads
+                    .extend(is_own.then_some((seq, (at, *number))));
             }
             Entry::Notice(notice) => {
                 if is_own && notice.is_loss() && !self.is_true(at, notice) {
@@ -133,7 +138,7 @@ impl Reader<'_> {
         let (known, seq) = (self.known.entry(sequence).or_default(), fact.seq());
         // Number 1 of a forgotten sequence looks like a new run, so it gives no notice.
         let is_forgotten = known.is_resynced || seq == 1 || seq < known.resynced_below;
-        if known.delivered.contains(&seq) && !(is_forgotten && self.scope.may_evict(sequence, at)) {
+        if known.delivered.contains(&seq) && !(is_forgotten && self.scope.may_evict(at)) {
             self.add("once", format!("got seq {seq} again, as #{number}"));
         }
         let known = &self.known[&sequence];
@@ -161,7 +166,7 @@ impl Reader<'_> {
                 format!("got #{number} late, in the greatest epoch"),
             );
         }
-        if !fact.late() && (is_behind || is_outdated) && !self.scope.may_evict(sequence, at) {
+        if !fact.late() && (is_behind || is_outdated) && !self.scope.may_evict(at) {
             self.add("order", format!("got #{number} without the mark late"));
         }
     }
@@ -199,7 +204,7 @@ impl Reader<'_> {
             } => [first, last]
                 .iter()
                 .all(|seq| scope.has_two_payloads(scope.sequence(of), **seq, at)),
-            Notice::Resynced { of } => scope.may_evict(scope.sequence(of), at),
+            Notice::Resynced { .. } => scope.may_evict(at),
             Notice::Gap { .. } => scope.may_have_gap(at),
             Notice::Dropped { reason, .. } => {
                 *reason == DropReason::LanesFull && scope.may_drop(at)
@@ -218,19 +223,24 @@ impl Reader<'_> {
             || scope.seems_new(sequence);
         is_expected
             && !known.is_some_and(|known| known.delivered.contains(&seq))
-            && scope.is_out_of_reach(sequence, seq, at)
+            && (scope.is_out_of_reach(sequence, seq, at)
+                || known.is_some_and(|known| known.forgotten.contains(&seq)))
     }
 
     fn check_conflicts(&mut self) {
         for (at, fact) in self.scope.settled_events() {
             let sequence = sequence_of(&self.scope.history.publications[fact.number as usize]);
             let is_unreported = self.known.get(&sequence).is_some_and(|known| {
-                let delivered = known.payloads.get(&fact.seq);
-                delivered.is_some_and(|payload| *payload != fact.number as usize)
+                // A fact that is delivered after an eviction is not compared with earlier ones.
+                let delivered = known
+                    .payloads
+                    .get(&fact.seq)
+                    .filter(|(time, _)| time <= at || !known.forgotten.contains(&fact.seq));
+                delivered.is_some_and(|(_, payload)| *payload != fact.number as usize)
                     && !known.conflicts.contains(&fact.seq)
             });
             let is_excused =
-                || self.scope.may_evict(sequence, *at) || self.scope.is_dropped(sequence, fact.seq);
+                || self.scope.may_evict(*at) || self.scope.is_dropped(sequence, fact.seq);
             if is_unreported && !is_excused() {
                 let (number, seq) = (fact.number, fact.seq);
                 self.add(
@@ -252,6 +262,7 @@ impl Reader<'_> {
             let sequence = sequence_of(made);
             let is_known = self.known.get(&sequence).is_some_and(|known| {
                 known.delivered.contains(&seq)
+                    || known.forgotten.contains(&seq)
                     || known.skipped.contains(&seq)
                     || seq < known.resynced_below
             });

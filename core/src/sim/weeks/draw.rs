@@ -90,6 +90,7 @@ impl Builder {
             let limits = &mut scenario.client_limits;
             limits.lanes = draw.of(&[2, 4, 64]);
             limits.resting_lanes = draw.of(&[1, 3, 8, 20]);
+            limits.lane_epochs = draw.of(&[2, 3, 64]);
         }
         Self {
             pauses: (0..scenario.rounds).map(|_| draw.of(&PAUSES)).collect(),

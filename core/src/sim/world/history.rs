@@ -150,8 +150,6 @@ pub(in crate::sim) struct ReaderRun {
     pub(in crate::sim) ended: Option<Instant>,
     /// When the first `subscribed` arrived.
     pub(in crate::sim) accepted: Option<Instant>,
-    /// When the first `progress` arrived, and its `behind_ms`.
-    pub(in crate::sim) first_progress: Option<(Instant, u64)>,
     /// The publications that arrived at its node.
     pub(in crate::sim) events: Vec<(Instant, Fact)>,
     /// The entries behind the checkpoint from which the next run has started.
@@ -363,11 +361,6 @@ impl History {
                 }
                 if let Some(run) = self.run_of(conn, id) {
                     run.accepted.get_or_insert(now);
-                }
-            }
-            (Name::Node(_), FrameSummary::Progress { id, behind_ms, .. }) => {
-                if let Some(run) = self.run_of(conn, id) {
-                    run.first_progress.get_or_insert((now, behind_ms));
                 }
             }
             (Name::Node(_), FrameSummary::Event { id, fact, .. }) => {

@@ -6,15 +6,13 @@
 //! |---|---|---|
 //! | `may_lose` | A notice that covers the publication | history.md: History; mesh.md: Kept realms |
 //! | `is_backdated` | A `Gap` that covers it | history.md: Wrong clocks |
-//! | `is_traceless` | `Skipped`, once its sequence continues | mesh.md: Kept realms |
-//! | `is_closed` | `Skipped` | history.md: Late and repeated facts |
-//! | `is_overtaken`, `joins_twice` | `Skipped` or `late` | history.md: Late and repeated facts |
-//! | `is_outdated`, `is_stored_twice` | `late` | history.md: Late and repeated facts |
-//! | `may_repeat` | `late` in a named mesh | history.md: Late and repeated facts |
-//! | `may_doubt`, `may_doubt_start` | `Gap` or `Skipped` | mesh.md: Settings |
+//! | `is_traceless` | `Skipped`, once its sequence continues | guarantees.md: The end of a run |
+//! | `is_closed` | `Skipped` | guarantees.md: Late facts |
+//! | `is_overtaken`, `joins_twice` | `Skipped` or `late` | guarantees.md: Late facts |
+//! | `is_outdated`, `is_stored_twice` | `late` | guarantees.md: Late facts |
+//! | `may_repeat` | `late` in a named mesh | guarantees.md: Facts that arrive twice |
+//! | `may_doubt`, `may_doubt_start` | `Gap` or `Skipped` | guarantees.md: Notices without a loss |
 //! | `world::outstanding` | `Outstanding` | mesh.md: Outstanding peers |
-
-use alloc::collections::BTreeSet;
 
 use super::{LIFETIME, Reader, epoch, has_expired, is_same_sequence, millis};
 use crate::code::DropReason;
@@ -145,16 +143,9 @@ impl Reader<'_> {
     }
 
     /// Whether the reader may miss that a second station sends a copy. Only a lane recognises that
-    /// of an expired publication, and it knows few holes and epochs.
+    /// of an expired publication, and it knows few holes.
     pub(super) fn may_repeat(&self, made: &Publication, at: Instant, late: bool) -> bool {
-        let own = self
-            .history
-            .publications
-            .iter()
-            .filter(|of| of.node == made.node);
-        let epochs: BTreeSet<_> = own.filter_map(epoch).collect();
-        let has_forgotten = epochs.len() > 2
-            || self.has_many_holes()
+        let has_forgotten = self.has_many_holes()
             || self
                 .notices()
                 .any(|notice| matches!(notice, Notice::Resynced { .. }));

@@ -171,17 +171,20 @@ impl<'a> Scope<'a> {
         entries.any(|entry| millis(entry.at) >= self.start - TRANSIT)
     }
 
-    /// Whether this run must expect a sequence from number 1. Its replay begins at the floor that
-    /// the first `progress` proves, and its live stream at the acceptance.
+    /// Whether this run must expect a sequence from number 1. Its live stream begins at the
+    /// acceptance. Its replay begins at the first fact, or when the previous run ended.
     pub(super) fn owes_from_one(&self, sequence: Sequence) -> bool {
-        let replays = match self.stream.plan.wants {
-            Wants::Nothing | Wants::Last => false,
-            Wants::Now => self.run.resumes_at > 0,
-            Wants::Oldest | Wants::Since(_) => true,
+        let first_fact = self.run.events.first();
+        let first_fact = first_fact.map(|(_, fact)| fact.published_at.since(START));
+        let replay = match (self.stream.plan.wants, self.lineage) {
+            (Wants::Nothing, _) | (Wants::Last | Wants::Now, [_]) => None,
+            (_, [.., previous, _]) => previous.ended.map(millis),
+            _ => first_fact,
         };
-        let progress = self.run.first_progress.filter(|_| replays);
-        let floor = progress.map(|(at, behind)| millis(at) - behind as i64);
-        let start = floor.or(self.run.accepted.map(millis));
+        let start = [replay, self.run.accepted.map(millis)]
+            .into_iter()
+            .flatten()
+            .min();
         let began = self.arrivals[&sequence].began;
         start.is_some_and(|start| began > start.max(self.start) + TOLERANCE + TRANSIT)
     }
@@ -276,11 +279,9 @@ impl<'a> Scope<'a> {
         all.any(|other| (other.0, other.1) == (key, topic) && other.2 > epoch)
     }
 
-    /// Whether the reader has exceeded `resting_lanes`, or this sequence's lane `lane_epochs`.
-    pub(super) fn may_evict(&self, (key, topic, _): Sequence, at: Instant) -> bool {
-        let limits = &self.scenario.client_limits;
-        let of_lane = self.sequences(at).filter(|of| (of.0, of.1) == (key, topic));
-        self.sequences(at).count() > limits.resting_lanes || of_lane.count() > 64
+    /// Whether the reader has exceeded `resting_lanes`.
+    pub(super) fn may_evict(&self, at: Instant) -> bool {
+        self.sequences(at).count() > self.scenario.client_limits.resting_lanes
     }
 
     /// Whether the reader has exceeded `lanes`.
