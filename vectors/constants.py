@@ -124,6 +124,15 @@ class K:
     untold_ranges = 16
     untold_low = 1
     untold_apart = 2
+    positions_expiry_bytes = 8
+
+    # Sections 6.5 to 6.7: what a subscriber remembers.
+    sequences_epochs = 64
+    sequences_owed_ms = 300_000
+    sequences_brief_ms = 600_000
+    sequences_brief_seq = 1
+    sequences_recent_share = 4
+    sequences_digests = 4096
 
     # Links: liveness, redial.
     probe_misses = 2

@@ -298,6 +298,40 @@ def positions():
     for name, version in (("0", 0), ("2", 2), ("text", "1")):
         no(f"version_{name}", "bad_version", version=version)
     good = enc(body)
+    expiry = (EPOCH // 1000 + 900_000).to_bytes(8, "big")
+    yes("evicted", evicted=[EPOCH - 9, EPOCH + 9])
+    yes("evicted_one_epoch", evicted=[EPOCH, EPOCH])
+    yes("evicted_the_widest", evicted=[1, 2**53 - 1])
+    yes("evicted_without_lanes", lanes=[], evicted=[1, 2])
+    yes("expires", expires=expiry)
+    yes("expires_for_each_lane", lanes=[lane, second], expires=expiry + bytes(range(8)))
+    yes("expires_any_time", lanes=[lane, second], expires=bytes(8) + b"\xff" * 8)
+    yes("expires_without_lanes", lanes=[], expires=b"")
+    yes("evicted_and_expires", evicted=[1, 2], expires=expiry)
+    for name, value in (
+        ("a_number", 1),
+        ("empty", []),
+        ("one_end", [1]),
+        ("three_ends", [1, 2, 3]),
+        ("two_ranges", [1, 2, 4, 5]),
+        ("upside_down", [2, 1]),
+        ("0", [0, 1]),
+        ("negative", [-1, 1]),
+        ("2_53", [1, 2**53]),
+        ("text", ["1", "2"]),
+    ):
+        no(f"evicted_{name}", "bad_field", evicted=value)
+    for name, value in (
+        ("an_array", [1]),
+        ("text", "12345678"),
+        ("short", expiry[1:]),
+        ("long", expiry + b"\0"),
+        ("for_too_few_lanes", b""),
+        ("for_too_many_lanes", expiry * 2),
+    ):
+        no(f"expires_{name}", "bad_field", expires=value)
+    no("expires_short_and_a_key_missing", "bad_field", enc({"lanes": [lane], "expires": expiry[1:], "version": 1}))
+    no("expires_for_too_few_lanes_and_a_key_missing", "missing_field", enc({"lanes": [lane], "expires": b"", "version": 1}))
     no("not_a_map", "not_a_map", enc([body]))
     no("no_bytes", "truncated", b"")
     no("cut", "truncated", good[:-1])

@@ -29,6 +29,7 @@ import gen_rfc
 import gen_runs
 import gen_seal
 import gen_seal_limits
+import gen_sequences
 import gen_sources
 import gen_station
 import gen_topics
@@ -71,6 +72,7 @@ FAMILIES = (
     gen_mesh.family,
     gen_credit.family,
     gen_history.family,
+    gen_sequences.family,
     gen_rfc.rfc8032,
     gen_rfc.rfc8949,
 )

@@ -25,6 +25,7 @@ import model_paced
 import model_permissions
 import model_seal
 import model_seal_limits
+import model_sequences
 import model_sources
 import model_station
 import model_wire as wire
@@ -174,6 +175,7 @@ TRACES = {"dedup": model_flow.Dedup, "order": model_flow.Order, "guess": model_g
 TRACES |= {"station": model_station.Station, "node": model_node.Node}
 TRACES |= {"hub": model_hub.Topic, "mesh": model_mesh.Mesh}
 TRACES |= {"credit": model_paced.PacedStation, "history": model_paced.PacedStation}
+TRACES |= {"sequences": model_sequences.Subscriber}
 
 FAMILIES = {
     "cbor": cbor,

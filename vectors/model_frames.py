@@ -560,6 +560,11 @@ def read_positions(data):
         elif name == "stations":
             good = type(value) is list and all(is_station(one) for one in value)
             good = good and rises([one["station"] for one in value])
+        elif name == "evicted":
+            good = type(value) is list and len(value) == 2 and all(is_uint(one, K.epoch_low) for one in value)
+            good = good and value[0] <= value[1]
+        elif name == "expires":
+            good = type(value) is bytes and len(value) % K.positions_expiry_bytes == 0
         else:
             raise Refused("unknown_field")
         if not good:
@@ -567,4 +572,6 @@ def read_positions(data):
     for name in ("lanes", "stations"):
         if name not in body:
             raise Refused("missing_field")
+    if "expires" in body and len(body["expires"]) != K.positions_expiry_bytes * len(body["lanes"]):
+        raise Refused("bad_field")
     return body

@@ -321,7 +321,7 @@ closed_set! {
             "the publisher began a new epoch (`greater`), or an older epoch appeared",
             "nothing";
         Resynced = 6, "resynced",
-            "this node evicted the sequence's state, because it was idle or the publisher had too many epochs",
+            "this node may have had earlier numbers of the sequence, but has forgotten them or cannot tell",
             "treat earlier sequence numbers as unknown";
         TwoCounters = 7, "two_counters",
             "two processes publish with one key",

@@ -24,7 +24,9 @@ fuzz_target!(|data: &[u8]| {
     }));
     lanes.reverse();
     stations.reverse();
-    assert_eq!(Positions::new(lanes, stations), positions);
+    let sorted = Positions::new(lanes, stations);
+    assert_eq!(sorted.lanes(), positions.lanes());
+    assert_eq!(sorted.stations(), positions.stations());
 });
 
 fn spec(positions: &Positions) -> Committed {
@@ -52,5 +54,10 @@ fn spec(positions: &Positions) -> Committed {
     Committed {
         lanes: positions.lanes().iter().map(lane).collect(),
         stations: positions.stations().iter().map(station).collect(),
+        evicted: (positions.evicted()).map(|(lowest, greatest)| (lowest as i64, greatest as i64)),
+        expires: positions.expiries().map(|times| {
+            let bytes = times.iter().flat_map(|time| time.as_millis().to_be_bytes());
+            bytes.collect()
+        }),
     }
 }

@@ -13,6 +13,8 @@ pub type Station = (Vec<u8>, Vec<u8>, Vec<u8>, i64, i64);
 pub struct Committed {
     pub lanes: Vec<Lane>,
     pub stations: Vec<Station>,
+    pub evicted: Option<(i64, i64)>,
+    pub expires: Option<Vec<u8>>,
 }
 
 const EXACT: i64 = 1 << 53;
@@ -34,7 +36,7 @@ pub fn read(bytes: &[u8]) -> Result<Committed, &'static str> {
         Some(_) => return Err("bad_version"),
         None => return Err("missing_field"),
     }
-    let (mut lanes, mut stations) = (None, None);
+    let (mut lanes, mut stations, mut evicted, mut expires) = (None, None, None, None);
     for (name, value) in named {
         match name.as_str() {
             "version" => {}
@@ -46,11 +48,35 @@ pub fn read(bytes: &[u8]) -> Result<Committed, &'static str> {
                 let place = |station: &Station| station.0.clone();
                 stations = Some(rising(value, station, place).ok_or("bad_field")?);
             }
+            "evicted" => evicted = Some(epochs(value).ok_or("bad_field")?),
+            "expires" => match value {
+                Tree::Bytes(times) if times.len().is_multiple_of(8) => expires = Some(times),
+                _ => return Err("bad_field"),
+            },
             _ => return Err("unknown_field"),
         }
     }
     let (lanes, stations) = lanes.zip(stations).ok_or("missing_field")?;
-    Ok(Committed { lanes, stations })
+    if matches!(&expires, Some(times) if times.len() != 8 * lanes.len()) {
+        return Err("bad_field");
+    }
+    Ok(Committed {
+        lanes,
+        stations,
+        evicted,
+        expires,
+    })
+}
+
+/// Decodes the lowest and the greatest evicted epoch.
+fn epochs(tree: Tree) -> Option<(i64, i64)> {
+    let Tree::Array(ends) = tree else {
+        return None;
+    };
+    let [Tree::Integer(lowest), Tree::Integer(greatest)] = ends[..] else {
+        return None;
+    };
+    (1 <= lowest && lowest <= greatest && greatest < EXACT).then_some((lowest, greatest))
 }
 
 /// Decodes a strictly ascending array.

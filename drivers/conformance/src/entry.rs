@@ -207,6 +207,11 @@ pub(crate) fn key(byte: u8) -> SecretKey {
 
 /// Finds the secret key of one of the four parties in WIRE.md section 14.1.
 pub(crate) fn key_of(id: NodeId) -> Result<SecretKey> {
-    let key = (1..=4).map(key).find(|key| key.node_id() == id);
-    key.map_or_else(|| unknown("signer", id), Ok)
+    seed_of(id).map(key)
+}
+
+/// Finds the seed byte of one of those parties.
+pub(crate) fn seed_of(id: NodeId) -> Result<u8> {
+    let seed = (1..=4).find(|seed| key(*seed).node_id() == id);
+    seed.map_or_else(|| unknown("signer", id), Ok)
 }

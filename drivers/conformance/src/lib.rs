@@ -67,6 +67,7 @@ families![
     ("runs", wire::runs::run),
     ("seal", wire::seal::run),
     ("seal_limits", wire::seal::item_limit),
+    ("sequences", traces::sequences::run),
     ("sources", traces::sources::run),
     ("station", traces::station::run),
     ("topics", wire::topics::run),

@@ -16,5 +16,6 @@ pub(crate) mod paced;
 pub(crate) mod permissions;
 pub(crate) mod resume;
 pub(crate) mod ring;
+pub(crate) mod sequences;
 pub(crate) mod sources;
 pub(crate) mod station;

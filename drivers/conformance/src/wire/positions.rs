@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 use tidings::wire::Positions;
 
 use super::frames::position;
-use crate::entry::{Fields, Result, ensure, hex, refused};
+use crate::entry::{Fields, Result, ensure, hex, refused, without_nulls};
 
 pub(crate) fn run(entry: &Value) -> Result<Value> {
     let bytes = entry.bytes("hex")?;
@@ -29,5 +29,12 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
             "station": station.station.to_string(), "position": position(station.position),
         })
     }));
-    Ok(json!({ "lanes": lanes, "version": 1, "stations": stations }))
+    let expires = positions.expiries().map(|times| {
+        let bytes = times.iter().flat_map(|time| time.as_millis().to_be_bytes());
+        hex(&Vec::from_iter(bytes))
+    });
+    Ok(without_nulls(json!({
+        "lanes": lanes, "version": 1, "stations": stations,
+        "evicted": positions.evicted(), "expires": expires,
+    })))
 }

@@ -1,0 +1,197 @@
+"""A subscriber that orders, remembers and evicts sequences: WIRE.md sections 6.5 to 6.7."""
+
+from dataclasses import dataclass, field
+
+from cast import NOW, Who
+from constants import K
+from model_frames import read_positions
+from model_station import Json
+
+# The seed byte of a publisher, and an epoch or 0.
+Key = tuple[int, int]
+SEEDS = {Who(seed).id: seed for seed in range(1, 5)}
+
+
+def expiry(fact: Json) -> int:
+    return int(fact["published_at"] + K.ttl_default_ms + K.skew_ms)
+
+
+@dataclass
+class Sequence:
+    # The highest number that was delivered or skipped. `None` while the first facts are held.
+    edge: int | None = None
+    held: set[int] = field(default_factory=set)
+    # The publication that took each number.
+    taken: dict[int, Json] = field(default_factory=dict)
+    # The numbers up to this one came before the imported position.
+    imported: int = 0
+    # The numbers whose publications must have expired.
+    expired: set[int] = field(default_factory=set)
+    last_seen: int = 0
+    until: int = 0
+    arrival: int = 0
+
+
+class Subscriber:
+    def __init__(self, config: Json) -> None:
+        self.room: int = config["room"]
+        self.history = config.get("history")
+        self.is_replaying = self.history is not None
+        # `None` until the first fact of a replay decides it.
+        self.start: int | None = None if isinstance(self.history, int) else NOW
+        self.sequences: dict[Key, Sequence] = {}
+        self.evicted: list[int] = []
+        # For each number that was taken, how many were taken before it.
+        self.digests: dict[tuple[Key, int], int] = {}
+        self.out: list[Json] = []
+        self.conflicts: dict[Key, list[int]] = {}
+        self.arrivals = self.delivered = 0
+        if "position" in config:
+            self.resume(read_positions(bytes.fromhex(config["position"])))
+
+    def resume(self, position: Json) -> None:
+        for lane in position["lanes"]:
+            key = (SEEDS[lane["publisher"]], lane["epoch"])
+            self.sequences[key] = Sequence(edge=lane["seq"], imported=lane["seq"])
+        self.evicted = position.get("evicted", [])
+        if self.history is not None:
+            self.start = max(station["from"] for station in position["stations"]) or None
+
+    def step(self, step: Json) -> Json:
+        self.evict()
+        if "commit" in step:
+            lanes = sorted([*key, sequence.edge] for key, sequence in self.sequences.items())
+            return {"out": {"lanes": lanes, "evicted": self.evicted or None}}
+        self.out, self.conflicts = [], {}
+        for event in step["events"]:
+            first = {key: value for key, value in event.items() if key != "count"}
+            for more in range(event.get("count", 1)):
+                self.receive(first | {"seq": first["seq"] + more}, NOW + step["at_ms"])
+        for key in self.sequences:
+            self.end_hold(key)
+        for key, numbers in self.conflicts.items():
+            self.report(key, conflict=[min(numbers), max(numbers)])
+        self.is_replaying = False
+        return {"out": merged(sorted(self.out, key=lambda item: (item["by"], item["epoch"])))}
+
+    def counters(self) -> Json:
+        return {"facts": self.delivered}
+
+    def receive(self, fact: Json, now: int) -> None:
+        key, seq = (fact["by"], fact.get("epoch", 0)), fact["seq"]
+        if self.start is None and not fact.get("last"):
+            self.start = min(NOW, max(fact["published_at"], self.history or 0))
+        self.make_way(key)
+        if key not in self.sequences:
+            self.begin(key, fact)
+        sequence = self.sequences[key]
+        if fact["published_at"] > sequence.until:
+            sequence.expired = set(sequence.taken)
+            if not key[1] and seq <= (sequence.edge or 0):
+                sequence = self.sequences[key] = Sequence()
+                if seq > 1:
+                    self.report(key, resynced=True)
+        self.arrivals += 1
+        sequence.arrival = self.arrivals
+        if seq in sequence.taken or seq <= sequence.imported:
+            if self.is_conflict(key, fact, now):
+                self.conflicts.setdefault(key, []).append(seq)
+        else:
+            self.take(key, fact)
+
+    def begin(self, key: Key, fact: Json) -> None:
+        epoch, sequence = key[1], Sequence()
+        if fact["seq"] > 1 and self.evicted and self.evicted[0] <= epoch <= self.evicted[1]:
+            self.report(key, resynced=True)
+        else:
+            if self.lane(key):
+                self.report(key, restarted=True)
+            began_us = min(epoch, fact["published_at"] * 1000)
+            owed_after_us = ((self.start or NOW) + K.sequences_owed_ms) * 1000
+            if began_us > owed_after_us and not fact.get("last"):
+                sequence.edge = 0
+        self.sequences[key] = sequence
+
+    def lane(self, key: Key) -> list[Key]:
+        return [other for other in self.sequences if other[0] == key[0]]
+
+    def make_way(self, key: Key) -> None:
+        """Ends a hold if the lane cannot follow one more epoch."""
+        greatest = max(self.lane(key), default=key)
+        others = [one for one in self.lane(key) if self.sequences[one].held and one != greatest]
+        if key not in [greatest, *others] and len(others) + 1 >= K.sequences_epochs:
+            self.end_hold(min(others, key=lambda one: self.sequences[one].arrival))
+
+    def take(self, key: Key, fact: Json) -> None:
+        sequence, seq = self.sequences[key], fact["seq"]
+        sequence.taken[seq] = fact
+        sequence.until = max(sequence.until, expiry(fact))
+        sequence.last_seen = max(sequence.last_seen, fact["published_at"])
+        self.digests[key, seq] = len(self.digests)
+        if sequence.edge is None and (seq == 1 or self.is_replaying):
+            sequence.edge = seq - 1
+        if sequence.edge is not None and seq <= sequence.edge:
+            self.deliver(key, seq, is_late=True)
+            return
+        sequence.held.add(seq)
+        while sequence.edge is not None and sequence.edge + 1 in sequence.held:
+            self.release(key, sequence.edge + 1)
+
+    def end_hold(self, key: Key) -> None:
+        sequence = self.sequences[key]
+        for seq in sorted(sequence.held):
+            if sequence.edge is not None and seq > sequence.edge + 1:
+                self.report(key, skipped=[sequence.edge + 1, seq - 1])
+            self.release(key, seq)
+
+    def release(self, key: Key, seq: int) -> None:
+        self.sequences[key].held.remove(seq)
+        self.sequences[key].edge = seq
+        self.deliver(key, seq, is_late=key != max(self.lane(key)))
+
+    def deliver(self, key: Key, seq: int, *, is_late: bool) -> None:
+        self.delivered += 1
+        self.report(key, facts=[seq, seq], late=is_late)
+
+    def report(self, key: Key, **item: object) -> None:
+        self.out.append({"by": key[0], "epoch": key[1], **item})
+
+    def is_conflict(self, key: Key, fact: Json, now: int) -> bool:
+        sequence, seq = self.sequences[key], fact["seq"]
+        first = sequence.taken.get(seq)
+        if first is None or first == fact:
+            return False
+        if len(self.digests) - self.digests[key, seq] > K.sequences_digests:
+            return seq not in sequence.expired and now <= expiry(fact)
+        overlaps = fact["published_at"] <= expiry(first) and first["published_at"] <= expiry(fact)
+        return bool(overlaps or first["payload"] != fact["payload"])
+
+    def evict(self) -> None:
+        excess = max(len(self.sequences) - self.room, 0)
+        quietest_first = sorted(self.sequences, key=lambda key: self.sequences[key].last_seen)
+        older = len(quietest_first) - len(quietest_first) // K.sequences_recent_share
+        order = sorted(quietest_first[:older], key=self.eviction_class) + quietest_first[older:]
+        for key in order[:excess]:
+            del self.sequences[key]
+            self.evicted = [min([*self.evicted, key[1]]), max([*self.evicted, key[1]])]
+
+    def eviction_class(self, key: Key) -> int:
+        sequence, greatest = self.sequences[key], max(self.lane(key))
+        seen_us = sequence.last_seen * 1000
+        if key != greatest and seen_us <= greatest[1]:
+            return 1
+        is_short = seen_us < key[1] + K.sequences_brief_ms * 1000
+        return 2 if is_short or (sequence.edge or 0) <= K.sequences_brief_seq else 3
+
+
+def merged(items: list[Json]) -> list[Json]:
+    """Joins consecutive facts of one sequence that are equally late."""
+    out: list[Json] = []
+    for item in items:
+        last = out[-1] if out else {}
+        is_alike = "facts" in item and item | {"facts": None} == last | {"facts": None}
+        if is_alike and last["facts"][1] + 1 == item["facts"][0]:
+            last["facts"][1] += 1
+        else:
+            out.append(item)
+    return out
