@@ -2,9 +2,11 @@
 
 use bytes::BytesMut;
 use tidings::wire::{MAX_HEAD, Route, publish_head};
-use tidings::{Action, ClientConfig, Intake, LinkId, Ready, Sources, Station, StationConfig};
+use tidings::{
+    Action, ClientConfig, Intake, LinkId, Ready, Sources, Station, StationConfig, Subscribe,
+};
 
-use crate::fixtures::{Facts, Key, TOPIC, after};
+use crate::fixtures::{Facts, Key, TOPIC, after, realm};
 use crate::node::{Node, station};
 use crate::reader::PER_READ;
 
@@ -34,7 +36,7 @@ impl FanOut {
         let publisher = Node::connect(ClientConfig::new(key(2)), &mut station);
         for number in 1000..1000 + subscribers as u64 {
             let mut node = Node::connect(ClientConfig::new(key(number)), &mut station);
-            node.subscribe(&mut station, TOPIC, Sources::Open);
+            node.subscribe(&mut station, Subscribe::new(realm(), TOPIC, Sources::Open));
         }
         Self {
             station,

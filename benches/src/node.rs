@@ -2,11 +2,11 @@
 
 use tidings::pump::{LinkIo, Machine};
 use tidings::{
-    Binding, Client, ClientConfig, Entropy, Intake, LinkEvent, Now, Seed, Sources, Station,
-    StationConfig, StationRef, Subscribe, SubscriptionId, Turn,
+    Binding, Client, ClientConfig, Entropy, Intake, LinkEvent, Now, Seed, Station, StationConfig,
+    StationRef, Subscribe, SubscriptionId, Turn,
 };
 
-use crate::fixtures::{after, realm};
+use crate::fixtures::after;
 
 /// Starts a station that accepts in-memory links and batch signatures.
 pub fn station(config: StationConfig) -> Station {
@@ -50,13 +50,7 @@ impl Node {
     }
 
     /// Subscribes and waits until the station has accepted.
-    pub fn subscribe(
-        &mut self,
-        station: &mut Station,
-        filter: &str,
-        sources: Sources,
-    ) -> SubscriptionId {
-        let request = Subscribe::new(realm(), filter, sources);
+    pub fn subscribe(&mut self, station: &mut Station, request: Subscribe) -> SubscriptionId {
         let id = self.client.subscribe(after(0), request).expect("room");
         self.exchange(after(0), station);
         let status = self.client.subscription(id).expect("a live subscription");

@@ -5,10 +5,10 @@ use tidings::wire::cbor::Writer;
 use tidings::wire::{Event, Frame, Via, event_head};
 use tidings::{
     Action, Answer, Batches, Client, ClientConfig, ClientLimits, Intake, Item, LinkId, Now,
-    Question, Sources, StationConfig, SubscriptionId, Turn, Verification,
+    Question, Sources, StationConfig, Subscribe, SubscriptionId, Turn, Verification,
 };
 
-use crate::fixtures::{Facts, after, after_millis, key, view};
+use crate::fixtures::{Facts, after, after_millis, key, realm, view};
 use crate::node::{Node, station};
 
 /// Publications in one read of a link.
@@ -29,6 +29,8 @@ pub struct Setup {
     pub limits: ClientLimits,
     /// The admitted publishers. Lookups get no answer.
     pub sources: Sources,
+    /// Whether the subscription is that of `read`, with a commit for every item.
+    pub commits: bool,
 }
 
 impl Default for Setup {
@@ -38,6 +40,7 @@ impl Default for Setup {
             batches: Batches::Off,
             limits: ClientLimits::default(),
             sources: Sources::Open,
+            commits: false,
         }
     }
 }
@@ -64,6 +67,7 @@ pub struct Reader {
     pub verdict: bool,
     link: LinkId,
     subscription: SubscriptionId,
+    commits: bool,
     offset: u64,
 }
 
@@ -76,13 +80,18 @@ impl Reader {
             .batches(setup.batches)
             .limits(setup.limits);
         let mut node = Node::connect(config, &mut station);
-        let subscription = node.subscribe(&mut station, FILTER, setup.sources);
+        let mut request = Subscribe::new(realm(), FILTER, setup.sources);
+        if setup.commits {
+            request = request.reading().committing();
+        }
+        let subscription = node.subscribe(&mut station, request);
         Self {
             client: node.client,
             taken: Taken::default(),
             verdict: true,
             link: node.here.link(),
             subscription,
+            commits: setup.commits,
             offset: 0,
         }
     }
@@ -180,6 +189,11 @@ impl Reader {
             match item {
                 Item::Fact(_) => self.taken.facts += 1,
                 _ => self.taken.notices += 1,
+            }
+            if self.commits {
+                let reader = tidings::reader::Reader::new(self.subscription, false);
+                let committed = reader.commit(&mut self.client);
+                assert!(committed.is_ok(), "a committing subscription");
             }
         }
     }

@@ -27,11 +27,12 @@ pub(crate) type Work = Box<dyn FnOnce()>;
 /// A name, the number of events, and the set-up.
 pub(crate) type Workload = (&'static str, usize, fn() -> Work);
 
-pub(crate) const WORKLOADS: [Workload; 13] = [
+pub(crate) const WORKLOADS: [Workload; 14] = [
     ("new", FEW, || new_events(Verification::Here)),
     ("verified-elsewhere", MANY, || {
         new_events(Verification::Asked)
     }),
+    ("committed", MANY, committed),
     ("decode-and-hash", MANY, decodes_and_hashes),
     ("copy", MANY, copies),
     ("run", MAX_BATCH, || run_after(0)),
@@ -121,6 +122,18 @@ fn new_events(verification: Verification) -> Work {
     };
     let (reader, objects, second) = settled(verification, count);
     reading(reader, &objects, second, PACE)
+}
+
+/// As `verified-elsewhere`, for a reader that commits every fact.
+fn committed() -> Work {
+    let mut reader = Reader::new(Setup {
+        verification: Verification::Asked,
+        commits: true,
+        ..Setup::default()
+    });
+    let mut facts = unsigned();
+    let second = reader.settle(PACE, &mut facts);
+    reading(reader, &facts.many(after(second), MANY), second, PACE)
 }
 
 fn copies() -> Work {

@@ -4,6 +4,7 @@
 
 mod members;
 mod rotation;
+mod sensors;
 
 use std::process::ExitCode;
 
@@ -13,9 +14,10 @@ use tidings_benches::dedup::Table;
 use tidings_benches::fixtures::{Facts, after, key};
 use tidings_benches::reader::{Reader, Setup};
 
-const MEASUREMENTS: [(&str, fn()); 5] = [
+const MEASUREMENTS: [(&str, fn()); 6] = [
     ("dedup", dedup_entries),
     ("publishers", idle_publishers),
+    ("sensors", sensors::sensors),
     ("lookups", members::lookups),
     ("strangers", members::strangers),
     ("rotation", rotation::rotation),
