@@ -3,6 +3,7 @@
 build      only builds the released and the current commands
 programs   compiles each release's programs against the current crates
 files      uses what each release writes with the current command
+packages   runs each release's Python and JavaScript programs with the current packages
 wire       mixes released and current processes at a low rate
 streams    mixes them at full speed
 """
@@ -14,13 +15,19 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 import files
+import packages
 import streams
 import wire
 from releases import RELEASES, Release, build_commands, check_programs
 from scene import Check, Failure
 
 # Each job's checks, and how many of them run at once. A stream needs the whole machine.
-SCENES = {"files": (files.checks, 3), "wire": (wire.checks, 4), "streams": (streams.checks, 1)}
+SCENES = {
+    "files": (files.checks, 3),
+    "packages": (packages.checks, 2),
+    "wire": (wire.checks, 4),
+    "streams": (streams.checks, 1),
+}
 
 
 def main() -> None:
@@ -36,6 +43,8 @@ def main() -> None:
     releases = RELEASES[-1:] if arguments.latest else RELEASES
     if jobs != ["programs"]:
         build_commands(releases)
+    if "packages" in jobs:
+        packages.build_module()
     if "programs" in jobs:
         check_programs(releases)
     passed = [run_scenes(job, releases) for job in jobs if job in SCENES]

@@ -1,6 +1,6 @@
 """Lets each release write its files and streams, and then uses them with the current command.
 
-`wire.py` covers group keys and positions, because its scenes need them anyway.
+`wire.py` covers group keys and plain positions, because its scenes need them anyway.
 """
 
 import json
@@ -9,8 +9,10 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import epochs
 import history
-from releases import CURRENT, FIRST, Release
+import positions
+from releases import CURRENT, FIRST, FOURTH, THIRD, Release
 from scene import EXIT_REFUSED, LINES, Check, Failure, Scene
 
 
@@ -23,8 +25,13 @@ def checks(release: Release) -> Iterator[Check]:
         yield "grants and the list of removed nodes", partial(check_distributor, old)
         for flags in ("", "--backbone-batch-signatures"):
             yield f"JetStream streams {flags}", partial(check_streams, old, flags)
-    if release.has_history:
+    if release.is_at_least(THIRD):
         yield from history.file_checks(release)
+    if release.is_at_least(FOURTH):
+        for name, one, other in release.directions:
+            yield f"`latest` in a {name} list of records", partial(check_latest, one, other)
+        yield from epochs.checks(release)
+        yield from positions.checks(release)
 
 
 def check_node_files(released: Path) -> None:
@@ -63,6 +70,27 @@ def check_records(released: Path) -> None:
         scene.run(CURRENT, f"record renew realm.key acme.key {at}")
         scene.run(CURRENT, f"realm revoke realm.key {realm.alice} {at}")
         realm.expect_withdrawn(realm.alice, at)
+
+
+def check_latest(writer: Path, reader: Path) -> None:
+    """A clock that was 40 days behind dates a record. Only `latest` lets a renewal extend it."""
+    with Scene() as scene:
+        trust = f"--trust {scene.run(writer, 'realm create demo realm.key')}"
+        node = scene.keygen(writer, "node.key")
+        at = scene.station(reader, trust).flag
+        admit = f"realm admit realm.key {node} --offline"
+        scene.run(writer, admit)
+        scene.start(writer, admit, under=["faketime", "-f", "-40d"]).output()
+        written = scene.read("realm.key.records")
+
+        scene.write("realm.key.records", written.replace('"latest"', '"ignored"'))
+        lapsed = scene.start(reader, f"record renew realm.key {at}")
+        lapsed.output(EXIT_REFUSED)
+        lapsed.wait_for("over 30 days old")
+
+        scene.write("realm.key.records", written)
+        scene.run(reader, f"record renew realm.key {at}")
+        scene.run(reader, f"record find {node} {trust} {at}")
 
 
 def check_distributor(released: Path) -> None:

@@ -1,31 +1,41 @@
 """Checks kept realms, signed exports and the folders of `up`, for the releases that have them."""
 
+import sqlite3
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-from releases import CURRENT, Release
+from releases import CURRENT, FOURTH, Release
 from scene import EXIT_REFUSED, LINES, Check, Failure, Process, Scene
 
 KEEP = "--data data --keep demo"
 EXPORT = "--since start --until-now"
 ALL = "".join(LINES)
+# Enough lines for a publisher to sign in batches, which a log of format 2 stores as packs.
+BURST = 10 * ALL
+UP = "up team --group demo/acme --listen tls://127.0.0.1:0"
 
 
 def file_checks(release: Release) -> Iterator[Check]:
     old = release.command
-    yield "the kept log of a stopped station", partial(check_log, old, Process.stop)
-    yield "the kept log of a killed station", partial(check_log, old, Process.kill)
-    if release.version == "0.1.2":
-        for name, end in [("stopped", Process.stop), ("killed", Process.kill)]:
+    for name, end in [("stopped", Process.stop), ("killed", Process.kill)]:
+        yield f"the kept log of a {name} station", partial(check_log, old, end)
+        if release.is_at_least(FOURTH):
+            yield f"both versions append to a {name} station's log", partial(check_packs, old, end)
+        else:
             yield f"it refuses format 2 of a {name} station", partial(check_refusal, old, end)
     yield "a signed export", partial(check_export, old)
-    yield "the folders of up and invite, with periods.keys", partial(check_up, old)
+    yield "the folders of up and invite, with periods.keys", partial(check_up, old, "", 1)
+    if release.is_at_least(FOURTH):
+        yield "periods.keys of form 2", partial(check_up, old, "--keep demo=30d", 2)
+        yield "a backup", partial(check_backup, old)
+        for name, one, other in release.directions:
+            yield f"invitations of a {name} up", partial(check_invitations, one, other)
 
 
 def wire_checks(release: Release) -> Iterator[Check]:
-    old = release.command
-    for name, one, other in [("released", old, CURRENT), ("current", CURRENT, old)]:
+    for name, one, other in release.directions:
         yield f"history at a {name} station", partial(check_replay, one, other)
         yield f"a kept mesh that a {name} station joins", partial(check_kept_mesh, other, one)
 
@@ -66,6 +76,35 @@ def check_refusal(released: Path, end: Callable[[Process], None]) -> None:
         scene.start(CURRENT, f"sub demo/lines --from open {EXPORT} {at}").expect(stdout=ALL + ALL)
 
 
+def check_packs(released: Path, end: Callable[[Process], None]) -> None:
+    """Each version reads the packs that the other has written in format 2, and appends its own."""
+    with Scene() as scene:
+        scene.write("burst", BURST)
+        for runs, binary in enumerate([released, CURRENT, released], start=1):
+            station = scene.station(binary, KEEP)
+            scene.run(binary, f"pub demo/lines burst {station.flag}")
+            sub = scene.start(binary, f"sub demo/lines --from open {EXPORT} {station.flag}")
+            sub.expect(stdout=runs * BURST)
+            end(station)
+
+        with closing(sqlite3.connect(next(scene.folder.glob("data/*.sqlite")))) as log:
+            (version,) = log.execute("PRAGMA user_version").fetchone()
+            (rows,) = log.execute("SELECT count(*) FROM entries").fetchone()
+        # Unless all three runs have written packs, one of them alone has this many rows.
+        if version != 2 or rows >= BURST.count("\n"):
+            raise Failure(f"a run wrote no packs: the log has format {version} and {rows} rows")
+
+
+def check_backup(released: Path) -> None:
+    """The current command checks and serves the backup of a running released station."""
+    with Scene() as scene:
+        scene.run(released, f"pub demo/lines input {scene.station(released, KEEP).flag}")
+        scene.run(released, "data backup data backup")
+        scene.run(CURRENT, "data check backup")
+        at = scene.station(CURRENT, "--data backup --keep demo").flag
+        scene.start(CURRENT, f"sub demo/lines --from open {EXPORT} {at}").expect(stdout=ALL)
+
+
 def check_export(released: Path) -> None:
     """The current command verifies a released export, and notices a changed or a missing line."""
     with Scene() as scene:
@@ -88,16 +127,20 @@ def check_export(released: Path) -> None:
             scene.start(CURRENT, verify).output(code=1)
 
 
-def check_up(released: Path) -> None:
+def check_up(released: Path, flags: str, form: int) -> None:
     """The current `up` takes over the members, the revocations and the sealed history."""
     with Scene() as scene:
-        up = scene.start(released, "up team --group demo/acme --listen tls://127.0.0.1:0")
+        up = scene.start(released, f"{UP} {flags}")
         up.wait_for("is ready")
         for name in ("alice", "bob", "revoked"):
             scene.run(released, f"invite team {name}")
         scene.run(released, "invite team --revoke revoked")
         scene.run(released, f"pub {member('alice')} input")
         up.stop()
+        # The snapshot is a CBOR array that begins with its form.
+        snapshot = bytes.fromhex(scene.read("team/data/periods.keys").split()[1])
+        if snapshot[1] != form:
+            raise Failure(f"periods.keys has form {snapshot[1]} in place of {form}")
 
         scene.start(CURRENT, "up team").wait_for("is ready")
         # Only `periods.keys` still has the key of these facts.
@@ -112,6 +155,21 @@ def check_up(released: Path) -> None:
         sub.expect(stdout="new\n")
         scene.run(CURRENT, "invite team --revoke bob")
         scene.start(CURRENT, f"pub {member('bob')} -m no --wait 1s").expect(EXIT_REFUSED)
+
+
+def check_invitations(inviter: Path, guest: Path) -> None:
+    """Nodes of one version exchange sealed facts with each kind of the other's invitations."""
+    with Scene() as scene:
+        scene.start(inviter, f"{UP} --websocket 127.0.0.1:0").wait_for("is ready")
+        node = scene.keygen(guest, "own.key")
+        for name, flags in [("reader", ""), ("visitor", "--for 1h"), ("owner", f"--id {node}")]:
+            scene.write(name, scene.run(inviter, f"invite team {name} --json {flags}"))
+            (scene.folder / name).chmod(0o600)
+        sub = scene.subscribe(guest, "demo/acme/a --config reader --from members --count 2")
+        scene.run(guest, "pub demo/acme/a --config visitor -m one")
+        sub.wait_for("(?m)^one$")
+        scene.run(guest, "pub demo/acme/a --config owner --key own.key -m two")
+        sub.expect(stdout="one\ntwo\n")
 
 
 def member(name: str) -> str:

@@ -20,6 +20,8 @@ TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve()
 WORK = TARGET / "releases"
 MIRROR = WORK / "workspace"
 CURRENT = TARGET / "debug/tidings"
+# The command that runs a program with the current Python package.
+WITH_PACKAGE = ("env", f"PYTHONPATH={TARGET}/python/site")
 
 # A package, a target or a dependency, as `cargo metadata` describes it.
 Metadata = dict[str, Any]
@@ -30,10 +32,8 @@ class Release:
     version: str
     commit: str
 
-    @property
-    def has_history(self) -> bool:
-        """Whether it has kept realms, signed exports and `up`."""
-        return self not in (FIRST, SECOND)
+    def is_at_least(self, other: "Release") -> bool:
+        return RELEASES.index(self) >= RELEASES.index(other)
 
     @property
     def tree(self) -> Path:
@@ -43,14 +43,25 @@ class Release:
     def command(self) -> Path:
         return TARGET / f"debug/examples/tidings-{self.commit}"
 
+    @property
+    def directions(self) -> list[tuple[str, Path, Path]]:
+        """Both orders of the released and the current command, each with the name of the first."""
+        return [("released", self.command, CURRENT), ("current", CURRENT, self.command)]
+
 
 FIRST = Release("0.1.0", "8aa17a3")
 SECOND = Release("0.1.1", "3855931")
-RELEASES = [FIRST, SECOND, Release("0.1.2", "5ff95525")]
+# This release added kept realms, signed exports and `up`.
+THIRD = Release("0.1.2", "5ff95525")
+# This one added the Python and npm packages, invitations, backups and the second forms of the log
+# and of `periods.keys`.
+FOURTH = Release("0.1.3", "2f879e0d")
+RELEASES = [FIRST, SECOND, THIRD, FOURTH]
 
 
 def build_commands(releases: list[Release]) -> None:
-    """Builds the current command, and the command of each release without optimisation."""
+    """Builds the current command and Python package, and each release's command unoptimised."""
+    subprocess.run([ROOT / "drivers/python/run", "build"], check=True)
     # With an example among the targets, cargo selects the features of the test build.
     cargo(ROOT, "build", "--locked", "--bin=tidings", "--example=own_loop")
     write_mirror(releases)

@@ -8,7 +8,7 @@ import subprocess
 import tempfile
 import time
 import urllib.request
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
@@ -112,12 +112,20 @@ class Scene(ExitStack):
     def write(self, name: str, text: str) -> None:
         (self.folder / name).write_text(text)
 
-    def start(self, binary: Path, arguments: str, piped: bool = False) -> Process:
-        """With `piped`, the standard output goes to `child.stdout` in place of its file."""
+    def read(self, name: str) -> str:
+        return (self.folder / name).read_text()
+
+    def start(
+        self, binary: Path, arguments: str, piped: bool = False, under: Sequence[str] = ()
+    ) -> Process:
+        """Starts a program, or lets the command `under` start it.
+
+        With `piped`, the standard output goes to `child.stdout` in place of its file.
+        """
         logs = Path(tempfile.mkdtemp(dir=self.folder))
         stdout, stderr = logs / "stdout", logs / "stderr"
         with stdout.open("wb") as out, stderr.open("wb") as err:
-            command = [str(binary), *arguments.split()]
+            command = [*under, str(binary), *arguments.split()]
             child = subprocess.Popen(
                 command,
                 cwd=self.folder,

@@ -24,7 +24,7 @@ def checks(release: Release) -> Iterator[Check]:
     else:
         yield "batches from a released publisher", partial(check_batches, old, CURRENT)
         yield "batches from a current publisher", partial(check_batches, CURRENT, old)
-    for name, station, others in [("released", old, CURRENT), ("current", CURRENT, old)]:
+    for name, station, others in release.directions:
         yield f"slow readers at a {name} station", partial(check_slow_readers, old, station, others)
 
 

@@ -6,7 +6,7 @@ from functools import partial
 from pathlib import Path
 
 import history
-from releases import CURRENT, FIRST, Release
+from releases import CURRENT, FIRST, THIRD, Release
 from scene import EXIT_REFUSED, LINES, Check, Scene, Station
 
 SCHEMES = ("tcp", "tls")
@@ -28,7 +28,7 @@ def checks(release: Release) -> Iterator[Check]:
         for scheme in SCHEMES:
             yield f"a mesh of {stations}, {scheme}", partial(check_mesh, old, a, b, scheme)
         yield f"a backbone with {stations}", partial(check_backbone, old, a, b)
-    if release.has_history:
+    if release.is_at_least(THIRD):
         yield from history.wire_checks(release)
 
 

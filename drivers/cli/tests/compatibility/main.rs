@@ -26,6 +26,10 @@
 //!
 //! `writing-v1/` holds the first journal of `sub --resume`, and the output of the run that was
 //! killed while it wrote the line `interrupted`.
+//!
+//! `holes-v1/` holds a position with `untold_more`. It lacks the even numbers from 2 to 40.
+//!
+//! `latest-v1/` holds a realm's list with `latest`. A clock that was behind dated its record.
 #![cfg(unix)]
 
 #[path = "../common/mod.rs"]
@@ -43,9 +47,12 @@ use common::{
 };
 use serde_json::Value;
 use tidings::distributor::DistributorConfig;
+use tidings::wire::Positions;
 use tidings::{Client, ClientConfig, Instant, KeyId, Now, Turn, WallMs};
 use tidings_common::files::{KeyStore, NodeConfig};
-use tidings_common::{ClientRef, Distributor, RemovedFile, generate_key, generate_seeds};
+use tidings_common::{
+    CheckpointFile, ClientRef, Distributor, RemovedFile, generate_key, generate_seeds,
+};
 use tidings_tokio::{EpochFile, LogStore, RealmId, RecordStore, RecordStoreError, Retention};
 
 const NODE: &str = "4d3e597c38fc9aa8b9f6ffc35fe5f9936b48696064e3a3cf8666300a4279136e";
@@ -149,6 +156,15 @@ fn a_position_file_restores_its_station_and_its_publisher() {
     assert_eq!(items[1]["notice"], "restarted");
     assert_eq!(items[1]["publisher"], NODE);
     assert!(items[2]["epoch"].as_u64().unwrap() > LAST_EPOCH);
+}
+
+#[test]
+fn a_position_file_keeps_all_its_holes() {
+    let path = Files::of("holes-v1").path("positions");
+    let file = CheckpointFile::open(path, RealmId::of_name("demo"), "demo/**").unwrap();
+    let positions = Positions::decode(file.checkpoint().unwrap()).unwrap();
+    let holes = Vec::from_iter((2..=40).step_by(2).map(|seq| (seq, seq)));
+    assert_eq!(positions.lanes()[0].untold, holes);
 }
 
 #[cfg(target_os = "linux")]

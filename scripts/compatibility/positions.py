@@ -1,0 +1,103 @@
+"""Passes positions with many holes or many sequences between released and current subscribers."""
+
+import json
+import sys
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+from history import KEEP
+from releases import CURRENT, WITH_PACKAGE, Release
+from scene import Check, Failure, Scene
+
+# The key `untold` has room for 16 holes, and `untold_more` takes the rest.
+HOLES = 20
+# Above this many sequences, a current position has the key `expires`, which 0.1.3 refuses.
+MOST_SHARED_SEQUENCES = 4096
+SUB = "sub demo/** --from open --since start --resume resume"
+# The command publishes to only one topic in a run.
+PUBLISH_TO_TOPICS = """
+import sys, tidings
+with tidings.open(sys.argv[1]) as node:
+    for number in range(int(sys.argv[2])):
+        node.submit(f"demo/{number}", "old")
+"""
+
+
+def checks(release: Release) -> Iterator[Check]:
+    for name, one, other in release.directions:
+        yield f"a {name} position with untold_more", partial(check_holes, one, other)
+    old, most = release.command, MOST_SHARED_SEQUENCES
+    yield f"a current position of {most} sequences", partial(check_sequences, CURRENT, old, most)
+    yield "a larger released position", partial(check_sequences, old, CURRENT, most + 1)
+    yield "it refuses a larger current position", partial(check_refusal, old)
+
+
+def check_holes(writer: Path, reader: Path) -> None:
+    """One version saves the holes of a history, and the other delivers their facts as late."""
+    with Scene() as scene:
+        # Station A refuses every second line, which is long. It later copies them from station B.
+        lines = range(2 * HOLES + 1)
+        scene.write("lines", "".join((4000 if odd % 2 else 1) * "x" + "\n" for odd in lines))
+        scene.write("small.toml", "[station.limits]\npublication_bytes = 2000\n")
+        alone = []
+        for key, flags in [("a", "--config small.toml"), ("b", "")]:
+            scene.keygen(CURRENT, key)
+            flags += f" --key {key} --mesh-name demo --data {key}.data --keep demo"
+            alone.append(scene.station(CURRENT, flags))
+        a, b = alone
+        scene.run(CURRENT, f"pub demo/lines lines --rate 100 {a.flag} {b.flag}")
+        first = scene.start(writer, f"{SUB} --until-now {a.flag}")
+        first.expect(code=1, stdout=(HOLES + 1) * "x\n")
+        expect_key(scene, "untold_more", 1)
+        for station in alone:
+            station.stop()
+
+        at_b = scene.peer(CURRENT, "b", a.address, keeps=True).address
+        at = scene.peer(CURRENT, "a", at_b, keeps=True).flag
+        second = scene.start(reader, f"{SUB} --count {HOLES} --format {{seq}},{{late}} {at}")
+        second.expect(stdout="".join(f"{seq},true\n" for seq in range(2, len(lines), 2)))
+        expect_key(scene, "untold_more", 0)
+
+
+def check_sequences(writer: Path, reader: Path, count: int) -> None:
+    with Scene() as scene:
+        expect_resume(scene, reader, save_sequences(scene, writer, count), count)
+
+
+def check_refusal(released: Path) -> None:
+    """The release refuses a position with `expires`, and leaves it to the current command."""
+    with Scene() as scene:
+        count = MOST_SHARED_SEQUENCES + 1
+        at = save_sequences(scene, CURRENT, count)
+        expect_key(scene, "expires", 1)
+        refusing = scene.start(released, f"{SUB} --until-now {at}")
+        refusing.expect(code=2)
+        refusing.wait_for("cannot resume")
+        expect_resume(scene, CURRENT, at, count)
+
+
+def save_sequences(scene: Scene, writer: Path, count: int) -> str:
+    """Reads one fact on each of `count` topics, and returns the flag for their station."""
+    station = scene.station(CURRENT, KEEP)
+    scene.write("publish.py", PUBLISH_TO_TOPICS)
+    arguments = f"publish.py {station.address} {count}"
+    scene.start(Path(sys.executable), arguments, under=WITH_PACKAGE).expect()
+    scene.start(writer, f"{SUB} --until-now {station.flag}").expect(stdout=count * "old\n")
+    expect_key(scene, "publisher", count)
+    return station.flag
+
+
+def expect_resume(scene: Scene, reader: Path, at: str, count: int) -> None:
+    """Expects only a new fact, and then a position that adds its sequence to the saved ones."""
+    scene.run(CURRENT, f"pub demo/new -m new {at}")
+    scene.start(reader, f"{SUB} --until-now {at}").expect(stdout="new\n")
+    expect_key(scene, "publisher", count + 1)
+
+
+def expect_key(scene: Scene, key: str, count: int) -> None:
+    """Expects a key this many times in the saved position. Each sequence has one `publisher`."""
+    position = bytes.fromhex(json.loads(scene.read("resume"))["positions"])
+    as_cbor = bytes([0x60 + len(key)]) + key.encode()
+    if (found := position.count(as_cbor)) != count:
+        raise Failure(f"the position has the key {key} {found} times in place of {count}")
