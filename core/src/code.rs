@@ -325,7 +325,7 @@ closed_set! {
             "treat earlier sequence numbers as unknown";
         TwoCounters = 7, "two_counters",
             "two processes publish with one key",
-            "give each process its own key";
+            "nothing is lost; to keep their facts from being marked late, give each its own key";
         Conflict = 8, "conflict",
             "two different publications have the same sequence number; the second is not delivered",
             "check the publisher: its key is used twice or its epoch was lost";

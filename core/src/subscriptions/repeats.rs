@@ -1,4 +1,4 @@
-//! Judges a publication whose number its lane has taken before (WIRE.md section 6.5).
+//! Judges a publication whose number its lane has taken before (WIRE.md section 6.7).
 //!
 //! The table of copies forgets a publication when it expires. This table has digests of the latest
 //! facts of one subscription, whatever their age, so it also finds a conflict in a replay.
