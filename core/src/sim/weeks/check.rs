@@ -81,6 +81,8 @@ struct Known {
     is_resynced: bool,
     /// `Resynced` has said that the numbers below this one may be missing.
     resynced_below: u64,
+    /// The latest facts are the numbers from 1 to this one. Otherwise it is 0.
+    counted_to: u64,
 }
 
 struct Reader<'a> {
@@ -109,6 +111,8 @@ impl Reader<'_> {
                     known.delivered.insert(seq);
                 }
                 known.edge = known.edge.max(seq);
+                let counts_on = seq == 1 || seq == known.counted_to + 1;
+                known.counted_to = if counts_on { seq } else { 0 };
                 known
                     .payloads
                     .extend(is_own.then_some((seq, (at, *number))));
@@ -137,7 +141,8 @@ impl Reader<'_> {
     fn check_once(&mut self, at: Instant, sequence: Sequence, number: usize, fact: &Delivery) {
         let (known, seq) = (self.known.entry(sequence).or_default(), fact.seq());
         // Number 1 of a forgotten sequence looks like a new run, so it gives no notice.
-        let is_forgotten = known.is_resynced || seq == 1 || seq < known.resynced_below;
+        let looks_new = seq == 1 || seq == known.counted_to + 1;
+        let is_forgotten = known.is_resynced || looks_new || seq < known.resynced_below;
         if known.delivered.contains(&seq) && !(is_forgotten && self.scope.may_evict(at)) {
             self.add("once", format!("got seq {seq} again, as #{number}"));
         }
@@ -156,8 +161,10 @@ impl Reader<'_> {
             .known
             .range((key, topic, epoch + 1)..=(key, topic, u64::MAX));
         let is_outdated = later.any(|(_, known)| known.edge > 0);
-        let is_behind = fact.seq() < self.known[&sequence].edge;
-        if is_behind && !self.scope.is_signed_again(sequence, fact.seq()) {
+        let known = &self.known[&sequence];
+        let is_behind = fact.seq() < known.edge;
+        // After `Resynced`, a resumed stream may repeat what the reader has forgotten.
+        if is_behind && !known.is_resynced && !self.scope.is_signed_again(sequence, fact.seq()) {
             self.add("order", format!("got #{number} after a later fact"));
         }
         if fact.late() && !is_behind && !self.scope.has_greater_epoch(sequence, at) {
