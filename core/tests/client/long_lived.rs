@@ -23,14 +23,17 @@ impl Site {
 
     fn with(limits: ClientLimits, request: Subscribe) -> Self {
         let node = Node::with(ClientConfig::new(signer(1)).limits(limits), 1, request);
-        Self { node, now: 0 }
+        let mut site = Self { node, now: 0 };
+        site.wait(1000);
+        assert_eq!(words(&site.take()), ["caught_up"]);
+        site
     }
 
     /// Starts a new process from the position of this one.
     fn restart(&mut self) {
         let request = open().reading().resume_from(&self.position()).unwrap();
         self.node = Node::with(ClientConfig::new(signer(1)), 1, request);
-        self.wait(0);
+        self.wait(1000);
         // The scripted station does not resume, so the reader reports a gap.
         self.take();
     }

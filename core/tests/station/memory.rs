@@ -22,9 +22,13 @@ fn show(report: &MemoryReport) -> String {
     report.lines.iter().map(line).collect::<Vec<_>>().join(", ")
 }
 
-/// Asserts that every line is back at its baseline.
+/// The line of a reader's silent sequences, which stay until their room runs out.
+const RESTING: &str = "resting_lanes";
+
+/// Asserts that every other line is back at its baseline.
 fn back(before: &MemoryReport, after: &MemoryReport) {
-    for (before, after) in before.lines.iter().zip(&after.lines) {
+    let lines = before.lines.iter().zip(&after.lines);
+    for (before, after) in lines.filter(|(before, _)| before.name != RESTING) {
         assert_eq!(before.name, after.name);
         assert_eq!(after.used, before.used, "{}", before.name);
         let most = before.bytes + KEPT_BYTES;
@@ -102,18 +106,22 @@ impl VisitedStation {
 
 /// Every way in which a peer can leave must release its state.
 #[test]
-fn ten_thousand_strangers_leave_memory_where_it_was() {
+fn ten_thousand_strangers_leave_only_their_sequences_behind() {
     let mut visited = VisitedStation::new();
-    // Wait until lingering interests, publications and idle lanes have expired.
+    // Wait until lingering interests and publications have expired.
     let calm = secs(3600);
-    (0..10).for_each(|n| visited.stranger(n));
+    // After this many facts, the reader's ring of digests has its final size.
+    (0..300).for_each(|n| visited.stranger(n));
     visited.pubsub.net.run_for(calm);
     let before = visited.memory();
-    (10..10_010).for_each(|n| visited.stranger(n));
+    (300..10_300).for_each(|n| visited.stranger(n));
     let most = visited.memory();
     visited.pubsub.net.run_for(calm);
     let after = visited.memory();
-    assert_eq!(visited.heard, 10_010);
+    assert_eq!(visited.heard, 10_300);
+    let resting = after[1].line(RESTING).unwrap();
+    assert_eq!(resting.used, 10_300);
+    assert!(resting.bytes <= 300 * resting.used, "{}", show(&after[1]));
     for (before, after) in before.iter().zip(&after) {
         back(before, after);
     }

@@ -83,6 +83,8 @@ pub(crate) struct Publisher {
     key: SecretKey,
     epoch: u64,
     seq: u64,
+    /// The id of the last `publish` frame.
+    sent: u64,
 }
 
 impl Publisher {
@@ -107,6 +109,7 @@ impl Publisher {
             key,
             epoch: wall() * 1000,
             seq: 0,
+            sent: 0,
         };
         publisher.transmit();
         while !publisher.link.is_up() {
@@ -157,6 +160,7 @@ impl Publisher {
     /// Like `publish`, at the time of a station whose clock is shifted.
     pub(crate) fn publish_at(&mut self, wall: u64, period: Option<&KeyPeriod>, text: &str) {
         self.seq += 1;
+        self.sent += 1;
         let mut payload = Vec::new();
         wire::cbor::Writer::new(&mut payload).text(text);
         let draft = Draft {
@@ -177,7 +181,7 @@ impl Publisher {
                 let seal = Seal {
                     key_id: *period.key().id(),
                     subkey: &Subkey::derive(period.key(), &self.id()),
-                    entropy: [self.seq as u8; 32],
+                    entropy: [self.sent as u8; 32],
                 };
                 draft
                     .sign_sealed(&self.key, &seal, &mut publication)
@@ -186,7 +190,7 @@ impl Publisher {
         }
         let mut out = Vec::new();
         let frame = Frame::Publish(wire::Publish {
-            id: self.seq,
+            id: self.sent,
             route: Route::All,
             publication: &publication,
         });

@@ -29,7 +29,7 @@
 //!
 //! `holes-v1/` holds a position with `untold_more`. It lacks the even numbers from 2 to 40.
 //!
-//! `latest-v1/` holds a realm's list with `latest`. A clock that was behind dated its record.
+//! `latest-v1/` holds a realm's list with `latest`. That date is a century after its record's.
 #![cfg(unix)]
 
 #[path = "../common/mod.rs"]
@@ -202,6 +202,20 @@ fn an_issuers_list_keeps_its_grants() {
     let listed = stdout(&run(&["record", "list", &key, "--grants"]));
     let grant = format!("grant to {NODE} for prefix demo/acme/pay: ");
     assert!(listed.starts_with(&grant), "{listed}");
+}
+
+#[test]
+fn an_issuers_list_keeps_the_latest_date_of_a_record() {
+    let trust = format!("demo={REALM_KEY}");
+    let (files, station) = (Files::of("latest-v1"), Station::start(&["--trust", &trust]));
+    let (key, at) = (files.path("realm.key"), &station.address);
+    // By its own date, the record is too old to be renewed.
+    let renewed = run(&["record", "renew", &key, "--station", at]);
+    let log = stderr(&renewed) + &stdout(&renewed);
+    assert!(
+        renewed.status.success() && log.contains("renewed 1,"),
+        "{log}"
+    );
 }
 
 #[test]

@@ -75,7 +75,7 @@ fn a_reading_every_twenty_minutes_causes_no_notice() {
         let reading = format!("reading {number}\n");
         sensor = sensor.feed(&reading);
         (program, live) = (program.awaits(&reading), live.awaits(&reading));
-        assert_eq!(log.replay("--resume positions", 0).out(), reading);
+        assert_eq!(log.replay("--resume replayed", 0).out(), reading);
         log.pass(20);
     }
     sensor.exits(0);

@@ -16,9 +16,11 @@ fn the_log_has_running_totals_of_the_failed_submissions() {
             .split_inclusive('\n')
             .filter(|line| line.contains("so far, "));
         let whole = lines.filter(|line| line.ends_with('\n'));
-        totals = Vec::from_iter(
-            whole.map(|line| between(line, "so far, ", " ").parse::<u64>().unwrap()),
-        );
+        totals = Vec::from_iter(whole.map(|line| {
+            between(line, "so far, a station refused ", " ")
+                .parse::<u64>()
+                .unwrap()
+        }));
         totals.len() == 2
     });
     assert!(totals[0] < totals[1], "{totals:?}");

@@ -93,7 +93,8 @@ impl<'a> Rig<'a> {
     fn wait_until(&mut self, at_ms: u64) -> Result<()> {
         let range = millis(self.now.mono)..=MAX_MS;
         ensure!(range.contains(&at_ms), "`at_ms` must be in {range:?}");
-        for at_ms in range.step_by(KEEPALIVE_MS as usize).skip(1).chain([at_ms]) {
+        let keepalives = (*range.start()..at_ms).step_by(KEEPALIVE_MS as usize);
+        for at_ms in keepalives.skip(1).chain([at_ms]) {
             self.now.mono = self.now.mono.max(at(at_ms).mono);
             self.now.wall = at(at_ms).wall;
             self.exchange()?;
