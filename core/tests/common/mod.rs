@@ -8,6 +8,7 @@
 )]
 
 pub mod pubsub;
+pub mod skip;
 
 use bytes::BytesMut;
 use tidings::code::ObjectFault;

@@ -1,6 +1,6 @@
 //! Runs another system's published vectors for seal scheme 1 and for group key requests. This
 //! project may not redistribute them, so they are read from the folder that
-//! `TIDINGS_PUBLISHED_VECTORS` names. Without that variable, the tests print a note and pass.
+//! `TIDINGS_PUBLISHED_VECTORS` names. Without that variable, the tests are skipped.
 
 use serde_json::Value;
 use tidings::code::SealPolicy;
@@ -10,9 +10,13 @@ use tidings::keyring::{
 };
 use tidings::{KeyPeriods, NodeId, RealmId, WallMs};
 
+use crate::common::skip::skip;
+
 fn published(file: &str) -> Option<Value> {
     let Some(folder) = std::env::var_os("TIDINGS_PUBLISHED_VECTORS") else {
-        eprintln!("TIDINGS_PUBLISHED_VECTORS is not set: {file} was not run");
+        skip(&format!(
+            "TIDINGS_PUBLISHED_VECTORS names no folder with {file}"
+        ));
         return None;
     };
     let path = std::path::Path::new(&folder).join(file);

@@ -18,7 +18,7 @@ use tidings::{
 use crate::common::{self, Fact, Far, TOPIC, at, closed, counter, items, realm, signer, words};
 
 fn read(name: &str) -> Vec<Json> {
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("../vectors/{name}.json"));
+    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join(format!("../../vectors/{name}.json"));
     let text = std::fs::read_to_string(path).expect("the family is there");
     let mut file: Json = serde_json::from_str(&text).expect("the family is JSON");
     match file["entries"].take() {

@@ -1,12 +1,10 @@
 //! The demonstration checks itself.
 
-mod common;
-
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use common::{Running, folder, run, stderr, stdout, tidings};
+use crate::common::{Running, folder, run, stderr, stdout, tidings};
 
 #[test]
 fn it_balances_on_one_screen_within_20_seconds() {

@@ -3,14 +3,14 @@
 //! `TIDINGS_OUTAGE_SECONDS` (8) and `TIDINGS_OUTAGE_RATE` (500 a second) set their length and load.
 #![cfg(unix)]
 
-mod common;
-
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::{Duration, Instant};
 
-use common::raw_publisher::wall;
-use common::{Running, Station, Subscriber, folder, numbers, publish, run, setting, tidings};
+use crate::common::raw_publisher::wall;
+use crate::common::{
+    Running, Station, Subscriber, folder, numbers, publish, run, setting, tidings,
+};
 use serde_json::Value;
 
 const PROBE: [&str; 2] = ["--probe", "2s"];

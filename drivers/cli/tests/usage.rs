@@ -1,10 +1,10 @@
 //! Invalid command lines, files and addresses give exit code 2 and one line with the next step.
 
-mod common;
-
 use std::process::Stdio;
 
-use common::{Station, Subscriber, folder, numbers, publish_with, refused, run, stderr, stdout};
+use crate::common::{
+    Station, Subscriber, folder, numbers, publish_with, refused, run, stderr, stdout,
+};
 
 #[test]
 fn bad_flags_are_one_line() {

@@ -86,12 +86,15 @@ proptest! {
         prop_assert_eq!((object.key, object.tbs), ([1; 32].as_slice(), tbs.as_slice()));
         let at = at.index(bytes.len());
         bytes[at] = byte;
-        // Any accepted object is canonical CBOR.
+        // Any accepted object is canonical CBOR, and takes no further byte. A refused one may lack
+        // just that byte, for example if its signature now has the length 65.
+        let longer = [&bytes[..], &[0]].concat();
         if Object::parse(&bytes).is_ok() {
             prop_assert_eq!(check(&bytes, false), Ok(()));
+            prop_assert_eq!(Object::parse(&longer), Err(ObjectFault::Malformed));
+        } else if Object::parse(&longer).is_ok() {
+            prop_assert_eq!(check(&longer, false), Ok(()));
         }
-        bytes.push(0);
-        prop_assert_eq!(Object::parse(&bytes), Err(ObjectFault::Malformed));
     }
 
     #[test]

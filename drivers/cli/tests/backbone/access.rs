@@ -7,10 +7,10 @@ use data_encoding::BASE64URL_NOPAD;
 use nkeys::KeyPair;
 use serde_json::{Value, json};
 
+use crate::backbone::nats::Nats;
+use crate::backbone::settings::{SECRET, config, fails_at};
+use crate::backbone::watched::Watched;
 use crate::common::publish;
-use crate::nats::Nats;
-use crate::settings::{SECRET, config, fails_at};
-use crate::watched::Watched;
 
 /// Replaces the secret `right` of a configuration.
 fn set_secret(flag: &str, secret: &str) {

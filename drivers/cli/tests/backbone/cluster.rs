@@ -10,9 +10,9 @@ use tidings_tokio::{Node, Subscription, generate_key};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
+use crate::backbone::nats::{Nats, log_stream};
+use crate::backbone::nodes::{fact, request};
 use crate::common::{Station, TIMEOUT, setting};
-use crate::nats::{Nats, log_stream};
-use crate::nodes::{fact, request};
 
 /// The payload that ends the run.
 const END: u64 = u32::MAX as u64;

@@ -7,11 +7,11 @@ use std::time::Duration;
 use async_nats::jetstream::stream::Config;
 use tidings::Item;
 
+use crate::backbone::nats::{Nats, log_stream};
+use crate::backbone::nodes::{realm, request, subscribe};
+use crate::backbone::settings::config;
+use crate::backbone::watched::Watched;
 use crate::common::{Station, publish_to, run, stderr, stdout};
-use crate::nats::{Nats, log_stream};
-use crate::nodes::{realm, request, subscribe};
-use crate::settings::config;
-use crate::watched::Watched;
 
 fn publish(station: &Station, topic: &str, lines: &str) {
     let (code, log) = publish_to(topic, &["--station", &station.address], lines.as_bytes());

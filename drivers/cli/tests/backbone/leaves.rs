@@ -2,11 +2,11 @@
 
 use std::net::TcpListener;
 
+use crate::backbone::nats::{Nats, log_stream};
+use crate::backbone::nodes::{connect, publish, read_until, request, subscribe};
+use crate::backbone::settings::{config, fails_at};
+use crate::backbone::watched::Watched;
 use crate::common::wait_until;
-use crate::nats::{Nats, log_stream};
-use crate::nodes::{connect, publish, read_until, request, subscribe};
-use crate::settings::{config, fails_at};
-use crate::watched::Watched;
 
 /// The settings of a hub and of its leaf node, each with a JetStream domain of that name.
 fn settings() -> [String; 2] {

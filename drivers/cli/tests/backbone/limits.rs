@@ -11,11 +11,13 @@ use tidings::code::PublishRefusal;
 use tidings::{Item, Outcome, Publish, Subscribe};
 use tidings_tokio::Node;
 
+use crate::backbone::nats::{LONG_RECORDS, Nats, log_stream};
+use crate::backbone::nodes::{
+    connect, fact, publish, read_three, read_until, realm, request, subscribe,
+};
+use crate::backbone::settings::fails_at;
+use crate::backbone::watched::Watched;
 use crate::common::publish as publish_lines;
-use crate::nats::{LONG_RECORDS, Nats, log_stream};
-use crate::nodes::{connect, fact, publish, read_three, read_until, realm, request, subscribe};
-use crate::settings::fails_at;
-use crate::watched::Watched;
 
 const TOO_LARGE: Outcome = Outcome::Refused(PublishRefusal::TooLarge);
 

@@ -1,7 +1,6 @@
 //! A NATS server on loopback.
 
 use std::fs;
-use std::io::Write;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -13,6 +12,7 @@ use tidings::RealmId;
 use tidings_faults::pipeline::reserve_port;
 use tokio::net::TcpSocket;
 
+use crate::common::skip::skip;
 use crate::common::{Running, Station, folder, wait_until};
 
 pub(crate) const LONG_RECORDS: &str = "tidings_default_records_long";
@@ -25,14 +25,7 @@ pub(crate) fn program(name: &str) -> Option<PathBuf> {
         .map(|folder| folder.join(name))
         .find(|file| file.is_file());
     if found.is_none() {
-        assert_ne!(
-            std::env::var("TIDINGS_NATS").as_deref(),
-            Ok("required"),
-            "install {name}"
-        );
-        // The test harness would hide the output of `eprintln!`.
-        let message = format!("skipped: {name} is not installed\n");
-        std::io::stderr().write_all(message.as_bytes()).unwrap();
+        skip(&format!("{name} is not installed"));
     }
     found
 }

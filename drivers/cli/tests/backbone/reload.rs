@@ -2,9 +2,9 @@
 
 use std::fs;
 
+use crate::backbone::nats::Nats;
+use crate::backbone::watched::Watched;
 use crate::common::{folder, run, stderr, wait_until};
-use crate::nats::Nats;
-use crate::watched::Watched;
 
 #[test]
 fn a_reload_changes_the_rules_and_refuses_peers() {

@@ -10,11 +10,11 @@ use tidings::code::RecordRefusal;
 use tidings::crypto::Profile;
 use tidings::record::{Record, RecordError};
 
+use crate::backbone::limits::{with_account, with_small_store};
+use crate::backbone::nats::{LONG_RECORDS, Nats, shell};
+use crate::backbone::nodes::connect;
+use crate::backbone::watched::Watched;
 use crate::common::{Running, folder, publish, stderr, stdout, tidings, wait_until};
-use crate::limits::{with_account, with_small_store};
-use crate::nats::{LONG_RECORDS, Nats, shell};
-use crate::nodes::connect;
-use crate::watched::Watched;
 
 /// The numbers of Bob's messages in the stream. Alice's membership is the first.
 const MEMBERSHIP: u64 = 2;
@@ -292,7 +292,7 @@ async fn revoke_at_a_full_store(nats: Option<Nats>) {
     let Some(realm) = Realm::on(nats) else { return };
     let other = realm.station();
     let subscribers = [&realm.witness, &other].map(|station| realm.subscribe_bob(station));
-    let subject = format!("tidings.default.log.{}", crate::nodes::realm());
+    let subject = format!("tidings.default.log.{}", crate::backbone::nodes::realm());
     // An account refuses a long message, and then still takes shorter ones.
     for bytes in [1_000_000, 100_000, 10_000, 1000, 1] {
         let (jetstream, junk) = (realm.nats.jetstream().await, Bytes::from(vec![0; bytes]));

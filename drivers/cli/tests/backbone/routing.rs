@@ -8,9 +8,9 @@ use tidings::{Item, Outcome, WallMs};
 use tidings_tokio::generate_key;
 use tokio::time::{sleep, timeout};
 
+use crate::backbone::nats::Nats;
+use crate::backbone::nodes::{connect, fact, publish, read_until, realm, request, subscribe};
 use crate::common::TIMEOUT;
-use crate::nats::Nats;
-use crate::nodes::{connect, fact, publish, read_until, realm, request, subscribe};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_anycast_reaches_one_worker_whatever_their_filters() {

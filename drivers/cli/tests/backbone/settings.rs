@@ -7,9 +7,9 @@ use std::process::Command;
 
 use async_nats::jetstream::stream::{Config, PersistenceMode};
 
+use crate::backbone::nats::{LONG_RECORDS, Nats, log_stream, program};
+use crate::backbone::watched::Watched;
 use crate::common::{folder, publish, run, stderr};
-use crate::nats::{LONG_RECORDS, Nats, log_stream, program};
-use crate::watched::Watched;
 
 pub(crate) const SECRET: &str = "hunter2";
 

@@ -4,10 +4,10 @@ use tidings::{Item, Publish, Subscribe};
 use tidings_tokio::Subscription;
 use tokio::time::timeout;
 
+use crate::backbone::nats::{Nats, log_stream, shell};
+use crate::backbone::nodes::{connect, publish, read_three, read_until, realm, request, subscribe};
+use crate::backbone::watched::Watched;
 use crate::common::{Station, TIMEOUT};
-use crate::nats::{Nats, log_stream, shell};
-use crate::nodes::{connect, publish, read_three, read_until, realm, request, subscribe};
-use crate::watched::Watched;
 
 /// Grows the stream past the position, and resumes at a station that knows nothing of the past. The
 /// gap is followed by `retained`, and then by what the stream has gained.

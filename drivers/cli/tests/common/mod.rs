@@ -1,8 +1,10 @@
 //! Running the real binary.
-#![allow(dead_code, reason = "each test file uses its own part")]
+#![allow(dead_code, reason = "the test `namespaces` uses only a part")]
 
 pub(crate) mod raw_publisher;
 pub(crate) mod shifted_clock;
+#[path = "../../../../core/tests/common/skip.rs"]
+pub(crate) mod skip;
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;

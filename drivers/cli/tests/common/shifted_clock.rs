@@ -10,7 +10,7 @@ pub(crate) fn environment(folder: &Path) -> Option<(Vec<(&'static str, String)>,
     // Debian installs the library there.
     let library = format!("/usr/lib/{arch}-linux-gnu/faketime/libfaketimeMT.so.1");
     if !fs::exists(&library).unwrap() {
-        eprintln!("not run: install libfaketime");
+        super::skip::skip("libfaketime is not installed");
         return None;
     }
     let clock = folder.join("clock");

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use crate::common::{numbers, wait_until};
-use crate::mesh::silent_peer;
-use crate::monitoring::{between, full_station, monitored, monitored_at, request};
-use crate::site::{Site, is_available};
+use crate::daily_use::mesh::silent_peer;
+use crate::daily_use::monitoring::{between, full_station, monitored, monitored_at, request};
+use crate::daily_use::site::{Site, is_available};
 
 const RULES: &str = include_str!("../../../../packaging/alerts.yml");
 const LOSS: &str = "TidingsSubscribersLostPublications";

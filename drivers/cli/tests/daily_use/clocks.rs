@@ -11,7 +11,7 @@ use tidings::{
 };
 
 use crate::common::raw_publisher::wall;
-use crate::site::Site;
+use crate::daily_use::site::Site;
 
 /// Serves one connection with a clock that is `minutes` ahead. A subscriber receives five facts of
 /// that time, and then the fact `done` with a time that both clocks accept.

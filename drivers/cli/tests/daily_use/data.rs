@@ -10,7 +10,7 @@ use serde_json::Value;
 use tidings::RealmId;
 
 use crate::common::numbers;
-use crate::site::{Process, Site};
+use crate::daily_use::site::{Process, Site};
 
 /// A station that keeps the realm `demo` in a folder of the site.
 struct Kept {

@@ -8,8 +8,8 @@ use tidings_common::files::NodeConfig;
 use tidings_tokio::NodeBuilder;
 
 use crate::common::wait_until;
-use crate::membership::{Realm, follow_manual};
-use crate::site::{Process, utf16, windows};
+use crate::daily_use::membership::{Realm, follow_manual};
+use crate::daily_use::site::{Process, utf16, windows};
 
 /// Two meshed stations, an organisation, and its members `alice` and `bob`.
 struct Org {

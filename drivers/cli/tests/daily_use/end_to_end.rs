@@ -4,7 +4,7 @@
 use std::sync::mpsc;
 
 use crate::common::{Station, setting, wait_until};
-use crate::site::{Site, windows};
+use crate::daily_use::site::{Site, windows};
 
 const WEATHER: &str = include_str!("../../data/seattle-weather.csv");
 

@@ -4,7 +4,7 @@ use tidings::code;
 use tidings_tokio::{LimitReached, TlsFault};
 
 use crate::common::{run, stdout};
-use crate::monitoring::{full_station, request};
+use crate::daily_use::monitoring::{full_station, request};
 
 #[track_caller]
 fn explain(name: &str) -> String {

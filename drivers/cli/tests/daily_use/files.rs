@@ -2,7 +2,7 @@
 
 use std::os::unix::fs::symlink;
 
-use crate::site::{Site, is_available, utf16, windows};
+use crate::daily_use::site::{Site, is_available, utf16, windows};
 
 /// Converts ids, secrets and other long hex strings to upper case.
 fn upper_hex(text: &str) -> String {

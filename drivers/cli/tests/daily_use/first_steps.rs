@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use serde_json::{Value, json};
 
 use crate::common::Station;
-use crate::site::{Site, is_available};
+use crate::daily_use::site::{Site, is_available};
 
 #[test]
 fn a_message_needs_its_flag() {

@@ -7,7 +7,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use crate::common::{example, numbers, setting, wait_until};
-use crate::site::{Process, Site, is_available};
+use crate::daily_use::site::{Process, Site, is_available};
 
 /// The examples `read` and `send` of each driver end in this.
 const DRIVERS: [&str; 2] = ["", "_blocking"];

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::common::Station;
-use crate::site::{Site, utf16, windows};
+use crate::daily_use::site::{Site, utf16, windows};
 
 #[test]
 fn large_input_arrives_whole_or_is_refused() {

@@ -6,8 +6,8 @@ use serde_json::Value;
 
 use crate::common::raw_publisher::{Keys, Publisher, wall};
 use crate::common::{example, numbers};
-use crate::monitoring::monitored_at;
-use crate::site::{Process, Site};
+use crate::daily_use::monitoring::monitored_at;
+use crate::daily_use::site::{Process, Site};
 
 const REPLAY: &str = "sub demo/** --from open --since start --until-now AT";
 

@@ -8,8 +8,8 @@ use tidings_mio::Node;
 
 use crate::common::TIMEOUT;
 use crate::common::raw_publisher::Publisher;
-use crate::membership::Realm;
-use crate::monitoring::monitored_at;
+use crate::daily_use::membership::Realm;
+use crate::daily_use::monitoring::monitored_at;
 
 /// Stores one fact of each member, and replays them with these limits.
 fn replay(members: u32, limits: &str) {

@@ -12,9 +12,9 @@ use tidings::{NodeId, RealmId};
 use tidings_common::Clock;
 
 use crate::common::wait_until;
-use crate::mesh::{silent_peer, station};
-use crate::monitoring::{between, request};
-use crate::site::{Process, Site, is_available};
+use crate::daily_use::mesh::{silent_peer, station};
+use crate::daily_use::monitoring::{between, request};
+use crate::daily_use::site::{Process, Site, is_available};
 
 const DAY_MS: u64 = 86_400_000;
 

@@ -5,7 +5,7 @@ mod reload;
 use std::net::TcpListener;
 
 use crate::common::numbers;
-use crate::site::{Process, Site};
+use crate::daily_use::site::{Process, Site};
 
 /// Starts a station on a free port and returns its address too.
 pub(crate) fn station(site: &Site, flags: &str) -> (Process, String) {

@@ -6,8 +6,8 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use serde_json::Value;
 
 use crate::common::numbers;
-use crate::mesh::silent_peer;
-use crate::site::{Process, Site, is_available};
+use crate::daily_use::mesh::silent_peer;
+use crate::daily_use::site::{Process, Site, is_available};
 
 const STATION: &str = "station --listen tcp://127.0.0.1:0 --metrics 127.0.0.1:0";
 

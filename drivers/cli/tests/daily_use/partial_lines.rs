@@ -9,7 +9,7 @@ use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 
 use crate::common::{numbers, wait_until};
-use crate::site::{Process, Site};
+use crate::daily_use::site::{Process, Site};
 
 /// The output of earlier runs. It is longer than any other file that the limit applies to.
 fn earlier() -> String {

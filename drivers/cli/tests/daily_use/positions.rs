@@ -6,7 +6,7 @@ use std::os::unix::fs::symlink;
 use rustix::io::ioctl_fionread;
 
 use crate::common::{numbers, wait_until};
-use crate::site::{Site, is_available};
+use crate::daily_use::site::{Site, is_available};
 
 #[test]
 fn facts_left_in_a_pipe_are_repeated_by_the_next_run() {

@@ -2,7 +2,7 @@
 
 mod permissions;
 
-use crate::site::Site;
+use crate::daily_use::site::Site;
 
 const STATION: &str = "station --listen tcp://127.0.0.1:0";
 
@@ -32,7 +32,7 @@ fn a_rule_for_a_realm_refuses_a_topic_a_filter_and_a_list() {
 fn a_subscription_that_is_refused_at_a_limit_shows_it() {
     let site = Site::new();
     site.write("t.toml", "station.limits.subscribers_per_topic = 1");
-    let (site, _station, _) = crate::monitoring::monitored_at(site, "--config t.toml");
+    let (site, _station, _) = crate::daily_use::monitoring::monitored_at(site, "--config t.toml");
     let _accepted = site.sub("");
     site.start("sub demo/** --from open AT").awaits("(limit 1)");
     let refused = site
@@ -47,7 +47,8 @@ fn a_subscription_that_is_refused_at_a_limit_shows_it() {
 fn a_pinned_realm_may_have_any_name() {
     let site = Site::new();
     site.write("t.toml", "station.pin = ['eu/farm']");
-    let (_station, at) = crate::mesh::station(&site, "--config t.toml --admit eu/farm=none");
+    let (_station, at) =
+        crate::daily_use::mesh::station(&site, "--config t.toml --admit eu/farm=none");
     site.start(&format!("pub a -m x --realm eu/farm --station {at}"))
         .exits(4)
         .logged("not_allowed");

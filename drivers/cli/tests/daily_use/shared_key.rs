@@ -2,7 +2,7 @@
 
 use crate::common::raw_publisher::wall;
 use crate::common::wait_until;
-use crate::monitoring::monitored;
+use crate::daily_use::monitoring::monitored;
 
 const WORKERS: usize = 32;
 

@@ -5,7 +5,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crate::common::{numbers, stdout};
-use crate::site::{Process, Site, is_available};
+use crate::daily_use::site::{Process, Site, is_available};
 
 /// Starts `tidings` with the default action for SIGHUP, even if the tests run under `nohup`.
 fn start(site: &Site, line: &str) -> Process {

@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
+use crate::common::skip::skip;
 use crate::common::{Running, Station, TIMEOUT, folder, shifted_clock, tidings, wait_until};
 
 /// `text` as UTF-16 with a byte order mark.
@@ -30,7 +31,7 @@ pub(crate) fn is_available(command: &str) -> bool {
         .status
         .success();
     if !works {
-        eprintln!("skipped: `{command}` fails here");
+        skip(&format!("`{command}` fails here"));
     }
     works
 }

@@ -1,8 +1,8 @@
 //! A shutdown that a slow disk or a stalled subscriber delays still ends in order.
 
 use crate::common::{numbers, wait_until};
-use crate::monitoring::monitored_at;
-use crate::site::{Process, Site, is_available};
+use crate::daily_use::monitoring::monitored_at;
+use crate::daily_use::site::{Process, Site, is_available};
 
 /// Delays the process's next call of `fdatasync` by `delay`, while the result is alive.
 fn slow_disk(site: &Site, process: &Process, delay: &str) -> Process {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use rustix::io::{ioctl_fionbio, ioctl_fionread};
 
 use crate::common::{Station, numbers, wait_until};
-use crate::site::Site;
+use crate::daily_use::site::Site;
 
 /// A pipe with no room for another byte.
 fn full_pipe(non_blocking: bool) -> (PipeReader, PipeWriter) {

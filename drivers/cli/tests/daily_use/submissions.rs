@@ -1,7 +1,7 @@
 //! A program that submits without end, and never flushes.
 
 use crate::common::{example, wait_until};
-use crate::monitoring::{between, monitored};
+use crate::daily_use::monitoring::{between, monitored};
 
 #[test]
 fn the_log_has_running_totals_of_the_failed_submissions() {

@@ -5,8 +5,8 @@ use std::io::{pipe, read_to_string};
 use rustix::io::ioctl_fionread;
 
 use crate::common::wait_until;
-use crate::monitoring::monitored_at;
-use crate::site::Site;
+use crate::daily_use::monitoring::monitored_at;
+use crate::daily_use::site::Site;
 
 const EXPORT: &str = "sub demo/** --from open --since start --until-now AT";
 

@@ -16,7 +16,7 @@ use tidings::record::{Record, RecordDraft};
 use tidings_common::files::load_key;
 
 use crate::common::{numbers, wait_until};
-use crate::site::{Process, Site};
+use crate::daily_use::site::{Process, Site};
 
 /// A free port stands in for the default one.
 const UP: &str = "up team --group demo/acme --listen tcp://127.0.0.1:0";

@@ -10,11 +10,11 @@ use tidings::wire::Publication;
 use tidings::{RealmId, WallMs};
 use tidings_tokio::LogStore;
 
-use crate::checks::in_memory;
-use crate::commands::Tidings;
 use crate::common::{folder, numbers, publish_to, stdout, wait_until};
-use crate::history::shift_clocks;
-use crate::party::{Ended, Party, Signal};
+use crate::faults::checks::in_memory;
+use crate::faults::commands::Tidings;
+use crate::faults::history::shift_clocks;
+use crate::faults::party::{Ended, Party, Signal};
 
 /// A station on one data folder, whose flags change from run to run.
 struct Site {

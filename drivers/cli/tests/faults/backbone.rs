@@ -6,13 +6,13 @@ use std::process::Command;
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::checks::{assert_complete, assert_only_repeated, faults, in_memory};
-use crate::commands::{Commands, Targets, Tidings};
+use crate::backbone::nats::Nats;
 use crate::common::folder;
-use crate::nats::Nats;
-use crate::pipeline::{Layout, Pipeline, Tally};
-use crate::relay::{Frozen, Relay};
-use crate::scripts::*;
+use crate::faults::checks::{assert_complete, assert_only_repeated, faults, in_memory};
+use crate::faults::commands::{Commands, Targets, Tidings};
+use crate::faults::pipeline::{Layout, Pipeline, Tally};
+use crate::faults::relay::{Frozen, Relay};
+use crate::faults::scripts::*;
 
 /// Stations that each begin at one of these servers.
 pub(crate) struct OnBackbone(pub(crate) Tidings, pub(crate) Vec<SocketAddr>);

@@ -2,12 +2,12 @@
 
 use std::ops::Range;
 
-use crate::commands::Tidings;
 use crate::common::folder;
-use crate::output::{Output, Received};
-use crate::party::{Ended, Party};
-use crate::pipeline::{Layout, Pipeline, Tally};
-use crate::scripts::Fault;
+use crate::faults::commands::Tidings;
+use crate::faults::output::{Output, Received};
+use crate::faults::party::{Ended, Party};
+use crate::faults::pipeline::{Layout, Pipeline, Tally};
+use crate::faults::scripts::Fault;
 
 /// Defines a module for each fault, with one test for each of the runs in the brackets.
 ///

@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use tidings::Seed;
 
-use crate::checks::{assert_complete, assert_stored, kept, losses, publish, replay};
 use crate::common::folder;
-use crate::party::{Ended, Signal, comes_true};
-use crate::pipeline::{Layout, Pipeline};
+use crate::faults::checks::{assert_complete, assert_stored, kept, losses, publish, replay};
+use crate::faults::party::{Ended, Signal, comes_true};
+use crate::faults::pipeline::{Layout, Pipeline};
 
 /// Reads, writes and syncs: each alone, and together.
 const KINDS: [&str; 7] = ["r", "w", "s", "rw", "rs", "ws", "rws"];

@@ -7,15 +7,15 @@ use futures_util::{StreamExt, stream};
 use tidings::{Outcome, Publish, RealmId};
 use tidings_tokio::Node;
 
-use crate::backbone::OnBackbone;
-use crate::checks::{
+use crate::backbone::nats::Nats;
+use crate::common::{folder, wait_until};
+use crate::faults::backbone::OnBackbone;
+use crate::faults::checks::{
     assert_complete, assert_no_loss_reported, kept, losses, publish, replay, start,
 };
-use crate::commands::{Commands, Tidings};
-use crate::common::{folder, wait_until};
-use crate::nats::Nats;
-use crate::party::Signal;
-use crate::pipeline::{Layout, Pipeline, Tally};
+use crate::faults::commands::{Commands, Tidings};
+use crate::faults::party::Signal;
+use crate::faults::pipeline::{Layout, Pipeline, Tally};
 
 /// Shifts the wall clock of every process by the offset in the returned file, such as `+1d`.
 pub(crate) fn shift_clocks(commands: &mut Tidings, folder: &Path) -> Option<PathBuf> {

@@ -3,13 +3,13 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use crate::checks::{
+use crate::faults::checks::{
     assert_complete, assert_only_late, assert_only_repeated, assert_stored, faults, kept, play,
     start,
 };
-use crate::party::Signal;
-use crate::pipeline::{Layout, Pipeline, Tally};
-use crate::scripts::*;
+use crate::faults::party::Signal;
+use crate::faults::pipeline::{Layout, Pipeline, Tally};
+use crate::faults::scripts::*;
 
 fn short(fault: &Fault, divisor: u32) -> Option<Tally> {
     Some(play(&kept(), fault, divisor).finish())

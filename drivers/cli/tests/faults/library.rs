@@ -10,12 +10,12 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::process::Command;
 
-use crate::checks::{assert_nothing_lost, assert_only_repeated, faults, kept};
-use crate::commands::{Commands, Targets};
 use crate::common::{example, folder};
-use crate::party::comes_true;
-use crate::pipeline::{Layout, Pipeline, Tally};
-use crate::scripts::*;
+use crate::faults::checks::{assert_nothing_lost, assert_only_repeated, faults, kept};
+use crate::faults::commands::{Commands, Targets};
+use crate::faults::party::comes_true;
+use crate::faults::pipeline::{Layout, Pipeline, Tally};
+use crate::faults::scripts::*;
 
 #[derive(Clone, Copy)]
 struct Programs {
@@ -111,7 +111,7 @@ fn play(driver: &'static str, is_private: bool, fault: &Fault, divisor: u32) -> 
 fn supervise(pipeline: &mut Pipeline) {
     comes_true(|| {
         if pipeline.subscriber.has_ended() {
-            pipeline.stop_subscriber(crate::party::Signal::TERM);
+            pipeline.stop_subscriber(crate::faults::party::Signal::TERM);
             pipeline.start_subscriber();
         }
         pipeline.output.received().distinct.len() as u64 >= pipeline.lines

@@ -1,8 +1,8 @@
 //! Slow and absent subscribers of a station that keeps nothing on disk.
 
-use crate::checks::{assert_complete, assert_one_gap, in_memory, play};
-use crate::commands::Tidings;
-use crate::scripts::{BUSY_ABSENCE, SLOW_READER};
+use crate::faults::checks::{assert_complete, assert_one_gap, in_memory, play};
+use crate::faults::commands::Tidings;
+use crate::faults::scripts::{BUSY_ABSENCE, SLOW_READER};
 
 fn with_ring_of_1000() -> Tidings {
     let mut commands = in_memory();

@@ -14,13 +14,13 @@ use tidings::crypto::SecretKey;
 use tidings::{Outcome, Publish, RealmId, Sources, Start};
 use tidings_tokio::{Node, NodeError};
 
-use crate::checks::{assert_complete, kept, losses, replay, station_flags};
-use crate::commands::{Commands, Targets};
 use crate::common::{folder, wait_until};
-use crate::output::{Output, Received};
-use crate::party::{Ended, Party, Signal};
-use crate::pipeline::{Layout, Pipeline, Tally};
-use crate::relay::{Frozen, Gate};
+use crate::faults::checks::{assert_complete, kept, losses, replay, station_flags};
+use crate::faults::commands::{Commands, Targets};
+use crate::faults::output::{Output, Received};
+use crate::faults::party::{Ended, Party, Signal};
+use crate::faults::pipeline::{Layout, Pipeline, Tally};
+use crate::faults::relay::{Frozen, Gate};
 
 const A: usize = 0;
 const B: usize = 1;

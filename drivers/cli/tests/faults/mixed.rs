@@ -8,15 +8,15 @@ use std::process::Command;
 
 use tidings_faults::mixed::{Backbone, Schedule};
 
-use crate::backbone::forget_draining;
-use crate::checks::{
+use crate::common::{folder, setting};
+use crate::faults::backbone::forget_draining;
+use crate::faults::checks::{
     assert_no_loss_reported, assert_nothing_lost, assert_only_late, assert_stored, kept, losses,
     replay_at, start, station_flags,
 };
-use crate::commands::{Commands, Targets};
-use crate::common::{folder, setting};
-use crate::pipeline::{Layout, Pipeline, Tally};
-use crate::replicated::{Cluster, assert_each_station_replays};
+use crate::faults::commands::{Commands, Targets};
+use crate::faults::pipeline::{Layout, Pipeline, Tally};
+use crate::faults::replicated::{Cluster, assert_each_station_replays};
 
 /// A seed, and the seconds in which its faults begin.
 type Run = (u64, u64);

@@ -3,10 +3,10 @@
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::checks::{assert_complete, in_memory, start};
-use crate::party::{Ended, Signal};
-use crate::pipeline::{Layout, Pipeline};
-use crate::relay::Frozen;
+use crate::faults::checks::{assert_complete, in_memory, start};
+use crate::faults::party::{Ended, Signal};
+use crate::faults::pipeline::{Layout, Pipeline};
+use crate::faults::relay::Frozen;
 
 /// Starts all processes and waits for their links. `pub` sends 200 lines a second.
 fn connected(wait: &str) -> Pipeline {

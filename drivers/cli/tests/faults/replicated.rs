@@ -9,14 +9,14 @@ use std::time::Duration;
 use futures_util::TryStreamExt;
 use tidings_faults::mixed::Backbone;
 
-use crate::backbone::forget_draining;
-use crate::checks::{assert_complete, kept, replay_at};
-use crate::commands::{Commands, Targets};
+use crate::backbone::nats::{Nats, shell};
 use crate::common::folder;
-use crate::nats::{Nats, shell};
-use crate::party::{Signal, comes_true};
-use crate::pipeline::{Layout, Pipeline, Tally};
-use crate::relay::Relay;
+use crate::faults::backbone::forget_draining;
+use crate::faults::checks::{assert_complete, kept, replay_at};
+use crate::faults::commands::{Commands, Targets};
+use crate::faults::party::{Signal, comes_true};
+use crate::faults::pipeline::{Layout, Pipeline, Tally};
+use crate::faults::relay::Relay;
 
 /// Stations that have no file, so each start is one with an empty disk and a new node id.
 struct Diskless {

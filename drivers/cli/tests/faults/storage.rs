@@ -4,12 +4,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::checks::{
+use crate::common::{folder, stderr};
+use crate::faults::checks::{
     assert_complete, assert_one_gap, assert_stored, kept, losses, publish, replay, start,
 };
-use crate::common::{folder, stderr};
-use crate::party::{Ended, Signal};
-use crate::pipeline::{Layout, Pipeline};
+use crate::faults::party::{Ended, Signal};
+use crate::faults::pipeline::{Layout, Pipeline};
 
 /// The contents of a stopped station's data folder.
 struct Backup(Vec<(PathBuf, Vec<u8>)>);
@@ -167,7 +167,7 @@ impl Drop for Disk {
 fn a_full_disk_fails_publishers_serves_readers_and_loses_nothing() {
     let (commands, folder) = (kept(), folder("faults"));
     let Some(disk) = Disk::mount(folder.join("data0")) else {
-        eprintln!("not run: mounting a tmpfs needs root");
+        crate::common::skip::skip("mounting a tmpfs needs root");
         return;
     };
     let mut pipeline = Pipeline::start(Box::new(kept()), folder.clone(), Layout::Lone);

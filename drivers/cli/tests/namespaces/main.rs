@@ -4,9 +4,8 @@
 //! takes effect, and waits for full recovery before the next one. At the end, each subscriber's
 //! ledger must balance. A second test, in `mesh`, partitions a mesh of stations.
 //!
-//! The test needs Linux, root and iproute2, and otherwise prints why it is skipped.
-//! `TIDINGS_NAMESPACES=required` makes that a failure for root. `TIDINGS_NAMESPACES=later` always
-//! skips it.
+//! The test needs Linux, root and iproute2, and is skipped otherwise. `TIDINGS_NAMESPACES=later`
+//! leaves it to a stage of its own.
 
 #[path = "../../src/commands/subscribe/audit.rs"]
 #[allow(dead_code, reason = "a part of the command, of which a part is used")]
@@ -85,8 +84,7 @@ fn as_a_test(args: &[String]) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     balance::bites();
-    let wish = std::env::var("TIDINGS_NAMESPACES").unwrap_or_default();
-    if wish == "later" {
+    if std::env::var("TIDINGS_NAMESPACES").is_ok_and(|wish| wish == "later") {
         println!("namespaces: nothing done, they have a stage of their own");
         return ExitCode::SUCCESS;
     }
@@ -101,12 +99,7 @@ fn as_a_test(args: &[String]) -> ExitCode {
                 test(&net);
                 println!("test {name} ... ok, {:.0?}", began.elapsed());
             }
-            Err(why) => {
-                println!("namespaces: nothing done, they cannot be made here ({why})");
-                if wish == "required" {
-                    return ExitCode::FAILURE;
-                }
-            }
+            Err(why) => common::skip::skip(&format!("{name} cannot make its namespaces ({why})")),
         }
     }
     ExitCode::SUCCESS

@@ -6,12 +6,11 @@ mod config;
 mod delivery;
 mod ledger;
 mod registry;
+mod scripts;
 mod waiting;
 
 use std::time::Duration;
 
-use proptest::collection::vec;
-use proptest::prelude::any;
 use tidings_hub::{Event, Hub, Message, Mode, Subscription, Topic, TopicOptions};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -45,12 +44,5 @@ fn drain(subscription: &mut Subscription<u64>) -> String {
             Ok(_) => "notice ".into(),
             Err(error) => return format!("{text}{error:?}"),
         };
-    }
-}
-
-proptest::proptest! {
-    #[test]
-    fn every_message_and_receipt_is_accounted_for(script in vec(any::<u8>(), 0..1000)) {
-        ledger::check(&script);
     }
 }

@@ -223,7 +223,10 @@ fn the_digest_is_that_of_the_specification() {
         .admit(RealmId::new([0x44; 32]), Admission::Nodes([].into()))
         .admit_by_default(Admission::Nodes([].into()));
     let mut mesh = MeshNet::new(2);
-    let wire = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../vectors/WIRE.md"));
+    let wire = std::fs::read_to_string(concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../vectors/WIRE.md"
+    ));
     let digest = KeyId::from_hex(&wire.unwrap().split_once("    digest: ").unwrap().1[..64]);
     let mut frame = Vec::new();
     Frame::Rules(digest.unwrap().as_bytes()).encode_framed(&mut frame);

@@ -8,7 +8,7 @@ use tidings_tokio::LogStore;
 
 use super::{Kept, check, filled, log_in, restored, tree};
 use crate::common::{numbers, wait_until};
-use crate::site::{Process, Site, is_available};
+use crate::daily_use::site::{Process, Site, is_available};
 
 /// Whether anything of a backup is left, in the station's folder or beside the destination.
 fn has_leftovers(site: &Site) -> bool {
@@ -126,18 +126,18 @@ fn a_backup_follows_links_and_is_private_to_its_maker() {
 #[test]
 fn root_backs_up_the_station_of_another_user() {
     const AS_SERVICE: &str = "setpriv --reuid 61234 --regid 61234 --clear-groups";
-    // The service must be able to reach the binary and its folder.
-    let (program, site) = (env!("CARGO_BIN_EXE_tidings"), Site::new());
-    let folder = site.folder.display();
-    if !is_available(&format!(
-        "{AS_SERVICE} sh -c 'cd {folder} && {program} --version'"
-    )) {
+    if !is_available(&format!("{AS_SERVICE} true")) {
         return;
     }
+    // The service must be able to reach the binary and its folder, wherever the checkout is.
+    let (public, mut site) = (tempfile::tempdir().unwrap(), Site::new());
+    site.folder = public.path().to_owned();
+    site.shell(r#"sh -c 'cp "$T" tidings && chmod 755 . tidings'"#)
+        .exits(0);
     let data = site.folder.join("data");
     fs::create_dir(&data).unwrap();
     lchown(&data, Some(61234), Some(61234)).unwrap();
-    let line = format!("{AS_SERVICE} $T station {} --data data", Kept::FLAGS);
+    let line = format!("{AS_SERVICE} ./tidings station {} --data data", Kept::FLAGS);
     let station = Kept::of(site.shell(&line));
     station.publish(&site, 0, 10);
     site.shell("sh -c 'umask 077; $T data backup data copy'")

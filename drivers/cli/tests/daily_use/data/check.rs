@@ -9,7 +9,7 @@ use tidings::{RealmId, WallMs};
 use tidings_tokio::LogStore;
 
 use super::{Kept, check, filled, log_in, tree};
-use crate::site::is_available;
+use crate::daily_use::site::is_available;
 
 fn ranges(log: &Value) -> Value {
     let damage = log["damage"].as_array().unwrap().iter();

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use super::station;
 use crate::common::{numbers, wait_until};
-use crate::monitoring::{monitored_at, request};
-use crate::site::{Process, Site};
+use crate::daily_use::monitoring::{monitored_at, request};
+use crate::daily_use::site::{Process, Site};
 
 /// Rewrites the station's file, and waits for the result of its reload.
 #[track_caller]

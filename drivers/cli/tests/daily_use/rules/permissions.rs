@@ -2,9 +2,9 @@
 
 use super::{STATION, assert_refused};
 use crate::common::numbers;
-use crate::membership::follow_manual;
-use crate::monitoring::monitored_at;
-use crate::site::Site;
+use crate::daily_use::membership::follow_manual;
+use crate::daily_use::monitoring::monitored_at;
+use crate::daily_use::site::Site;
 
 #[test]
 fn the_commands_of_the_manual_do_what_it_says() {

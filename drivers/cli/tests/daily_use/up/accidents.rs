@@ -3,7 +3,7 @@
 use std::fs;
 
 use super::{publish, realm, up};
-use crate::site::Site;
+use crate::daily_use::site::Site;
 
 fn edit(site: &Site, file: &str, more: &str) {
     site.write(file, site.read(file) + more);

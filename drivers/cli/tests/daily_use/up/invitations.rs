@@ -7,7 +7,7 @@ use tidings_common::files::NodeConfig;
 
 use super::{publish, realm, sub, up};
 use crate::common::{setting, wait_until};
-use crate::site::Site;
+use crate::daily_use::site::Site;
 
 fn list(site: &Site) -> Vec<Value> {
     let out = site.start("invite team --list --json").exits(0).out();
@@ -91,7 +91,7 @@ fn a_node_opens_an_invitation_as_text_and_as_a_file() {
         node.unwrap().send("demo/acme/news", text).unwrap();
     };
     send(tidings_mio::Node::open(&json), "text");
-    site.write("bob.json", crate::site::windows(&json));
+    site.write("bob.json", crate::daily_use::site::windows(&json));
     send(
         tidings_mio::Node::open(site.folder.join("bob.json")),
         "file",

@@ -10,8 +10,8 @@ use super::invitations::state;
 use super::{publish, sub, up};
 use crate::common::raw_publisher::{Keys, Publisher, wall};
 use crate::common::{Station, numbers, wait_until};
-use crate::monitoring::{between, request};
-use crate::site::{Process, Site};
+use crate::daily_use::monitoring::{between, request};
+use crate::daily_use::site::{Process, Site};
 
 fn invite(site: &Site, lines: &[&str]) {
     for line in lines {

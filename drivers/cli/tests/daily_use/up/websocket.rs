@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use serde_json::Value;
 
 use super::{realm, up};
-use crate::site::Site;
+use crate::daily_use::site::Site;
 
 fn invitation(site: &Site, flags: &str) -> Value {
     let invite = site.start(&format!("invite team --json {flags}"));

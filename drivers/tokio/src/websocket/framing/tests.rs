@@ -2,7 +2,6 @@ use std::collections::VecDeque;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use tungstenite::WebSocket;
 
 use super::*;
@@ -85,7 +84,6 @@ fn pattern(length: usize) -> Vec<u8> {
 proptest! {
     #![proptest_config(ProptestConfig {
         cases: 64,
-        rng_seed: RngSeed::Fixed(1),
         failure_persistence: None,
         ..ProptestConfig::default()
     })]

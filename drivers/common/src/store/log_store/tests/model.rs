@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use tidings::topic::matches;
 
 use super::*;
@@ -172,7 +171,6 @@ fn check_reads(store: &mut LogStore, model: &Model, random: &mut impl FnMut(u64)
 proptest! {
     #![proptest_config(ProptestConfig {
         cases: 12,
-        rng_seed: RngSeed::Fixed(29),
         max_shrink_iters: 0,
         ..ProptestConfig::default()
     })]

@@ -3,7 +3,6 @@
 use std::ops::ControlFlow;
 
 use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use tidings::crypto::{Profile, SecretKey};
 use tidings::wire::{BatchTree, Body, Draft, Sealed};
 use tidings::{PublicationHash, Rng, Seed};
@@ -276,7 +275,6 @@ fn mixed_entries(rng: &mut Rng) -> Vec<(Entry, Option<Rank>)> {
 proptest! {
     #![proptest_config(ProptestConfig {
         cases: 48,
-        rng_seed: RngSeed::Fixed(42),
         max_shrink_iters: 0,
         ..ProptestConfig::default()
     })]

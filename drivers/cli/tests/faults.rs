@@ -10,8 +10,6 @@
 mod accidents;
 mod backbone;
 mod checks;
-#[path = "../common/mod.rs"]
-mod common;
 mod failing_disk;
 mod history;
 mod kept;
@@ -19,9 +17,6 @@ mod library;
 mod memory;
 mod mesh;
 mod mixed;
-#[allow(dead_code, reason = "the test `backbone` uses the rest")]
-#[path = "../backbone/nats.rs"]
-mod nats;
 mod pausing;
 mod publisher;
 mod replicated;

@@ -1,9 +1,6 @@
 //! The command as people use it: in pipes, under supervisors, and with files from other systems.
 #![cfg(target_os = "linux")]
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod alerts;
 mod clocks;
 mod data;

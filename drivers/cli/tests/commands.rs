@@ -1,8 +1,5 @@
 //! The subcommands, one subject per module. They share one program, so that their waits overlap.
 
-#[path = "../common/mod.rs"]
-mod common;
-
 mod config;
 mod conformance;
 mod groups;

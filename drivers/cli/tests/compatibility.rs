@@ -32,9 +32,6 @@
 //! `latest-v1/` holds a realm's list with `latest`. That date is a century after its record's.
 #![cfg(unix)]
 
-#[path = "../common/mod.rs"]
-mod common;
-
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
@@ -42,7 +39,7 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use common::{
+use crate::common::{
     Running, Station, Subscriber, folder, numbers, run, stderr, stdout, tidings, wait_until,
 };
 use serde_json::Value;

@@ -1,0 +1,11 @@
+//! The tests of the command. They share one program, so that they link once and their waits overlap.
+
+mod backbone;
+mod commands;
+mod common;
+mod compatibility;
+mod daily_use;
+mod demo;
+mod faults;
+mod outages;
+mod usage;
