@@ -15,7 +15,7 @@ UNFINISHED = re.compile(r"\b(todo|unimplemented|dbg)!\(|#\[ignore\]|\b(FIXME|XXX
 # <!-- file: PATH --> and then one fenced block, which must be that file's text.
 QUOTE = re.compile(r"(<!-- file: (?P<path>\S+) -->\n```\w*\n)(?P<text>.*?)(^```$)", re.S | re.M)
 LINK = re.compile(r"\]\((?!https?:|#|mailto:)([^)#\s]+)")
-PART = re.compile(r"core/src/(station/|client/|subscriptions)(?!coordinator)")
+PART = re.compile(r"core/src/(station/|client/)(?!coordinator)")
 COORDINATOR = re.compile(r"(?<!Role::)\b(Station|Client|coordinator)\b")
 
 

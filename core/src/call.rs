@@ -21,9 +21,9 @@ pub use self::message::Message;
 pub(crate) use self::message::{MessageId, Response};
 pub use self::seal::{CallContext, CallKey, ReplyKey, Suite};
 pub(crate) use self::seal::{draw, key_id, seal_request};
+use crate::base::time::{Duration, Instant};
 use crate::code::{PublishRefusal, SubscribeRefusal};
 use crate::collections::arena::arena_handle;
-use crate::time::{Duration, Instant};
 use crate::{NodeId, RealmId, topic};
 
 /// The maximum length of a request or a reply, in bytes.

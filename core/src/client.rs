@@ -16,6 +16,7 @@ mod records;
 mod reports;
 mod signature_checks;
 mod status;
+mod subscriptions;
 mod types;
 mod upstream;
 
@@ -24,4 +25,4 @@ pub use self::coordinator::Client;
 pub use self::status::{
     ClientStatus, GroupStatus, LinkState, LinkStatus, RefusedUnsealed, SourceStatus,
 };
-pub use crate::subscriptions::SubscriptionStatus;
+pub use self::subscriptions::SubscriptionStatus;

@@ -3,9 +3,9 @@
 use core::fmt;
 
 use crate::StationRef;
+use crate::base::time::{Duration, Instant};
 use crate::code::DiagnosticCode;
 use crate::code::ObjectFault;
-use crate::time::{Duration, Instant};
 
 /// After a report, repeats of its code are counted for this long and then reported together.
 pub const WINDOW: Duration = Duration::from_secs(10);

@@ -24,13 +24,13 @@ pub use self::pull::Pull;
 pub(crate) use self::pull::{Procedure, RANGE_PERIODS, org_of};
 pub use self::storage::KeySnapshot;
 use self::storage::{Secret, Storage};
+use crate::base::settled_clock::EXPIRY_HELD;
 use crate::call::{CallError, RequestId, ServiceId};
 use crate::code::{DiagnosticCode, SealPolicy, UnopenedReason};
 use crate::crypto::Profile;
 use crate::grant::{Capability, Grant, split_token};
 use crate::keyring::{KeyPeriod, KeySelector, Terms, write_answer_with};
 use crate::record::{Query, RecordError};
-use crate::settled_clock::EXPIRY_HELD;
 use crate::{ConfigError, Duration, Entropy, KeyId, NodeId, Now};
 
 /// The refusal of a pull that is malformed or names another organisation.

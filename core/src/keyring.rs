@@ -30,14 +30,14 @@ use self::requests::{Attempt, KeyRequests, RequestStatus};
 pub use self::requests::{PULLS_PER_PUBLISHER, REMEMBERED, RequestSlot};
 pub use self::schedule::{PULL_PATIENCE, backoff, repull_at, shortest_wait};
 use crate::NodeId;
+use crate::base::rng::Rng;
+use crate::base::time::{Instant, Now, WallMs, soonest};
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::crypto::{PeriodKey, Subkey, SubkeyCache, SubkeySlot};
 #[allow(deprecated, reason = "keeps the old path working")]
 pub use crate::deprecated::PullSlot;
 #[doc(hidden)]
 pub use crate::deprecated::{Lookup, Which};
-use crate::rng::Rng;
-use crate::time::{Instant, Now, WallMs, soonest};
 
 /// A keyring on the heap.
 #[cfg(feature = "alloc")]

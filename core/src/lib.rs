@@ -198,48 +198,32 @@ extern crate alloc;
 #[cfg(feature = "std")]
 extern crate std;
 
-#[cfg(feature = "alloc")]
-mod action;
+mod api;
 #[cfg(feature = "alloc")]
 pub mod backbone;
+mod base;
 #[cfg(feature = "alloc")]
 pub mod call;
 #[cfg(feature = "alloc")]
 mod client;
 pub mod code;
 pub mod collections;
-#[cfg(feature = "alloc")]
-mod credit;
 pub mod crypto;
-#[cfg(feature = "alloc")]
-mod deadlines;
-#[cfg(feature = "alloc")]
-mod delivery;
 mod deprecated;
 #[cfg(feature = "alloc")]
 pub mod diagnostic;
 #[cfg(feature = "alloc")]
 pub mod distributor;
 pub mod embedded;
-mod error;
 #[cfg(feature = "alloc")]
 pub mod grant;
 #[cfg(feature = "alloc")]
 pub mod hub;
-mod id;
 pub mod inbound;
 pub mod keyring;
-#[cfg(feature = "alloc")]
-mod limits;
 pub mod link;
 #[cfg(all(doc, feature = "alloc"))]
 pub mod manual;
-#[cfg(feature = "alloc")]
-mod notice;
-#[cfg(feature = "alloc")]
-mod outcome;
-#[cfg(feature = "alloc")]
-mod patience;
 #[cfg(feature = "alloc")]
 pub mod pump;
 #[cfg(feature = "alloc")]
@@ -247,34 +231,43 @@ pub mod pump;
 pub mod reader;
 #[cfg(feature = "alloc")]
 pub mod record;
-#[cfg(feature = "alloc")]
-mod request;
-mod resend;
-mod rng;
-#[cfg(feature = "alloc")]
-mod sequences;
-#[cfg(feature = "alloc")]
-mod settled_clock;
+mod rules;
 #[cfg(feature = "sim")]
 pub mod sim;
 #[cfg(feature = "alloc")]
 mod station;
 #[cfg(feature = "alloc")]
 pub mod store;
-#[cfg(feature = "alloc")]
-mod subscriptions;
 pub mod table;
-mod time;
 pub mod topic;
-#[cfg(feature = "alloc")]
-mod verifier;
 pub mod wire;
 
 #[cfg(feature = "alloc")]
-pub use action::{
+pub use api::action::{
     Action, Answer, Intake, KeyPeriods, KeyQuestion, LinkEvent, Question, Ready, Source,
     SourceQuestion, Transmit, Turn, VerifyJob,
 };
+#[cfg(feature = "alloc")]
+pub use api::delivery::Delivery;
+pub use api::error::LinkError;
+#[cfg(feature = "alloc")]
+pub use api::error::{ConfigError, Misuse, Refusal, Refused};
+#[cfg(feature = "alloc")]
+pub use api::limits::{ClientLimits, MemoryLine, MemoryReport, StationLimits};
+#[cfg(feature = "alloc")]
+pub use api::notice::{Item, Notice, SequenceId};
+#[cfg(feature = "alloc")]
+pub use api::outcome::{Accepted, NotAccepted, Outcome};
+#[cfg(feature = "alloc")]
+pub use api::request::{Group, Publish, Sources, Start, Subscribe, Token};
+#[cfg(feature = "alloc")]
+pub use base::id::StationRef;
+pub use base::id::{
+    AskId, BadHex, GroupId, KeyId, LinkId, NodeId, PublicationHash, PublisherId, RealmId, RunId,
+    SubscriptionId, Ticket,
+};
+pub use base::rng::{Entropy, Rng, Seed};
+pub use base::time::{Duration, Instant, Now, WallMs, soonest};
 /// The type of the buffer that `handle_input` reads from.
 #[cfg(feature = "alloc")]
 #[doc(no_inline)]
@@ -286,37 +279,16 @@ pub use client::{
 };
 pub use collections::ring;
 #[cfg(feature = "alloc")]
-pub use delivery::Delivery;
-#[cfg(feature = "alloc")]
 #[allow(deprecated, reason = "keeps the old path working")]
 pub use deprecated::{Numbering, RefusedInClear};
 #[cfg(feature = "alloc")]
 pub use diagnostic::FaultCounts;
-pub use error::LinkError;
-#[cfg(feature = "alloc")]
-pub use error::{ConfigError, Misuse, Refusal, Refused};
-#[cfg(feature = "alloc")]
-pub use id::StationRef;
-pub use id::{
-    AskId, BadHex, GroupId, KeyId, LinkId, NodeId, PublicationHash, PublisherId, RealmId, RunId,
-    SubscriptionId, Ticket,
-};
 pub use inbound::lane::Mode;
 pub use inbound::queue::OnFull;
-#[cfg(feature = "alloc")]
-pub use limits::{ClientLimits, MemoryLine, MemoryReport, StationLimits};
 pub use link::Binding;
-#[cfg(feature = "alloc")]
-pub use notice::{Item, Notice, SequenceId};
-#[cfg(feature = "alloc")]
-pub use outcome::{Accepted, NotAccepted, Outcome};
-#[cfg(feature = "alloc")]
-pub use request::{Group, Publish, Sources, Start, Subscribe, Token};
-pub use rng::{Entropy, Rng, Seed};
 #[cfg(feature = "alloc")]
 pub use station::{
     AccessRules, Admission, DeadLetter, DeadLetterReason, LinkVerifier, PeerStatus, RealmInfo,
     RecordWrites, RefusedRequest, RingWarning, SlowSubscribers, Station, StationConfig,
     StationLink, StationStatus, TopicInfo, ValidStationConfig,
 };
-pub use time::{Duration, Instant, Now, WallMs, soonest};

@@ -8,7 +8,7 @@ use core::ops::RangeInclusive;
 use core::task::Poll;
 
 use crate::code::{NoticeCode, SubscribeRefusal};
-pub use crate::patience::{PATIENCE, PEER_PATIENCE};
+pub use crate::rules::patience::{PATIENCE, PEER_PATIENCE};
 use crate::{Client, Item, Misuse, Notice, SubscriptionId, WallMs};
 
 /// Why a reader cannot return the next fact. It can read on after all but `Closed`.

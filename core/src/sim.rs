@@ -21,7 +21,6 @@ mod clock_skew;
 mod commit;
 mod connection;
 mod credit_audit;
-mod decision;
 mod external_log;
 mod extra_faults;
 mod findings;
@@ -57,7 +56,6 @@ use alloc::vec::Vec;
 
 use sha2::{Digest, Sha256};
 
-pub(crate) use self::decision::Decision;
 #[doc(hidden)]
 pub use self::external_log::{ExternalLog, LogDriver};
 #[doc(hidden)]

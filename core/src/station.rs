@@ -24,6 +24,8 @@ mod config;
 mod coordinator;
 mod cursor;
 mod dead_letters;
+#[cfg(feature = "sim")]
+pub(crate) mod decision;
 mod duplicates;
 mod fallback;
 mod flow;

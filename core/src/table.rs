@@ -8,11 +8,11 @@
 
 use core::fmt;
 
+use crate::base::rng::Rng;
 pub use crate::collections::TableKey;
 use crate::collections::key::KeyedHash;
 #[cfg(feature = "alloc")]
 pub use crate::deprecated::table::*;
-use crate::rng::Rng;
 
 /// One slot of a table's storage.
 #[deprecated(note = "use `collections::HashIndex` or a general-purpose map")]

@@ -21,16 +21,16 @@ pub(super) use self::rejection::Rejection;
 use self::rejection::{RejectionCounts, lookup_of};
 use super::status::SourceStatus;
 use super::types::{Fact, Load};
-use crate::action::SourceQuestion;
+use crate::api::action::SourceQuestion;
+use crate::api::limits::{ClientLimits, MemoryReport};
+use crate::base::id::Asked;
+use crate::base::rng::Rng;
+use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::{DropReason, SourceRefusal};
-use crate::id::Asked;
 use crate::inbound::verdicts::{
     Decision, LookupId, LookupResult, SourceAnswer, VerdictCache, VerdictSlot,
 };
-use crate::limits::{ClientLimits, MemoryReport};
-use crate::patience::{Delay, Patience, RETRY_AFTER};
-use crate::rng::Rng;
-use crate::time::{Duration, Instant, Now, soonest};
+use crate::rules::patience::{Delay, Patience, RETRY_AFTER};
 use crate::{AskId, LinkId, NodeId, SubscriptionId};
 
 /// The readers that do not get a fact at once.

@@ -6,14 +6,15 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::StationRef;
+use crate::api::error::ConfigError;
+use crate::api::limits::{ClientLimits, MOST, MOST_BYTES, MUST_MOST, MUST_MOST_BYTES};
 use crate::crypto::Signer;
 use crate::crypto::SignerBox;
-use crate::error::ConfigError;
 use crate::inbound::verdicts::{SourceLimits, SourceLimitsFault};
-use crate::limits::{ClientLimits, MOST, MOST_BYTES, MUST_MOST, MUST_MOST_BYTES};
 use crate::link::{PROBE_EVERY, PROBE_EVERY_MAX, PROBE_EVERY_MIN};
+use crate::rules::resend;
 use crate::wire::{DEFAULT_MAX_FRAME, MAX_MAX_FRAME, MAX_TTL_MS, MIN_MAX_FRAME};
-use crate::{KeyId, NodeId, RealmId, resend};
+use crate::{KeyId, NodeId, RealmId};
 
 /// The default `held_per_key` with the built-in resolver. A station's answer arrives behind the
 /// events that it has already sent, so the hold must cover full socket buffers.

@@ -34,18 +34,18 @@ use super::reports::Reports;
 use super::signature_checks::SignatureChecks;
 use super::types::Actions;
 use super::upstream::Upstream;
-use crate::action::{Action, Answer, Intake, LinkEvent, Transmit, Turn};
+use crate::api::action::{Action, Answer, Intake, LinkEvent, Transmit, Turn};
+use crate::api::delivery::Delivery;
+use crate::api::error::{LinkError, Misuse, Refusal, Refused};
+use crate::api::notice::Item;
+use crate::api::request::{Group, Publish, Subscribe};
+use crate::base::id::Asked;
+use crate::base::rng::{Entropy, Seed};
+use crate::base::time::{Instant, Now};
+use crate::client::subscriptions::Subscriptions;
 use crate::code::{CloseReason, DiagnosticCode, EndReason};
-use crate::delivery::Delivery;
-use crate::error::{LinkError, Misuse, Refusal, Refused};
-use crate::id::Asked;
 use crate::inbound::verdicts::LookupId;
 use crate::link::connection::Ending;
-use crate::notice::Item;
-use crate::request::{Group, Publish, Subscribe};
-use crate::rng::{Entropy, Seed};
-use crate::subscriptions::Subscriptions;
-use crate::time::{Instant, Now};
 use crate::{AskId, GroupId, LinkId, NodeId, PublisherId, StationRef, SubscriptionId, Ticket};
 
 /// The maximum number of timers that one call of `handle_timeout` handles.

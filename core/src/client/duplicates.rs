@@ -13,14 +13,14 @@
 use alloc::collections::VecDeque;
 
 use super::types::{Fact, Fingerprint, LaneKey, Salt, Scope};
+use crate::api::limits::{BURST_ENTRIES, ClientLimits, MemoryReport};
+use crate::api::notice::Notice;
+use crate::base::rng::Rng;
+use crate::base::time::{Duration, Instant, Now, WallMs};
 use crate::code::ObjectFault;
 use crate::collections::TableKey;
 use crate::collections::interner::{self, Interner};
 use crate::inbound::dedup::{EntryRef, HeapDedup, NewEntry, SHARES, SignatureKey};
-use crate::limits::{BURST_ENTRIES, ClientLimits, MemoryReport};
-use crate::notice::Notice;
-use crate::rng::Rng;
-use crate::time::{Duration, Instant, Now, WallMs};
 use crate::wire::{Freshness, Identity, NUMBER_LIMIT, Object, Publication};
 use crate::{NodeId, PublicationHash};
 

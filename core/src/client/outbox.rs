@@ -26,13 +26,13 @@ use self::timers::Timers;
 use self::unsettled::{Audience, Unsettled};
 use super::config::{Batches, ClientConfig};
 use super::types::{Actions, LinkLoad, PublishSink, Signed};
-use crate::action::{Action, Outcome};
+use crate::api::action::{Action, Outcome};
+use crate::api::error::Misuse;
+use crate::api::limits::{ClientLimits, MemoryReport};
+use crate::base::rng::Entropy;
+use crate::base::time::{Instant, Now, soonest};
 use crate::collections::arena::Arena;
-use crate::error::Misuse;
-use crate::limits::{ClientLimits, MemoryReport};
-use crate::rng::Entropy;
-use crate::sequences::Sequences;
-use crate::time::{Instant, Now, soonest};
+use crate::rules::sequences::Sequences;
 use crate::{LinkId, NodeId, PublisherId, Ticket};
 
 /// Everything that the outbox borrows for one call.

@@ -10,12 +10,12 @@ use alloc::vec::Vec;
 
 use self::chain::{Chain, Evidence, Halt};
 use super::config::ClientConfig;
+use crate::api::limits::{MemoryReport, RECORD_REQUEST_BYTES, RECORD_REQUESTS};
+use crate::base::deadlines::Deadlines;
+use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::RecordRefusal;
 use crate::crypto::Profile;
-use crate::deadlines::Deadlines;
-use crate::limits::{MemoryReport, RECORD_REQUEST_BYTES, RECORD_REQUESTS};
 use crate::record::{Found, Query, Record, RecordError, RecordKey, RecordRequest, Stored};
-use crate::time::{Duration, Instant, Now, soonest};
 use crate::{KeyId, LinkId, RealmId, StationRef, wire};
 
 const MAX_STATIONS_ASKED: usize = 3;

@@ -1,11 +1,11 @@
 //! A client's counters and rate-limited diagnostics.
 
 use crate::StationRef;
-use crate::action::Action;
+use crate::api::action::Action;
+use crate::api::notice::Notice;
+use crate::base::time::{Instant, Now};
 use crate::code::{DiagnosticCode, ObjectFault};
 use crate::diagnostic::{Diagnostics, FaultCounts};
-use crate::notice::Notice;
-use crate::time::{Instant, Now};
 
 #[derive(Debug, Default)]
 pub(super) struct Reports {

@@ -15,14 +15,14 @@ use alloc::vec::Vec;
 use super::config::{ClientConfig, Verification};
 use super::types::{Fingerprint, Incoming, Origin, UpstreamId};
 use crate::AskId;
-use crate::action::{Action, Question, VerifyJob};
+use crate::api::action::{Action, Question, VerifyJob};
+use crate::api::limits::MemoryReport;
+use crate::base::rng::Rng;
+use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::ObjectFault;
 use crate::collections::arena::Arena;
 use crate::crypto::Profile;
-use crate::limits::MemoryReport;
-use crate::rng::Rng;
-use crate::time::{Duration, Instant, Now, soonest};
-use crate::verifier::Verifier;
+use crate::rules::verifier::Verifier;
 use crate::wire::{Object, Publication, SignedRoot};
 
 /// How long the driver may take to answer.

@@ -4,12 +4,12 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::StationRef;
+use crate::api::error::LinkError;
+use crate::base::time::{Duration, Instant, WallMs};
 use crate::code::{CloseReason, DropReason, SealPolicy, SourceRefusal, UnopenedReason};
 use crate::diagnostic::FaultCounts;
-use crate::error::LinkError;
 use crate::keyring::KeyringStats;
 use crate::link::ProbeCounts;
-use crate::time::{Duration, Instant, WallMs};
 use crate::{LinkId, NodeId, RealmId};
 
 /// The state of the link to a station.

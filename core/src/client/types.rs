@@ -5,15 +5,15 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::action::Action;
-use crate::collections::arena::{Handle, arena_handle};
-use crate::delivery::Delivery;
-use crate::inbound::dedup::SignatureKey;
-pub(super) use crate::subscriptions::types::{
+use crate::api::action::Action;
+use crate::api::delivery::Delivery;
+use crate::base::time::{Instant, WallMs};
+pub(super) use crate::client::subscriptions::types::{
     Backlog, Fact, LaneKey, LaneRef, Load, MAX_RESUMED_STATIONS, Paced, Scope, StationOffset,
     TopicId,
 };
-use crate::time::{Instant, WallMs};
+use crate::collections::arena::{Handle, arena_handle};
+use crate::inbound::dedup::SignatureKey;
 use crate::wire::{MAX_BATCH_OVERHEAD, Route};
 use crate::{LinkId, PublicationHash, Ticket};
 

@@ -9,7 +9,7 @@ use core::ops::{Index, IndexMut};
 
 use super::growth::Growth;
 use super::key::{KeyedHash, TableKey};
-use crate::rng::Rng;
+use crate::base::rng::Rng;
 
 /// The minimum growth step of heap storage, in slots.
 const MIN_SLOTS: usize = 8;

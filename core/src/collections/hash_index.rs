@@ -8,9 +8,9 @@
 //! storage, in which their buckets alternate.
 
 #[cfg(feature = "alloc")]
-use crate::collections::key::KeyedHash;
+use crate::base::rng::Rng;
 #[cfg(feature = "alloc")]
-use crate::rng::Rng;
+use crate::collections::key::KeyedHash;
 
 /// Cells per bucket.
 const CELLS: usize = 15;
@@ -484,7 +484,7 @@ mod tests {
     use alloc::vec::Vec;
 
     use super::*;
-    use crate::rng::Seed;
+    use crate::base::rng::Seed;
 
     #[test]
     fn lookups_survive_growth_swaps_and_shrinking() {

@@ -9,8 +9,8 @@ use alloc::vec::Vec;
 use super::TableKey;
 use super::cache::{Cache, CacheSlot, Links};
 use super::growth::Growth;
-use crate::rng::Rng;
-use crate::time::{Duration, Instant, Now, WallMs};
+use crate::base::rng::Rng;
+use crate::base::time::{Duration, Instant, Now, WallMs};
 
 /// The tag that refers to no sequence.
 pub(crate) const NONE: u32 = u32::MAX;
@@ -234,7 +234,7 @@ impl<K: TableKey + Copy, P: Default> Interner<K, P> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rng::Seed;
+    use crate::base::rng::Seed;
 
     #[test]
     fn sequence_expires_by_both_clocks_and_its_tag_is_not_reused() {

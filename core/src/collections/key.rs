@@ -1,7 +1,9 @@
 //! Keys of hash tables.
 
-use crate::id::{AskId, KeyId, LinkId, NodeId, PublicationHash, RealmId, RunId, SubscriptionId};
-use crate::rng::Rng;
+use crate::base::id::{
+    AskId, KeyId, LinkId, NodeId, PublicationHash, RealmId, RunId, SubscriptionId,
+};
+use crate::base::rng::Rng;
 
 /// A key of a hash table.
 pub trait TableKey: Eq {
@@ -82,7 +84,7 @@ macro_rules! handle_key {
 }
 
 bytes_key!(KeyId, NodeId, PublicationHash, RealmId, RunId);
-handle_key!(AskId, LinkId, SubscriptionId, crate::id::Ticket);
+handle_key!(AskId, LinkId, SubscriptionId, crate::base::id::Ticket);
 
 impl<const N: usize> TableKey for [u8; N] {
     fn prefix(&self) -> [u64; 2] {

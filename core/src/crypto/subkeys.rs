@@ -6,10 +6,10 @@ use zeroize::Zeroize;
 
 use super::seal::{PeriodKey, Subkey};
 use crate::NodeId;
+use crate::base::rng::Rng;
 use crate::collections::TableKey;
 use crate::collections::cache::{Cache, CacheSlot, Links};
 use crate::collections::growth::Growth;
-use crate::rng::Rng;
 
 /// The key id and the first half of the publisher's id. An id is a hash, so half of it is enough.
 #[derive(PartialEq, Eq)]

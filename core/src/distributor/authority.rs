@@ -3,10 +3,10 @@
 use alloc::vec::Vec;
 
 use super::NotReady;
+use crate::base::time::soonest;
 use crate::code::SourceRefusal;
 use crate::crypto::Signer;
 use crate::record::{Record, RecordDraft, RecordError, RecordKey, Statement};
-use crate::time::soonest;
 use crate::{Duration, Instant, KeyId, NodeId, Now};
 
 /// How often the distributor checks its delegation and renews its advertisement.

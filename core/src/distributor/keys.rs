@@ -10,10 +10,10 @@ use alloc::vec::Vec;
 use zeroize::Zeroizing;
 
 use super::pull::RANGE_PERIODS;
+use crate::base::settled_clock::SettledClock;
 use crate::call::draw;
 use crate::code::UnopenedReason;
 use crate::keyring::{KeyPeriod, MOST_PERIODS, OPENS_MS};
-use crate::settled_clock::SettledClock;
 use crate::wire::{NUMBER_LIMIT, SKEW_MS};
 use crate::{Duration, Entropy, NodeId, Now, WallMs};
 

@@ -6,7 +6,7 @@ use super::connection::Deadline;
 use super::{Event, Refusal, Ticket};
 use crate::code::{OutcomeCode, PublishRefusal};
 use crate::link::answer_timer::ReadClock;
-use crate::resend::{self, RETRY_AFTER};
+use crate::rules::resend::{self, RETRY_AFTER};
 use crate::wire::Published;
 use crate::{Duration, Instant};
 

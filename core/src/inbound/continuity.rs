@@ -33,9 +33,9 @@ mod history;
 mod replaced;
 
 use crate::NodeId;
+use crate::base::time::{Duration, Instant, Now, WallMs};
 use crate::code::{CloseReason, GapReason};
 pub use crate::deprecated::continuity::*;
-use crate::time::{Duration, Instant, Now, WallMs};
 use crate::wire::Position;
 pub use carrier::{Accepted, Carrier, Resume};
 

@@ -21,14 +21,14 @@ use self::expiry::{ExpiryLists, FREE_BACK, FREE_FRONT, WHEEL_LISTS, tick_of};
 use self::hash::Hashes;
 use self::quota::PublisherQuota;
 pub use self::quota::SHARES;
+use crate::base::id::PublicationHash;
+use crate::base::rng::Rng;
+use crate::base::time::{Duration, Instant, Now, WallMs};
 use crate::collections::TableKey;
 use crate::collections::growth::Growth;
 pub use crate::collections::hash_index::{Bucket, buckets_for};
 use crate::collections::hash_index::{HashKey, LOAD, MAX_SLOTS, RawIndex};
 pub use crate::deprecated::dedup::*;
-use crate::id::PublicationHash;
-use crate::rng::Rng;
-use crate::time::{Duration, Instant, Now, WallMs};
 
 /// One commit in this many also expires entries.
 const SWEEP_EVERY: u32 = 4;

@@ -1,6 +1,6 @@
 //! Merges repeated drops into one notice per reason.
 
-use crate::time::{Duration, Instant, Now, WallMs};
+use crate::base::time::{Duration, Instant, Now, WallMs};
 
 /// A report ends after this long without another drop.
 pub const QUIET: Duration = Duration::from_secs(1);

@@ -21,9 +21,9 @@ mod types;
 use super::epoch_guess::EpochGuess;
 use super::order::{EpochSummary, History, MISSING, Order, Unreported};
 pub use super::order::{Front, OfferResult, OrderSlot};
+use crate::base::time::{Instant, Now, WallMs, soonest};
 use crate::collections::RangeSet;
 pub use crate::deprecated::lane::*;
-use crate::time::{Instant, Now, WallMs, soonest};
 #[cfg(feature = "alloc")]
 pub(crate) use compact::CompactLane;
 use conflicts::{Conflict, Conflicts};

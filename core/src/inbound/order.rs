@@ -9,8 +9,8 @@ mod history;
 mod output;
 mod types;
 
+use crate::base::time::Instant;
 pub use crate::deprecated::order::*;
-use crate::time::Instant;
 use buffer::ReorderBuffer;
 pub(crate) use history::{History, MISSING, Unreported};
 use output::Output;

@@ -6,9 +6,9 @@
 //! An overflow right after the reader took a `Lagged` evicts a quarter of the queue. A reader that
 //! is always too slow thus sees one `Lagged` per quarter instead of one per fact.
 
+use crate::base::time::WallMs;
 use crate::code::EndReason;
 use crate::ring::{self, Ring};
-use crate::time::WallMs;
 
 /// One slot of a queue's storage.
 pub type QueueSlot<T> = ring::RingSlot<T>;

@@ -22,11 +22,11 @@ pub use self::rate_limit::{LinkShare, LookupRateLimit};
 pub use self::slots::VerdictSlot;
 use self::slots::{List, Slots};
 pub use self::types::{Decision, Lookup, LookupId, LookupResult, SourceAnswer, SourceDrop};
+use crate::base::rng::Rng;
+use crate::base::time::{Instant, Now, WallMs};
 use crate::code::SourceRefusal;
 use crate::collections::growth::Growth;
 use crate::collections::key::TableKey;
-use crate::rng::Rng;
-use crate::time::{Instant, Now, WallMs};
 
 /// The number of oldest verdicts that are searched for an expired one to evict.
 const EVICTION_CANDIDATES: usize = 64;

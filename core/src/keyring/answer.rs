@@ -4,8 +4,8 @@
 
 use core::fmt;
 
+use crate::base::time::WallMs;
 use crate::crypto::PeriodKey;
-use crate::time::WallMs;
 use crate::wire::SKEW_MS;
 
 /// How long a key still decrypts after `publish_until`, in milliseconds. Five minutes of clock skew

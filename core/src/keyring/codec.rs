@@ -1,8 +1,8 @@
 //! Encoding of key requests and answers (WIRE.md section 6.2). The caller encrypts and sends them.
 
 use super::{KeyPeriod, KeySelector, KeysFault, MOST_PERIODS};
+use crate::base::time::WallMs;
 use crate::code::SealPolicy;
-use crate::time::WallMs;
 use crate::wire::NUMBER_LIMIT;
 use crate::wire::cbor::{self, Reader, Sink, Value, Writer};
 

@@ -5,8 +5,8 @@
 use core::fmt;
 
 use super::KeyPeriod;
+use crate::base::time::{Duration, Instant, Now, WallMs};
 use crate::crypto::PeriodKey;
-use crate::time::{Duration, Instant, Now, WallMs};
 use crate::wire::SKEW_MS;
 
 /// How long the key of a period that has ended stays available to history.

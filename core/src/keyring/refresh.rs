@@ -1,9 +1,9 @@
 //! Requests for the current key period: the pending one, and the time of the next.
 
 use super::schedule::{PULL_PATIENCE, backoff, repull_between, shortest_wait};
+use crate::base::rng::Rng;
+use crate::base::time::{Duration, Instant, Now, WallMs, soonest};
 use crate::code::UnopenedReason;
-use crate::rng::Rng;
-use crate::time::{Duration, Instant, Now, WallMs, soonest};
 
 /// The assumed length of a key period until the first answer arrives.
 pub(super) const DEFAULT_ROTATION_MS: u64 = 900_000;

@@ -7,9 +7,9 @@ use core::fmt;
 
 use super::MAX_ROTATION_MS;
 use crate::NodeId;
+use crate::base::time::{Duration, Instant, WallMs, soonest};
 use crate::code::UnopenedReason;
 use crate::collections::TableKey;
-use crate::time::{Duration, Instant, WallMs, soonest};
 
 /// The maximum number of one publisher's requests by id that are pending, or have failed in the
 /// current rotation.

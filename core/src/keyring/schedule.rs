@@ -1,7 +1,7 @@
 //! Timing of key refreshes and retries.
 
 use super::KeyPeriod;
-use crate::time::{Duration, WallMs};
+use crate::base::time::{Duration, WallMs};
 
 /// The timeout of a key request.
 pub const PULL_PATIENCE: Duration = Duration::from_secs(15);

@@ -2,9 +2,9 @@
 //!
 //! Only reading time counts. While the client is not reading, the frame may already have arrived.
 
+use crate::base::time::{Duration, Instant};
 #[cfg(feature = "alloc")]
 use crate::link::connection::Connection;
-use crate::time::{Duration, Instant};
 
 /// How long a station may owe a frame before the client closes the link, unless the probe interval
 /// is longer.

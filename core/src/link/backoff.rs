@@ -2,7 +2,7 @@
 
 use core::time::Duration;
 
-use crate::rng::Rng;
+use crate::base::rng::Rng;
 
 const MIN_DELAY: Duration = Duration::from_millis(250);
 /// The shortest delay if the station is full or draining and another station is connected.

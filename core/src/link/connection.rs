@@ -11,12 +11,12 @@ use alloc::vec::Vec;
 pub(crate) use self::runs::OpenRun;
 pub(crate) use self::table::{Connections, LinkAction, PendingOutput};
 use super::transit::TransitTime;
-use crate::action::Intake;
+use crate::api::action::Intake;
+use crate::api::error::LinkError;
+use crate::base::time::{Duration, Instant, Now};
 use crate::code::{CloseReason, DiagnosticCode, HandshakeRefusal};
 use crate::crypto::Signer;
-use crate::error::LinkError;
 use crate::link::{HandshakeStep, Link, Peer};
-use crate::time::{Duration, Instant, Now};
 use crate::wire::{Frame, FrameSplit, Goodbye, MAX_BATCH, PublishedRun, capability, next_frame};
 
 /// The largest capacity that an empty priority queue retains, in bytes.

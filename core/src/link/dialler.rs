@@ -7,12 +7,12 @@ use alloc::vec::Vec;
 
 use super::backoff::Backoff;
 use super::connection::Ending;
-use crate::action::Action;
+use crate::api::action::Action;
+use crate::api::error::{LinkError, Misuse};
+use crate::base::deadlines::Deadlines;
+use crate::base::rng::Seed;
+use crate::base::time::{Duration, Instant, Now};
 use crate::code::{CloseReason, HandshakeRefusal};
-use crate::deadlines::Deadlines;
-use crate::error::{LinkError, Misuse};
-use crate::rng::Seed;
-use crate::time::{Duration, Instant, Now};
 use crate::{LinkId, NodeId, StationRef};
 
 /// How long a driver may take to report the result of a dial. This covers a slow DNS lookup, the

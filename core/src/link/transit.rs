@@ -3,7 +3,7 @@
 //! Such data was sent after the last answered probe. A round trip gives no later bound, because the
 //! delay can rise at any time without notice. The bound is therefore up to one probe interval old.
 
-use crate::time::Now;
+use crate::base::time::Now;
 
 /// The send times of one link's probes.
 #[derive(Clone, Copy, Debug)]

@@ -4,10 +4,10 @@ use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
 
-use crate::action::{Action, COPIED_BODY, Intake, LinkEvent, Transmit, Turn};
+use crate::api::action::{Action, COPIED_BODY, Intake, LinkEvent, Transmit, Turn};
+use crate::api::error::{LinkError, Misuse};
+use crate::base::time::{Instant, Now};
 use crate::code::CloseReason;
-use crate::error::{LinkError, Misuse};
-use crate::time::{Instant, Now};
 use crate::{Client, LinkId, Station};
 
 /// The methods that a driver calls on both [`Client`] and [`Station`].

@@ -24,7 +24,7 @@ use super::report::Broken;
 use super::run::{Run, StreamItem};
 use super::timing_bounds::ANSWER_TIMEOUT;
 use crate::Instant;
-use crate::notice::Notice;
+use crate::api::notice::Notice;
 
 /// Identifies a sequence: the publisher's key, the topic and the epoch.
 pub(super) type Sequence = (u8, u8, u64);
@@ -211,7 +211,7 @@ impl Run {
     }
 
     /// Converts a notice's sequence id to the simulator's indices.
-    pub(super) fn numbering(&self, of: &crate::notice::SequenceId) -> Option<Sequence> {
+    pub(super) fn numbering(&self, of: &crate::api::notice::SequenceId) -> Option<Sequence> {
         let key = self.key_of(&of.publisher)?;
         Some((key, self.plan.topics.number(&of.topic), of.epoch))
     }

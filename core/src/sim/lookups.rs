@@ -17,7 +17,7 @@ use super::timing_bounds::ANSWER_TIMEOUT;
 use super::trace::{Name, Trace, since_start};
 use crate::code::SourceRefusal;
 use crate::inbound::verdicts::{SourceAnswer, SourceLimits};
-use crate::patience::{PATIENCE, RETRY_AFTER};
+use crate::rules::patience::{PATIENCE, RETRY_AFTER};
 use crate::{AskId, Duration, Instant, NodeId, OnFull, Rng, Source, Sources, WallMs};
 
 /// A pending answer, with its due time and subject.

@@ -11,8 +11,8 @@ use super::net::{Kind, Observation};
 use super::plan::SubscriptionPlan;
 use super::run::{End, Run, StreamItem, Sub};
 use super::trace::Name;
+use crate::api::notice::{Item, Notice};
 use crate::code::EndReason;
-use crate::notice::{Item, Notice};
 use crate::{Instant, Subscribe};
 
 impl Run {

@@ -6,8 +6,8 @@ use super::commit::Commit;
 use super::net::Kind;
 use super::plan::Fault;
 use super::run::{Run, StreamItem};
-use crate::error::{Refusal, Refused};
-use crate::notice::Notice;
+use crate::api::error::{Refusal, Refused};
+use crate::api::notice::Notice;
 use crate::{Now, Publish, PublisherId, Subscribe, Ticket};
 
 /// How far beyond the requested epoch the driver reserves, in microseconds.

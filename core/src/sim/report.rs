@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 
 use super::plan::Fault;
 use crate::Outcome;
+use crate::api::notice::Notice;
 use crate::code::{DropReason, GapReason, NoticeCode, OutcomeCode};
-use crate::notice::Notice;
 
 /// Event counts for one or more runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

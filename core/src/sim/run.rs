@@ -20,7 +20,7 @@ use super::plan::{Fault, Op, Plan, SubscriptionPlan};
 use super::report::Tally;
 use super::small_limits::SmallLimits;
 use super::trace::{Name, Trace};
-use crate::notice::Notice;
+use crate::api::notice::Notice;
 use crate::{Delivery, Duration, Instant, LinkState, NodeId, OnFull, PublisherId, SubscriptionId};
 
 /// An item read from a stream.

@@ -7,7 +7,7 @@ use super::hash::Hash;
 use super::net::Observation;
 use super::run::{Run, StreamItem};
 use super::trace::{Name, describe_frame, describe_notice, hash_frame};
-use crate::notice::Notice;
+use crate::api::notice::Notice;
 use crate::{Instant, Outcome};
 
 impl Run {

@@ -5,10 +5,10 @@ use core::cell::Cell;
 use core::sync::atomic::{AtomicU64, Ordering};
 
 use super::commit::Commit;
+use crate::api::notice::{Item, Notice, SequenceId};
 use crate::code::SourceRefusal;
 use crate::inbound::verdicts::SourceAnswer;
 use crate::keyring::ACCEPT_MS;
-use crate::notice::{Item, Notice, SequenceId};
 use crate::wire::SKEW_MS;
 use crate::{MemoryReport, WallMs};
 

@@ -6,7 +6,7 @@ use core::fmt;
 
 use super::frame_log::FrameSummary;
 use crate::Instant;
-use crate::notice::Notice;
+use crate::api::notice::Notice;
 
 /// The actor of a trace line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

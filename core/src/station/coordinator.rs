@@ -42,16 +42,16 @@ use super::reports::Reports;
 use super::rotation::Rotation;
 use super::subscriptions::Subscriptions;
 use super::types::Queue;
-use crate::action::{Action, LinkEvent};
+use crate::api::action::{Action, LinkEvent};
+use crate::api::error::Misuse;
+use crate::base::rng::{Entropy, Seed};
+use crate::base::time::{Duration, Instant, Now};
 use crate::code::{CloseReason, DiagnosticCode, HandshakeRefusal};
 use crate::diagnostic::FaultCounts;
-use crate::error::Misuse;
 use crate::link::Binding;
 use crate::link::connection::{Ending, slept};
-use crate::rng::{Entropy, Seed};
-use crate::sequences::Sequences;
-use crate::time::{Duration, Instant, Now};
-use crate::verifier::Verifier;
+use crate::rules::sequences::Sequences;
+use crate::rules::verifier::Verifier;
 use crate::{LinkId, NodeId};
 
 /// How long a draining station keeps sending.
@@ -124,7 +124,7 @@ pub struct Station {
     sweep_deadline: Option<Instant>,
     /// Set by the simulator, which cannot see on the wire when a parked publication is decided.
     #[cfg(feature = "sim")]
-    pub(crate) decisions: Option<alloc::vec::Vec<crate::sim::Decision>>,
+    pub(crate) decisions: Option<alloc::vec::Vec<crate::station::decision::Decision>>,
 }
 
 impl Station {

@@ -3,8 +3,8 @@
 use alloc::vec::Vec;
 
 use super::types::{FilterKey, Hole};
-use crate::credit::Credit;
-use crate::time::{Instant, Now, WallMs};
+use crate::base::time::{Instant, Now, WallMs};
+use crate::rules::credit::Credit;
 use crate::wire::{EventStart, History, Pace, SubscribePaced};
 use crate::{LinkId, NodeId, RealmId};
 

@@ -5,8 +5,8 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::fmt;
 
-use crate::limits::MemoryReport;
-use crate::time::{Duration, Instant, Now, WallMs};
+use crate::api::limits::MemoryReport;
+use crate::base::time::{Duration, Instant, Now, WallMs};
 use crate::wire::Publication;
 use crate::{NodeId, RealmId};
 

@@ -11,11 +11,11 @@ use alloc::string::String;
 use core::num::NonZeroU64;
 
 use super::types::{SequenceKey, sequence_key};
+use crate::api::limits::MemoryReport;
+use crate::base::rng::Rng;
+use crate::base::time::Now;
 use crate::collections::interner::{self, Interner};
 use crate::inbound::dedup::{DedupFull, EntryRef, HeapDedup, NewEntry, SHARES, SignatureKey};
-use crate::limits::MemoryReport;
-use crate::rng::Rng;
-use crate::time::Now;
 use crate::wire::{Identity, NUMBER_LIMIT, Publication, Via};
 use crate::{NodeId, PublicationHash, RealmId};
 

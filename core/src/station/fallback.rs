@@ -6,9 +6,9 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::types::{FilterKey, LINGER};
-use crate::deadlines::Deadlines;
-use crate::limits::StationLimits;
-use crate::time::{Instant, WallMs};
+use crate::api::limits::StationLimits;
+use crate::base::deadlines::Deadlines;
+use crate::base::time::{Instant, WallMs};
 use crate::topic::filter_trie::FilterTrie;
 use crate::wire::{Freshness, Publication};
 use crate::{PublicationHash, RealmId};

@@ -31,9 +31,9 @@ pub(super) use self::patience::{is_reading, is_slow, may_pause_feed};
 pub(super) use self::waiters::Wait;
 use self::waiters::Waiters;
 use super::types::{Queue, SubscriberLag};
-use crate::deadlines::Deadlines;
-use crate::limits::StationLimits;
-use crate::time::{Duration, Instant, soonest};
+use crate::api::limits::StationLimits;
+use crate::base::deadlines::Deadlines;
+use crate::base::time::{Duration, Instant, soonest};
 use crate::wire::{Publication, Publish};
 use crate::{LinkId, StationRef};
 

@@ -12,18 +12,18 @@ use super::config::StationConfig;
 use super::cursor::Cursor;
 use super::round_robin::RoundRobin;
 use super::types::{CursorId, EventReader, PeerLinks, Queue, Rejection};
-use crate::action::{Action, Intake, Transmit};
+use crate::api::action::{Action, Intake, Transmit};
+use crate::api::error::{LinkError, Misuse};
+use crate::api::limits::StationLimits;
+use crate::base::time::{Instant, Now, soonest};
 use crate::code::{
     CloseReason, DiagnosticCode, HandshakeRefusal, OutcomeCode, PublishRefusal, SubscribeRefusal,
 };
 use crate::crypto::Signer;
-use crate::error::{LinkError, Misuse};
-use crate::limits::StationLimits;
 use crate::link::connection::{
     Connection, Connections, Ending, LinkAction, NextFrame, PendingOutput,
 };
 use crate::link::{Binding, LinkSettings, Peer};
-use crate::time::{Instant, Now, soonest};
 use crate::wire::{Frame, Published, Refused, Role, Via, capability, event_head, max_object};
 use crate::{LinkId, NodeId, StationRef};
 

@@ -22,11 +22,11 @@ pub(super) use self::kept::{FrameResult, KeptLog, Stored};
 pub(super) use self::output::{Output, OutputCounts};
 pub(super) use self::rings::Rings;
 use crate::RealmId;
+use crate::api::limits::{MemoryReport, StationLimits};
 use crate::backbone::Request;
-use crate::limits::{MemoryReport, StationLimits};
-use crate::rng::Entropy;
-use crate::settled_clock::EXPIRY_HELD;
-use crate::time::{Duration, Instant, Now, soonest};
+use crate::base::rng::Entropy;
+use crate::base::settled_clock::EXPIRY_HELD;
+use crate::base::time::{Duration, Instant, Now, soonest};
 
 /// Which realm has which log.
 #[derive(Debug)]

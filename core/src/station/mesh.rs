@@ -31,12 +31,12 @@ use self::peer::Peer;
 use super::config::StationConfig;
 use super::status::PeerStatus;
 use super::types::{EventReader, FilterKey, Hole, PeerLinks, Terms};
-use crate::action::Action;
-use crate::error::LinkError;
-use crate::limits::{MemoryReport, StationLimits};
+use crate::api::action::Action;
+use crate::api::error::LinkError;
+use crate::api::limits::{MemoryReport, StationLimits};
+use crate::base::rng::Seed;
+use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::link::dialler::Dialler;
-use crate::rng::Seed;
-use crate::time::{Duration, Instant, Now, soonest};
 use crate::wire::{FeedOpen, Frame, InterestEntry, Publication};
 use crate::{LinkId, NodeId, StationRef};
 

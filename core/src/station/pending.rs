@@ -3,8 +3,8 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::types::{Attached, CursorId, FilterKey};
-use crate::deadlines::Deadlines;
-use crate::time::{Duration, Instant};
+use crate::base::deadlines::Deadlines;
+use crate::base::time::{Duration, Instant};
 
 /// The longest wait for the peers.
 const MAX_WAIT: Duration = Duration::from_secs(1);

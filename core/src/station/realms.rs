@@ -14,12 +14,12 @@ use super::types::{
     CursorId, Demand, FilterKey, LINGER, RealmIndex, Recording, Rejection, TopicId, WHOLE_REALM,
     new_run_id,
 };
+use crate::api::limits::StationLimits;
+use crate::base::deadlines::Deadlines;
+use crate::base::rng::Entropy;
+use crate::base::time::Instant;
 use crate::code::SubscribeRefusal;
 use crate::collections::name_map::NameMap;
-use crate::deadlines::Deadlines;
-use crate::limits::StationLimits;
-use crate::rng::Entropy;
-use crate::time::Instant;
 use crate::topic::{self, filter_trie::FilterTrie};
 use crate::wire::{Position, Subscribe};
 use crate::{NodeId, RealmId, RunId};

@@ -23,11 +23,11 @@ use self::storage::Storage;
 pub(super) use self::storage::Submission;
 use self::table::{Expiry, Priority, Table};
 use super::types::FilterKey;
+use crate::api::limits::MemoryReport;
+use crate::base::time::{Instant, Now};
 use crate::code::{PublishRefusal, RecordRefusal, SubscribeRefusal};
 use crate::crypto::Profile;
-use crate::limits::MemoryReport;
 use crate::record::{self, Record, RecordKey, RecordSlot, Statement, Subject};
-use crate::time::{Instant, Now};
 use crate::wire::Publication;
 use crate::{LinkId, NodeId, RealmId};
 

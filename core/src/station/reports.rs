@@ -4,10 +4,10 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
 use core::net::SocketAddr;
 
-use crate::action::Action;
+use crate::api::action::Action;
+use crate::base::time::{Instant, Now};
 use crate::code::DiagnosticCode;
 use crate::diagnostic::{Diagnostic, Diagnostics};
-use crate::time::{Instant, Now};
 use crate::topic::MAX_TOPIC_BYTES;
 use crate::{NodeId, StationRef};
 

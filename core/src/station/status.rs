@@ -4,10 +4,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::types::RingWarning;
+use crate::base::time::{Duration, WallMs};
 use crate::diagnostic::FaultCounts;
 use crate::link::ProbeCounts;
 use crate::store::KeptRealm;
-use crate::time::{Duration, WallMs};
 use crate::wire::{Position, Role};
 use crate::{LinkId, NodeId, RealmId};
 

@@ -5,10 +5,10 @@ use alloc::vec::Vec;
 
 use super::cursor::{CatchUp, Cursor, Support};
 use super::types::CursorId;
+use crate::base::deadlines::Deadlines;
+use crate::base::time::{Duration, Instant};
 use crate::collections::arena::Arena;
-use crate::credit::Credit;
-use crate::deadlines::Deadlines;
-use crate::time::{Duration, Instant};
+use crate::rules::credit::Credit;
 use crate::wire::{EventStart, Subscribe, SubscribePaced};
 use crate::{LinkId, NodeId, RealmId};
 

@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 
 use sha2::{Digest, Sha256};
 
+use crate::base::rng::Entropy;
+use crate::base::time::{Duration, Now};
 use crate::collections::arena::arena_handle;
-use crate::rng::Entropy;
-use crate::time::{Duration, Now};
 use crate::wire::{Frame, Position, Publication, ResumeOutcome};
 use crate::{LinkId, NodeId, RealmId, RunId, StationRef};
 

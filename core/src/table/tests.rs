@@ -4,7 +4,7 @@ use std::vec::Vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::rng::{Rng, Seed};
+use crate::base::rng::{Rng, Seed};
 use crate::{LinkId, NodeId, RealmId, RunId};
 
 fn rng() -> Rng {

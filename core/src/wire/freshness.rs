@@ -1,7 +1,7 @@
 //! The rule that decides whether a publication is too old or too new (WIRE.md section 6).
 
+use crate::base::time::WallMs;
 use crate::code::ObjectFault;
-use crate::time::WallMs;
 
 /// The tolerated clock skew, in milliseconds.
 pub const SKEW_MS: u64 = 300_000;

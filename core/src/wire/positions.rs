@@ -8,7 +8,7 @@ use super::cbor::{self, CborFault, Reader, Value, Writer};
 use super::fields::{self, MAX_UNREPORTED};
 use super::frames::{Position, VERSION, write_position};
 use crate::NodeId;
-use crate::time::WallMs;
+use crate::base::time::WallMs;
 use crate::topic::check_topic;
 
 /// The delivery position in one publisher's sequence on one topic.

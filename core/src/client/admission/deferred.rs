@@ -8,11 +8,11 @@ use alloc::vec::Vec;
 
 use super::holds::HoldKey;
 use crate::SubscriptionId;
+use crate::base::deadlines::Deadlines;
+use crate::base::time::{Instant, Now, WallMs};
 use crate::client::types::{Fact, Load};
 use crate::collections::arena::{Arena, inner_handle};
-use crate::deadlines::Deadlines;
 use crate::inbound::verdicts::LookupId;
-use crate::time::{Instant, Now, WallMs};
 use crate::wire::Freshness;
 
 inner_handle!(/** A deferred fact. */ DeferredId);

@@ -9,10 +9,10 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
+use crate::base::deadlines::Deadlines;
+use crate::base::time::Instant;
 use crate::client::types::Load;
-use crate::deadlines::Deadlines;
 use crate::inbound::verdicts::LookupId;
-use crate::time::Instant;
 use crate::{LinkId, NodeId, SubscriptionId};
 
 pub(crate) type HoldKey = (SubscriptionId, NodeId);

@@ -5,12 +5,12 @@ use alloc::vec::Vec;
 
 use sha2::{Digest, Sha256};
 
-use crate::action::{Source, SourceQuestion};
+use crate::api::action::{Source, SourceQuestion};
+use crate::api::request::{Sources, Subscribe};
 use crate::code::SourceRefusal;
 use crate::collections::TableKey;
 use crate::inbound::verdicts::{LinkShare, LookupRateLimit};
-use crate::patience::Patience;
-use crate::request::{Sources, Subscribe};
+use crate::rules::patience::Patience;
 use crate::{LinkId, NodeId, Notice, RealmId, SubscriptionId};
 
 /// The most refused publishers that a reader is told of.

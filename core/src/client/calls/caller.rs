@@ -6,11 +6,11 @@ use alloc::vec::Vec;
 use zeroize::Zeroizing;
 
 use super::types::{Envelope, KEY_LIFE, MAX_OPEN, ttl_until};
+use crate::base::deadlines::Deadlines;
 use crate::call::{
     self, Call, CallContext, CallError, CallId, Message, MessageId, ReplyKey, Response, Suite,
 };
 use crate::collections::arena::Arena;
-use crate::deadlines::Deadlines;
 use crate::wire::Publication;
 use crate::{Entropy, Instant, NodeId, Now, soonest};
 

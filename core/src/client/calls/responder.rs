@@ -6,12 +6,12 @@ use alloc::vec::Vec;
 
 use super::keys::{CallKeys, OpenFailure};
 use super::types::{Envelope, MAX_OPEN, ttl_until};
+use crate::base::deadlines::Deadlines;
 use crate::call::{
     self, CallContext, CallError, MAX_BODY, MAX_TIMEOUT, Message, MessageId, ReplyKey, Request,
     RequestId, Response, ServiceId,
 };
 use crate::collections::arena::Arena;
-use crate::deadlines::Deadlines;
 use crate::wire::Publication;
 use crate::{Duration, Entropy, Instant, NodeId, Now, RealmId, soonest, topic};
 

@@ -4,19 +4,19 @@ use bytes::Buf;
 
 use super::Client;
 use super::host::ClientHost;
-use crate::action::{Intake, Outcome};
+use crate::api::action::{Intake, Outcome};
+use crate::api::error::LinkError;
+use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::client::groups::{Groups, KeyUpdate};
 use crate::client::outbox::{Outbox, SendContext};
+use crate::client::subscriptions::Subscriptions;
+use crate::client::subscriptions::types::Host;
 use crate::client::types::{Salt, UpstreamId};
 use crate::client::upstream::{Renewal, Sender, Target, UpstreamEvent};
 use crate::code::{DiagnosticCode, ObjectFault, OutcomeCode};
-use crate::error::LinkError;
 use crate::link::answer_timer::ReadClock;
 use crate::link::connection::{Ending, NextFrame, OpenRun, slept};
 use crate::link::dialler::DIAL_UNANSWERED;
-use crate::subscriptions::Subscriptions;
-use crate::subscriptions::types::Host;
-use crate::time::{Duration, Instant, Now, soonest};
 use crate::wire::{self, Event, Frame, Object, Proof};
 use crate::{LinkId, StationRef, SubscriptionId};
 

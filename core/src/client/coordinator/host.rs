@@ -2,18 +2,18 @@
 
 use alloc::vec::Vec;
 
-use crate::action::{Action, Ready};
+use crate::api::action::{Action, Ready};
+use crate::api::delivery::{Delivery, PolicyCheck};
+use crate::base::time::{Now, WallMs};
 use crate::client::admission::Admission;
 use crate::client::groups::Groups;
 use crate::client::reports::Reports;
 use crate::client::signature_checks::SignatureChecks;
+use crate::client::subscriptions::types::{Host, KeyAccess, Opening};
 use crate::client::types::{Actions, LaneRef, StationOffset};
 use crate::client::upstream::Upstream;
 use crate::code::{DiagnosticCode, DropReason, ObjectFault};
-use crate::delivery::{Delivery, PolicyCheck};
-use crate::patience::Delay;
-use crate::subscriptions::types::{Host, KeyAccess, Opening};
-use crate::time::{Now, WallMs};
+use crate::rules::patience::Delay;
 use crate::{GroupId, SubscriptionId};
 
 pub(super) struct ClientHost<'a> {

@@ -66,7 +66,7 @@ impl Client {
     /// Continues a sequence after the number `last`, as a process from a snapshot does.
     #[cfg(feature = "sim")]
     pub(crate) fn continue_after(&mut self, request: &Publish, (epoch, last): (u64, u64)) {
-        let number = crate::sequences::SequenceNumber { epoch, seq: last };
+        let number = crate::rules::sequences::SequenceNumber { epoch, seq: last };
         let sequences = &mut self.outbox.sequences;
         sequences.commit(request.realm, &request.topic, request.one, number);
     }

@@ -12,7 +12,8 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::Client;
-use crate::action::{Action, Question};
+use crate::api::action::{Action, Question};
+use crate::api::delivery::{Delivery, PolicyCheck};
 use crate::client::admission::{Fate, NewLookup, Rejection, Released, Waiting, Withheld};
 use crate::client::duplicates::Probe;
 use crate::client::types::{
@@ -20,7 +21,6 @@ use crate::client::types::{
 };
 use crate::client::upstream::Renewal;
 use crate::code::{DropReason, ObjectFault};
-use crate::delivery::{Delivery, PolicyCheck};
 use crate::wire::{Freshness, Object, Proof, Publication, Via, capability};
 use crate::{AskId, NodeId, SubscriptionId, WallMs};
 

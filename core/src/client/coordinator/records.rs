@@ -2,11 +2,11 @@
 
 use super::Client;
 use super::purpose::Purpose;
-use crate::action::{Answer, Source, SourceQuestion};
+use crate::api::action::{Answer, Source, SourceQuestion};
+use crate::base::time::{Duration, Now};
 use crate::client::records::{Output, RecordLink};
 use crate::inbound::verdicts::SourceAnswer;
 use crate::record::{Found, Query, Record, RecordError, RecordRequest, Stored};
-use crate::time::{Duration, Now};
 use crate::wire::{self, Frame, MAX_HEAD, PutRecord, capability};
 use crate::{AskId, KeyId, LinkId, RealmId};
 

@@ -1,9 +1,9 @@
 //! The methods that show a client's state without changing it.
 
 use super::Client;
+use crate::api::limits::MemoryReport;
 use crate::client::{ClientStatus, GroupStatus, SubscriptionStatus};
 use crate::code::DiagnosticCode;
-use crate::limits::MemoryReport;
 use crate::{Duration, GroupId, LinkId, NodeId, SubscriptionId};
 
 impl Client {

@@ -4,9 +4,9 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use crate::NodeId;
+use crate::base::time::{Duration, Instant};
 use crate::crypto::Subkey;
 use crate::keyring::KeyPeriod;
-use crate::time::{Duration, Instant};
 
 /// The most ranges. They cover 42 days at the default rotation.
 const MAX_RANGES: usize = 16;

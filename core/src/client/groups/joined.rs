@@ -9,22 +9,22 @@ use core::mem;
 use super::archive::Archive;
 use super::outage::Outage;
 use super::watch::DistributorWatch;
-use crate::action::KeyPeriods;
+use crate::api::action::KeyPeriods;
+use crate::api::delivery::Delivery;
+use crate::api::error::Refusal;
+use crate::api::limits::ClientLimits;
+use crate::api::request::{Group, Publish};
+use crate::base::rng::Rng;
+use crate::base::time::{Instant, Now};
 use crate::client::status::GroupStatus;
 use crate::client::types::LaneRef;
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::crypto::{Profile, Subkey};
-use crate::delivery::Delivery;
 use crate::distributor::{Procedure, RANGE_PERIODS};
-use crate::error::Refusal;
 use crate::keyring::{
     AnswerReader, HeapKeyring, KeyLookup, KeyPeriod, KeySelector, MOST_PERIODS, NoKey, OPENS_MS,
     RequestSlot, Terms, Wanted, check_keys,
 };
-use crate::limits::ClientLimits;
-use crate::request::{Group, Publish};
-use crate::rng::Rng;
-use crate::time::{Instant, Now};
 use crate::topic::is_under;
 use crate::{GroupId, NodeId};
 

@@ -1,7 +1,7 @@
 //! Times the requests to a failing distributor while a fact or a publication waits for it.
 
 use crate::Instant;
-use crate::patience::RETRY_AFTER;
+use crate::rules::patience::RETRY_AFTER;
 
 #[derive(Debug, Default)]
 pub(super) struct Outage {

@@ -3,9 +3,9 @@
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use crate::api::delivery::Delivery;
+use crate::api::limits::CLEAR_SPANS;
 use crate::client::status::RefusedUnsealed;
-use crate::delivery::Delivery;
-use crate::limits::CLEAR_SPANS;
 
 /// Spans of consecutive numbers, oldest first.
 #[derive(Debug, Default)]

@@ -6,8 +6,8 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use crate::Ticket;
+use crate::base::time::{Duration, Instant};
 use crate::link::answer_timer::{AnswerTimer, ReadClock, station_timeout};
-use crate::time::{Duration, Instant};
 
 /// How long the oldest publication may wait before the client prefers other links.
 const OVERDUE_AFTER: Duration = Duration::from_secs(10);

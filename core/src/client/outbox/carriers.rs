@@ -8,8 +8,8 @@ use alloc::vec::Vec;
 
 use super::pauses::Pauses;
 use crate::LinkId;
+use crate::base::time::{Duration, Instant};
 use crate::client::types::LinkLoad;
-use crate::time::{Duration, Instant};
 
 /// How long a link may owe its oldest answer before it loses its place. A station can defer a link
 /// for this long.

@@ -4,9 +4,9 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::LinkId;
+use crate::base::time::Instant;
 use crate::client::types::LinkLoad;
-use crate::resend::RETRY_AFTER;
-use crate::time::Instant;
+use crate::rules::resend::RETRY_AFTER;
 
 /// A link, and the epoch that identifies a sequence.
 pub(super) type Pause = (LinkId, u64);

@@ -3,9 +3,9 @@
 use alloc::vec::Vec;
 
 use crate::RealmId;
-use crate::action::Outcome;
-use crate::request::Publish;
-use crate::rng::Entropy;
+use crate::api::action::Outcome;
+use crate::api::request::Publish;
+use crate::base::rng::Entropy;
 use crate::wire::cbor::Writer;
 
 const STARTED: &str = "pubsub.publish_started_v1";

@@ -9,7 +9,7 @@ use super::pauses::Pauses;
 use super::unsettled::Unsettled;
 use super::{Outbox, SendContext};
 use crate::Ticket;
-use crate::action::Outcome;
+use crate::api::action::Outcome;
 use crate::client::types::LinkLoad;
 use crate::code::PublishRefusal;
 

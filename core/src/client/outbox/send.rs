@@ -7,16 +7,17 @@ use alloc::vec::Vec;
 use super::signing::{MAX_MEMBER_BYTES, Outgoing, sign_draft};
 use super::unsettled::{Audience, Resend, Unsettled};
 use super::{Outbox, SendContext};
-use crate::action::Outcome;
+use crate::Ticket;
+use crate::api::action::Outcome;
+use crate::api::error::Refusal;
+use crate::api::request::Publish;
+use crate::base::time::Now;
 use crate::client::config::Batches;
 use crate::client::types::LinkLoad;
 use crate::crypto::{Seal, SealError, Subkey};
-use crate::error::Refusal;
-use crate::request::Publish;
-use crate::sequences::SequenceNumber;
-use crate::time::Now;
+use crate::rules::resend;
+use crate::rules::sequences::SequenceNumber;
 use crate::wire::{Body, DEFAULT_MAX_FRAME, Draft, MAX_HEAD, Route};
-use crate::{Ticket, resend};
 
 /// The largest payload to which `ClientLimits::batch_window` applies.
 const SMALL_PAYLOAD: usize = 16 * 1024;

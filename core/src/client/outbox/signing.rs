@@ -7,9 +7,9 @@ use core::ops::Range;
 use bytes::Bytes;
 
 use super::buffers::Buffers;
+use crate::base::time::{Duration, Instant};
 use crate::client::types::Signed;
 use crate::crypto::{Seal, SealError, SignError, Signer, hash_all};
-use crate::time::{Duration, Instant};
 use crate::wire::object::{PUBLICATION_LABEL, sign_object};
 use crate::wire::{BatchTree, Draft, MAX_BATCH, Object, Route};
 use crate::{RealmId, Ticket};

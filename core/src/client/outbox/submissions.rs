@@ -3,7 +3,7 @@
 use alloc::collections::VecDeque;
 use core::task::Poll;
 
-use crate::outcome::{NotAccepted, Outcome};
+use crate::api::outcome::{NotAccepted, Outcome};
 
 #[derive(Debug, Default)]
 pub(crate) struct Submissions {

@@ -5,7 +5,7 @@
 use alloc::collections::VecDeque;
 
 use crate::Ticket;
-use crate::time::Instant;
+use crate::base::time::Instant;
 
 /// Deadlines, ordered by time and then by insertion.
 #[derive(Debug, Default)]

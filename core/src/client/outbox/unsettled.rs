@@ -3,12 +3,13 @@
 use alloc::vec::Vec;
 
 use super::signing::Outgoing;
-use crate::action::Outcome;
+use crate::api::action::Outcome;
+use crate::base::time::{Duration, Instant};
 use crate::client::types::PublishSink;
 use crate::code::PublishRefusal;
-use crate::time::{Duration, Instant};
+use crate::rules::resend;
 use crate::wire::Route;
-use crate::{LinkId, PublisherId, resend};
+use crate::{LinkId, PublisherId};
 
 /// How long a publication waits for the stations' answers.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);

@@ -1,12 +1,12 @@
 //! The frames that a station sends about a subscription.
 
 use super::{Sender, Timer, Upstream, UpstreamEvent, UpstreamRefusal, offset};
+use crate::base::time::{Duration, Now, WallMs};
 use crate::client::types::{Origin, UpstreamId};
 use crate::code::{CloseReason, GapReason, SkipReason, SubscribeRefusal};
 use crate::inbound::continuity::{Accepted, Advance, ContinuityEvent, Resume, Skip, read_by};
 use crate::link::answer_timer::{AnswerTimer, ReadClock};
 use crate::link::backoff::Backoff;
-use crate::time::{Duration, Now, WallMs};
 use crate::wire::capability::HISTORY;
 use crate::wire::{self, Frame, History};
 use crate::{LinkId, StationRef};

@@ -7,9 +7,9 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::{Target, Timer, Upstream, UpstreamEvent, UpstreamSubscription};
+use crate::api::request::Start;
+use crate::base::time::{Now, WallMs};
 use crate::client::types::UpstreamId;
-use crate::request::Start;
-use crate::time::{Now, WallMs};
 use crate::wire::{History, SKEW_MS};
 use crate::{LinkId, SubscriptionId};
 

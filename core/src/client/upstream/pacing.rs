@@ -2,8 +2,8 @@
 
 use super::frames::REPLAY_HEARTBEAT;
 use super::{Timer, Upstream, UpstreamSubscription};
+use crate::base::time::{Duration, Instant, Now};
 use crate::client::types::{Load, Paced, UpstreamId};
-use crate::time::{Duration, Instant, Now};
 use crate::wire::{self, CreditLimits};
 use crate::{LinkId, OnFull, Subscribe, SubscriptionId};
 

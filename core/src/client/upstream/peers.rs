@@ -8,10 +8,10 @@ use alloc::vec::Vec;
 
 use super::request::Request;
 use super::{Timer, Upstream, UpstreamEvent, UpstreamSubscription};
+use crate::api::notice::Notice;
+use crate::base::time::{Duration, Instant, Now};
 use crate::client::types::UpstreamId;
-use crate::notice::Notice;
-use crate::patience::{PATIENCE, PEER_PATIENCE};
-use crate::time::{Duration, Instant, Now};
+use crate::rules::patience::{PATIENCE, PEER_PATIENCE};
 use crate::wire::{History, Outstanding};
 use crate::{LinkId, NodeId, SubscriptionId};
 

@@ -5,12 +5,12 @@ use alloc::vec::Vec;
 
 use super::history::{Decision, Terms};
 use super::{Room, Target, Timer, Upstream};
+use crate::base::time::{Now, WallMs};
 use crate::client::types::UpstreamId;
 use crate::code::SubscribeRefusal;
-use crate::credit::Credit;
 use crate::inbound::continuity::Carrier;
 use crate::link::answer_timer::AnswerTimer;
-use crate::time::{Now, WallMs};
+use crate::rules::credit::Credit;
 use crate::wire::{self, Frame, Pace};
 use crate::{LinkId, NodeId};
 

@@ -1,9 +1,9 @@
 //! What an upstream subscription needs to know about a station.
 
+use crate::base::time::Now;
 use crate::link::Peer;
 use crate::link::answer_timer::ReadClock;
 use crate::link::connection::Connection;
-use crate::time::Now;
 use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PEER_LOGS};
 use crate::{LinkId, NodeId, StationRef};
 

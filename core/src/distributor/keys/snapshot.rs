@@ -13,8 +13,8 @@ use alloc::vec::Vec;
 use zeroize::Zeroizing;
 
 use super::{FOREVER_MS, Group, GroupKeys, Period};
+use crate::base::settled_clock::SettledClock;
 use crate::keyring::{MAX_ROTATION_MS, MIN_ROTATION_MS, OPENS_MS};
-use crate::settled_clock::SettledClock;
 use crate::wire::NUMBER_LIMIT;
 use crate::wire::cbor::{Reader, Writer};
 use crate::{NodeId, Now, RealmId, WallMs};

@@ -4,7 +4,7 @@
 //! carrier's position, and an ended carrier matters only while it has a gap.
 
 use super::{Accepted, Carrier, CarrierSlot, Continuity, ContinuityEvent};
-use crate::time::Now;
+use crate::base::time::Now;
 use crate::wire::Position;
 
 impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continuity<L, S> {

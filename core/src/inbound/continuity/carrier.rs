@@ -1,7 +1,7 @@
 //! The read position and replay state of one subscription at one station.
 
 use crate::NodeId;
-use crate::time::{Instant, Now};
+use crate::base::time::{Instant, Now};
 use crate::wire::Position;
 
 /// A station's answer to a request to resume.

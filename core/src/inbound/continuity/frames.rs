@@ -1,9 +1,9 @@
 //! Translates a station's frames into the inputs of a [`Continuity`].
 
 use super::{Accepted, Advance, CarrierSlot, Continuity, Resume, Skip};
+use crate::base::time::Now;
 use crate::code::SkipReason;
 use crate::link::Peer;
-use crate::time::Now;
 use crate::wire::{ResumeOutcome, Skipped, Subscribed};
 
 impl<L> Accepted<L> {

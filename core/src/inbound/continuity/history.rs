@@ -1,7 +1,7 @@
 //! Stations that keep a realm, and can therefore replay from a time instead of a position.
 
 use super::{Accepted, Carrier, CarrierSlot, Continuity, ContinuityEvent, Resume};
-use crate::time::{Instant, Now, WallMs};
+use crate::base::time::{Instant, Now, WallMs};
 
 impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continuity<L, S> {
     /// The latest level of a mesh, or without one that of any mesh.

@@ -3,8 +3,8 @@
 //! A station without a stored key is another mesh after each restart.
 
 use super::{CarrierSlot, Continuity, ContinuityEvent, earliest};
+use crate::base::time::Now;
 use crate::code::GapReason;
-use crate::time::Now;
 
 impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continuity<L, S> {
     /// Forgets the replaced meshes after an acceptance that returned `event`. Returns the notice to

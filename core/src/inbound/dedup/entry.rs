@@ -2,8 +2,8 @@
 
 use core::fmt;
 
-use crate::id::PublicationHash;
-use crate::time::WallMs;
+use crate::base::id::PublicationHash;
+use crate::base::time::WallMs;
 
 /// The result of [`Dedup::signature_key`](super::Dedup::signature_key): 112 bits of a keyed hash of
 /// publisher and signature, and 16 bits that depend only on the publisher.

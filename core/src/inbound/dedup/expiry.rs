@@ -4,7 +4,7 @@
 //! lets the processor prefetch them.
 
 use super::{DedupSlot, NONE, TICK};
-use crate::time::Instant;
+use crate::base::time::Instant;
 
 /// The number of lists in the wheel. They span 136 minutes, more than the longest lifetime.
 pub(super) const WHEEL_LISTS: usize = 512;

@@ -15,9 +15,9 @@ use core::fmt;
 
 use super::quota::SHARE_BITS;
 use super::{BY_ID, BY_SIGNATURE, SignatureKey};
+use crate::base::rng::Rng;
 use crate::collections::hash_index::HashKey;
 use crate::collections::key::{KeyedHash, TableKey, fold};
-use crate::rng::Rng;
 
 /// The secret hash keys of one table.
 #[derive(Clone)]

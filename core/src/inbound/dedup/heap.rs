@@ -2,12 +2,12 @@
 
 use super::quota::PublisherQuota;
 use super::{BY_ID, DedupFull, EntryRef, HeapDedup, NewEntry, SignatureKey};
+use crate::base::id::PublicationHash;
+use crate::base::rng::Rng;
+use crate::base::time::{Now, WallMs};
 use crate::collections::TableKey;
 use crate::collections::growth::Growth;
 use crate::collections::hash_index::{MAX_SLOTS, RawIndex};
-use crate::id::PublicationHash;
-use crate::rng::Rng;
-use crate::time::{Now, WallMs};
 use crate::wire::MAX_BATCH;
 
 impl HeapDedup {

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 use super::quota::share_of;
 use super::*;
-use crate::rng::{Rng, Seed};
+use crate::base::rng::{Rng, Seed};
 
 fn rng() -> Rng {
     Seed::new([5; 32]).fork("dedup")

@@ -6,7 +6,7 @@ use super::{
     EpochGuess, EpochSummary, History, Lane, LatestFilter, Missing, Mode, Offer, OrderSlot,
     REST_AFTER, RestingEpoch, Unreported,
 };
-use crate::time::{Instant, WallMs};
+use crate::base::time::{Instant, WallMs};
 
 /// The number of flag bits at the low end of [`CompactLane::until`].
 const FLAGS: u32 = 3;
@@ -210,8 +210,8 @@ fn above_flags(until: WallMs) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::time::{Duration, Now};
     use crate::inbound::lane::{LaneConfig, OfferResult};
-    use crate::time::{Duration, Now};
 
     const EPOCH: u64 = 1_000_000;
 

@@ -1,8 +1,8 @@
 //! Merges repeated conflicts into one notice per epoch.
 
 use super::notices::LaneNotice;
+use crate::base::time::Instant;
 use crate::inbound::drop_report::{LONGEST, QUIET};
-use crate::time::Instant;
 
 /// The unreported conflicts of one epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

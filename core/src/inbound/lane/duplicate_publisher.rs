@@ -1,6 +1,6 @@
 //! Detects two processes that publish on one topic with the same key.
 
-use crate::time::{Duration, Instant};
+use crate::base::time::{Duration, Instant};
 
 /// Two epochs may overlap for this long after an ordinary restart.
 const MAX_OVERLAP: Duration = Duration::from_secs(60);

@@ -7,7 +7,7 @@ use super::{
     EpochGuess, History, Lane, LaneNotice, Mode, NOTICES_PER_CALL, OrderSlot, RangeSet,
     TrackedEpoch,
 };
-use crate::time::{Instant, WallMs};
+use crate::base::time::{Instant, WallMs};
 use crate::wire::SKEW_MS;
 
 /// How an epoch enters a lane.

@@ -1,6 +1,6 @@
 //! The clock for gap timeouts. It pauses while a replay may still fill the gaps.
 
-use crate::time::{Duration, Instant};
+use crate::base::time::{Duration, Instant};
 
 /// The clock resumes after a replay has made no progress for this long.
 pub(super) const MAX_PAUSE: Duration = Duration::from_secs(10);

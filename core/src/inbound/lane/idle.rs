@@ -5,8 +5,8 @@
 //! epochs instead, which lose nothing.
 
 use super::{EpochGuess, EpochSummary, History, Lane, LatestFilter, Mode, OrderSlot, Unreported};
+use crate::base::time::{Duration, Instant, Now, WallMs};
 use crate::collections::RangeSet;
-use crate::time::{Duration, Instant, Now, WallMs};
 
 /// A lane with nothing pending may become idle after this much silence.
 pub const REST_AFTER: Duration = Duration::from_secs(10 * 60);

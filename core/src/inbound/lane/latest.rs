@@ -1,7 +1,7 @@
 //! The mode `latest_only`: a fact is delivered only if it is newer than all earlier ones.
 
 use super::{Lane, LaneNotice, NOTICES_PER_CALL, Offer, OfferResult, OrderSlot};
-use crate::time::{Duration, Instant};
+use crate::base::time::{Duration, Instant};
 
 /// The number of facts that a lower epoch needs to take over.
 const TAKEOVER_FACTS: u8 = 3;

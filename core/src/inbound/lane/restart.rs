@@ -5,7 +5,7 @@
 //! The rules are listed in the documentation of [`Lane`].
 
 use super::{EpochGuess, History, Lane, Mode, Offer, OfferResult, OrderSlot};
-use crate::time::WallMs;
+use crate::base::time::WallMs;
 
 /// The number of fresh facts in a row at or below the edge that prove a restart.
 const RESTART_FACTS: u8 = 3;

@@ -12,7 +12,7 @@ use super::{
     EpochSummary, History, Lane, LatestFilter, Missing, Mode, NOTICES_PER_CALL, Order, OrderSlot,
     Unreported,
 };
-use crate::time::{Now, WallMs};
+use crate::base::time::{Now, WallMs};
 
 /// The complete history of one epoch, in little memory.
 #[derive(Clone, Debug)]

@@ -1,8 +1,8 @@
 //! Configuration, inputs and outputs of a [`Lane`](super::Lane).
 
 use super::notices::LaneNotice;
+use crate::base::time::{Duration, WallMs};
 use crate::inbound::order::{OrderConfig, Release};
-use crate::time::{Duration, WallMs};
 
 /// The delivery order of a subscription.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

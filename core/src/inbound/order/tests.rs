@@ -1,7 +1,7 @@
 use alloc::vec::Vec;
 
 use super::*;
-use crate::time::Duration;
+use crate::base::time::Duration;
 
 pub(in crate::inbound) mod model;
 mod property;

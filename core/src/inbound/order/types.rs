@@ -3,7 +3,7 @@
 use core::fmt;
 
 use super::history::Unreported;
-use crate::time::Duration;
+use crate::base::time::Duration;
 
 /// Configuration of an [`Order`](super::Order).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! The cached state of one publisher.
 
+use crate::base::time::{Instant, Now, WallMs};
 use crate::code::SourceRefusal;
-use crate::time::{Instant, Now, WallMs};
 
 /// The end of a verdict. It expires as soon as either clock reaches its value.
 #[derive(Clone, Copy, Debug)]

@@ -1,7 +1,7 @@
 //! Limits the rate of lookups in one realm.
 
 use super::SourceLimits;
-use crate::time::Instant;
+use crate::base::time::Instant;
 
 /// A link and the number of lookups that its unknown publishers caused in this window.
 pub type LinkShare<L> = Option<(L, u32)>;

@@ -2,8 +2,8 @@
 
 use core::fmt;
 
+use crate::base::time::{Instant, WallMs};
 use crate::code::{DropReason, SourceRefusal};
-use crate::time::{Instant, WallMs};
 
 /// The unique id of a lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

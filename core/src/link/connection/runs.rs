@@ -4,7 +4,7 @@
 //! kept, so a link that pauses inside a run holds no more memory than its input.
 
 use crate::LinkId;
-use crate::error::LinkError;
+use crate::api::error::LinkError;
 use crate::wire::{Frame, Identity, Proof, Run};
 
 /// Larger buffers are freed after their run, in bytes.

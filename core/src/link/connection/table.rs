@@ -4,13 +4,13 @@ use alloc::collections::VecDeque;
 
 use super::runs::{OpenRun, Runs};
 use super::{Connection, Ending, NextFrame};
-use crate::action::{Action, Intake, Ready};
+use crate::api::action::{Action, Intake, Ready};
+use crate::api::error::{LinkError, Misuse};
+use crate::base::deadlines::Deadlines;
+use crate::base::time::{Instant, Now};
 use crate::code::CloseReason;
 use crate::collections::arena::Arena;
-use crate::deadlines::Deadlines;
-use crate::error::{LinkError, Misuse};
 use crate::link::{Binding, Link, LinkSettings};
-use crate::time::{Instant, Now};
 use crate::wire::Frame;
 use crate::wire::capability::FLOW_CONTROL;
 use crate::{LinkId, NodeId};

@@ -1,7 +1,7 @@
 //! Keepalive tests: each rule alone, then random scripts against a simple model.
 
 use super::*;
-use crate::rng::{Rng, Seed};
+use crate::base::rng::{Rng, Seed};
 
 /// The interval of these tests: 30 s.
 const EVERY: u64 = 30_000;

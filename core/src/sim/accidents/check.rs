@@ -8,8 +8,8 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 
 use super::AGE;
+use crate::api::notice::Notice;
 use crate::code::{DropReason, GapReason};
-use crate::notice::Notice;
 use crate::sim::findings::Findings;
 use crate::sim::trace::describe_notice;
 use crate::sim::world::history::{Entry, History, Publication, Stream};

@@ -7,8 +7,8 @@ use alloc::vec::Vec;
 
 use super::{Findings, Index, Sequence, StreamSummary, describe};
 use crate::Instant;
+use crate::api::notice::Notice;
 use crate::code::GapReason;
-use crate::notice::Notice;
 use crate::sim::commit::Commit;
 use crate::sim::run::{Run, StreamItem};
 use crate::sim::timing_bounds::TimeBounds;

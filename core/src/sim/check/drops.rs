@@ -4,8 +4,8 @@
 use alloc::vec::Vec;
 
 use super::{ANSWER_TIMEOUT, StreamSummary};
+use crate::api::notice::Notice;
 use crate::code::DropReason;
-use crate::notice::Notice;
 use crate::sim::commit::Commit;
 use crate::sim::run::Run;
 use crate::{Duration, Instant, OnFull, WallMs};

@@ -7,8 +7,8 @@ use alloc::format;
 
 use super::{Findings, StreamSummary};
 use crate::Instant;
+use crate::api::notice::Notice;
 use crate::code::DropReason;
-use crate::notice::Notice;
 use crate::sim::Habit;
 use crate::sim::run::Run;
 

@@ -9,9 +9,9 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use super::{Findings, StreamSummary};
+use crate::api::notice::Notice;
 use crate::code::GapReason;
 use crate::inbound::queue::OnFull;
-use crate::notice::Notice;
 use crate::sim::held_subscription::HeldSubscription;
 use crate::sim::oracle::Outage;
 use crate::sim::run::{End, Run, StreamItem};

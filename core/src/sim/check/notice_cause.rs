@@ -6,9 +6,9 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use super::{Findings, Index, Sequence, StreamSummary, describe};
+use crate::api::notice::Notice;
 use crate::code::DropReason;
 use crate::inbound::lane::Mode;
-use crate::notice::Notice;
 use crate::sim::plan::Op;
 use crate::sim::run::{Run, StreamItem};
 use crate::sim::trace::describe_notice;

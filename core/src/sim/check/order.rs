@@ -4,8 +4,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 
 use super::{Findings, Sequence, StreamSummary, describe};
+use crate::api::notice::Notice;
 use crate::inbound::lane::Mode;
-use crate::notice::Notice;
 use crate::sim::run::{End, Run, StreamItem};
 
 impl Run {

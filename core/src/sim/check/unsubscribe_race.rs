@@ -4,8 +4,8 @@
 use alloc::vec::Vec;
 
 use crate::Instant;
+use crate::api::notice::Notice;
 use crate::code::EndReason;
-use crate::notice::Notice;
 use crate::sim::run::{Run, StreamItem};
 
 impl Run {

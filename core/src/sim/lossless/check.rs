@@ -8,8 +8,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
 
+use crate::api::notice::Notice;
 use crate::code::DropReason;
-use crate::notice::Notice;
 use crate::sim::findings::Findings;
 use crate::sim::trace::describe_notice;
 use crate::sim::world::history::{Entry, History, Publication, Stored};

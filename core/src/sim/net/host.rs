@@ -5,9 +5,9 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use crate::pump::Machine;
-use crate::sim::Decision;
 use crate::sim::clock::Clock;
 use crate::sim::scripted::ScriptedStation;
+use crate::station::decision::Decision;
 use crate::{AskId, Client, Duration, Instant, Outcome, Station, Ticket, VerifyJob};
 
 /// The machine that runs on a host.

@@ -7,11 +7,11 @@ use super::{EventKind, Kind, Net, Observation};
 use crate::code::CloseReason;
 use crate::keyring::KeySelector;
 use crate::pump::LinkIo;
-use crate::sim::Decision;
 use crate::sim::batches::forged_copy;
 use crate::sim::connection::{CLIENT, Connection, Pipe, STATION};
 use crate::sim::frame_log::{FrameSummary, frames, summarize};
 use crate::sim::lookups::LookupSubject;
+use crate::station::decision::Decision;
 use crate::wire::{FrameSplit, Run, next_frame};
 use crate::{
     Answer, AskId, Binding, Duration, Intake, LinkError, LinkEvent, LinkId, Question, StationRef,

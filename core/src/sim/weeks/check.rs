@@ -21,8 +21,8 @@ use alloc::format;
 use alloc::string::String;
 
 use self::scope::{Scope, Sequence, sequence_of};
+use crate::api::notice::{Notice, SequenceId};
 use crate::code::DropReason;
-use crate::notice::{Notice, SequenceId};
 use crate::sim::findings::Findings;
 use crate::sim::trace::describe_notice;
 use crate::sim::world::history::{Entry, History};

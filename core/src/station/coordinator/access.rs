@@ -4,10 +4,10 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::submission::Checked;
+use crate::api::error::ConfigError;
+use crate::base::time::Now;
 use crate::code::PublishRefusal;
-use crate::error::ConfigError;
 use crate::station::records::AccessRules;
-use crate::time::Now;
 use crate::wire::{Frame, Publication, capability};
 use crate::{LinkId, NodeId, RealmId};
 

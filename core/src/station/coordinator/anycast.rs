@@ -4,10 +4,10 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::submission::{Checked, Destination, Submission};
+use crate::base::time::Now;
 use crate::code::PublishRefusal;
 use crate::station::flow::Wait;
 use crate::station::types::{CursorId, Origin, PeerLinks};
-use crate::time::Now;
 use crate::wire::{Publication, Via, capability};
 use crate::{LinkId, StationRef, call};
 

@@ -6,10 +6,10 @@ use super::Station;
 use super::publish::Admitted;
 use super::submission::Submission;
 use crate::backbone::{Event, Request};
+use crate::base::time::Now;
 use crate::code::{ObjectFault, PublishRefusal};
 use crate::station::logs::{Decoder, Effect};
 use crate::station::types::{Origin, Rejection};
-use crate::time::Now;
 use crate::wire::{Publication, Via};
 
 impl Station {

@@ -4,12 +4,12 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::submission::Submission;
-use crate::action::Intake;
+use crate::api::action::Intake;
+use crate::api::error::LinkError;
+use crate::base::time::Now;
 use crate::code::{DiagnosticCode, PublishRefusal, SubscribeRefusal};
-use crate::error::LinkError;
 use crate::station::logs::FrameResult;
 use crate::station::mesh::log_request_id;
-use crate::time::Now;
 use crate::wire::{self, Frame, Proof, SubscribePaced, Via, capability};
 use crate::{LinkId, NodeId, RealmId, StationRef, WallMs};
 

@@ -4,13 +4,13 @@ use bytes::{Buf, BytesMut};
 
 use super::Station;
 use super::mesh::check_support;
-use crate::action::Intake;
+use crate::api::action::Intake;
+use crate::api::error::LinkError;
+use crate::base::time::Now;
 use crate::code::HandshakeRefusal;
-use crate::error::LinkError;
 use crate::link::Peer;
 use crate::link::connection::{Ending, NextFrame};
 use crate::station::link_verifier::LinkVerifier;
-use crate::time::Now;
 use crate::wire::{Frame, Proof, Role};
 use crate::{LinkId, NodeId};
 

@@ -5,13 +5,13 @@ use alloc::vec::Vec;
 use super::Station;
 use super::submission::{Checked, Destination, Submission};
 use super::transmit::wake;
+use crate::base::time::Now;
 use crate::code::{CloseReason, PublishRefusal, SubscribeRefusal};
 use crate::link::connection::Ending;
 use crate::station::flow::Wait;
 use crate::station::logs::{Effect, LogId};
 use crate::station::types::{CursorId, Origin, Queue, Rejection, TopicId};
 use crate::store::{Event, Request};
-use crate::time::Now;
 use crate::wire::{Frame, Publication, Via};
 use crate::{LinkId, NodeId, RealmId};
 

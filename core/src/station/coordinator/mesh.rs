@@ -4,9 +4,10 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::submission::Submission;
-use crate::action::Intake;
+use crate::api::action::Intake;
+use crate::api::error::{ConfigError, LinkError, Misuse};
+use crate::base::time::{Duration, Now};
 use crate::code::{CloseReason, DiagnosticCode, PublishRefusal, SkipReason};
-use crate::error::{ConfigError, LinkError, Misuse};
 use crate::link::connection::Ending;
 use crate::link::{Binding, Peer};
 use crate::station::config::PEER_LIMIT;
@@ -17,7 +18,6 @@ use crate::station::types::{
     CursorId, Demand, FilterKey, Hole, MIN_PEER_FRAME, PeerLinks, Queue, Terms, WHOLE_REALM,
     new_run_id,
 };
-use crate::time::{Duration, Now};
 use crate::wire::capability::MESH;
 use crate::wire::{Frame, Proof, ResumeOutcome, Role, Via};
 use crate::{LinkId, NodeId, StationRef};

@@ -4,10 +4,10 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::publish::Admitted;
+use crate::api::error::{Refusal, Refused};
+use crate::api::request::Publish;
+use crate::base::time::Now;
 use crate::code::PublishRefusal;
-use crate::error::{Refusal, Refused};
-use crate::request::Publish;
-use crate::time::Now;
 use crate::topic;
 use crate::wire::{self, Body, Draft, PayloadError, Publication, Via};
 

@@ -13,7 +13,8 @@
 use super::Station;
 use super::submission::{Checked, Destination, Submission};
 use super::waiting::Place;
-use crate::action::Intake;
+use crate::api::action::Intake;
+use crate::base::time::Now;
 use crate::code::{DiagnosticCode, ObjectFault, PublishRefusal};
 use crate::inbound::dedup::EntryRef;
 use crate::station::dead_letters::DeadLetterReason;
@@ -21,7 +22,6 @@ use crate::station::duplicates::Lookup;
 use crate::station::flow::{Cause, Wait};
 use crate::station::logs::LogId;
 use crate::station::types::{Origin, PeerLinks, Rejection, TopicId};
-use crate::time::Now;
 use crate::wire::{self, Frame, Freshness, Proof, Publication, Route, Via};
 use crate::{LinkId, NodeId, call};
 
@@ -345,7 +345,7 @@ impl Station {
         admitted: Checked<Admitted>,
     ) {
         #[cfg(feature = "sim")]
-        crate::sim::Decision::record(&mut self.decisions, origin, admitted.is_err());
+        crate::station::decision::Decision::record(&mut self.decisions, origin, admitted.is_err());
         self.links.begin_publish(link);
         match admitted {
             Ok(Admitted::Stored(subscribers, ring)) => {
@@ -367,7 +367,7 @@ impl Station {
     /// Asks the publisher for a single signature.
     fn turn_back(&mut self, (link, id): Origin) {
         #[cfg(feature = "sim")]
-        crate::sim::Decision::record(&mut self.decisions, (link, id), true);
+        crate::station::decision::Decision::record(&mut self.decisions, (link, id), true);
         self.counts.turned_back += 1;
         self.links.answer(link, &Frame::SignSingly(id));
     }

@@ -4,11 +4,11 @@ use alloc::collections::BTreeSet;
 
 use super::Station;
 use crate::LinkId;
+use crate::base::settled_clock::EXPIRY_HELD;
+use crate::base::time::Now;
 use crate::code::{DiagnosticCode, RecordRefusal};
 use crate::record::Record;
-use crate::settled_clock::EXPIRY_HELD;
 use crate::station::records::{RecordWrites, Submission};
-use crate::time::Now;
 use crate::wire::{FindRecords, Frame, PutRecord, RecordStored, Records, capability};
 
 impl Station {

@@ -4,9 +4,9 @@ use core::net::SocketAddr;
 
 use super::Station;
 use crate::LinkId;
+use crate::base::time::Now;
 use crate::code::DiagnosticCode;
 use crate::station::reports::RefusedRequest;
-use crate::time::Now;
 
 impl Station {
     /// Names the remote address of a link, for [`reported_refusal`](Self::reported_refusal).

@@ -3,7 +3,7 @@
 use alloc::vec::Vec;
 
 use super::Station;
-use crate::limits::MemoryReport;
+use crate::api::limits::MemoryReport;
 use crate::station::logs::KeptLog;
 use crate::station::status::{StationLink, StationStatus};
 

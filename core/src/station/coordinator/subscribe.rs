@@ -3,10 +3,10 @@
 use alloc::vec::Vec;
 
 use super::Station;
+use crate::base::time::Now;
 use crate::code::{DiagnosticCode, SubscribeRefusal};
 use crate::station::cursor::{CatchUp, Support};
 use crate::station::types::{Attached, CursorId, FilterKey, PeerLinks, RealmIndex, Rejection};
-use crate::time::Now;
 use crate::wire::{
     Credit, Frame, Position, ResumeOutcome, Subscribe, SubscribePaced, Subscribed, capability,
 };

@@ -1,9 +1,9 @@
 //! Merges the deadlines of the parts, and dispatches the ones that are due.
 
 use super::Station;
-use crate::action::Turn;
+use crate::api::action::Turn;
+use crate::base::time::{Duration, Instant, Now};
 use crate::link::connection::Ending;
-use crate::time::{Duration, Instant, Now};
 
 /// The interval at which expired publications and unused keys are dropped.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);

@@ -4,13 +4,13 @@ use alloc::vec::Vec;
 
 use super::Station;
 use crate::LinkId;
-use crate::action::Transmit;
+use crate::api::action::Transmit;
+use crate::base::time::Now;
 use crate::code::DiagnosticCode;
 use crate::station::links::Links;
 use crate::station::logs::{INVALID_ENTRY, Output};
 use crate::station::subscriptions::Subscriptions;
 use crate::station::types::{CursorId, Queue};
-use crate::time::Now;
 
 impl Station {
     /// Appends the next bytes for a link to `out`. Returns `None` if there is nothing to send.

@@ -5,13 +5,13 @@
 
 use super::Station;
 use super::submission::Submission;
-use crate::action::Intake;
+use crate::api::action::Intake;
+use crate::base::time::Now;
 use crate::code::DiagnosticCode;
 use crate::station::flow::{self, Released, Wait};
 use crate::station::logs::Rings;
 use crate::station::mesh::{Feed, Mesh};
 use crate::station::types::{Queue, SubscriberLag};
-use crate::time::Now;
 use crate::{LinkId, StationRef, wire};
 
 /// The place of a publication among the unanswered ones of its link.

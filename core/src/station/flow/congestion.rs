@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 
 use super::patience::{MAX_DEFERRAL, MAX_DELAY};
 use crate::LinkId;
+use crate::base::time::{Instant, soonest};
 use crate::station::types::Origin;
-use crate::time::{Instant, soonest};
 
 /// The answer to an admitted publication: its `publish` and its number of subscribers.
 pub(in crate::station) type Answer = (Origin, u64);

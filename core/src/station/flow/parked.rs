@@ -7,7 +7,7 @@ use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::LinkId;
-use crate::limits::MemoryReport;
+use crate::api::limits::MemoryReport;
 use crate::wire::{InterestEntry, Publication, Publish, Route};
 
 /// What a publication costs besides its own bytes.

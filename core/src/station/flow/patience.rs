@@ -1,6 +1,6 @@
 //! How long a station lets publishers wait for a reader.
 
-use crate::time::{Duration, Instant};
+use crate::base::time::{Duration, Instant};
 
 /// The longest delay of an answer.
 pub(super) const MAX_DELAY: Duration = Duration::from_secs(1);

@@ -4,8 +4,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use super::patience::{MAX_ANYCAST_WAIT, MAX_PEER_ANYCAST_WAIT};
 use crate::LinkId;
+use crate::base::time::Instant;
 use crate::station::types::Queue;
-use crate::time::Instant;
 
 /// What a publication waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

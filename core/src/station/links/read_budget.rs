@@ -5,10 +5,10 @@
 use alloc::collections::BTreeMap;
 
 use crate::LinkId;
-use crate::deadlines::Deadlines;
-use crate::error::LinkError;
-use crate::limits::MemoryReport;
-use crate::time::{Duration, Instant, soonest};
+use crate::api::error::LinkError;
+use crate::api::limits::MemoryReport;
+use crate::base::deadlines::Deadlines;
+use crate::base::time::{Duration, Instant, soonest};
 
 /// The bytes of each frame that need no budget.
 const FREE_BYTES: usize = 64 * 1024;

@@ -27,13 +27,13 @@ use super::interface::{DurableLog, Log, Written};
 use super::output::Output;
 use crate::RealmId;
 use crate::backbone::{Entry, Request};
+use crate::base::rng::Entropy;
+use crate::base::time::{Duration, Instant, Now};
 use crate::code::DiagnosticCode::{DeliveryGap, DeliveryInterrupted, DeliveryResumed};
 use crate::code::PublishRefusal;
-use crate::rng::Entropy;
 use crate::station::cursor::Cursor;
 use crate::station::status::TopicInfo;
 use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Rejection, new_run_id};
-use crate::time::{Duration, Instant, Now};
 use crate::wire::{NUMBER_LIMIT, Position, Publication, Via};
 
 /// A log is unavailable if it returns none of the station's entries for this long. This leaves a

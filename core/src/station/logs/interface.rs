@@ -2,11 +2,11 @@
 
 use super::output::Output;
 use crate::RealmId;
+use crate::base::time::Now;
 use crate::code::PublishRefusal;
 use crate::station::cursor::Cursor;
 use crate::station::status::TopicInfo;
 use crate::station::types::{Attached, CursorId, Origin, Queue, RealmIndex, Rejection};
-use crate::time::Now;
 use crate::wire::{Position, Publication, Via};
 
 /// Keeps the place at which each cursor reads the publications of a realm.

@@ -33,13 +33,13 @@ use self::sources::Sources;
 use self::tail::Tail;
 use self::timeline::Timeline;
 use super::effect::Effect;
+use crate::api::error::ConfigError;
+use crate::base::rng::Entropy;
+use crate::base::settled_clock::EXPIRY_HELD;
+use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::DiagnosticCode::{ClockJumped, DeliveryGap, DeliveryInterrupted};
-use crate::error::ConfigError;
-use crate::rng::Entropy;
-use crate::settled_clock::EXPIRY_HELD;
 use crate::station::types::{CursorId, new_run_id};
 use crate::store::{Contents, Event, Extent, KeptRealm, Read, Request, Retention};
-use crate::time::{Duration, Instant, Now, soonest};
 use crate::wire::NUMBER_LIMIT;
 use crate::{RealmId, WallMs};
 

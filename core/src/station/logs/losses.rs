@@ -2,9 +2,9 @@
 
 use super::output::{Loss, Output};
 use crate::WallMs;
+use crate::base::time::Duration;
 use crate::code::SkipReason;
 use crate::station::cursor::Cursor;
-use crate::time::Duration;
 
 /// Ages are this much too long, in ms, because a log may stamp its entries with another clock.
 const CLOCK_MARGIN_MS: u64 = 1000;

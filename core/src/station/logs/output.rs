@@ -5,13 +5,13 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use crate::NodeId;
-use crate::action::COPIED_BODY;
+use crate::api::action::COPIED_BODY;
+use crate::base::time::{Duration, Now};
 use crate::code::{ObjectFault, SkipReason};
-use crate::credit::Credit;
+use crate::rules::credit::Credit;
+use crate::rules::verifier::Verifier;
 use crate::station::cursor::Cursor;
 use crate::station::types::EventReader;
-use crate::time::{Duration, Now};
-use crate::verifier::Verifier;
 use crate::wire::{
     Checkpoint, EVENT_REST, EventStart, Frame, NUMBER_LIMIT, Outstanding, Position, Progress,
     RunWriter, Skipped, Via, event_head,

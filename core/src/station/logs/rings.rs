@@ -16,13 +16,13 @@ use self::frames::FrameCache;
 use self::reader::Reader;
 use self::topic_log::{Evictions, LogEntry, TopicLog};
 use crate::NodeId;
+use crate::api::limits::StationLimits;
+use crate::base::time::{Instant, Now, WallMs};
 use crate::code::SkipReason;
 use crate::collections::arena::{Arena, ArenaMap};
-use crate::limits::StationLimits;
 use crate::ring::HeapRing;
 use crate::station::shares::Shares;
 use crate::station::types::{CursorId, RingWarning, TopicId};
-use crate::time::{Instant, Now, WallMs};
 use crate::wire::{Publication, Via};
 
 /// The number of ring warnings that the status lists.

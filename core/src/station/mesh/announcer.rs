@@ -6,9 +6,9 @@
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
+use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::station::types::MIN_PEER_FRAME;
 use crate::station::types::{Demand, FilterKey, Terms};
-use crate::time::{Duration, Instant, Now, soonest};
 use crate::topic;
 use crate::wire::{Frame, Interest, InterestAck, InterestEntries, InterestEntry, MAX_HEAD};
 

@@ -8,8 +8,8 @@ use bytes::Bytes;
 
 use super::FEED_ID;
 use crate::RunId;
-use crate::error::LinkError;
-use crate::limits::StationLimits;
+use crate::api::error::LinkError;
+use crate::api::limits::StationLimits;
 use crate::ring::HeapRing;
 use crate::station::types::EventReader;
 use crate::wire::{

@@ -9,10 +9,10 @@ use super::exchange::Exchange;
 use super::feed::Feed;
 use super::reader::FeedReader;
 use super::{FEED_ID, MeshEvent, PeerLinks};
-use crate::error::LinkError;
-use crate::limits::StationLimits;
+use crate::api::error::LinkError;
+use crate::api::limits::StationLimits;
+use crate::base::time::{Duration, Instant, Now};
 use crate::station::types::{FilterKey, Hole, Terms};
-use crate::time::{Duration, Instant, Now};
 use crate::wire::{Event, Frame, InterestAck, Position, Progress, ResumeOutcome, Subscribed};
 use crate::{LinkId, NodeId, RunId, StationRef};
 

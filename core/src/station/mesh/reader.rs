@@ -3,8 +3,8 @@
 //! The peer answers `feed_sync` after everything that it had admitted by then. The answer therefore
 //! proves completeness up to a time on this station's own clocks, however long the frames travel.
 
-use crate::error::LinkError;
-use crate::time::{Duration, Instant, Now};
+use crate::api::error::LinkError;
+use crate::base::time::{Duration, Instant, Now};
 use crate::wire::{Frame, Position, ResumeOutcome, Subscribed};
 
 /// The time between an answer and the next `feed_sync`.

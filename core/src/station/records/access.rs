@@ -5,9 +5,9 @@ use alloc::vec::Vec;
 use super::admission::ActiveMembers;
 use super::rules::{AccessRules, Admission, Permission};
 use super::table::Table;
+use crate::base::time::{Instant, Now};
 use crate::code::{PublishRefusal, SubscribeRefusal};
 use crate::record::{self, Subject};
-use crate::time::{Instant, Now};
 use crate::wire::{Body, Publication};
 use crate::{KeyId, NodeId, RealmId, call, topic};
 

@@ -4,9 +4,9 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::deadlines::Deadlines;
+use crate::base::deadlines::Deadlines;
+use crate::base::time::{Instant, Now, WallMs};
 use crate::record::Subject;
-use crate::time::{Instant, Now, WallMs};
 use crate::{NodeId, RealmId};
 
 /// The longest time between two checks. It limits how long a jump of the wall clock goes unnoticed.

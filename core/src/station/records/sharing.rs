@@ -6,9 +6,9 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::LinkId;
+use crate::base::time::Instant;
 use crate::code::RecordRefusal;
 use crate::record::Record;
-use crate::time::Instant;
 
 /// The maximum number of unanswered records per peer.
 const WINDOW: usize = 16;

@@ -4,8 +4,8 @@ use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use crate::LinkId;
+use crate::base::time::Instant;
 use crate::record::{Record, RecordSlot};
-use crate::time::Instant;
 
 const MAX_BATCH: usize = 256;
 /// The station refuses records while this many answers wait.

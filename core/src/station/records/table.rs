@@ -5,12 +5,12 @@ use alloc::collections::BTreeMap;
 use sha2::{Digest, Sha256};
 
 use crate::KeyId;
+use crate::api::limits::MemoryReport;
+use crate::base::deadlines::Deadlines;
+use crate::base::settled_clock::SettledClock;
+use crate::base::time::{Instant, Now, WallMs};
 use crate::code::RecordRefusal;
-use crate::deadlines::Deadlines;
-use crate::limits::MemoryReport;
 use crate::record::{self, MAX_PER_KEY, MAX_RECORD, Record, RecordKey, RecordSlot, Subject};
-use crate::settled_clock::SettledClock;
-use crate::time::{Instant, Now, WallMs};
 
 /// The estimated memory for a record with its index entries, in bytes.
 const RECORD_COST: usize = 1280;

@@ -8,8 +8,8 @@ use super::{
 };
 use crate::NodeId;
 use crate::RealmId;
+use crate::api::error::LinkError;
 use crate::code::{OutcomeCode, SkipReason};
-use crate::error::LinkError;
 use crate::wire::NUMBER_LIMIT;
 use crate::wire::capability::{
     BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PEER_LOGS, RECORDS, RULES, RUNS,

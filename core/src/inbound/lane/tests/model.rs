@@ -4,10 +4,10 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::show;
+use crate::base::time::Instant;
 use crate::inbound::lane::{LaneConfig, LaneItem, Mode, Offer, OfferResult};
 use crate::inbound::order::tests::model::{EpochSummary, Model as Order};
 use crate::inbound::order::{OrderConfig, Release};
-use crate::time::Instant;
 
 struct Epoch {
     epoch: u64,

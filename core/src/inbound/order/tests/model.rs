@@ -4,7 +4,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use super::super::{MISSING, OfferResult, OrderConfig, Release};
-use crate::time::Instant;
+use crate::base::time::Instant;
 use crate::wire::MAX_UNREPORTED;
 
 #[derive(Clone, Copy, Debug, PartialEq)]

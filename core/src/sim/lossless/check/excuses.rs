@@ -15,8 +15,8 @@
 //! | `world::outstanding` | `Outstanding` | mesh.md: Outstanding peers |
 
 use super::{LIFETIME, Reader, epoch, has_expired, is_same_sequence, millis};
+use crate::api::notice::Notice;
 use crate::code::DropReason;
-use crate::notice::Notice;
 use crate::sim::clock::START;
 use crate::sim::world::history::{Entry, Publication, Stored};
 use crate::sim::world::scenario::{Leaving, Op, Wants};

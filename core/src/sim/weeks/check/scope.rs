@@ -6,8 +6,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::NOTICE_DELAY;
+use crate::api::notice::{Notice, SequenceId};
 use crate::code::DropReason;
-use crate::notice::{Notice, SequenceId};
 use crate::sim::clock::START;
 use crate::sim::frame_log::Fact;
 use crate::sim::world::history::{Entry, History, Publication, ReaderRun, Stored, Stream};

@@ -19,8 +19,8 @@ use crate::backbone::Entry;
 use crate::code::ObjectFault;
 use crate::crypto::Profile;
 use crate::diagnostic::FaultCounts;
+use crate::rules::verifier::Verifier;
 use crate::store::DatedRank;
-use crate::verifier::Verifier;
 use crate::wire::Publication;
 use crate::{RealmId, RunId, WallMs};
 

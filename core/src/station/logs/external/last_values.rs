@@ -9,8 +9,8 @@ use core::ops::Bound::{Excluded, Unbounded};
 
 use super::cache::{Cache, Place};
 use super::entry::{Item, ParsedEntry};
+use crate::base::time::{Duration, WallMs};
 use crate::store::{DatedRank, Rank};
-use crate::time::{Duration, WallMs};
 
 /// The most publishers of one topic whose highest numbers are remembered.
 const MAX_RANKS: usize = 8;

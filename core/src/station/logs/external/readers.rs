@@ -9,12 +9,12 @@ use super::reader::{Reader, Stop, View};
 use super::resume::{Replay, Resume, Verdict};
 use super::search::{Answered, Search};
 use crate::RunId;
+use crate::base::time::{Instant, WallMs};
 use crate::station::cursor::Cursor;
 use crate::station::logs::effect::Effect;
 use crate::station::logs::output::Output;
 use crate::station::status::TopicInfo;
 use crate::station::types::{Attached, CursorId};
-use crate::time::{Instant, WallMs};
 use crate::wire::{History, Position, ResumeOutcome};
 
 /// Each resume scans the cache, so a crowd of them must not start in one call.

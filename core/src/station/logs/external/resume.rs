@@ -2,7 +2,7 @@
 
 use super::cache::{Cache, Place, Step};
 use super::entry::Recent;
-use crate::time::{Duration, Instant};
+use crate::base::time::{Duration, Instant};
 
 /// How long a resume may read further pages in order to count.
 const COUNT_TIME: Duration = Duration::from_secs(2);

@@ -6,14 +6,14 @@ use super::appends::Staged;
 use super::format::{Content, Kind, LOST, Notes, State};
 use super::{KeptLog, Outstanding};
 use crate::WallMs;
+use crate::base::settled_clock::EXPIRY_HELD;
+use crate::base::time::{Duration, Instant, Now};
 use crate::code::DiagnosticCode::{
     ClockJumped, DeliveryGap, DeliveryInterrupted, DeliveryResumed, NearLimit,
 };
-use crate::settled_clock::EXPIRY_HELD;
 use crate::station::logs::effect::Effect;
 use crate::station::types::CursorId;
 use crate::store::{Commit, Extent, Request};
-use crate::time::{Duration, Instant, Now};
 use crate::wire::Via;
 
 /// A commit that the store has not answered.

@@ -3,13 +3,13 @@
 use super::KeptLog;
 use super::format::LOST;
 use super::start::Start;
+use crate::base::time::Now;
 use crate::code::PublishRefusal;
 use crate::station::cursor::Cursor;
 use crate::station::logs::interface::{DurableLog, Log, Written};
 use crate::station::logs::output::Output;
 use crate::station::status::TopicInfo;
 use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Rejection};
-use crate::time::Now;
 use crate::wire::{Position, Publication, Via};
 use crate::{RealmId, WallMs};
 

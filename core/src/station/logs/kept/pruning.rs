@@ -1,9 +1,9 @@
 //! Decides when a log removes entries, and when that deserves a warning.
 
 use crate::WallMs;
-use crate::settled_clock::SettledClock;
+use crate::base::settled_clock::SettledClock;
+use crate::base::time::{Duration, Instant};
 use crate::store::{Extent, Retention};
-use crate::time::{Duration, Instant};
 
 /// A log at its size limit evicts with most commits, so it warns only this often.
 const WARN_OF_SIZE_EVERY: Duration = Duration::from_secs(3600);

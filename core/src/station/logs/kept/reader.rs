@@ -8,6 +8,7 @@ use super::run_ids::RunIds;
 use super::sources::{Sources, Watch};
 use super::tail::Tail;
 use super::timeline::Times;
+use crate::base::time::Duration;
 use crate::code::SkipReason;
 use crate::station::cursor::Cursor;
 use crate::station::logs::interface::Written;
@@ -15,7 +16,6 @@ use crate::station::logs::losses::{Losses, OpenLoss, age, elapsed};
 use crate::station::logs::milestones::Milestones;
 use crate::station::logs::output::Output;
 use crate::store::{Entry, Extent, Page, Read};
-use crate::time::Duration;
 use crate::wire::{Freshness, History, Position, Via};
 use crate::{RunId, WallMs, topic};
 

@@ -8,6 +8,7 @@ use super::reader::{Reader, View};
 use super::sources::Watch;
 use super::start::Start;
 use crate::WallMs;
+use crate::base::time::{Duration, Instant};
 use crate::station::cursor::Cursor;
 use crate::station::logs::effect::Effect;
 use crate::station::logs::interface::Written;
@@ -15,7 +16,6 @@ use crate::station::logs::output::Output;
 use crate::station::status::TopicInfo;
 use crate::station::types::{Attached, CursorId};
 use crate::store::{Located, Page, Read, Request};
-use crate::time::{Duration, Instant};
 
 /// The most bytes that one read fetches. A commit waits for at most one read.
 const MAX_PAGE: usize = 512 * 1024;

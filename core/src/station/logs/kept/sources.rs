@@ -17,10 +17,10 @@ pub(in crate::station) use self::frames::FrameResult;
 use self::rounds::{ALL, Rounds};
 pub(super) use self::watch::Watch;
 use super::format::{Source, Standing, Way};
+use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::station::cursor::Cursor;
 use crate::station::logs::effect::Effect;
 use crate::station::types::Hole;
-use crate::time::{Duration, Instant, Now, soonest};
 use crate::wire::{History, Position};
 use crate::{LinkId, NodeId, WallMs};
 

@@ -7,9 +7,9 @@
 use alloc::vec::Vec;
 
 use crate::WallMs;
-use crate::settled_clock::SettledClock;
+use crate::base::settled_clock::SettledClock;
+use crate::base::time::Now;
 use crate::store::Extent;
-use crate::time::Now;
 use crate::wire::SKEW_MS;
 
 /// Beyond this many folds, a stored time stays in the future. Entries then expire late.

@@ -3,12 +3,12 @@
 use super::Rings;
 use super::reader::Reader;
 use crate::RealmId;
+use crate::base::time::{Duration, Now};
 use crate::station::cursor::Cursor;
 use crate::station::logs::interface::{Log, Written};
 use crate::station::logs::output::Output;
 use crate::station::status::TopicInfo;
 use crate::station::types::{Attached, CursorId, Queue, RealmIndex};
-use crate::time::{Duration, Now};
 use crate::wire::{Pace, Position, ResumeOutcome};
 
 impl Log for Rings {

@@ -9,11 +9,11 @@ use core::ops::Range;
 use bytes::Bytes;
 
 use super::topic_log::{LogEntry, ReaderOffset};
+use crate::base::time::{Now, WallMs};
 use crate::ring::HeapRing;
 use crate::station::cursor::Cursor;
 use crate::station::logs::output::Output;
 use crate::station::types::TopicId;
-use crate::time::{Now, WallMs};
 use crate::wire::{EventStart, Freshness};
 
 /// The fewest publications that form a span.

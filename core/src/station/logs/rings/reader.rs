@@ -6,8 +6,8 @@ use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
+use crate::base::time::Instant;
 use crate::station::types::TopicId;
-use crate::time::Instant;
 
 /// The next unread publication in one topic.
 #[derive(Clone, Copy, Debug)]

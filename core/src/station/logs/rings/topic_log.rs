@@ -10,12 +10,12 @@ use bytes::Bytes;
 
 use super::buffers::EntryBuffers;
 use super::reader::Reader;
+use crate::base::time::{Duration, Instant, Now, WallMs};
 use crate::code::SkipReason;
 use crate::ring::HeapRing;
 use crate::station::logs::output::Loss;
 use crate::station::status::TopicInfo;
 use crate::station::types::{CursorId, RingWarning};
-use crate::time::{Duration, Instant, Now, WallMs};
 use crate::wire::{EVENT_REST, Freshness, Publication, Via};
 use crate::{NodeId, RealmId};
 

@@ -1,10 +1,10 @@
 //! Moves the station's place in a peer's log with each frame of that log.
 
 use super::{Peer, Sources};
+use crate::api::error::LinkError;
+use crate::base::time::Now;
 use crate::code::SubscribeRefusal;
-use crate::error::LinkError;
 use crate::station::logs::kept::format::{Source, Standing, Way};
-use crate::time::Now;
 use crate::wire::{Frame, Freshness, ResumeOutcome};
 use crate::{NodeId, WallMs};
 

@@ -2,8 +2,8 @@
 
 use super::rounds::ALL;
 use super::{Peer, Sources};
+use crate::base::time::Now;
 use crate::station::logs::kept::format::{Source, Standing, Way};
-use crate::time::Now;
 use crate::{NodeId, WallMs};
 
 /// How long a `log_end` counts, in ms. The peer may have run again without reaching this station.

@@ -1,0 +1,376 @@
+//! Requests from a client or station to its driver, and the driver's answers.
+//!
+//! The action queue holds at most one `Ready` per link and subscription, one `Settle` per ticket
+//! and one `Dial` per station. Reports are rate-limited. `ClientLimits` bounds the open questions.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+pub(crate) use crate::api::outcome::Outcome;
+use crate::api::request::Token;
+use crate::base::time::{Instant, WallMs};
+use crate::call::{CallId, ServiceId};
+use crate::code::{CloseReason, ObjectFault, SealPolicy, UnopenedReason};
+use crate::crypto::{Profile, PublicKey};
+use crate::diagnostic::Diagnostic;
+use crate::inbound::verdicts::SourceAnswer;
+use crate::keyring::{AnswerReader, KeyPeriod, KeySelector, KeysFault};
+use crate::wire::{Object, object::PUBLICATION_LABEL};
+use crate::{AskId, GroupId, LinkId, NodeId, RealmId, StationRef, SubscriptionId, Ticket};
+
+/// A task for the driver. `poll_action` returns actions in the order they were queued.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Action {
+    /// Resolve the question and pass the result to `answer` before the deadline.
+    Ask {
+        /// The id to pass to `answer`.
+        ask: AskId,
+        /// The question to resolve.
+        question: Question,
+        /// The time at which the question expires.
+        deadline: Instant,
+    },
+    /// Flush the link's remaining output for up to a second, close the transport, then report
+    /// `LinkEvent::Down`.
+    Close {
+        /// The link to close.
+        link: LinkId,
+        /// The reason to report with `LinkEvent::Down`.
+        reason: CloseReason,
+    },
+    /// Connect to that station, then report `LinkEvent::Up` or call `handle_dial_failed`.
+    Dial {
+        /// The station to connect to.
+        station: StationRef,
+    },
+    /// A joined group's keys became available or unavailable. The client retries failed requests.
+    Keys {
+        /// The group that changed.
+        group: GroupId,
+        /// The strictest policy seen so far, or the reason why no keys are available.
+        ready: Result<SealPolicy, UnopenedReason>,
+    },
+    /// A publication was written to one more transport.
+    Progress {
+        /// The publication's ticket.
+        ticket: Ticket,
+        /// The number of links it was written to so far.
+        links: u8,
+    },
+    /// A link or subscription has output. Repeats only after that output was drained.
+    Ready(Ready),
+    /// A diagnostic to log. Repeats of a code are merged into one report per 10 s.
+    Report(Diagnostic),
+    /// The final outcome of a publication, reported once.
+    Settle {
+        /// The publication's ticket.
+        ticket: Ticket,
+        /// The outcome.
+        outcome: Outcome,
+    },
+}
+
+/// A link, subscription, call or service that has output.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Ready {
+    /// Call `poll_transmit` until it returns `None` or [`Transmit::more`] is false.
+    Link(LinkId),
+    /// Call `poll_item` while the reader has room.
+    Subscription(SubscriptionId),
+    /// Call `poll_reply` to take the result of a call.
+    Call(CallId),
+    /// Call `poll_request` until it returns `None`.
+    Service(ServiceId),
+}
+
+/// A lookup or computation that the client delegates to its driver.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Question {
+    /// Fetch a group's keys and reply with [`Answer::KeyPeriods`].
+    KeyPeriods(Box<KeyQuestion>),
+    /// Decide whether a source admits a verified publisher and reply with [`Answer::Source`].
+    Source(Box<SourceQuestion>),
+    /// Run the job on any thread and reply with [`Answer::Verified`].
+    Verify(VerifyJob),
+}
+
+/// Asks whether a source admits a publisher.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct SourceQuestion {
+    /// The realm the fact was published in.
+    pub realm: RealmId,
+    /// The source to consult.
+    pub source: Source,
+    /// The publisher to look up.
+    pub publisher: NodeId,
+}
+
+/// A set of publishers whose membership needs a lookup.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Source {
+    /// The realm's members, excluding their delegates.
+    Members,
+    /// The delegates of the named organisation.
+    Org(String),
+}
+
+/// A request for a group's keys.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct KeyQuestion {
+    /// The group's realm.
+    pub realm: RealmId,
+    /// The group's prefix. Its second segment names the organisation that distributes the keys.
+    pub prefix: String,
+    /// The requested key period.
+    pub which: KeySelector,
+    /// For a fact of history, the time of its publication. The period must have been valid then,
+    /// and may have ended since.
+    pub published_at: Option<WallMs>,
+    /// The credential to present to the key distributor.
+    pub token: Option<Token>,
+}
+
+/// A group's keys and its seal policy.
+///
+/// The keys are wiped on drop. Allocate `periods` at its final size, because a growing `Vec` leaves
+/// copies in freed memory.
+#[derive(Debug)]
+#[expect(clippy::exhaustive_structs, reason = "drivers construct it")]
+pub struct KeyPeriods {
+    /// The policy for publications under the group's prefix.
+    pub policy: SealPolicy,
+    /// The current period and optionally the next, or the one period requested by id.
+    pub periods: Vec<KeyPeriod>,
+}
+
+impl KeyPeriods {
+    /// Decodes a distributor's answer for the group with this prefix (WIRE.md section 6.2).
+    ///
+    /// # Errors
+    /// The answer is malformed. `Client::answer` checks later that it matches the request.
+    pub fn read(bytes: &[u8], prefix: &str) -> Result<Self, KeysFault> {
+        Self::of_answer(AnswerReader::new(bytes, prefix)?)
+    }
+
+    pub(crate) fn of_answer(mut answer: AnswerReader<'_>) -> Result<Self, KeysFault> {
+        let mut periods = Vec::with_capacity(answer.left());
+        while let Some(period) = answer.next_period() {
+            periods.push(period?);
+        }
+        Ok(Self {
+            policy: answer.policy(),
+            periods,
+        })
+    }
+}
+
+/// A signature check that can run on another thread or in hardware.
+#[derive(Clone, Debug)]
+pub struct VerifyJob {
+    /// The complete, well-formed publication.
+    object: Arc<[u8]>,
+    profile: Profile,
+    /// The publisher's key, if the client has already decoded it.
+    key: Option<Arc<PublicKey>>,
+}
+
+impl VerifyJob {
+    pub(crate) fn new(object: Arc<[u8]>, profile: Profile, key: Option<Arc<PublicKey>>) -> Self {
+        Self {
+            object,
+            profile,
+            key,
+        }
+    }
+
+    /// The signed object's bytes (WIRE.md section 5).
+    pub fn object(&self) -> &[u8] {
+        &self.object
+    }
+
+    /// Decodes the key and strictly verifies the signature.
+    pub fn run(&self) -> bool {
+        self.run_with(&mut Vec::new()).is_ok()
+    }
+
+    /// Runs several jobs and returns their results in order.
+    ///
+    /// Each distinct key is decoded once. The key search is linear, so pass a few dozen jobs at
+    /// most.
+    pub fn run_all<'a>(jobs: impl IntoIterator<Item = &'a Self>) -> Vec<bool> {
+        let mut keys = Vec::new();
+        let jobs = jobs.into_iter();
+        jobs.map(|job| job.run_with(&mut keys).is_ok()).collect()
+    }
+
+    /// Verifies the signature, using `keys` as a cache of decoded keys.
+    fn run_with(&self, keys: &mut Vec<PublicKey>) -> Result<(), ObjectFault> {
+        let object = Object::parse(&self.object)?;
+        let is_it = |key: &PublicKey| key.as_bytes() == object.key && key.profile() == self.profile;
+        if let Some(key) = self.key.as_deref().filter(|key| is_it(key)) {
+            return object.verify_with(key, PUBLICATION_LABEL);
+        }
+        let known = match keys.iter().position(is_it) {
+            Some(known) => known,
+            None => {
+                keys.push(object.decode_key(self.profile)?);
+                keys.len() - 1
+            }
+        };
+        object.verify_with(&keys[known], PUBLICATION_LABEL)
+    }
+}
+
+/// The answer to a question.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum Answer {
+    /// The requested keys, or the reason they are unavailable.
+    KeyPeriods(Result<KeyPeriods, UnopenedReason>),
+    /// The result of a publisher lookup.
+    Source(SourceAnswer),
+    /// Whether the signature is valid.
+    Verified(bool),
+}
+
+/// Tells the driver whether to keep reading a link.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[must_use = "the driver must stop reading a paused link"]
+#[non_exhaustive]
+pub enum Intake {
+    /// Keep reading.
+    Open,
+    /// A budget is exhausted. Stop reading this link and keep its buffer. Pass the buffer in again
+    /// after the deadline that `poll_timeout` now returns, or when a `Ready` names the link.
+    Later,
+    /// A queue is full. Stop reading this link and keep its buffer. Pass the buffer in again after
+    /// draining a subscription or link named by an earlier `Ready`.
+    Paused,
+}
+
+/// Whether `handle_timeout` finished the work that was due.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[must_use = "`More` means: call again at once"]
+#[non_exhaustive]
+pub enum Turn {
+    /// All due work is done.
+    Done,
+    /// The call reached its work limit. Call again.
+    More,
+}
+
+/// Bodies up to this many bytes are copied after their frame head. A short copy costs less than a
+/// reference count and an extra I/O slice.
+pub(crate) const COPIED_BODY: usize = 1024;
+
+/// Output for one link.
+#[derive(Debug)]
+pub struct Transmit {
+    /// The number of bytes appended to `out`. Write them before `body`.
+    pub head: usize,
+    /// A body shared with other links. `None` if all output was appended to `out`.
+    pub body: Option<Bytes>,
+    /// Whether to poll again. If false, a `Ready` announces the next output.
+    pub more: bool,
+}
+
+impl Transmit {
+    /// Returns the shared body, or an empty slice.
+    pub fn body(&self) -> &[u8] {
+        self.body.as_deref().unwrap_or_default()
+    }
+
+    /// Returns the length of head and body in bytes.
+    pub fn len(&self) -> usize {
+        self.head + self.body().len()
+    }
+
+    /// Returns whether there are no bytes to write.
+    pub fn is_empty(&self) -> bool {
+        self.len() == 0
+    }
+}
+
+/// A change in a transport's state.
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum LinkEvent {
+    /// The transport ended.
+    Down {
+        /// The link that used the transport.
+        link: LinkId,
+        /// The reason from `Action::Close`, or `Io` if the transport ended first.
+        reason: CloseReason,
+    },
+    /// A transport is up; the handshake begins.
+    Up {
+        /// The station of the `Dial`; `None` for an accepted connection.
+        dialled: Option<StationRef>,
+        /// The transport's channel binding.
+        binding: crate::link::Binding,
+    },
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::RealmId;
+    use crate::base::time::WallMs;
+    use crate::crypto::SecretKey;
+    use crate::wire::{Body, Draft};
+
+    fn object(seed: u8, seq: u64) -> Vec<u8> {
+        let key = SecretKey::from_seed([seed; 32]);
+        let mut object = Vec::new();
+        let draft = Draft {
+            realm: RealmId::of_name("io.example"),
+            topic: "jobs",
+            publisher: key.node_id(),
+            epoch: Some(1),
+            seq,
+            published_at: WallMs::new(1_000),
+            ttl_ms: None,
+            one: false,
+            body: Body::Payload(&[0x01]),
+        };
+        draft.sign(&key, &mut object).expect("it signs");
+        object
+    }
+
+    #[test]
+    fn run_all_matches_individual_runs() {
+        let good = [object(1, 1), object(2, 1), object(1, 2), object(2, 2)];
+        let mut forged = object(1, 3);
+        let last = forged.len() - 1;
+        forged[last] ^= 1;
+        // Swap in another publisher's key, which is already cached when this job runs.
+        let mut stolen = object(2, 3);
+        let (of_one, of_two) = (7..39, good[0].get(7..39).map(<[u8]>::to_vec));
+        stolen[of_one].copy_from_slice(&of_two.expect("it is longer"));
+        let jobs: Vec<VerifyJob> = [&good[0], &forged, &good[1], &stolen, &good[2], &good[3]]
+            .map(|object| VerifyJob::new(Arc::from(&object[..]), Profile::ED25519, None))
+            .into();
+        let answers = VerifyJob::run_all(&jobs);
+        assert_eq!(answers, [true, false, true, false, true, true]);
+        let alone: Vec<bool> = jobs.iter().map(VerifyJob::run).collect();
+        assert_eq!(answers, alone);
+        // A key from the client changes no verdict, even if it is another publisher's.
+        let key = Object::parse(&good[1]).and_then(|object| object.decode_key(Profile::ED25519));
+        let key = Some(Arc::new(key.expect("a key")));
+        for (job, valid) in jobs.into_iter().zip(answers) {
+            let key = key.clone();
+            assert_eq!(VerifyJob { key, ..job }.run(), valid);
+        }
+        assert!(VerifyJob::run_all(&[]).is_empty());
+    }
+}

@@ -1,0 +1,471 @@
+//! The arguments for subscribing, publishing and joining a group.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::time::Duration;
+
+use bytes::Bytes;
+use zeroize::Zeroizing;
+
+use crate::api::error::Refusal;
+use crate::inbound::lane::Mode;
+use crate::inbound::queue::OnFull;
+use crate::rules::patience::Patience;
+use crate::wire::{self, MAX_TTL_MS, PayloadError, Positions, PositionsFault};
+use crate::{GroupId, NodeId, PublisherId, RealmId, WallMs, topic};
+
+/// The publishers that a subscription accepts. There is deliberately no default.
+///
+/// The `Display` form is meant for logs: `format!("subscribed to {filter} from {sources}")`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Sources {
+    /// The members of the realm, but not their delegates. See [`crate::Question::Source`].
+    Members,
+    /// Exactly these publishers. The list needs no lookup and does not expire.
+    Nodes(Vec<NodeId>),
+    /// Any publisher with a valid signature.
+    Open,
+    /// The delegates of the named organisation. See [`crate::Question::Source`].
+    Org(String),
+}
+
+impl core::fmt::Display for Sources {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        match self {
+            Self::Members => f.write_str("members"),
+            Self::Nodes(nodes) => write!(f, "{} listed nodes", nodes.len()),
+            Self::Open => f.write_str("open, which is anybody"),
+            Self::Org(name) => write!(f, "org {name}"),
+        }
+    }
+}
+
+/// The credential that a node presents to a key distributor.
+///
+/// `Debug` does not show it, and its bytes are wiped when the last clone is dropped.
+#[derive(Clone)]
+pub struct Token(Arc<Zeroizing<Vec<u8>>>);
+
+impl Token {
+    /// Wraps the bytes of a credential. For a distributor, concatenate [grants](crate::grant).
+    pub fn new(bytes: Vec<u8>) -> Self {
+        Self(Arc::new(Zeroizing::new(bytes)))
+    }
+
+    /// The bytes of the credential.
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+impl core::fmt::Debug for Token {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.write_str("Token")
+    }
+}
+
+/// A sealed group to join (WIRE.md section 6.2).
+#[derive(Clone, Debug)]
+pub struct Group {
+    pub(crate) realm: RealmId,
+    pub(crate) prefix: String,
+    pub(crate) token: Option<Token>,
+    /// Whether the client fetches the keys itself, instead of asking its driver.
+    pub(crate) pulls: bool,
+    pub(crate) distributor: Option<NodeId>,
+}
+
+impl Group {
+    /// The group of the topics under `prefix` in `realm`. The prefix has at least two segments, and
+    /// the second one names the organisation.
+    pub fn new(realm: RealmId, prefix: impl Into<String>) -> Self {
+        Self {
+            realm,
+            prefix: prefix.into(),
+            token: None,
+            pulls: false,
+            distributor: None,
+        }
+    }
+
+    /// Sets the token that is sent with key requests. Default: none.
+    #[must_use]
+    pub fn token(mut self, token: Token) -> Self {
+        self.token = Some(token);
+        self
+    }
+
+    /// Makes the client fetch the keys from the organisation's advertised distributor. By default,
+    /// it asks its driver.
+    ///
+    /// The client must [trust](crate::ClientConfig::trust) the realm's key. Otherwise every request
+    /// fails as `no_distributor`.
+    ///
+    /// A publisher's facts wait for a missing key within a quarter of `held_bytes`. The default
+    /// queue of the group's subscriptions grows by 32,768, unless it pauses when full.
+    #[must_use]
+    pub fn pull_keys(mut self) -> Self {
+        self.pulls = true;
+        self
+    }
+
+    /// Makes the client fetch the keys from this node only. It then needs no realm key, and does
+    /// not check that node's delegation.
+    #[must_use]
+    pub fn pin_distributor(mut self, distributor: NodeId) -> Self {
+        self.distributor = Some(distributor);
+        self.pull_keys()
+    }
+}
+
+/// Where a subscription starts in the history of a kept realm. See [`Subscribe::history`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Start {
+    /// With the newest publication of each topic.
+    Last,
+    /// With the next publication. This also works at a station that does not keep the realm.
+    Now,
+    /// With the oldest publication that the station has.
+    Oldest,
+    /// With the first publication that the station stored at or after this time.
+    Time(WallMs),
+}
+
+/// A request to subscribe.
+#[derive(Clone, Debug)]
+pub struct Subscribe {
+    pub(crate) realm: RealmId,
+    pub(crate) filter: String,
+    pub(crate) sources: Sources,
+    pub(crate) mode: Mode,
+    pub(crate) on_full: OnFull,
+    /// Whether live traffic waits for credit. `None` until the caller chooses.
+    withholds_credit: Option<bool>,
+    pub(crate) queue_capacity: Option<usize>,
+    pub(crate) sparse: Vec<NodeId>,
+    /// The positions of an earlier run. Empty positions only enable commits.
+    pub(crate) resume: Option<Box<Positions>>,
+    pub(crate) group: Option<GroupId>,
+    pub(crate) history: Option<Start>,
+    pub(crate) is_reading: bool,
+    pub(crate) wants_conflicts: bool,
+}
+
+impl Subscribe {
+    /// Subscribes to the topics of `realm` that match `filter`, published by `sources`.
+    ///
+    /// In a filter, `*` matches one segment and a final `**` matches one or more.
+    pub fn new(realm: RealmId, filter: impl Into<String>, sources: Sources) -> Self {
+        Self {
+            realm,
+            filter: filter.into(),
+            sources,
+            mode: Mode::default(),
+            on_full: OnFull::default(),
+            withholds_credit: None,
+            queue_capacity: None,
+            sparse: Vec::new(),
+            resume: None,
+            group: None,
+            history: None,
+            is_reading: false,
+            wants_conflicts: false,
+        }
+    }
+
+    /// Applies the rules of the drivers' `read`, under which nothing is lost that a station has.
+    ///
+    /// - The subscription withholds credit, as with [`OnFull::Pause`].
+    /// - It asks for [`history`](Self::history) from its position, or else from now. For a kept
+    ///   realm, the client must accept [batch signatures](crate::ClientConfig::batches).
+    /// - Each sealed fact opens with the joined group that covers its topic.
+    /// - Facts wait for a failing distributor or lookup, and the stream gets
+    ///   [`Notice::Delayed`](crate::Notice::Delayed).
+    /// - [`Notice::SourceRefused`](crate::Notice::SourceRefused) names the publishers that a lookup
+    ///   refuses.
+    /// - In `Ordered` mode, [`Client::checkpoint`](crate::Client::checkpoint) succeeds after every
+    ///   item, and covers exactly the items that were taken.
+    #[must_use]
+    pub fn reading(mut self) -> Self {
+        self.is_reading = true;
+        self.history.get_or_insert(Start::Now);
+        self.on_full(OnFull::Pause)
+    }
+
+    /// Decrypts sealed facts with the keys of `group`, whose prefix must cover the filter.
+    ///
+    /// Unsealed facts are delivered if the group's policy allows them. Without a group, a sealed
+    /// fact is reported as `Unopened { no_group }`.
+    #[must_use]
+    pub fn group(mut self, group: GroupId) -> Self {
+        self.group = Some(group);
+        self
+    }
+
+    /// Sets how facts are ordered. Default: `Ordered`.
+    #[must_use]
+    pub fn mode(mut self, mode: Mode) -> Self {
+        self.mode = mode;
+        self
+    }
+
+    /// Sets what happens when the reader's queue is full. Default: `Lag`.
+    ///
+    /// With `Pause`, the node withholds credit, and its other traffic continues. The backlog stays
+    /// at the station. A station that holds the realm in memory makes publishers wait, until the
+    /// reader has taken nothing for 10 s. A replay waits for the reader under every policy.
+    ///
+    /// With `Pause`, facts also wait up to five minutes for a failing distributor or record lookup.
+    #[must_use]
+    pub fn on_full(mut self, on_full: OnFull) -> Self {
+        self.on_full = on_full;
+        self.withholds_credit = Some(on_full == OnFull::Pause);
+        self
+    }
+
+    /// Withholds credit like `Pause`, unless [`on_full`](Self::on_full) has chosen a policy. At a
+    /// station without credit the subscription lags, so it never pauses a link.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn holding_back(mut self) -> Self {
+        self.withholds_credit.get_or_insert(true);
+        self
+    }
+
+    /// Also queues each publication that a `Conflict` notice counts, as a late fact that
+    /// [`is_conflicting`](crate::Delivery::is_conflicting). A signed export needs it as evidence.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_conflicts(mut self) -> Self {
+        self.wants_conflicts = true;
+        self
+    }
+
+    pub(crate) fn withholds_credit(&self) -> bool {
+        self.withholds_credit == Some(true)
+    }
+
+    /// The realm, the filter and the sources.
+    #[doc(hidden)]
+    pub fn parts(&self) -> (RealmId, &str, &Sources) {
+        (self.realm, &self.filter, &self.sources)
+    }
+
+    pub(crate) fn patience(&self) -> Patience {
+        match (self.withholds_credit(), self.is_reading) {
+            (false, _) => Patience::None,
+            (true, false) => Patience::Limited,
+            (true, true) => Patience::Unlimited,
+        }
+    }
+
+    /// Sets the capacity of the reader's queue in items. Default: `ClientLimits::queue_capacity`.
+    /// Zero is treated as one.
+    #[must_use]
+    pub fn queue_capacity(mut self, items: usize) -> Self {
+        self.queue_capacity = Some(items.max(1));
+        self
+    }
+
+    /// Enables [`crate::Client::commit`] for this subscription.
+    #[must_use]
+    pub fn committing(mut self) -> Self {
+        self.resume.get_or_insert_default();
+        self
+    }
+
+    /// Continues from the positions that an earlier run committed, and enables commits.
+    ///
+    /// Facts that the earlier run processed are not repeated, and the stations replay the rest. The
+    /// first acceptance is reported like the end of an interruption. The positions of up to 16
+    /// stations are used.
+    ///
+    /// # Errors
+    /// Fails if `bytes` is not the output of [`crate::Client::commit`].
+    pub fn resume_from(mut self, bytes: &[u8]) -> Result<Self, PositionsFault> {
+        self.resume = Some(Box::new(Positions::decode(bytes)?));
+        Ok(self)
+    }
+
+    /// Asks for the history of a kept realm from `start`. Live publications follow without a hole
+    /// or a repeat, and [`Notice::CaughtUp`](crate::Notice::CaughtUp) marks the end of the history.
+    ///
+    /// A position from [`resume_from`](Self::resume_from) wins over `start`. The subscription also
+    /// gets publications that have expired since its start, and marks them as
+    /// [`historic`](crate::Delivery::historic). A publication with an explicit time to live is
+    /// never delivered after it has expired.
+    ///
+    /// A station that does not keep the realm refuses every start except [`Start::Now`] and a
+    /// saved position, with `not_kept`. A node that does not accept
+    /// [batch signatures](crate::ClientConfig::batches) gets `not_allowed` in the same cases.
+    #[must_use]
+    pub fn history(mut self, start: Start) -> Self {
+        self.history = Some(start);
+        self
+    }
+
+    /// Whether the subscription takes events only from a wire subscription of its own, and judges
+    /// their copies itself. Other events would bypass its credit, and its replays would reach
+    /// others.
+    pub(crate) fn is_exclusive(&self) -> bool {
+        self.withholds_credit() || self.history.is_some() || self.has_saved_stations()
+    }
+
+    pub(crate) fn has_saved_stations(&self) -> bool {
+        let saved = self.resume.as_ref();
+        saved.is_some_and(|saved| !saved.stations().is_empty())
+    }
+
+    /// Names publishers without epochs whose numbers increase but are not consecutive. Their facts
+    /// are reordered within the timeout, and their gaps are not reported as `Skipped`.
+    #[must_use]
+    pub fn sparse(mut self, publishers: Vec<NodeId>) -> Self {
+        self.sparse = publishers;
+        self
+    }
+
+    /// Checks the filter and the sources.
+    pub(crate) fn check(&self) -> Result<(), Refusal> {
+        topic::check_filter(&self.filter).map_err(Refusal::BadFilter)?;
+        match &self.sources {
+            _ if topic::is_system(&self.filter) => Err(Refusal::SystemTopic),
+            Sources::Nodes(nodes) if nodes.is_empty() => Err(Refusal::NoSources),
+            Sources::Org(name) if !topic::is_topic_segment(name) => Err(Refusal::BadOrg),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Shows the filter and the sources, for logs.
+impl core::fmt::Display for Subscribe {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        write!(f, "{} from {}", self.filter.escape_debug(), self.sources)
+    }
+}
+
+/// A request to publish.
+#[derive(Clone, Debug)]
+pub struct Publish {
+    pub(crate) realm: RealmId,
+    pub(crate) topic: String,
+    pub(crate) payload: Bytes,
+    pub(crate) ttl: Option<Duration>,
+    pub(crate) one: bool,
+    pub(crate) publisher: Option<PublisherId>,
+    pub(crate) group: Option<GroupId>,
+    /// Whether the client chooses the group.
+    pub(crate) finds_group: bool,
+    /// Whether the outcome goes to `poll_flush` instead of an action.
+    pub(crate) is_submitted: bool,
+}
+
+impl Publish {
+    /// Publishes `value`, encoded as deterministic CBOR.
+    ///
+    /// # Errors
+    /// Fails if the wire format cannot represent the value.
+    pub fn new<T: serde::Serialize + ?Sized>(
+        realm: RealmId,
+        topic: impl Into<String>,
+        value: &T,
+    ) -> Result<Self, PayloadError> {
+        Ok(Self::raw(realm, topic, wire::to_payload(value)?))
+    }
+
+    /// Publishes one encoded CBOR value. `publish` checks it against WIRE.md section 2.
+    pub fn raw(realm: RealmId, topic: impl Into<String>, cbor: impl Into<Bytes>) -> Self {
+        Self {
+            realm,
+            topic: topic.into(),
+            payload: cbor.into(),
+            ttl: None,
+            one: false,
+            publisher: None,
+            group: None,
+            finds_group: false,
+            is_submitted: false,
+        }
+    }
+
+    /// Seals the payload for `group`, whose prefix must cover the topic.
+    ///
+    /// There is no fallback to an unsealed publication. Without this call, a topic under the prefix
+    /// of a joined group is refused.
+    #[must_use]
+    pub fn group(mut self, group: GroupId) -> Self {
+        self.group = Some(group);
+        self
+    }
+
+    /// Seals the payload for the joined group that covers the topic, if there is one.
+    ///
+    /// While such a publication is refused for a [passing](Refusal::is_passing) lack of keys, the
+    /// client asks the distributor every two seconds.
+    #[must_use]
+    pub fn covering_group(mut self) -> Self {
+        self.finds_group = true;
+        self
+    }
+
+    /// Leaves the outcome to [`crate::Client::poll_flush`]. No action reports it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn submitted(mut self) -> Self {
+        self.is_submitted = true;
+        self
+    }
+
+    /// Sets the time to live, at most one hour. Default: 10 minutes. Receivers add 5 minutes for
+    /// clock skew.
+    #[must_use]
+    pub fn ttl(mut self, ttl: Duration) -> Self {
+        self.ttl = Some(ttl);
+        self
+    }
+
+    /// Sends the publication to one subscriber only (anycast), over one link.
+    ///
+    /// Anycast has no ordering, no gap detection and no automatic retry. After `Outcome::Unknown`,
+    /// the publication may or may not have arrived.
+    #[must_use]
+    pub fn one(mut self) -> Self {
+        self.one = true;
+        self
+    }
+
+    /// Assigns the publication to a handle from [`crate::Client::open_publisher`].
+    #[must_use]
+    pub fn by(mut self, publisher: PublisherId) -> Self {
+        self.publisher = Some(publisher);
+        self
+    }
+
+    /// Whether publishing may draw random bytes. If not, a driver can omit
+    /// [`crate::Client::top_up_entropy`].
+    pub fn draws_entropy(&self) -> bool {
+        self.group.is_some() || self.finds_group || self.publisher.is_some()
+    }
+
+    /// Checks the topic, the time to live and the payload.
+    pub(crate) fn check(&self) -> Result<(), Refusal> {
+        topic::check_topic(&self.topic).map_err(Refusal::BadTopic)?;
+        if topic::is_system(&self.topic) {
+            return Err(Refusal::SystemTopic);
+        }
+        self.ttl_ms()?;
+        wire::check_payload(&self.payload).map_err(|e| Refusal::BadPayload(PayloadError::Cbor(e)))
+    }
+
+    /// The time to live in whole milliseconds.
+    pub(crate) fn ttl_ms(&self) -> Result<Option<u32>, Refusal> {
+        let Some(ttl) = self.ttl else { return Ok(None) };
+        match u32::try_from(ttl.as_millis()) {
+            Ok(ms) if ms <= MAX_TTL_MS => Ok(Some(ms)),
+            _ => Err(Refusal::TtlTooLong),
+        }
+    }
+}

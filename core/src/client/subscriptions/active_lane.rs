@@ -1,0 +1,283 @@
+//! A lane in its full form, and the conversion of its output to stream items.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use super::repeats::Repeats;
+use super::topics::Topics;
+use super::types::{Fact, LaneKey, Load};
+use crate::api::delivery::{Delivery, PolicyCheck};
+use crate::api::notice::{Item, Notice, SequenceId};
+use crate::base::time::{Duration, Instant, Now};
+use crate::inbound::lane::{
+    Knowledge, Lane, LaneConfig, LaneItem, Offer, OfferResult, OrderSlot, Repeat,
+};
+
+/// The ordering machine of a lane, with its bookkeeping.
+#[derive(Debug)]
+pub(super) struct ActiveLane {
+    pub(super) machine: Lane<Delivery, Vec<Option<OrderSlot<Delivery>>>>,
+    /// The size of the facts in the machine.
+    pub(super) bytes: usize,
+    /// The value of `bytes` when the budget was last updated.
+    pub(super) charged: usize,
+    /// What the lane had ready at that time.
+    pub(super) waiting: Load,
+    /// The number of facts in the machine that arrived sealed, or before their seal policy.
+    sealed: usize,
+    /// Whether the lane is on its subscriber's list of lanes that wait for room in the queue.
+    pub(super) blocked: bool,
+    /// Whether the reader gets conflicting publications too.
+    pub(super) wants_conflicts: bool,
+    pub(super) timer: Option<Instant>,
+}
+
+impl ActiveLane {
+    /// Creates an empty lane, reusing the storage of `spare` if there is one.
+    pub(super) fn new(spare: Option<Box<Self>>, config: LaneConfig) -> Box<Self> {
+        if let Some(mut lane) = spare {
+            debug_assert_eq!((lane.bytes, lane.charged, lane.sealed), (0, 0, 0));
+            lane.machine.renew(config);
+            lane.blocked = false;
+            return lane;
+        }
+        Box::new(Self {
+            machine: Lane::growing(config),
+            bytes: 0,
+            charged: 0,
+            waiting: Load::default(),
+            sealed: 0,
+            blocked: false,
+            wants_conflicts: false,
+            timer: None,
+        })
+    }
+
+    /// `is_open` says that the subscription has passed the fact's number without delivering it.
+    pub(super) fn offer(
+        &mut self,
+        now: Now,
+        fact: &Fact,
+        is_open: bool,
+        repeats: &mut Repeats,
+    ) -> OfferResult<Delivery> {
+        let Offer { epoch, seq, .. } = fact.offer;
+        let mut repeat = None;
+        if epoch != 0 && !fact.offer.anycast {
+            self.machine
+                .handle_date(epoch, fact.delivery.published_at());
+            if self.machine.may_have_taken(epoch, seq) {
+                repeat = repeats.judge(fact);
+            }
+        }
+        let knowledge = Knowledge {
+            by_number: fact.delivery.historic,
+            is_open,
+            published_at: Some(fact.delivery.published_at()),
+            repeat,
+        };
+        let result = self.offer_as(now, fact, knowledge, repeat);
+        match result {
+            OfferResult::Taken if repeat.is_none() => repeats.insert(fact),
+            OfferResult::Conflict(_) if self.wants_conflicts && epoch != 0 => {
+                let knowledge = Knowledge {
+                    repeat: Some(Repeat::Undecided),
+                    ..knowledge
+                };
+                // Without room, the notice stands alone.
+                drop(self.offer_as(now, fact, knowledge, Some(Repeat::Conflict)));
+            }
+            _ => {}
+        }
+        result
+    }
+
+    #[inline]
+    fn offer_as(
+        &mut self,
+        now: Now,
+        fact: &Fact,
+        knowledge: Knowledge,
+        repeat: Option<Repeat>,
+    ) -> OfferResult<Delivery> {
+        let mut item = fact.delivery.clone();
+        item.repeat = repeat;
+        let result = self.machine.offer_with(now, fact.offer, knowledge, item);
+        if matches!(result, OfferResult::Taken) {
+            self.bytes += fact.delivery.weight();
+            self.sealed += usize::from(fact.delivery.needs_group());
+        }
+        result
+    }
+
+    /// The facts that could leave the lane. Their bytes include those of any facts behind a gap.
+    pub(super) fn ready(&self) -> Load {
+        let items = self.machine.ready();
+        let bytes = if items > 0 { self.bytes } else { 0 };
+        Load { items, bytes }
+    }
+
+    /// Whether the lane knows which number of this epoch comes next.
+    pub(super) fn has_position(&self, epoch: u64) -> bool {
+        match epoch {
+            0 => self.machine.edges() != [None; 2],
+            _ => self.machine.edge_of(epoch).is_some(),
+        }
+    }
+
+    /// Whether the lane still expects an earlier number of this epoch.
+    pub(super) fn has_gap_before(&self, epoch: u64, seq: u64) -> bool {
+        let edge = self.machine.edge_of(epoch);
+        edge.is_some_and(|edge| seq.saturating_sub(edge) > 1)
+    }
+
+    /// Stops waiting for these numbers, as far as the lane has room to record them.
+    pub(super) fn pass_over(&mut self, now: Now, epoch: u64, numbers: impl Iterator<Item = u64>) {
+        for seq in numbers {
+            if !self.machine.close(now, epoch, seq) {
+                return;
+            }
+        }
+    }
+
+    /// Acts as if all timers had expired, which skips every open gap.
+    pub(super) fn expire_all(&mut self, now: Now) {
+        // No timer of a lane runs for much longer than `order_timeout`, which is at most a minute.
+        let later = now.mono.saturating_add(Duration::from_secs(3600));
+        self.machine.handle_timeout(Now::new(later, now.wall));
+    }
+
+    /// The next item, if it is a fact that still has to be decrypted or checked for its seal.
+    pub(super) fn sealed_front(&mut self) -> Option<&mut Delivery> {
+        if self.sealed == 0 {
+            return None;
+        }
+        let front = self.machine.front()?.item;
+        front.awaits_group().then_some(front)
+    }
+
+    /// Takes the next item. Returns `None` also for a fact that the seal policy has refused, and
+    /// for a repeat that the reader does not get.
+    pub(super) fn poll(
+        &mut self,
+        now: Now,
+        key: &LaneKey,
+        topics: &Topics,
+        repeats: &mut Repeats,
+    ) -> Option<Item> {
+        let mut next = self.machine.poll()?;
+        if let LaneItem::Fact { item, .. } = &next {
+            self.bytes -= item.weight();
+            self.sealed -= usize::from(item.needs_group());
+            if item.policy_check == Some(PolicyCheck::Refused) {
+                return None;
+            }
+            if item.repeat.is_some() {
+                next = self.decide_repeat(now, key, next, repeats)?;
+            } else if item.sealed() {
+                repeats.handle_opened(key, item);
+            }
+        }
+        Some(stream_item(key, topics, next))
+    }
+
+    /// Returns what the reader gets for a repeat whose payload the lane has tried to open.
+    #[cold]
+    fn decide_repeat(
+        &mut self,
+        now: Now,
+        key: &LaneKey,
+        repeat: LaneItem<Delivery>,
+        repeats: &Repeats,
+    ) -> Option<LaneItem<Delivery>> {
+        let LaneItem::Fact {
+            epoch,
+            seq,
+            mut item,
+            ..
+        } = repeat
+        else {
+            return None;
+        };
+        if !item.is_conflicting() {
+            repeats.differs(key, &item).then_some(())?;
+            if !self.machine.add_conflict(now, epoch, seq) {
+                return Some(LaneItem::Conflict {
+                    epoch,
+                    first: seq,
+                    last: seq,
+                    count: 1,
+                });
+            }
+        }
+        item.repeat = Some(Repeat::Conflict);
+        (self.wants_conflicts && item.unopened().is_none()).then_some(LaneItem::Fact {
+            epoch,
+            seq,
+            late: true,
+            item,
+        })
+    }
+
+    /// Returns a pending `Conflict` notice before it is due.
+    pub(super) fn poll_conflict(&mut self, key: &LaneKey, topics: &Topics) -> Option<Item> {
+        Some(stream_item(key, topics, self.machine.finish()?))
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.machine.memory() + size_of::<Self>()
+    }
+}
+
+fn stream_item(key: &LaneKey, topics: &Topics, item: LaneItem<Delivery>) -> Item {
+    let sequence = |epoch| SequenceId {
+        publisher: key.publisher,
+        topic: topics.name(key.topic).into(),
+        epoch,
+    };
+    Item::Notice(Box::new(match item {
+        LaneItem::Fact {
+            epoch,
+            seq,
+            late,
+            mut item,
+        } => {
+            let Some((reason, seal_key_id)) = item.unopened() else {
+                item.late = late;
+                return Item::Fact(item);
+            };
+            Notice::Unopened {
+                of: sequence(epoch),
+                seq,
+                seal_key_id,
+                reason,
+            }
+        }
+        LaneItem::Conflict {
+            epoch,
+            first,
+            last,
+            count,
+        } => Notice::Conflict {
+            of: sequence(epoch),
+            first,
+            last,
+            count,
+        },
+        LaneItem::Restarted { epoch, greater } => Notice::Restarted {
+            of: sequence(epoch),
+            greater,
+        },
+        LaneItem::Resynced { epoch } => Notice::Resynced {
+            of: sequence(epoch),
+        },
+        LaneItem::Skipped { epoch, first, last } => Notice::Skipped {
+            of: sequence(epoch),
+            first,
+            last,
+        },
+        LaneItem::TwoCounters { epoch } => Notice::TwoCounters {
+            of: sequence(epoch),
+        },
+    }))
+}

@@ -1,0 +1,36 @@
+//! Decides when a reader learns that its facts wait for a key or a lookup.
+
+use crate::api::notice::Notice;
+use crate::base::time::{Duration, Instant};
+use crate::rules::patience::{Delay, PATIENCE};
+
+/// A shorter delay is not reported.
+const LASTING: Duration = Duration::from_secs(1);
+
+/// When the last notices were issued. Each failed request asks for another, so there is no timer.
+#[derive(Debug, Default)]
+pub(super) struct DelayNotices {
+    lasting: Option<Instant>,
+    overdue: Option<Instant>,
+}
+
+impl DelayNotices {
+    /// Returns a notice once the delay is lasting, and then after each [`PATIENCE`].
+    pub(super) fn handle(&mut self, now: Instant, delay: Delay) -> Option<Notice> {
+        let (reason, waited) = (delay.reason, now.saturating_since(delay.since));
+        let (last, is_due) = match waited >= PATIENCE {
+            true => {
+                let is_due = self
+                    .overdue
+                    .is_none_or(|at| now.saturating_since(at) >= PATIENCE);
+                (&mut self.overdue, is_due)
+            }
+            false => {
+                let is_new = self.lasting.is_none_or(|at| at < delay.since);
+                (&mut self.lasting, is_new && waited >= LASTING)
+            }
+        };
+        *last = is_due.then_some(now).or(*last);
+        is_due.then_some(Notice::Delayed { reason, waited })
+    }
+}

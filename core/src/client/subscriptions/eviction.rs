@@ -1,0 +1,145 @@
+//! Chooses the sequences to forget when a table or a position is full.
+//!
+//! A forgotten sequence costs its reader a `Resynced` if it continues. Superseded epochs therefore
+//! go first, then runs that were brief, and then the quietest. The latest quarter of all sequences
+//! goes last, because stations may still send copies of their facts.
+
+use alloc::vec::Vec;
+
+use crate::base::time::WallMs;
+use crate::inbound::epoch_guess::EpochGuess;
+use crate::wire::{DEFAULT_TTL_MS, SKEW_MS};
+
+/// The time from a publication's date to its expiry, unless it has a time to live of its own.
+pub(super) const LIFETIME_MS: u64 = DEFAULT_TTL_MS as u64 + SKEW_MS;
+
+/// A run is brief if its last publication followed its start within this time.
+const BRIEF_MS: u64 = 10 * 60_000;
+
+/// A full table forgets this share of its limit at once, so that it seldom has to rank them all.
+const BATCH: usize = 16;
+
+/// What decides how long a sequence is kept.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Candidate {
+    pub(super) epoch: u64,
+    pub(super) edge: u64,
+    /// When its last publication expires.
+    pub(super) until: WallMs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Worth {
+    /// It has been silent since a later epoch of its lane began.
+    Superseded,
+    Brief,
+    Lasting,
+    Recent,
+}
+
+impl Candidate {
+    fn worth(&self, greatest: u64) -> Worth {
+        let seen = self.until.as_millis().saturating_sub(LIFETIME_MS);
+        let has_ended = seen <= greatest / 1000 || EpochGuess::made_up(self.epoch);
+        if self.epoch < greatest && has_ended {
+            Worth::Superseded
+        } else if self.edge <= 1 || seen < self.epoch / 1000 + BRIEF_MS {
+            Worth::Brief
+        } else {
+            Worth::Lasting
+        }
+    }
+}
+
+/// How many of `len` sequences a table with this limit forgets.
+pub(super) fn excess(len: usize, limit: usize) -> usize {
+    match len > limit {
+        true => len - limit + limit / BATCH,
+        false => 0,
+    }
+}
+
+/// Says for each sequence whether it is among the `count` to forget. The sequences come with their
+/// lanes, sorted by lane and then by epoch.
+#[cold]
+pub(super) fn choose<L: PartialEq>(
+    sequences: impl Iterator<Item = (L, Candidate)>,
+    count: usize,
+) -> Vec<bool> {
+    let sequences: Vec<_> = sequences.collect();
+    let mut ranks = Vec::with_capacity(sequences.len());
+    for lane in sequences.chunk_by(|one, next| one.0 == next.0) {
+        let greatest = lane.last().map_or(0, |(_, last)| last.epoch);
+        for (_, candidate) in lane {
+            ranks.push((candidate.worth(greatest), candidate.until, ranks.len()));
+        }
+    }
+    let mut is_chosen = alloc::vec![count >= ranks.len(); ranks.len()];
+    if count < ranks.len() {
+        let older = ranks.len() - ranks.len() / 4;
+        ranks.select_nth_unstable_by_key(older - 1, |(_, until, at)| (*until, *at));
+        for (worth, ..) in &mut ranks[older..] {
+            *worth = Worth::Recent;
+        }
+        for (.., at) in ranks.select_nth_unstable(count).0 {
+            is_chosen[*at] = true;
+        }
+    }
+    is_chosen
+}
+
+/// The lowest and the greatest epoch among the forgotten sequences.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Evicted(pub(super) Option<(u64, u64)>);
+
+impl Evicted {
+    pub(super) fn add(&mut self, epoch: u64) {
+        let (lowest, greatest) = self.0.unwrap_or((epoch, epoch));
+        self.0 = Some((lowest.min(epoch), greatest.max(epoch)));
+    }
+
+    /// Whether a publication with this epoch, or without one, may continue a forgotten sequence.
+    pub(super) fn may_include(self, epoch: u64) -> bool {
+        self.0.is_some_and(|(lowest, greatest)| match epoch {
+            0 => EpochGuess::made_up(lowest),
+            _ => (lowest..=greatest).contains(&epoch),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const HOUR: u64 = 3_600_000;
+    const START: u64 = 1_800_000_000_000;
+
+    /// A run of lane `lane` that began and last published at these hours.
+    fn run(lane: u8, began: u64, seen: u64, edge: u64) -> (u8, Candidate) {
+        let epoch = (START + began * HOUR) * 1000;
+        let until = WallMs::new(START + seen * HOUR + LIFETIME_MS);
+        (lane, Candidate { epoch, edge, until })
+    }
+
+    #[test]
+    fn superseded_epochs_go_first_then_brief_runs_then_the_quietest() {
+        let runs = [
+            run(0, 0, 1, 50),  // lasting, and the quietest
+            run(1, 0, 7, 50),  // superseded at hour 8
+            run(1, 8, 9, 50),  // lasting
+            run(2, 5, 5, 900), // brief
+            run(3, 0, 4, 50),  // a worker that has outlasted the start of the next one
+            run(3, 2, 3, 50),  // lasting
+            run(4, 20, 20, 1), // brief, but recent
+            run(5, 21, 21, 1),
+        ];
+        let mut order = Vec::new();
+        for count in 0..=runs.len() {
+            let chosen = choose(runs.into_iter(), count);
+            let new = (0..runs.len()).filter(|at| chosen[*at] && !order.contains(at));
+            order.extend(new.collect::<Vec<_>>());
+            assert_eq!(order.len(), count);
+        }
+        assert_eq!(order, [1, 3, 0, 5, 4, 2, 6, 7]);
+    }
+}

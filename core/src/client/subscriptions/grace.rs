@@ -1,0 +1,51 @@
+//! A short pause of the input, in which a reader can empty a queue that would otherwise overflow.
+//!
+//! Batch-signed facts can fill a queue within one time slice of the scheduler. A reader that does
+//! not empty its queue in time gets no further pause until it has done so.
+
+use super::shared::{Context, Timer};
+use crate::SubscriptionId;
+use crate::api::notice::Item;
+use crate::base::time::{Duration, Instant};
+use crate::inbound::queue::HeapQueue;
+
+/// The pause begins at this many items, or when the queue is half full.
+const MAX_ITEMS: usize = 500;
+
+/// A reader can slow its links to one item in this time, which is about the pace of single
+/// signatures.
+const TIME_PER_ITEM: Duration = Duration::from_micros(200);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Grace {
+    Available,
+    Running { until: Instant },
+    Used,
+}
+
+impl Grace {
+    /// Starts the pause if it is available and the queue is filling up.
+    pub(super) fn start(
+        &mut self,
+        cx: &mut Context<'_>,
+        id: SubscriptionId,
+        queue: &HeapQueue<Item>,
+    ) {
+        let bounds = queue.bounds();
+        let items = bounds.items.div_ceil(2).min(MAX_ITEMS);
+        if *self == Self::Available && (queue.len() >= items || queue.bytes() >= bounds.bytes / 2) {
+            let until = cx.now.mono.saturating_add(TIME_PER_ITEM * items as u32);
+            *self = Self::Running { until };
+            cx.shared.timers.insert(until, Timer::Grace(id));
+            cx.shared.in_grace.push(id);
+        }
+    }
+
+    /// Ends the pause if it is running, and prevents another.
+    pub(super) fn end(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
+        if let Self::Running { until } = core::mem::replace(self, Self::Used) {
+            cx.shared.timers.cancel(Some(until), Timer::Grace(id));
+            cx.shared.in_grace.retain(|other| *other != id);
+        }
+    }
+}

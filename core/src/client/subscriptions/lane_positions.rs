@@ -1,0 +1,144 @@
+//! The sequences of a position: collecting them for a commit, and reading them for the next run.
+
+use alloc::borrow::Cow;
+use alloc::vec::Vec;
+
+use super::eviction::{self, Candidate, Evicted, LIFETIME_MS};
+use super::holes::MAX_SEQUENCES;
+use super::types::Sequence;
+use crate::api::notice::{Item, Notice};
+use crate::base::time::WallMs;
+use crate::inbound::epoch_guess::EpochGuess;
+use crate::wire::{LanePosition, LaneView, Positions, StationPosition, encode_positions};
+
+/// The maximum number of CBOR items for the lanes of one commit. The decoder accepts a few more.
+const MAX_CBOR_ITEMS: usize = 126_000;
+
+/// A position with more sequences also says when each was last seen, so that the next run evicts
+/// the right ones. Smaller ones omit that, and earlier releases can read them.
+const MAX_UNDATED: usize = MAX_SEQUENCES / 2;
+
+/// The sequences of a saved position, each with the time at which its last publication expires.
+///
+/// Without that time, a sequence counts as seen just now, unless it has had only its first fact.
+pub(super) fn saved_sequences(
+    now: WallMs,
+    saved: &Positions,
+) -> impl Iterator<Item = (&LanePosition, WallMs)> {
+    saved.lanes().iter().enumerate().map(move |(at, lane)| {
+        let seen = match lane.seq {
+            ..=1 => now.min(WallMs::new(lane.epoch / 1000)),
+            _ => now,
+        };
+        let known = saved.expiries().and_then(|all| all.get(at).copied());
+        (
+            lane,
+            known.unwrap_or_else(|| seen.saturating_add(LIFETIME_MS)),
+        )
+    })
+}
+
+/// How far one sequence has been read.
+#[derive(Debug)]
+pub(super) struct Progress<'a> {
+    pub(super) sequence: Sequence<'a>,
+    pub(super) seq: u64,
+    /// The numbers up to `seq` that the next run still delivers.
+    pub(super) open: Cow<'a, [(u64, u64)]>,
+    /// When its last publication expires.
+    pub(super) until: WallMs,
+}
+
+/// The sequences of one commit, in the order of the format.
+#[derive(Debug)]
+pub(super) struct LanePositions<'a> {
+    lanes: Vec<Progress<'a>>,
+    evicted: Evicted,
+}
+
+impl<'a> LanePositions<'a> {
+    /// A guessed epoch means nothing to the next run, and is left out.
+    pub(super) fn new(mut lanes: Vec<Progress<'a>>, evicted: Evicted) -> Self {
+        lanes.retain(|lane| lane.sequence.2 != 0 && !EpochGuess::made_up(lane.sequence.2));
+        // Of two entries for one sequence, the earlier one wins.
+        lanes.sort_by(|one, other| one.sequence.cmp(&other.sequence));
+        lanes.dedup_by(|later, earlier| later.sequence == earlier.sequence);
+        Self { lanes, evicted }
+    }
+
+    /// Leaves out all sequences, so that the next run repeats everything since the station offsets.
+    pub(super) fn clear(&mut self) {
+        self.lanes.clear();
+    }
+
+    /// Moves a position back to just before an item that the reader has not taken.
+    pub(super) fn exclude(&mut self, item: &Item) {
+        let (sequence, seq) = match item {
+            Item::Fact(fact) => match fact.epoch().filter(|_| !fact.anycast()) {
+                Some(epoch) => ((fact.publisher(), fact.topic(), epoch), fact.seq()),
+                None => return,
+            },
+            Item::Notice(notice) => match &**notice {
+                Notice::Skipped { of, first: seq, .. } | Notice::Unopened { of, seq, .. } => {
+                    ((of.publisher, of.topic.as_str(), of.epoch), *seq)
+                }
+                _ => return,
+            },
+        };
+        self.move_before(sequence, seq);
+    }
+
+    /// Moves a position back to just before `seq`.
+    pub(super) fn move_before(&mut self, sequence: Sequence<'_>, seq: u64) {
+        let found = (self.lanes).binary_search_by(|lane| lane.sequence.cmp(&sequence));
+        let Some(lane) = found.ok().map(|at| &mut self.lanes[at]) else {
+            return;
+        };
+        lane.seq = lane.seq.min(seq.saturating_sub(1));
+        if lane.open.last().is_some_and(|(_, last)| *last > lane.seq) {
+            lane.open.to_mut().retain_mut(|(first, last)| {
+                *last = (*last).min(lane.seq);
+                first <= last
+            });
+        }
+    }
+
+    /// Encodes the position. If the format has no room for all sequences, it evicts some.
+    pub(super) fn encode(mut self, stations: Vec<StationPosition>) -> Vec<u8> {
+        let items = self
+            .lanes
+            .iter()
+            .map(|lane| LanePosition::items(lane.open.len()));
+        let excess = items.sum::<usize>().saturating_sub(MAX_CBOR_ITEMS);
+        if excess > 0 {
+            self.evict(excess.div_ceil(LanePosition::items(0)));
+        }
+        let expiries: Option<Vec<_>> = (self.lanes.len() > MAX_UNDATED)
+            .then(|| self.lanes.iter().map(|lane| lane.until).collect());
+        let lanes = self.lanes.iter().map(|lane| LaneView {
+            publisher: &lane.sequence.0,
+            topic: lane.sequence.1,
+            epoch: lane.sequence.2,
+            seq: lane.seq,
+            untold: &lane.open,
+        });
+        let stations = Positions::new(Vec::new(), stations);
+        encode_positions(
+            lanes,
+            stations.stations(),
+            self.evicted.0,
+            expiries.as_deref(),
+        )
+    }
+
+    fn evict(&mut self, count: usize) {
+        let candidates = self.lanes.iter().map(|lane| {
+            let ((publisher, topic, epoch), edge, until) = (lane.sequence, lane.seq, lane.until);
+            ((publisher, topic), Candidate { epoch, edge, until })
+        });
+        let mut chosen = eviction::choose(candidates, count).into_iter();
+        for lane in self.lanes.extract_if(.., |_| chosen.next() == Some(true)) {
+            self.evicted.add(lane.sequence.2);
+        }
+    }
+}

@@ -1,0 +1,294 @@
+//! How far a reader has come in each sequence, counted from the items that it takes.
+//!
+//! The lanes run ahead of the reader. These marks follow the reader itself, so they are exact after
+//! every item. A commit only starts a new generation: each mark keeps its committed value when it
+//! first changes after that.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use super::eviction::{self, Candidate, Evicted, LIFETIME_MS};
+use super::holes::{MAX_HOLES, MAX_SEQUENCES, Ranges, merge};
+use super::lane_positions::{LanePositions, Progress, saved_sequences};
+use super::withheld::Withheld;
+use crate::NodeId;
+use crate::api::delivery::Delivery;
+use crate::api::notice::{Item, Notice, SequenceId};
+use crate::base::time::{Now, WallMs};
+use crate::wire::Positions;
+
+/// The most ranges of passed numbers per sequence. Further numbers stay open as holes.
+const MAX_PASSED: usize = 16;
+
+/// The numbers of one sequence that the reader has had.
+#[derive(Clone, Debug, Default)]
+struct Mark {
+    edge: u64,
+    /// The numbers up to `edge` that a later run still delivers.
+    holes: Ranges,
+}
+
+impl Mark {
+    /// Moves the edge to `seq`. The numbers on the way stay open.
+    fn reach(&mut self, seq: u64) {
+        if seq > self.edge {
+            self.holes.insert(self.edge + 1, seq);
+            self.edge = seq;
+        }
+    }
+
+    fn pass(&mut self, seq: u64) {
+        self.reach(seq.saturating_sub(1));
+        match seq > self.edge {
+            true => self.edge = seq,
+            false => self.holes.remove(seq),
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Sequence {
+    topic: Box<str>,
+    epoch: u64,
+    read: Mark,
+    /// The value of `read` at the last commit, while `generation` is the current one.
+    committed: Mark,
+    generation: u64,
+    /// Numbers without an item, which `read` passes once the reader has taken the earlier ones.
+    passed: Ranges,
+    /// When its last fact expires.
+    until: WallMs,
+}
+
+impl Sequence {
+    /// Moves the edge over the passed numbers that directly follow it.
+    #[inline]
+    fn absorb_passed(&mut self) {
+        while let Some((_, last)) = self.passed.take_first_up_to(self.read.edge + 1) {
+            self.read.edge = self.read.edge.max(last);
+        }
+    }
+
+    fn holes(&self) -> usize {
+        self.read.holes.len()
+    }
+}
+
+/// A publisher, with the start of its id as a number. That is faster to compare, and sorts alike.
+type Publisher = (u64, NodeId);
+
+/// A publisher, the bytes of a topic, and an epoch.
+type Key<'a> = (NodeId, &'a [u8], u64);
+
+#[derive(Debug, Default)]
+pub(super) struct Marks {
+    /// The sequences of each publisher, sorted by topic and epoch.
+    sequences: BTreeMap<Publisher, Vec<Sequence>>,
+    len: usize,
+    evicted: Evicted,
+    /// The number of holes in all `read` marks.
+    holes: usize,
+    generation: u64,
+    /// The queue position behind the last item taken.
+    taken: u64,
+    committed: u64,
+}
+
+impl Marks {
+    pub(super) fn new(now: Now, earlier: &Positions) -> Self {
+        let mut marks = Self {
+            evicted: Evicted(earlier.evicted()),
+            ..Self::default()
+        };
+        for (lane, until) in saved_sequences(now.wall, earlier) {
+            let key = (lane.publisher, lane.topic.as_bytes(), lane.epoch);
+            marks.change(key, until, |mark| {
+                mark.edge = lane.seq;
+                for (first, last) in &lane.untold {
+                    mark.holes.insert(*first, *last);
+                }
+            });
+        }
+        marks.commit();
+        marks
+    }
+
+    /// Records an item that ends at queue position `end`. A notice needs no work from the reader,
+    /// so it is committed if everything before it is.
+    #[inline]
+    pub(super) fn handle_taken(&mut self, now: Now, item: &Item, end: u64, withheld: &Withheld) {
+        let was_committed = self.committed == self.taken;
+        self.taken = end;
+        match item {
+            Item::Fact(fact) => {
+                if let Some(key) = key_of(fact).filter(|_| !fact.is_conflicting()) {
+                    self.change(key, fact.expires_at(), |mark| mark.pass(fact.seq()));
+                }
+            }
+            Item::Notice(notice) => {
+                self.handle_notice(now, notice, withheld);
+                if was_committed {
+                    self.commit();
+                }
+            }
+        }
+    }
+
+    fn handle_notice(&mut self, now: Now, notice: &Notice, withheld: &Withheld) {
+        fn key(of: &SequenceId) -> Key<'_> {
+            (of.publisher, of.topic.as_bytes(), of.epoch)
+        }
+        let until = now.wall.saturating_add(LIFETIME_MS);
+        match notice {
+            // A peer's backlog can still bring these numbers.
+            Notice::Skipped { of, last, .. } => {
+                self.change(key(of), until, |mark| mark.reach(*last))
+            }
+            Notice::Unopened {
+                of, seq, reason, ..
+            } if !withheld.keeps(*reason) => self.change(key(of), until, |mark| mark.pass(*seq)),
+            _ => {}
+        }
+    }
+
+    /// Records a number for which the reader gets no item, in this run or a later one. It needs no
+    /// commit of its own. With `has_lane`, earlier facts may still be on their way to the reader.
+    pub(super) fn pass_over(&mut self, fact: &Delivery, has_lane: bool) {
+        if let Some(key) = key_of(fact) {
+            let seq = fact.seq();
+            self.update(key, fact.expires_at(), |sequence, _| {
+                if !has_lane || seq <= sequence.read.edge {
+                    sequence.read.pass(seq);
+                } else if sequence.passed.len() < MAX_PASSED {
+                    sequence.passed.insert(seq, seq);
+                }
+            });
+        }
+    }
+
+    /// Changes what the reader has had, and keeps the committed value.
+    #[inline]
+    fn change(&mut self, key: Key<'_>, until: WallMs, change: impl FnOnce(&mut Mark)) {
+        self.update(key, until, |sequence, generation| {
+            if sequence.generation != generation {
+                (sequence.committed, sequence.generation) = (sequence.read.clone(), generation);
+            }
+            change(&mut sequence.read);
+        });
+    }
+
+    /// Finds or adds a sequence, and calls `change` with it and the current generation.
+    #[inline]
+    fn update(
+        &mut self,
+        (publisher, topic, epoch): Key<'_>,
+        until: WallMs,
+        change: impl FnOnce(&mut Sequence, u64),
+    ) {
+        let start = publisher
+            .as_bytes()
+            .first_chunk()
+            .copied()
+            .unwrap_or_default();
+        let entry = self.sequences.entry((u64::from_be_bytes(start), publisher));
+        let all = entry.or_default();
+        let at = all.binary_search_by(|of| (of.topic.as_bytes(), of.epoch).cmp(&(topic, epoch)));
+        let at = at.unwrap_or_else(|at| {
+            let sequence = Sequence {
+                topic: str::from_utf8(topic).unwrap_or_default().into(),
+                epoch,
+                read: Mark::default(),
+                committed: Mark::default(),
+                generation: self.generation.wrapping_sub(1),
+                passed: Ranges::default(),
+                until,
+            };
+            // Most publishers have one sequence.
+            all.reserve_exact(usize::from(all.is_empty()));
+            all.insert(at, sequence);
+            self.len += 1;
+            at
+        });
+        let sequence = &mut all[at];
+        sequence.until = sequence.until.max(until);
+        self.holes -= sequence.holes();
+        change(sequence, self.generation);
+        sequence.absorb_passed();
+        self.holes += sequence.holes();
+        if self.len > MAX_SEQUENCES {
+            self.evict();
+        }
+        if self.holes > MAX_HOLES {
+            let all = self.sequences.values_mut().flatten();
+            self.holes = merge(all.map(|sequence| &mut sequence.read.holes), self.holes);
+        }
+    }
+
+    #[cold]
+    fn evict(&mut self) {
+        let candidates = self.iter().map(|(publisher, of)| {
+            let (epoch, edge, until) = (of.epoch, of.read.edge, of.until);
+            ((publisher, &of.topic), Candidate { epoch, edge, until })
+        });
+        let count = eviction::excess(self.len, MAX_SEQUENCES);
+        let mut chosen = eviction::choose(candidates, count).into_iter();
+        self.sequences.retain(|_, all| {
+            for sequence in all.extract_if(.., |_| chosen.next() == Some(true)) {
+                (self.len, self.holes) = (self.len - 1, self.holes - sequence.holes());
+                self.evicted.add(sequence.epoch);
+            }
+            all.shrink_to(2 * all.len());
+            !all.is_empty()
+        });
+    }
+
+    fn iter(&self) -> impl Iterator<Item = (&NodeId, &Sequence)> {
+        let all = self.sequences.iter();
+        all.flat_map(|((_, publisher), all)| all.iter().map(move |of| (publisher, of)))
+    }
+
+    #[inline]
+    pub(super) fn commit(&mut self) {
+        self.generation += 1;
+        self.committed = self.taken;
+    }
+
+    /// The queue position behind the last committed item.
+    pub(super) fn committed(&self) -> u64 {
+        self.committed
+    }
+
+    /// The lane positions at the last commit.
+    pub(super) fn positions(&self) -> LanePositions<'_> {
+        let mut lanes = Vec::with_capacity(self.len);
+        lanes.extend(self.iter().filter_map(|(publisher, sequence)| {
+            let mark = match sequence.generation == self.generation {
+                true => &sequence.committed,
+                false => &sequence.read,
+            };
+            (mark.edge > 0).then(|| Progress {
+                sequence: (*publisher, &sequence.topic, sequence.epoch),
+                seq: mark.edge,
+                open: mark.holes.as_slice().into(),
+                until: sequence.until,
+            })
+        }));
+        LanePositions::new(lanes, self.evicted)
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        let holes =
+            |s: &Sequence| s.read.holes.memory() + s.committed.holes.memory() + s.passed.memory();
+        let each = self
+            .iter()
+            .map(|(_, s)| 2 * size_of_val(s) + s.topic.len() + holes(s));
+        each.sum()
+    }
+}
+
+#[inline]
+fn key_of(fact: &Delivery) -> Option<Key<'_>> {
+    let epoch = fact.epoch().filter(|_| !fact.anycast())?;
+    Some((fact.publisher(), fact.topic_bytes(), epoch))
+}

@@ -1,0 +1,141 @@
+//! Judges a publication whose number its lane has taken before (WIRE.md section 6.7).
+//!
+//! The table of copies forgets a publication when it expires. This table has digests of the latest
+//! facts of one subscription, whatever their age, so it also finds a conflict in a replay.
+
+use alloc::vec::Vec;
+use core::num::NonZeroU64;
+
+use super::types::{Fact, LaneKey};
+use crate::api::delivery::Delivery;
+use crate::api::limits::DIGESTS;
+use crate::base::rng::Rng;
+use crate::base::time::WallMs;
+use crate::collections::TableKey;
+use crate::collections::key::KeyedHash;
+use crate::inbound::lane::Repeat;
+use crate::reader::may_be_twins;
+
+/// Beyond this many entries the ring takes its full size, so a steady stream allocates no more.
+const SMALL: usize = 256;
+
+#[derive(Clone, Copy, Debug)]
+struct Digest {
+    /// As [`Fact::id`].
+    id: u64,
+    /// `None` until a sealed payload is opened.
+    payload: Option<NonZeroU64>,
+    published_at: WallMs,
+    expires_at: WallMs,
+}
+
+/// A ring without an index, because every fact adds an entry and few look one up.
+#[derive(Debug)]
+pub(super) struct Repeats {
+    /// Its key is secret, so a publisher cannot make two payloads look equal.
+    hash: KeyedHash,
+    /// For each digest, a hash of its sequence and number.
+    numbers: Vec<u64>,
+    digests: Vec<Digest>,
+    /// The index of the oldest entry.
+    oldest: usize,
+}
+
+impl Repeats {
+    pub(super) fn new(rng: &mut Rng) -> Self {
+        Self {
+            hash: KeyedHash::new(rng),
+            numbers: Vec::new(),
+            digests: Vec::new(),
+            oldest: 0,
+        }
+    }
+
+    /// Records a fact that its lane has taken.
+    #[inline]
+    pub(super) fn insert(&mut self, fact: &Fact) {
+        if fact.offer.anycast || fact.offer.epoch == 0 {
+            return;
+        }
+        let delivery = &fact.delivery;
+        let number = self.number(&fact.key, delivery);
+        let digest = Digest {
+            id: fact.id,
+            payload: self.payload(delivery),
+            published_at: delivery.published_at(),
+            expires_at: delivery.expires_at(),
+        };
+        if self.numbers.len() < DIGESTS {
+            if self.numbers.len() == SMALL {
+                self.numbers.reserve_exact(DIGESTS - SMALL);
+                self.digests.reserve_exact(DIGESTS - SMALL);
+            }
+            self.numbers.push(number);
+            self.digests.push(digest);
+        } else {
+            (self.numbers[self.oldest], self.digests[self.oldest]) = (number, digest);
+            self.oldest = (self.oldest + 1) % DIGESTS;
+        }
+    }
+
+    /// Completes the digest of a sealed fact that has been opened.
+    pub(super) fn handle_opened(&mut self, key: &LaneKey, fact: &Delivery) {
+        if !fact.anycast()
+            && fact.epoch().is_some()
+            && let Some(at) = self.find(key, fact)
+        {
+            self.digests[at].payload = self.payload(fact);
+        }
+    }
+
+    /// Compares a fact with the one that had its number. Returns `None` without a digest.
+    pub(super) fn judge(&self, fact: &Fact) -> Option<Repeat> {
+        let repeat = &fact.delivery;
+        let first = self.digests[self.find(&fact.key, repeat)?];
+        let may_be_twins = may_be_twins(
+            first.published_at..=first.expires_at,
+            repeat.published_at()..=repeat.expires_at(),
+        );
+        Some(match first.payload.zip(self.payload(repeat)) {
+            _ if first.id == fact.id => Repeat::Copy,
+            _ if !may_be_twins => Repeat::Conflict,
+            Some((first, repeat)) if first == repeat => Repeat::Copy,
+            Some(_) => Repeat::Conflict,
+            None => Repeat::Undecided,
+        })
+    }
+
+    /// Whether an undecided repeat is a conflict. It is a copy if either payload is still unknown.
+    pub(super) fn differs(&self, key: &LaneKey, repeat: &Delivery) -> bool {
+        let first = self
+            .find(key, repeat)
+            .and_then(|at| self.digests[at].payload);
+        let both = first.zip(self.payload(repeat));
+        both.is_some_and(|(first, repeat)| first != repeat)
+    }
+
+    /// Searches from the newest entry.
+    fn find(&self, key: &LaneKey, fact: &Delivery) -> Option<usize> {
+        let number = self.number(key, fact);
+        let (newer, older) = self.numbers.split_at(self.oldest);
+        let search = |part: &[u64]| part.iter().rposition(|known| *known == number);
+        search(newer).or_else(|| Some(self.oldest + search(older)?))
+    }
+
+    #[inline]
+    fn number(&self, key: &LaneKey, fact: &Delivery) -> u64 {
+        let lane = self.hash.of(key.prefix());
+        let sequence = self.hash.of([lane, fact.epoch().unwrap_or(0)]);
+        self.hash.of([sequence, fact.seq()])
+    }
+
+    #[inline]
+    fn payload(&self, fact: &Delivery) -> Option<NonZeroU64> {
+        let payload = fact.is_readable().then(|| fact.payload())?;
+        Some(NonZeroU64::MIN | self.hash.of_bytes(payload))
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.numbers.capacity() * size_of::<u64>() + self.digests.capacity() * size_of::<Digest>()
+    }
+}

@@ -1,0 +1,65 @@
+//! The time from which a stream is complete. A run that began after it is owed from number 1.
+
+use super::types::Fact;
+use crate::api::request::{Start, Subscribe};
+use crate::base::time::WallMs;
+use crate::inbound::lane::is_owed_from_one;
+
+#[derive(Debug)]
+pub(super) struct StreamStart {
+    /// When a station first accepted the subscription.
+    accepted_at: Option<WallMs>,
+    replay: Replay,
+}
+
+/// Where the history of a stream begins.
+#[derive(Clone, Copy, Debug)]
+enum Replay {
+    /// It has no history, or only last values.
+    None,
+    /// At its first fact, or at this time if that is later. The retention may have removed any
+    /// earlier entry.
+    AtFirstFact(WallMs),
+    At(WallMs),
+}
+
+impl StreamStart {
+    pub(super) fn new(request: &Subscribe) -> Self {
+        let stations = request.resume.iter().flat_map(|saved| saved.stations());
+        let replay = match (request.history, stations.map(|station| station.from).max()) {
+            (Some(_), Some(from)) if from > WallMs::new(0) => Replay::At(from),
+            (Some(_), Some(_)) | (Some(Start::Oldest), _) => Replay::AtFirstFact(WallMs::new(0)),
+            (Some(Start::Time(time)), _) => Replay::AtFirstFact(time),
+            _ => Replay::None,
+        };
+        Self {
+            accepted_at: None,
+            replay,
+        }
+    }
+
+    pub(super) fn handle_accepted(&mut self, now: WallMs) {
+        self.accepted_at.get_or_insert(now);
+    }
+
+    /// Notes a verified fact of the stream.
+    #[inline]
+    pub(super) fn handle_fact(&mut self, fact: &Fact) {
+        if let Replay::AtFirstFact(time) = self.replay
+            && !fact.is_last
+        {
+            self.replay = Replay::At(time.max(fact.delivery.published_at()));
+        }
+    }
+
+    /// Whether the stream is owed every number of the run that `fact` is the first sign of.
+    pub(super) fn owes_from_one(&self, now: WallMs, fact: &Fact) -> bool {
+        let live = self.accepted_at.unwrap_or(now);
+        let since = match self.replay {
+            Replay::At(time) => time.min(live),
+            Replay::None | Replay::AtFirstFact(_) => live,
+        };
+        let date = fact.delivery.published_at();
+        !fact.is_last && is_owed_from_one(fact.offer.epoch, Some(date), since)
+    }
+}

@@ -1,0 +1,631 @@
+//! One local subscription. It moves facts through its lanes into its stream.
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::mem;
+
+use super::checkpoint::{Checkpoints, must_be_read_first};
+use super::delays::DelayNotices;
+use super::discarded::DiscardedNumbers;
+use super::holes::Holes;
+use super::lanes::Lanes;
+use super::marks::Marks;
+use super::repeats::Repeats;
+use super::shared::{Context, Shared};
+use super::status::SubscriptionStatus;
+use super::stream::Stream;
+use super::types::{Backlog, Fact, KeyAccess, LaneId, Load, Opening, Paced, Scope, StationOffset};
+use super::withheld::Withheld;
+use crate::api::delivery::Delivery;
+use crate::api::error::Misuse;
+use crate::api::notice::{Item, Notice};
+use crate::api::request::Subscribe;
+use crate::base::time::{Instant, Now, WallMs};
+use crate::code::{DropReason, EndReason, ObjectFault, SubscribeRefusal};
+use crate::inbound::lane::{Mode, Offer, OfferResult};
+use crate::rules::patience::{Delay, Patience};
+use crate::{RealmId, SubscriptionId, topic};
+
+#[derive(Debug)]
+pub(crate) struct Subscriber {
+    id: SubscriptionId,
+    realm: RealmId,
+    filter: String,
+    pub(super) scope: Scope,
+    keys: KeyAccess,
+    pub(super) lanes: Lanes,
+    pub(super) stream: Stream,
+    discarded: DiscardedNumbers,
+    repeats: Repeats,
+    /// Lanes with output for which a pausing stream has no room.
+    blocked: VecDeque<LaneId>,
+    /// Present if the application commits positions.
+    checkpoints: Option<Box<Checkpoints>>,
+    /// Present if the positions follow the reader instead of the lanes.
+    marks: Option<Box<Marks>>,
+    /// Present if the subscription asks for history and has every number delivered.
+    holes: Option<Holes>,
+    withheld: Withheld,
+    delays: DelayNotices,
+    pub(super) refused: Option<(SubscribeRefusal, Option<u64>)>,
+    superseded: u64,
+    expired: u64,
+    /// Whether the subscription has asked for history and has not had `CaughtUp` yet.
+    is_catching_up: bool,
+    /// Whether a station holds publications back, in a replay or for lack of credit.
+    is_behind: bool,
+}
+
+impl Subscriber {
+    pub(super) fn new(
+        now: Now,
+        id: SubscriptionId,
+        request: &Subscribe,
+        burst: usize,
+        shared: &mut Shared,
+    ) -> Self {
+        let saved = request.resume.as_ref();
+        let marked = saved.filter(|_| request.is_reading && request.mode == Mode::Ordered);
+        let has_holes = request.history.is_some() && request.mode != Mode::LatestOnly;
+        Self {
+            id,
+            realm: request.realm,
+            filter: request.filter.clone(),
+            scope: request.is_exclusive().then_some(id),
+            keys: KeyAccess {
+                group: request.group,
+                finds_group: request.is_reading,
+                patience: request.patience(),
+            },
+            lanes: Lanes::new(id, request, burst, shared),
+            stream: Stream::new(id, request, shared),
+            discarded: DiscardedNumbers::default(),
+            repeats: Repeats::new(&mut shared.rng),
+            blocked: VecDeque::new(),
+            checkpoints: saved.map(|saved| Box::new(Checkpoints::new(now, saved))),
+            marks: marked.map(|saved| Box::new(Marks::new(now, saved))),
+            holes: has_holes.then(|| Holes::new(saved.map_or(&[], |saved| saved.lanes()))),
+            withheld: Withheld::new(request.history.is_some()),
+            delays: DelayNotices::default(),
+            refused: None,
+            superseded: 0,
+            expired: 0,
+            is_catching_up: request.history.is_some(),
+            is_behind: false,
+        }
+    }
+
+    pub(super) fn matches(&self, realm: &RealmId, name: &str) -> bool {
+        self.realm == *realm && topic::matches(&self.filter, name)
+    }
+
+    pub(super) fn handle_accepted(&mut self, now: Now, offset: Option<StationOffset>) {
+        self.lanes.start.handle_accepted(now.wall);
+        self.refused = None;
+        if let (Some(checkpoints), Some(offset)) = (&mut self.checkpoints, offset) {
+            checkpoints.add_station(offset);
+        }
+    }
+
+    /// Passes a fact to its lane. Returns false if the fact was dropped.
+    pub(super) fn offer(&mut self, cx: &mut Context<'_>, fact: &Fact) -> bool {
+        let (Offer { epoch, seq, .. }, publisher) = (fact.offer, &fact.key.publisher);
+        self.lanes.start.handle_fact(fact);
+        let id = self.lanes.open(cx, fact);
+        if let Some(id) = id
+            && self.lanes.has_passed_epoch(&cx.shared.resting, fact)
+        {
+            cx.host.count_fault(ObjectFault::Duplicate);
+            self.sync(cx, id);
+            return true;
+        }
+        if id.is_some_and(|id| self.deliver_directly(cx, id, fact)) {
+            return true;
+        }
+        let Some((id, (lane, has_room))) =
+            id.and_then(|id| Some((id, self.lanes.follow(cx, id, fact)?)))
+        else {
+            self.discard(cx, fact, Some(DropReason::LanesFull));
+            return false;
+        };
+        if !has_room {
+            self.stream
+                .record_drop(cx, DropReason::BytesFull, publisher, fact.id);
+            self.sync(cx, id);
+            return false;
+        }
+        if self.is_behind || cx.host.is_replaying(self.id) {
+            lane.machine.replay_progress(cx.now);
+        }
+        // A small reorder buffer skips a gap at once, so discarded numbers go first if possible.
+        if !fact.offer.anycast && lane.has_gap_before(epoch, seq) {
+            lane.pass_over(cx.now, epoch, self.discarded.take_before(fact));
+        }
+        let was_new = !lane.has_position(epoch) && !lane.machine.holds(epoch);
+        let holes = self
+            .holes
+            .as_mut()
+            .filter(|holes| holes.contains(&fact.delivery));
+        let result = lane.offer(cx.now, fact, holes.is_some(), &mut self.repeats);
+        if let Some(holes) = holes.filter(|_| !matches!(result, OfferResult::Busy(_))) {
+            holes.remove(&fact.delivery);
+        }
+        match result {
+            // The lane reports a conflict itself.
+            OfferResult::Taken | OfferResult::Conflict(_) => {}
+            OfferResult::Duplicate(_) => cx.host.count_fault(ObjectFault::Duplicate),
+            OfferResult::Superseded(_) => {
+                self.superseded += 1;
+                cx.host.count_fault(ObjectFault::Superseded);
+            }
+            // The lane is full and blocked by a paused stream or a pending key.
+            OfferResult::Busy(_) => {
+                if fact.offer.anycast || !lane.machine.give_up(cx.now, epoch, seq) {
+                    self.stream
+                        .record_drop(cx, DropReason::BytesFull, publisher, fact.id);
+                }
+                self.sync(cx, id);
+                return false;
+            }
+        }
+        self.stream.drops.settle(fact.id);
+        // A log has each sequence in order, and waiting would fill the table of lanes.
+        if self.is_catching_up && lane.machine.poll_timeout().is_some() {
+            lane.machine.join();
+        }
+        // In a new sequence, the gap shows only now, as a timer.
+        if !fact.offer.anycast && lane.machine.poll_timeout().is_some() {
+            if lane.has_position(epoch) || !was_new {
+                lane.pass_over(cx.now, epoch, self.discarded.take_before(fact));
+            } else {
+                // A lane that joins its sequence at this fact expects no earlier number so far.
+                self.discarded.set_aside_before(fact);
+            }
+            if !lane.has_position(epoch) {
+                lane.pass_over(cx.now, epoch, self.discarded.take_set_aside_after(fact));
+            }
+        }
+        cx.host.prefetch_key(self.keys, &fact.delivery);
+        self.sync(cx, id);
+        true
+    }
+
+    /// Delivers a fact that has nothing to wait for without activating its lane. Returns whether
+    /// it did.
+    fn deliver_directly(&mut self, cx: &mut Context<'_>, id: LaneId, fact: &Fact) -> bool {
+        let is_direct = !fact.delivery.needs_group()
+            && !self.stream.is_full()
+            && !cx.host.is_replaying(self.id)
+            && self.lanes.advance(cx.now, id, fact);
+        if is_direct {
+            self.stream.drops.settle(fact.id);
+            self.withheld.remove(&fact.delivery);
+            self.repeats.insert(fact);
+            self.stream.push(cx, Item::Fact(fact.delivery.clone()));
+            self.sync(cx, id);
+        }
+        is_direct
+    }
+
+    /// Handles a fact whose publisher the sources refuse. Returns false if a copy of the fact is
+    /// already accounted for.
+    ///
+    /// A publisher with a lane was admitted before. Its number stays missing, so the lane reports
+    /// it as `Skipped` if the publisher is admitted again.
+    pub(super) fn refuse(&mut self, cx: &mut Context<'_>, fact: &Fact) -> bool {
+        let Offer { epoch, seq, .. } = fact.offer;
+        let (key, resting) = (&fact.key, &cx.shared.resting);
+        if !self.lanes.contains(resting, key) || self.lanes.covers(resting, key, epoch, seq) {
+            return self.discard(cx, fact, None);
+        }
+        self.stream.drops.settle(fact.id);
+        true
+    }
+
+    /// Moves the lane past a fact that is not delivered, and reports a loss if there is a `reason`.
+    /// Returns false if a copy of the fact is already accounted for.
+    pub(super) fn discard(
+        &mut self,
+        cx: &mut Context<'_>,
+        fact: &Fact,
+        reason: Option<DropReason>,
+    ) -> bool {
+        let Offer { epoch, seq, .. } = fact.offer;
+        let is_reported = (self.lanes).is_reported(&cx.shared.resting, &fact.key, epoch, seq);
+        // After an early eviction from the duplicate table, only the lane recognises a copy.
+        if fact.offer.copy_possible && is_reported && !self.stream.drops.is_withdrawn(fact.id) {
+            // A `latest_only` lane cannot tell a copy from a fact that a newer one has overtaken.
+            if reason.is_some() && self.lanes.is_latest_only() {
+                self.superseded += 1;
+                cx.host.count_fault(ObjectFault::Superseded);
+            }
+            return false;
+        }
+        // A copy of a fact that is already done must not move the position back.
+        if reason.is_some_and(DropReason::is_passing) && self.checkpoints.is_some() && !is_reported
+        {
+            self.withheld.insert(cx.now.wall, &fact.delivery);
+        }
+        let skipped = !fact.offer.anycast && self.mark_dropped(cx, fact);
+        let Some(reason) = reason.filter(|_| !skipped) else {
+            self.stream.drops.settle(fact.id);
+            return true;
+        };
+        self.stream
+            .record_drop(cx, reason, &fact.key.publisher, fact.id)
+    }
+
+    /// Passes over a fact whose explicit time to live has ended, and counts it once. The next run
+    /// must not miss its number either.
+    pub(super) fn expire(&mut self, cx: &mut Context<'_>, fact: &Fact) {
+        self.lanes.start.handle_fact(fact);
+        if let Some(marks) = &mut self.marks {
+            let has_lane = self.lanes.contains(&cx.shared.resting, &fact.key);
+            marks.pass_over(&fact.delivery, has_lane);
+        }
+        self.expired += u64::from(self.discard(cx, fact, None));
+    }
+
+    /// Records that no lane should wait for a fact. A blocked lane may have no room for that
+    /// record. It then reports the number as `Skipped`, and the result is true.
+    fn mark_dropped(&mut self, cx: &mut Context<'_>, fact: &Fact) -> bool {
+        let Offer { epoch, seq, .. } = fact.offer;
+        let has_lane = self.lanes.contains(&cx.shared.resting, &fact.key);
+        let id = has_lane.then(|| self.lanes.open(cx, fact)).flatten();
+        let Some((id, (lane, true))) =
+            id.and_then(|id| Some((id, self.lanes.follow(cx, id, fact)?)))
+        else {
+            self.discarded.insert(fact);
+            if let Some(id) = id {
+                self.sync(cx, id);
+            }
+            return false;
+        };
+        lane.pass_over(cx.now, epoch, self.discarded.take_before(fact));
+        let lane = &mut lane.machine;
+        let skipped = !lane.close(cx.now, epoch, seq) && lane.give_up(cx.now, epoch, seq);
+        self.sync(cx, id);
+        skipped
+    }
+
+    /// Moves a lane's output to the stream and updates its bookkeeping. Follows every lane change.
+    pub(super) fn sync(&mut self, cx: &mut Context<'_>, id: LaneId) {
+        self.drain(cx, id);
+        self.lanes.store(cx, id);
+        let end = self.stream.queue().places().end;
+        if self.checkpoints.as_ref().is_some_and(|c| c.is_due(end))
+            || self.stream.has_deferred_gap()
+        {
+            self.checkpoint(cx);
+        }
+    }
+
+    fn drain(&mut self, cx: &mut Context<'_>, id: LaneId) {
+        let reference = self.lanes.reference(id);
+        let Some((key, lane)) = self.lanes.get_mut(id) else {
+            return;
+        };
+        while lane.machine.is_ready() {
+            if self.stream.is_full() {
+                if !mem::replace(&mut lane.blocked, true) {
+                    self.blocked.push_back(id);
+                }
+                return;
+            }
+            // An overflowed stream only counts its items, so they need no key.
+            if let Some(sealed) = lane.sealed_front()
+                && !self.stream.has_overflowed()
+            {
+                match cx.host.open(self.keys, reference, sealed) {
+                    Opening::Done => {}
+                    Opening::Pending => return,
+                    Opening::Delayed(delay) => return self.handle_delay(cx, delay),
+                }
+                if self.checkpoints.is_some() && sealed.repeat.is_none() {
+                    self.withheld.insert_unopened(cx.now.wall, sealed);
+                }
+            }
+            let Some(item) = lane.poll(cx.now, key, &cx.shared.topics, &mut self.repeats) else {
+                continue;
+            };
+            if !matches!(&item, Item::Fact(fact) if fact.is_conflicting()) {
+                if let Item::Fact(fact) = &item {
+                    self.withheld.remove(fact);
+                }
+                if let Some(holes) = &mut self.holes {
+                    holes.handle_item(&item);
+                }
+            }
+            self.stream.push(cx, item);
+        }
+    }
+
+    pub(super) fn handle_delay(&mut self, cx: &mut Context<'_>, delay: Delay) {
+        if self.keys.patience == Patience::Unlimited
+            && let Some(notice) = self.delays.handle(cx.now.mono, delay)
+        {
+            self.stream.notify(cx, notice);
+        }
+    }
+
+    /// Queues a notice about the stations.
+    ///
+    /// A reader with marks gets a `Gap` together with offsets beyond it, so that its next run does
+    /// not report the gap again. The notice therefore waits briefly for earlier facts.
+    pub(super) fn notify(&mut self, cx: &mut Context<'_>, notice: Notice) {
+        self.stream.release_gap(cx);
+        if self.marks.is_some() && matches!(notice, Notice::Gap { .. }) {
+            self.stream.defer_gap(cx, notice);
+            self.checkpoint(cx);
+        } else {
+            self.stream.notify(cx, notice);
+        }
+    }
+
+    /// Queues the notices about losses that are due, with offsets beyond them if possible.
+    pub(super) fn report_losses(&mut self, cx: &mut Context<'_>) {
+        self.stream.release_gap(cx);
+        self.stream.flush_drops(cx, Some(cx.now.mono));
+        if self.marks.is_some() {
+            self.checkpoint(cx);
+        }
+    }
+
+    pub(super) fn poll_item(&mut self, cx: &mut Context<'_>) -> Option<Item> {
+        let item = self.stream.poll(cx)?;
+        if let Some(marks) = &mut self.marks {
+            let end = self.stream.queue().places().start;
+            marks.handle_taken(cx.now, &item, end, &self.withheld);
+        }
+        self.unblock(cx);
+        if self.stream.queue().is_empty() {
+            self.checkpoint(cx);
+        }
+        Some(item)
+    }
+
+    /// Moves blocked output to the stream while it has room.
+    fn unblock(&mut self, cx: &mut Context<'_>) {
+        while !self.stream.is_full()
+            && let Some(id) = self.blocked.pop_front()
+        {
+            if let Some((_, lane)) = self.lanes.get_mut(id) {
+                lane.blocked = false;
+            }
+            self.sync(cx, id);
+        }
+    }
+
+    /// Stops waiting for the reader, so that the stream's overflow policy applies again.
+    pub(super) fn end_grace(&mut self, cx: &mut Context<'_>) {
+        self.stream.grace.end(cx, self.id);
+        self.unblock(cx);
+    }
+
+    /// Only an exclusive subscription can be fully paced, because others share their events.
+    pub(super) fn set_paced(&mut self, cx: &mut Context<'_>, paced: Paced) {
+        let paced = match paced {
+            Paced::Fully if self.scope.is_none() => Paced::Partly,
+            other => other,
+        };
+        if self.stream.set_paced(paced) == Paced::Fully && paced != Paced::Fully {
+            // What arrived under credit still goes to the reserve.
+            self.stream.set_paced(Paced::Partly);
+            self.unblock(cx);
+            self.stream.set_paced(paced);
+        }
+    }
+
+    pub(super) fn handle_replay(&mut self, cx: &mut Context<'_>, running: bool) {
+        self.is_behind = running;
+        for id in self.lanes.active_ids() {
+            match self.lanes.get_mut(id) {
+                Some((_, lane)) if running => lane.machine.replay_progress(cx.now),
+                Some((_, lane)) => lane.machine.replay_end(cx.now),
+                None => {}
+            }
+            self.sync(cx, id);
+        }
+    }
+
+    pub(super) fn backlog(&self, now: Instant) -> Backlog {
+        let queue = self.stream.queue();
+        Backlog {
+            capacity: queue.bounds().items,
+            queued: Load {
+                items: queue.len(),
+                bytes: queue.bytes(),
+            },
+            waiting: self.lanes.waiting(),
+            is_stalled: self.stream.is_stalled(now),
+        }
+    }
+
+    /// Queues `CaughtUp` unless a lane still has facts. Returns whether it did.
+    pub(super) fn catch_up(&mut self, cx: &mut Context<'_>) -> bool {
+        if self.lanes.holds_facts() || !self.blocked.is_empty() {
+            return false;
+        }
+        self.is_catching_up = false;
+        self.stream.release_gap(cx);
+        self.stream.flush_drops(cx, None);
+        self.flush_conflicts(cx);
+        // After last values, this is the first moment with a position.
+        self.checkpoint(cx);
+        self.stream.notify(cx, Notice::CaughtUp);
+        true
+    }
+
+    pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>, id: LaneId) {
+        let Some((_, lane)) = self.lanes.get_mut(id) else {
+            return;
+        };
+        lane.timer = None;
+        match lane.machine.poll_timeout() {
+            Some(_) => lane.machine.handle_timeout(cx.now),
+            None => self.lanes.retire(cx, id),
+        }
+        self.sync(cx, id);
+    }
+
+    /// Queues all pending `Conflict` notices before they are due.
+    fn flush_conflicts(&mut self, cx: &mut Context<'_>) {
+        for id in self.lanes.active_ids() {
+            if let Some((key, lane)) = self.lanes.get_mut(id)
+                && lane.machine.has_untold()
+            {
+                while let Some(item) = lane.poll_conflict(key, &cx.shared.topics) {
+                    self.stream.push(cx, item);
+                }
+                self.sync(cx, id);
+            }
+        }
+    }
+
+    /// Queues all pending notices and ends the stream.
+    pub(super) fn end(&mut self, cx: &mut Context<'_>, reason: EndReason) {
+        self.end_grace(cx);
+        // The gaps of a committing subscription are not lost, because its next run replays them.
+        if self.checkpoints.is_none() || self.stream.has_overflowed() {
+            for id in self.lanes.active_ids() {
+                if let Some((_, lane)) = self.lanes.get_mut(id) {
+                    lane.expire_all(cx.now);
+                }
+                self.sync(cx, id);
+            }
+        }
+        self.flush_conflicts(cx);
+        if self.marks.is_some() {
+            self.checkpoint(cx);
+        }
+        if let Some(checkpoints) = &mut self.checkpoints {
+            checkpoints.fix_times(wall_time(cx, self.id));
+        }
+        let keeps_positions = self.checkpoints.is_some() && self.marks.is_none();
+        self.lanes.clear(cx, keeps_positions);
+        self.stream.close(cx, reason);
+    }
+
+    /// Records the station offsets, provided that everything before them has reached the queue.
+    fn checkpoint(&mut self, cx: &mut Context<'_>) {
+        let Some(checkpoints) = &mut self.checkpoints else {
+            return;
+        };
+        self.withheld.expire(cx.now.wall);
+        if !self.stream.is_closed()
+            && self.withheld.is_empty()
+            && !self.lanes.holds_facts()
+            && self.blocked.is_empty()
+            && !self.stream.has_unreported_loss()
+            && let Some(offsets) = cx.host.offsets(self.id)
+        {
+            self.stream.release_gap(cx);
+            checkpoints.record(self.stream.queue().places().end, offsets);
+        }
+    }
+
+    pub(super) fn commit(
+        &mut self,
+        cx: &mut Context<'_>,
+        last: Option<&Delivery>,
+    ) -> Result<Vec<u8>, Misuse> {
+        self.checkpoints.as_ref().ok_or(Misuse::NotCommitting)?;
+        let is_earlier = last.is_some_and(|last| self.stream.last_read != Some(last.place));
+        if !is_earlier && self.mark_committed().is_ok() {
+            return self.committed(cx);
+        }
+        if self.stream.queue().is_empty() {
+            self.checkpoint(cx);
+        }
+        // Lane positions lie beyond dropped and conflicting facts. The next run cannot report
+        // those, so this run reports them first.
+        self.stream.flush_drops(cx, None);
+        self.flush_conflicts(cx);
+        let queue = self.stream.queue();
+        // The position of a lane with blocked output is unknown.
+        if self.lanes.active().any(|(_, lane)| lane.machine.is_ready())
+            || is_earlier
+            || queue.is_lagged()
+            || queue.held().any(must_be_read_first)
+        {
+            return Err(Misuse::NotCommittable);
+        }
+        cx.host
+            .wall_time(self.id, cx.now)
+            .ok_or(Misuse::DeadHandle)?;
+        let checkpoints = self.checkpoints.as_mut().ok_or(Misuse::NotCommitting)?;
+        let stations = checkpoints.stations_before(queue.places().start, wall_time(cx, self.id));
+        let mut lanes = self.lanes.positions(cx.shared, self.holes.as_ref());
+        queue.held().for_each(|item| lanes.exclude(item));
+        self.withheld.exclude_from(&mut lanes);
+        Ok(lanes.encode(stations))
+    }
+
+    /// Commits all items that were taken, if the subscription has marks.
+    #[inline]
+    pub(super) fn mark_committed(&mut self) -> Result<(), Misuse> {
+        let marks = self.marks.as_mut().ok_or(Misuse::NotCommitting)?;
+        marks.commit();
+        Ok(())
+    }
+
+    /// Encodes the positions of the last `mark_committed`.
+    pub(super) fn committed(&mut self, cx: &mut Context<'_>) -> Result<Vec<u8>, Misuse> {
+        if self.stream.queue().is_empty() {
+            self.checkpoint(cx);
+        }
+        let parts = self.marks.as_mut().zip(self.checkpoints.as_mut());
+        let (marks, checkpoints) = parts.ok_or(Misuse::NotCommitting)?;
+        let stations = checkpoints.stations_before(marks.committed(), wall_time(cx, self.id));
+        Ok(marks.positions().encode(stations))
+    }
+
+    /// Whether `Ended` is the only item left.
+    pub(crate) fn is_drained(&self) -> bool {
+        let queue = self.stream.queue();
+        self.stream.is_closed() && queue.is_empty() && !queue.is_lagged()
+    }
+
+    /// The local figures. The owner fills in the fields about stations and sources.
+    pub(crate) fn status(&self) -> SubscriptionStatus {
+        SubscriptionStatus {
+            carriers: 0,
+            queued: self.stream.queue().len(),
+            delivered: self.stream.delivered,
+            late: self.stream.late,
+            skipped: self.stream.skipped,
+            dropped: self.stream.dropped,
+            conflicts: self.stream.conflicts,
+            superseded: self.superseded,
+            source_refused: 0,
+            held: self.lanes.active().map(|(_, l)| l.machine.held()).sum(),
+            refused: self.refused.map(|(reason, _)| reason),
+            refused_at_limit: self.refused.and_then(|(_, limit)| limit),
+            interrupted_since: None,
+            replaying: false,
+            expired: self.expired,
+            waiting: self.lanes.waiting().items,
+            outstanding: 0,
+        }
+    }
+
+    /// The heap memory in bytes, without lanes and publications.
+    pub(super) fn memory(&self) -> usize {
+        self.stream.memory()
+            + self.discarded.memory()
+            + self.repeats.memory()
+            + self.withheld.memory()
+            + self.holes.as_ref().map_or(0, Holes::memory)
+            + self.marks.as_ref().map_or(0, |marks| marks.memory())
+            + self.blocked.capacity() * size_of::<LaneId>()
+            + self.filter.capacity()
+            + self.checkpoints.as_ref().map_or(0, |c| c.memory())
+    }
+}
+
+/// Converts the read time of an offset. After the end of the stream, that time is already fixed.
+fn wall_time(cx: &Context<'_>, id: SubscriptionId) -> impl Fn(Now) -> WallMs {
+    move |moment| cx.host.wall_time(id, moment).unwrap_or(moment.wall)
+}
