@@ -1,6 +1,7 @@
 //! What the module imports from `src/bridge.ts`. None of these functions throws.
 
 use js_sys::Array;
+use tidings::Notice;
 use wasm_bindgen::prelude::*;
 
 #[wasm_bindgen(raw_module = "./bridge.js")]
@@ -19,7 +20,7 @@ extern "C" {
 
     /// `line` is that of `tidings sub --json`.
     #[wasm_bindgen(js_name = newNotice)]
-    pub(crate) fn new_notice(line: &str, text: &str, is_loss: bool) -> JsValue;
+    fn new_notice(line: &str, text: &str, is_loss: bool) -> JsValue;
 
     /// `items` alternates between keys and values.
     #[wasm_bindgen(js_name = newMap)]
@@ -51,4 +52,15 @@ extern "C" {
     /// The bytes that the socket has accepted and not yet sent.
     #[wasm_bindgen(method)]
     pub(crate) fn backlog(this: &Sockets, station: usize) -> usize;
+}
+
+/// A notice as the program sees it. `stations` names the node's stations.
+pub(crate) fn notice(notice: &Notice, stations: &[String]) -> JsValue {
+    let mut line = Vec::new();
+    tidings_json::write_notice(&mut line, notice, stations);
+    new_notice(
+        &String::from_utf8_lossy(&line),
+        &notice.to_string(),
+        notice.is_loss(),
+    )
 }

@@ -8,9 +8,8 @@ use tidings_common::node::ErrorKind;
 use tidings_common::{NodeError, StartError, secrets};
 use wasm_bindgen::prelude::*;
 
-use crate::bridge::new_error;
+use crate::bridge::{new_error, notice};
 use crate::links::WEBSOCKET_FAILED;
-use crate::reader::notice;
 
 /// Refuses the contents of a secret file as the name of an entry, which a store's errors quote.
 #[wasm_bindgen(js_name = refuseSecret)]

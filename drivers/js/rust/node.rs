@@ -6,7 +6,7 @@ use js_sys::{Array, Uint8Array};
 use tidings::{Accepted, LinkState, Publish, Refusal, StationRef};
 use tidings_common::NodeError;
 use tidings_common::files::NodeConfig;
-use tidings_common::node::{self as steps, Driver as _, LASTING, Log};
+use tidings_common::node::{self as steps, Driver as _, Log};
 use tidings_common::requests::NodeHandle;
 use wasm_bindgen::prelude::*;
 
@@ -172,16 +172,9 @@ async fn offer(node: Driver, request: Publish, is_submission: bool) -> Result<Js
 
 /// The result is the number of subscribers, or `null` if no station has routed the publication.
 fn outcome(node: Driver, pending: Pending) -> Step {
-    let mut log_at = Some(node.now().mono.saturating_add(LASTING));
     Step::new(async move {
-        let outcome = until(|| {
-            let outcome = pending.outcome();
-            if outcome.is_none() && log_at.take_if(|at| *at <= node.now().mono).is_some() {
-                steps::log_unanswered(&node);
-            }
-            outcome
-        });
-        Ok(match outcome.await.accepted().map_err(NodeError::from)? {
+        let mut step = steps::outcome(&node);
+        Ok(match until(|| step(pending.outcome())).await? {
             Accepted::Routed { subscribers } => (subscribers as f64).into(),
             _ => JsValue::NULL,
         })

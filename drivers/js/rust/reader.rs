@@ -3,14 +3,14 @@
 use std::fmt::Display;
 
 use js_sys::{Array, Uint8Array};
-use tidings::{Delivery, Item, NodeId, Notice, Sources, Start, WallMs};
+use tidings::{Delivery, Item, NodeId, Sources, Start, WallMs};
 use tidings_common::formats::parse;
 use tidings_common::node::{Driver as _, Reading, stored};
 use tidings_common::requests::{NodeHandle, SubscriptionReader};
 use tidings_common::{NodeError, Read};
 use wasm_bindgen::prelude::*;
 
-use crate::bridge::{new_fact, new_notice};
+use crate::bridge::{new_fact, notice};
 use crate::driver::Driver;
 use crate::errors::Failure;
 use crate::node::Node;
@@ -177,14 +177,4 @@ fn sources(value: &JsValue) -> Result<Sources, Failure> {
     text.as_deref()
         .and_then(parse::named_sources)
         .ok_or_else(invalid)
-}
-
-pub(crate) fn notice(notice: &Notice, stations: &[String]) -> JsValue {
-    let mut line = Vec::new();
-    tidings_json::write_notice(&mut line, notice, stations);
-    new_notice(
-        &String::from_utf8_lossy(&line),
-        &notice.to_string(),
-        notice.is_loss(),
-    )
 }

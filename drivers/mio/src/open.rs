@@ -62,11 +62,12 @@ impl Node {
         value: &T,
     ) -> Result<Accepted, NodeError> {
         let pending = self.enqueue(steps::publication(self, topic, value)?)?;
-        let outcome = pending.wait_for(LASTING).unwrap_or_else(|| {
-            steps::log_unanswered(self);
-            pending.wait()
-        });
-        Ok(outcome.accepted()?)
+        let mut step = steps::outcome(self);
+        loop {
+            if let Some(result) = step(pending.wait_for(LASTING)) {
+                return result;
+            }
+        }
     }
 
     /// Like [`send`](Self::send), but waits only for room, so that publications share signatures

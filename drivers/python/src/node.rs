@@ -4,14 +4,14 @@ use std::future::poll_fn;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use pyo3::prelude::*;
 use pyo3::types::PyString;
 use tidings::Publish;
 use tidings::call::Call;
-use tidings_common::node::{self as steps, LASTING};
-use tidings_mio::{NodeError, Target};
+use tidings_common::node as steps;
+use tidings_mio::Target;
 
 use crate::errors::Failure;
 use crate::owned::Owned;
@@ -80,19 +80,11 @@ impl Node {
         let request = request(&self.node.for_step()?, topic, value, anycast, ttl)?;
         Step::new(&self.node, |node| async move {
             let pending = until(&node, steps::enqueue(&node, request)).await?;
-            let mut unlogged = Some(Instant::now());
+            let mut step = steps::outcome(&node);
             let outcome = poll_fn(|context| {
-                if let Some(outcome) = pending.poll_outcome(context.waker()) {
-                    return Poll::Ready(outcome);
-                }
-                let lasting = unlogged.take_if(|began| began.elapsed() >= LASTING);
-                if lasting.is_some() {
-                    steps::log_unanswered(&node);
-                }
-                Poll::Pending
+                step(pending.poll_outcome(context.waker())).map_or(Poll::Pending, Poll::Ready)
             });
-            let accepted = outcome.await.accepted().map_err(NodeError::from)?;
-            Ok(Accepted::from(accepted))
+            Ok(Accepted::from(outcome.await?))
         })
     }
 

@@ -65,11 +65,12 @@ impl Node {
     ) -> Result<Accepted, NodeError> {
         let request = steps::publication(self, topic, value)?;
         let mut pending = self.enqueue(request).await?;
-        if let Ok(outcome) = timeout(LASTING, &mut pending).await {
-            return Ok(outcome.accepted()?);
+        let mut step = steps::outcome(self);
+        loop {
+            if let Some(result) = step(timeout(LASTING, &mut pending).await.ok()) {
+                return result;
+            }
         }
-        steps::log_unanswered(self);
-        Ok(pending.await.accepted()?)
     }
 
     /// Like [`send`](Self::send), but waits only for room, so that publications share signatures

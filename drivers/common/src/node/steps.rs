@@ -27,7 +27,7 @@ pub use self::grants::join_with_grants;
 pub use self::log::{Log, Subject};
 pub use self::read::{AsyncNode, BlockingNode, Read, Since, Starting};
 pub use self::reading::Reading;
-pub use self::sending::{enqueue, flush, keys, publication, submit};
+pub use self::sending::{enqueue, flush, keys, outcome, publication, submit};
 pub use self::target::{Target, connect, first_link};
 pub use self::wait::{LASTING, log_unanswered};
 use crate::files::{FileError, GrantSource};

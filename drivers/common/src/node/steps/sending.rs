@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use tidings::code::UnopenedReason;
-use tidings::{GroupId, Publish, Refusal, Refused};
+use tidings::{Accepted, GroupId, Outcome, Publish, Refusal, Refused};
 
 use super::wait::{self, Wait};
 use super::{Driver, Subject};
@@ -31,6 +31,21 @@ pub fn enqueue<N: Driver>(
     request: Publish,
 ) -> impl FnMut() -> Option<Result<N::Pending, NodeError>> {
     offer(node, request, |request| node.try_publish(request))
+}
+
+/// The step that waits for the outcome of `send`. It takes the outcome, if there is one yet.
+///
+/// A driver may sleep on that one publication, for up to [`LASTING`](super::LASTING) at a time.
+pub fn outcome(
+    node: &impl Driver,
+) -> impl FnMut(Option<Outcome>) -> Option<Result<Accepted, NodeError>> {
+    let mut wait = Wait::started();
+    move |outcome| {
+        if outcome.is_none() {
+            wait.is_over(Duration::MAX, || wait::log_unanswered(node));
+        }
+        Some(outcome?.accepted().map_err(NodeError::NotAccepted))
+    }
 }
 
 /// Like [`enqueue`], but the outcome is left to [`flush`].

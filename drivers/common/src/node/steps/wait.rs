@@ -20,6 +20,13 @@ pub(super) struct Wait {
 }
 
 impl Wait {
+    /// A wait that starts at once, because its first attempt may block.
+    pub(super) fn started() -> Self {
+        let mut wait = Self::default();
+        wait.elapsed();
+        wait
+    }
+
     pub(super) fn elapsed(&mut self) -> Duration {
         self.began.get_or_insert_with(Instant::now).elapsed()
     }
