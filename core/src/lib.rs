@@ -5,10 +5,19 @@
 //! unreadable is delivered. The repository's `docs/guarantees.md` lists the exceptions, such as a
 //! station that withholds a publisher's last publications.
 //!
-//! This crate has no sockets, clocks, threads or source of randomness. A *driver* passes in bytes
-//! and timestamps, and carries out the resulting [`Action`]s. Most applications use `tidings-tokio`
-//! or `tidings-mio`. See [`manual::driver`] to write your own, and [`manual::threats`] for the
-//! threat model.
+//! **Most programs need a driver, and not this crate.** It has every rule of the protocol, but no
+//! sockets, clocks, threads or source of randomness.
+//!
+//! | To do this | Start with |
+//! |---|---|
+//! | Send and read facts in async Rust | `tidings-tokio` |
+//! | Send and read facts in blocking Rust | `tidings-mio` |
+//! | Run a node on your own runtime or transport | [`Pump`](pump::Pump) and [`manual::driver`] |
+//! | Run a node without a heap | [`embedded`] |
+//! | Run a station in your own loop | [`Station`] and [the loop below](#the-driver-loop) |
+//! | Judge the security of a deployment | [`manual::threats`] |
+//!
+//! A *driver* passes in bytes and timestamps, and carries out the resulting [`Action`]s.
 //!
 //! # Glossary
 //!
@@ -23,6 +32,39 @@
 //! - **Epoch**: the start time of a publisher's sequence numbers. A restart begins a new epoch.
 //! - **Lane**: a subscription's ordering state for one publisher on one topic.
 //! - **Carrier**: a station that has accepted a subscription and currently serves it.
+//!
+//! # Four kinds of methods
+//!
+//! | Kind | Names | Takes the time | On failure |
+//! |---|---|---|---|
+//! | Getters | `status`, `memory`, `poll_timeout` | no | cannot fail |
+//! | Inputs | `handle_…` | yes | pauses or ends the link |
+//! | Commands | `subscribe`, `publish`, … | yes | returns the argument and changes nothing |
+//! | Outputs | `poll_action`, `poll_item`, `poll_transmit` | no | returns `None` when empty |
+//!
+//! Any call order is valid. [`Action::Ready`] announces output on a link or subscription once, and
+//! repeats only after that output was drained. A loop that polls everything on every turn can
+//! ignore it.
+//!
+//! # Clocks
+//!
+//! [`Now::mono`] drives timers, and is clamped if it goes backwards. [`Now::wall`] drives expiry
+//! and displayed times, and may jump. After `handle_timeout` returns [`Turn::Done`] and the outputs
+//! are drained, `poll_timeout` returns `None` or a future time.
+//!
+//! # Limits and back-pressure
+//!
+//! [`ClientLimits`] and [`StationLimits`] bound every table, queue and buffer, and `memory()`
+//! reports their use. Reaching a limit causes a refusal, a notice or back-pressure.
+//!
+//! By default a slow reader delays nobody: one [`Notice::Lagged`] replaces its oldest items. With
+//! [`OnFull::Pause`], the node withholds credit instead, so the backlog stays at the station. The
+//! link pauses ([`Intake::Paused`]) only if the station lacks or ignores credit. A link also pauses
+//! when its peer does not read the answers it asked for.
+//!
+//! A station returns [`Intake::Later`] when a frame over 64 KiB begins while other links use all of
+//! [`StationLimits::read_bytes`]. It may also do so while a publication would overrun a
+//! subscriber.
 //!
 //! # The driver loop
 //!
@@ -108,39 +150,6 @@
 //! assert_eq!(delivery.publisher(), nodes[1].id());
 //! # Ok::<(), Box<dyn core::error::Error>>(())
 //! ```
-//!
-//! # Four kinds of methods
-//!
-//! | Kind | Names | Takes the time | On failure |
-//! |---|---|---|---|
-//! | Getters | `status`, `memory`, `poll_timeout` | no | cannot fail |
-//! | Inputs | `handle_…` | yes | pauses or ends the link |
-//! | Commands | `subscribe`, `publish`, … | yes | returns the argument and changes nothing |
-//! | Outputs | `poll_action`, `poll_item`, `poll_transmit` | no | returns `None` when empty |
-//!
-//! Any call order is valid. [`Action::Ready`] announces output on a link or subscription once, and
-//! repeats only after that output was drained. A loop that polls everything on every turn can
-//! ignore it.
-//!
-//! # Clocks
-//!
-//! [`Now::mono`] drives timers, and is clamped if it goes backwards. [`Now::wall`] drives expiry
-//! and displayed times, and may jump. After `handle_timeout` returns [`Turn::Done`] and the outputs
-//! are drained, `poll_timeout` returns `None` or a future time.
-//!
-//! # Limits and back-pressure
-//!
-//! [`ClientLimits`] and [`StationLimits`] bound every table, queue and buffer, and `memory()`
-//! reports their use. Reaching a limit causes a refusal, a notice or back-pressure.
-//!
-//! By default a slow reader delays nobody: one [`Notice::Lagged`] replaces its oldest items. With
-//! [`OnFull::Pause`], the node withholds credit instead, so the backlog stays at the station. The
-//! link pauses ([`Intake::Paused`]) only if the station lacks or ignores credit. A link also pauses
-//! when its peer does not read the answers it asked for.
-//!
-//! A station returns [`Intake::Later`] when a frame over 64 KiB begins while other links use all of
-//! [`StationLimits::read_bytes`]. It may also do so while a publication would overrun a
-//! subscriber.
 //!
 //! # Building blocks
 //!

@@ -42,20 +42,23 @@
 #![doc = include_str!("../examples/own_poll.rs")]
 //! ```
 
-mod calls;
-mod deprecated;
-mod node;
+// The documentation lists the methods of `Node` in the order of these modules.
 #[cfg(feature = "files")]
 mod open;
-mod poll_driver;
 #[cfg(feature = "files")]
 mod reader;
-mod records;
+
+mod deprecated;
+mod node;
+mod poll_driver;
 mod server;
 mod shortcuts;
 mod socket;
 mod subscription;
 mod thread;
+
+mod calls;
+mod records;
 
 pub use calls::Service;
 pub use deprecated::*;

@@ -60,14 +60,16 @@ impl Drop for Inner {
 
 /// A handle to a running node, usable from any thread. Clones refer to the same node.
 ///
-/// Start with `open`, `send`, `submit` and `read`. The calls that connect, publish and subscribe
-/// are the lower level, where the program chooses every policy and checks every outcome.
+/// Most programs need only the first two groups of calls below: `open`, `send`, `submit` and
+/// `read`. The lower level follows them, where the program chooses every policy and checks every
+/// outcome.
 ///
 /// Readers, subscriptions and pending publications also keep the node alive. Dropping the last
 /// handle closes it in the background. Use [`Node::close`] to wait for that.
 #[derive(Clone, Debug)]
 pub struct Node(pub(crate) Arc<Inner>);
 
+/// # Lower level: starting, publishing and closing
 impl Node {
     /// Starts a node on its own thread. It connects in the background and reconnects until it is
     /// closed.
@@ -310,7 +312,8 @@ impl Node {
     /// ```no_run
     /// # use tidings_mio::*;
     /// # fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// node.publish_to("demo/status", "stopping")?;
+    /// let request = Publish::new(RealmId::of_name("demo"), "demo/status", "stopping")?;
+    /// node.publish(request)?;
     /// node.close();
     /// # Ok(()) }
     /// ```

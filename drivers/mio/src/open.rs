@@ -12,6 +12,7 @@ use tidings_tls::TlsFaults;
 use crate::thread::State;
 use crate::{Node, NodeError, Pending, PollDriver, Target};
 
+/// # Opening and sending
 impl Node {
     /// Opens a node from a `node.toml`, a station's address or settings, and waits for its first
     /// link. See [`Target`].

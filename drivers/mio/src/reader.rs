@@ -7,6 +7,7 @@ use tidings_common::node::{BlockingNode, Driver, Reading};
 
 use crate::{CheckpointFile, Node, NodeError, Read, Subscription, WaitError};
 
+/// # Reading
 impl Node {
     /// Prepares a reader for the topics that match `filter`, from the publishers in `sources`. See
     /// [`Read`] for history and positions.

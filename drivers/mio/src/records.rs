@@ -7,6 +7,7 @@ use tidings_common::requests::OpenRecordRequest;
 
 use crate::Node;
 
+/// # Records
 impl Node {
     /// Asks up to three connected stations for records. `ClientConfig::trust` sets the realm key.
     ///

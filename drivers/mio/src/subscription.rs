@@ -9,8 +9,9 @@ use tidings::{
 use tidings_common::log_subscription;
 use tidings_common::requests::SubscriptionReader;
 
-use crate::{Handlers, Node, WaitError};
+use crate::{Handlers, Node, NodeError, WaitError};
 
+/// # Lower level: subscribing
 impl Node {
     /// Subscribes without waiting. Publications are missed until a station has accepted the
     /// subscription. Use [`Node::subscribe_and_wait`] to wait for that.
@@ -30,6 +31,35 @@ impl Node {
         log_subscription(&request);
         let id = self.with(|client, now| client.subscribe(now, request))?;
         Ok(Subscription::new(self.clone(), id))
+    }
+
+    /// Subscribes and waits until one station has accepted. [`Subscription::wait_accepted`] waits
+    /// for more stations.
+    ///
+    /// # Errors
+    /// The node refused the request, or no station accepted in time. No subscription remains.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_mio::*;
+    /// # use std::time::Duration;
+    /// # fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let request = Subscribe::new(RealmId::of_name("demo"), "demo/**", Sources::Open);
+    /// let request = request.on_full(OnFull::Pause);
+    /// let items = node.subscribe_and_wait(request, Duration::from_secs(10))?;
+    /// # Ok(()) }
+    /// ```
+    pub fn subscribe_and_wait(
+        &self,
+        request: Subscribe,
+        within: Duration,
+    ) -> Result<Subscription, NodeError> {
+        let subscription = self.subscribe(request)?;
+        let id = subscription.id();
+        match subscription.wait_accepted(1, within) {
+            Ok(_) => Ok(subscription),
+            Err(error) => Err(self.with(|client, _| NodeError::not_accepted(client, id, error))),
+        }
     }
 }
 

@@ -10,6 +10,7 @@ use tidings_common::requests::{NodeHandle, OpenService};
 
 use crate::{Distributor, DistributorError, IncomingCall, Node, RemovedFile};
 
+/// # Calls between nodes
 impl Node {
     /// Calls a procedure of another node and waits for the reply. Dropping the future abandons the
     /// call. It does not wait for a link: see [`Node::connected`].

@@ -38,7 +38,12 @@
 //! | `websocket` | a station's listener for browsers |
 //! | `sim` | the simulator, as `tidings::sim` |
 
-mod calls;
+// The documentation lists the methods of `Node` in the order of these modules.
+#[cfg(feature = "files")]
+mod open;
+#[cfg(feature = "files")]
+mod reader;
+
 mod deprecated;
 mod dial;
 mod engine;
@@ -47,13 +52,8 @@ mod groups;
 pub mod hub;
 mod link;
 mod node;
-#[cfg(feature = "files")]
-mod open;
 mod publish;
 mod publisher;
-#[cfg(feature = "files")]
-mod reader;
-mod records;
 mod runtime;
 mod server;
 mod shortcuts;
@@ -64,6 +64,9 @@ mod transport;
 mod verify;
 #[cfg(feature = "websocket")]
 mod websocket;
+
+mod calls;
+mod records;
 
 pub use calls::Service;
 pub use deprecated::*;

@@ -332,8 +332,9 @@ impl Drop for Shared {
 
 /// A handle to a running node. Clones refer to the same node.
 ///
-/// Start with `open`, `send`, `submit` and `read`. The calls that connect, publish and subscribe
-/// are the lower level, where the program chooses every policy and checks every outcome.
+/// Most programs need only the first two groups of calls below: `open`, `send`, `submit` and
+/// `read`. The lower level follows them, where the program chooses every policy and checks every
+/// outcome.
 ///
 /// Readers, subscriptions and pending publications also keep the node alive. Dropping the last
 /// handle closes it in the background, provided that the runtime keeps running. Use [`Node::close`]
@@ -343,6 +344,7 @@ pub struct Node {
     shared: Arc<Shared>,
 }
 
+/// # Lower level: starting, status and closing
 impl Node {
     /// A node that signs with `key`. Publications that are ready together share one signature,
     /// unless [`ClientConfig::batches`] turns that off.
@@ -445,7 +447,8 @@ impl Node {
     /// ```no_run
     /// # use tidings_tokio::*;
     /// # async fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// node.publish_to("demo/status", "stopping").await?;
+    /// let request = Publish::new(RealmId::of_name("demo"), "demo/status", "stopping")?;
+    /// node.publish(request).await?;
     /// node.close().await;
     /// # Ok(()) }
     /// ```

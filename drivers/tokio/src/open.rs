@@ -13,6 +13,7 @@ use tokio::time::timeout;
 use crate::engine::Lifecycle;
 use crate::{Node, NodeBuilder, NodeError, Pending, Target};
 
+/// # Opening and sending
 impl Node {
     /// Opens a node from a `node.toml`, a station's address or settings, and waits for its first
     /// link. See [`Target`].

@@ -18,6 +18,7 @@ use crate::node::NodeHost;
 /// How long [`Node::publish`] waits for room before it refuses the publication.
 pub const PUBLISH_TIMEOUT: Duration = tidings_common::timeouts::PUBLISH;
 
+/// # Lower level: publishing
 impl Node {
     /// Publishes and waits for the outcome. It first waits up to [`PUBLISH_TIMEOUT`] for room in
     /// the publish windows and for group keys. It does not wait for a link: see

@@ -7,6 +7,7 @@ use tidings_common::node::{AsyncNode, Reading, Starting};
 
 use crate::{Node, NodeError, Read, Subscription};
 
+/// # Reading
 impl Node {
     /// Prepares a reader for the topics that match `filter`, from the publishers in `sources`. See
     /// [`Read`] for history and positions.

@@ -14,6 +14,7 @@ impl NodeBuilder {
     }
 }
 
+/// # Records
 impl Node {
     /// Asks up to three connected stations for records. Cancel safe.
     ///

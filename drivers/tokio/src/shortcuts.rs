@@ -1,13 +1,15 @@
-//! Connecting, subscribing and publishing in one call each.
-
-use std::time::Duration;
+//! Connecting, subscribing and publishing in one call each, for programs of earlier releases.
+//!
+//! The documentation hides these calls, because their defaults can lose facts. They do not resend,
+//! and they discard what a slow reader has not taken. `open`, `read` and `send` replace them.
 
 use serde::Serialize;
-use tidings::{Outcome, Sources, Subscribe};
+use tidings::{Outcome, Sources};
 use tidings_common::{requests, timeouts};
 
 use crate::{Node, NodeError, Subscription, generate_key};
 
+#[doc(hidden)]
 impl Node {
     /// Starts a node with a generated key and waits up to 10 s for its link to the station.
     /// The node id differs on every call. Use [`Node::builder`] for a stored key or more stations.
@@ -51,37 +53,6 @@ impl Node {
     ) -> Result<Subscription, NodeError> {
         let request = requests::subscribe_to(filter, sources)?;
         self.subscribe_and_wait(request, timeouts::STATION).await
-    }
-
-    /// Subscribes and waits until one station has accepted. [`Subscription::wait_accepted`] waits
-    /// for more stations.
-    ///
-    /// # Errors
-    /// The node refused the request, or no station accepted in time. No subscription remains.
-    ///
-    /// # Examples
-    /// ```no_run
-    /// # use tidings_tokio::*;
-    /// # use std::time::Duration;
-    /// # async fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// let request = Subscribe::new(RealmId::of_name("demo"), "demo/**", Sources::Open);
-    /// let request = request.on_full(OnFull::Pause);
-    /// let items = node.subscribe_and_wait(request, Duration::from_secs(10)).await?;
-    /// # Ok(()) }
-    /// ```
-    pub async fn subscribe_and_wait(
-        &self,
-        request: Subscribe,
-        within: Duration,
-    ) -> Result<Subscription, NodeError> {
-        let mut subscription = self.subscribe(request)?;
-        let id = subscription.id();
-        match subscription.wait_accepted(1, within).await {
-            Ok(_) => Ok(subscription),
-            Err(error) => Err(self
-                .engine()
-                .read(|state| NodeError::not_accepted(&mut state.host.client, id, error))),
-        }
     }
 
     /// Publishes a value and waits for the outcome. The topic's first segment names the realm.

@@ -14,8 +14,9 @@ use tidings::{
 use tidings_common::log_subscription;
 use tidings_common::requests::SubscriptionReader;
 
-use crate::{Handlers, Node, WaitError};
+use crate::{Handlers, Node, NodeError, WaitError};
 
+/// # Lower level: subscribing
 impl Node {
     /// Subscribes without waiting. Publications are missed until a station has accepted the
     /// subscription. Use [`Node::subscribe_and_wait`] to wait for that.
@@ -35,6 +36,37 @@ impl Node {
         log_subscription(&request);
         let id = self.with(|client, now| client.subscribe(now, request))?;
         Ok(Subscription::new(self.clone(), id))
+    }
+
+    /// Subscribes and waits until one station has accepted. [`Subscription::wait_accepted`] waits
+    /// for more stations.
+    ///
+    /// # Errors
+    /// The node refused the request, or no station accepted in time. No subscription remains.
+    ///
+    /// # Examples
+    /// ```no_run
+    /// # use tidings_tokio::*;
+    /// # use std::time::Duration;
+    /// # async fn f(node: Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let request = Subscribe::new(RealmId::of_name("demo"), "demo/**", Sources::Open);
+    /// let request = request.on_full(OnFull::Pause);
+    /// let items = node.subscribe_and_wait(request, Duration::from_secs(10)).await?;
+    /// # Ok(()) }
+    /// ```
+    pub async fn subscribe_and_wait(
+        &self,
+        request: Subscribe,
+        within: Duration,
+    ) -> Result<Subscription, NodeError> {
+        let mut subscription = self.subscribe(request)?;
+        let id = subscription.id();
+        match subscription.wait_accepted(1, within).await {
+            Ok(_) => Ok(subscription),
+            Err(error) => Err(self
+                .engine()
+                .read(|state| NodeError::not_accepted(&mut state.host.client, id, error))),
+        }
     }
 }
 
