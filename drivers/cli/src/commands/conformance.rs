@@ -1,45 +1,24 @@
 //! `tidings conformance`: runs the vectors, or tests another implementation over a socket.
 
-mod connection;
-mod credit_cases;
-mod facts;
-mod history_cases;
-mod link_cases;
-mod node_history_cases;
 mod profile;
-mod program;
-mod publisher_cases;
-mod reader;
-mod rig;
-mod run_cases;
-mod runs;
-mod station_cases;
-mod station_rig;
-mod subscriber_cases;
-mod subscription;
 #[cfg_attr(not(feature = "vectors"), path = "conformance/no_vectors.rs")]
 mod vectors;
-mod wait;
 
 use std::ffi::OsString;
 use std::panic::resume_unwind;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 use serde_json::json;
+use tidings_conformance::live::{self, Case, SetupError, Timeout, Verdict};
+use tidings_conformance::live::{node_history_cases, publisher_cases, rig, station_rig};
 
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
 use crate::terminal::signals::Shutdown;
 use crate::values::parse;
 use profile::Profile;
-use wait::{Case, Checked, NoRoom, NotApplicable};
-
-/// How long a station may keep the topics of earlier cases (WIRE.md section 9.4), with a margin.
-const RECORDING: Duration = Duration::from_secs(130);
-/// The time between two attempts at a case for which the station has no room.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("subject").conflicts_with("dir")))]
@@ -83,13 +62,17 @@ pub(crate) async fn run(args: ConformanceArgs) -> Result<Exit, Failure> {
     match (&args.station, args.program.split_first()) {
         (Some(address), _) => {
             let all = profile::station_cases(args.profile)?;
-            run_cases(&args, &all, || station_rig::Rig::new(address, args.timeout))
+            run_cases(&args, &all, |timeout| {
+                station_rig::Rig::new(address, timeout)
+            })
         }
         // A program needs an argument for the address, so a single word is a folder.
         (None, Some((dir, []))) => vectors::run(Some(dir.as_ref()), families, args.json),
         (None, Some((program, words))) => {
             let all = profile::program_cases(args.profile, args.publishes)?;
-            run_cases(&args, &all, || rig::Rig::new(program, words, args.timeout))
+            run_cases(&args, &all, |timeout| {
+                rig::Rig::new(program, words, timeout)
+            })
         }
         (None, None) => vectors::run(args.dir.as_deref(), families, args.json),
     }
@@ -99,10 +82,17 @@ pub(crate) async fn run(args: ConformanceArgs) -> Result<Exit, Failure> {
 fn run_cases<R>(
     args: &ConformanceArgs,
     all: &[Case<R>],
-    rig: impl Fn() -> Result<R, Failure> + Sync,
+    rig: impl Fn(Timeout) -> Result<R, SetupError> + Sync,
 ) -> Result<Exit, Failure> {
     let cases = select(args, all)?;
-    let run = |(name, case): Case<R>| Ok((name, Verdict::of(attempt(case, &rig)?)));
+    let timeout = Timeout {
+        limit: args.timeout,
+        is_interrupted: Shutdown::is_requested,
+    };
+    let run = |(name, case): Case<R>| {
+        let verdict = live::run(case, timeout, &rig).map_err(setup_failure)?;
+        Ok((name, verdict))
+    };
     if !args.parallel {
         return report(args, cases.into_iter().map(run));
     }
@@ -117,19 +107,10 @@ fn run_cases<R>(
     })
 }
 
-/// Runs a case again until the station has let go of the topics of earlier cases.
-fn attempt<R>(
-    case: fn(&mut R) -> Checked,
-    rig: impl Fn() -> Result<R, Failure>,
-) -> Result<Checked, Failure> {
-    let start = Instant::now();
-    loop {
-        let result = case(&mut rig()?);
-        let has_no_room = result.as_ref().is_err_and(|error| error.is::<NoRoom>());
-        if !has_no_room || start.elapsed() > RECORDING || Shutdown::is_requested() {
-            return Ok(result);
-        }
-        std::thread::sleep(RETRY_PAUSE);
+fn setup_failure(error: SetupError) -> Failure {
+    match error {
+        SetupError::Usage(text) => Failure::usage(text),
+        SetupError::Unreachable(text) => Failure::new(Exit::NoStation, text),
     }
 }
 
@@ -161,22 +142,6 @@ fn select<R>(args: &ConformanceArgs, all: &[Case<R>]) -> Result<Vec<Case<R>>, Fa
     }
 }
 
-enum Verdict {
-    Passed,
-    Failed(String),
-    NotApplicable(&'static str),
-}
-
-impl Verdict {
-    fn of(result: Checked) -> Self {
-        match result.map_err(|error| error.downcast::<NotApplicable>()) {
-            Ok(()) => Self::Passed,
-            Err(Ok(why)) => Self::NotApplicable(why.0),
-            Err(Err(why)) => Self::Failed(format::printable(&why.to_string())),
-        }
-    }
-}
-
 /// Prints each case's name and verdict as they become known.
 fn report(
     args: &ConformanceArgs,
@@ -193,7 +158,10 @@ fn report(
         }
         let (text, failure, not_applicable) = match verdict {
             Verdict::Passed => ("ok".to_owned(), None, None),
-            Verdict::Failed(why) => (format!("FAILED: {why}"), Some(why), None),
+            Verdict::Failed(why) => {
+                let why = format::printable(&why);
+                (format!("FAILED: {why}"), Some(why), None)
+            }
             Verdict::NotApplicable(why) => (format!("does not apply: {why}"), None, Some(why)),
         };
         failed += usize::from(failure.is_some());

@@ -1,10 +1,11 @@
 //! Which vectors and cases each kind of implementation must pass (WIRE.md, "Profiles").
 
 use clap::ValueEnum;
+use tidings_conformance::live::{
+    Case, credit_cases, history_cases, link_cases, node_history_cases, publisher_cases, rig,
+    run_cases, station_cases, station_rig, subscriber_cases,
+};
 
-use super::wait::Case;
-use super::{credit_cases, history_cases, link_cases, node_history_cases, publisher_cases};
-use super::{rig, run_cases, station_cases, station_rig, subscriber_cases};
 use crate::terminal::exit::Failure;
 
 /// The families that every implementation passes.

@@ -7,7 +7,7 @@ use tidings::wire::capability::HISTORY;
 use tidings::wire::{Credit, CreditLimits, Frame, Position, ResumeOutcome, Subscribed};
 
 use super::connection::Connection;
-use super::wait::{Checked, NotApplicable, wait_for};
+use super::wait::{Checked, NotApplicable, Timeout, wait_for};
 
 /// How long a station gets to send an event that it must not send.
 const QUIET: Duration = Duration::from_millis(100);
@@ -16,7 +16,7 @@ pub(super) struct Reader {
     pub(super) connection: Connection,
     pub(super) outcome: ResumeOutcome,
     pub(super) position: Position,
-    timeout: Duration,
+    timeout: Timeout,
     /// The number of events so far.
     events: u64,
     /// The number of events that preceded `replayed`.
@@ -36,7 +36,7 @@ enum Next<T> {
 
 impl Reader {
     /// Waits for `subscribed`. The case does not apply if the answer is `not_kept`.
-    pub(super) fn accepted(mut connection: Connection, timeout: Duration) -> Checked<Self> {
+    pub(super) fn accepted(mut connection: Connection, timeout: Timeout) -> Checked<Self> {
         let may_refuse = connection.supports(HISTORY);
         let answer = connection.expect("subscribed", |frame| match frame {
             Frame::Subscribed(answer @ Subscribed { id: 1, .. }) => Some(Some(answer)),

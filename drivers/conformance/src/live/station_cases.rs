@@ -9,10 +9,10 @@ use tidings::wire::{Frame, Position, ResumeOutcome};
 use super::connection::Connection;
 use super::facts::{Facts, Flaw};
 use super::station_rig::Rig;
+use super::system;
 use super::wait::{Case, Checked};
-use crate::files::keyfile;
 
-pub(super) const ALL: &[Case<Rig>] = &[
+pub const ALL: &[Case<Rig>] = &[
     ("in_order", in_order),
     ("filters", filters),
     ("duplicates", duplicates),
@@ -25,7 +25,7 @@ pub(super) const ALL: &[Case<Rig>] = &[
     ("invalid_frame", invalid_frame),
 ];
 /// The cases for the capability `resend`.
-pub(super) const OPTIONAL: &[Case<Rig>] = &[("resend", resend)];
+pub const OPTIONAL: &[Case<Rig>] = &[("resend", resend)];
 
 /// The most topics that the case `resend` opens to reach the station's limit.
 const MAX_TOPICS: u64 = 32;
@@ -68,7 +68,7 @@ fn forgeries(rig: &mut Rig) -> Checked {
         rig.queue(&rig.facts.flawed(1, flaw)?);
         rig.expect_answer(&[reason])?;
     }
-    let stranger = Facts::new(keyfile::throwaway()?, rig.facts.topic.clone());
+    let stranger = Facts::new(system::key()?, rig.facts.topic.clone());
     rig.queue(&stranger.genuine(1)?);
     rig.expect_answer(&["not_the_publisher"])?;
     rig.publish([1])?;

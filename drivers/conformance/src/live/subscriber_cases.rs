@@ -19,7 +19,7 @@ const STALL: Duration = Duration::from_secs(2);
 /// The longest replay in the case `credit`.
 const MAX_REPLAY: u64 = 5_000;
 
-pub(super) const ALL: &[Case<Rig>] = &[
+pub const ALL: &[Case<Rig>] = &[
     ("in_order", in_order),
     ("reordered", reordered),
     ("duplicates", duplicates),
@@ -32,7 +32,7 @@ pub(super) const ALL: &[Case<Rig>] = &[
     ("slow_reader", slow_reader),
 ];
 /// The cases for the capability `credit`.
-pub(super) const OPTIONAL: &[Case<Rig>] = &[("credit", credit)];
+pub const OPTIONAL: &[Case<Rig>] = &[("credit", credit)];
 
 fn in_order(rig: &mut Rig) -> Checked {
     let mut link = rig.begin()?;
@@ -118,7 +118,10 @@ fn slow_reader(rig: &mut Rig) -> Checked {
     let (mut pings, start) = (0, Instant::now());
     while pings < MAX_PINGS
         && start.elapsed() < MAX_FLOOD
-        && wait_for("room", STALL, || Ok(link.connection.flush()?.then_some(()))).is_ok()
+        && wait_for("room", rig.timeout.with_limit(STALL), || {
+            Ok(link.connection.flush()?.then_some(()))
+        })
+        .is_ok()
     {
         (pings..pings + 100).for_each(|number| link.connection.queue_ping(number));
         pings += 100;

@@ -3,7 +3,6 @@
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidings::RunId;
@@ -15,9 +14,8 @@ use super::connection::Connection;
 use super::facts::{self, Facts};
 use super::program::Program;
 use super::subscription::{Pacing, Subscription};
-use super::wait::{Checked, wait_for};
-use crate::files::keyfile;
-use crate::terminal::exit::Failure;
+use super::system;
+use super::wait::{Checked, SetupError, Timeout, wait_for};
 
 const TOPIC: &str = "conformance/facts";
 /// A case fails on one of these notices unless it expects it. All other notices are allowed.
@@ -28,7 +26,7 @@ pub(super) fn position(run: u8, offset: u64) -> Position {
     Position { run, offset }
 }
 
-pub(super) struct Rig {
+pub struct Rig {
     pub(super) program: Program,
     command: (OsString, Vec<OsString>),
     address: SocketAddr,
@@ -37,22 +35,18 @@ pub(super) struct Rig {
     key: SecretKey,
     pub(super) facts: Facts,
     /// How long to wait for each expected line or frame.
-    pub(super) timeout: Duration,
+    pub(super) timeout: Timeout,
 }
 
 impl Rig {
-    pub(super) fn new(
-        program: &OsStr,
-        words: &[OsString],
-        timeout: Duration,
-    ) -> Result<Self, Failure> {
+    pub fn new(program: &OsStr, words: &[OsString], timeout: Timeout) -> Result<Self, SetupError> {
         let line = words.join(OsStr::new(" "));
         if !["{address}", "{port}"]
             .iter()
             .any(|name| line.to_string_lossy().contains(name))
         {
-            return Err(Failure::usage(
-                "the program would not find the scripted station. put {address} or {port} in its arguments",
+            return Err(SetupError::Usage(
+                "the program would not find the scripted station. put {address} or {port} in its arguments".into(),
             ));
         }
         let start = || -> io::Result<_> {
@@ -62,7 +56,7 @@ impl Rig {
         };
         let command = (program.to_owned(), words.to_vec());
         let (program, address, listener) = start().map_err(|error| {
-            Failure::usage(format!(
+            SetupError::Usage(format!(
                 "cannot start {}: {error}. check its path",
                 program.display()
             ))
@@ -72,8 +66,8 @@ impl Rig {
             command,
             address,
             listener: Some(listener),
-            key: keyfile::throwaway()?,
-            facts: Facts::new(keyfile::throwaway()?, TOPIC.to_owned()),
+            key: system::key()?,
+            facts: Facts::new(system::key()?, TOPIC.to_owned()),
             timeout,
         })
     }

@@ -11,10 +11,10 @@ use tidings::wire::{Checkpoint, Frame, History, Position, ResumeOutcome, Skipped
 use super::facts::DAY_MS;
 use super::rig::{Rig, position};
 use super::subscription::Subscription;
+use super::system;
 use super::wait::{Case, Checked};
-use crate::terminal::format;
 
-pub(super) const ALL: &[Case<Rig>] = &[
+pub const ALL: &[Case<Rig>] = &[
     ("history_start", history_start),
     ("history_floor", history_floor),
     ("history_resume", history_resume),
@@ -90,7 +90,7 @@ fn accept(rig: &mut Rig, resume: Option<Position>, latest: WallMs) -> Checked<Su
 
 /// Sends `progress`, and then these facts of yesterday.
 fn replay(rig: &mut Rig, link: &mut Subscription, numbers: RangeInclusive<u64>) -> Checked {
-    link.behind_ms = format::now().saturating_sub(rig.facts.yesterday().as_millis()) + 1;
+    link.behind_ms = system::now().saturating_sub(rig.facts.yesterday().as_millis()) + 1;
     link.queue_progress();
     for seq in numbers.clone() {
         link.queue_event(&rig.facts.historic(seq)?);

@@ -3,7 +3,6 @@
 use std::collections::VecDeque;
 use std::io::{self, IoSlice, Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
 
 use bytes::{Buf, BytesMut};
 use tidings::WallMs;
@@ -17,8 +16,8 @@ use tidings::wire::{
 use tidings_common::{Clock, Socket, Transport, would_block};
 use tidings_tls::Session;
 
-use super::wait::{Checked, PAUSE, wait_for};
-use crate::files::keyfile;
+use super::system;
+use super::wait::{Checked, PAUSE, Timeout, wait_for};
 
 /// The highest credit that a frame can carry.
 pub(super) const UNLIMITED: CreditLimits = CreditLimits {
@@ -37,7 +36,7 @@ pub(super) struct Connection {
     output: BytesMut,
     /// The unread frames for which the last run stands.
     members: VecDeque<BytesMut>,
-    timeout: Duration,
+    timeout: Timeout,
     /// The capability bits that both sides announced.
     capabilities: u64,
     /// The nonce in the peer's `connect`, if it dialled.
@@ -57,7 +56,7 @@ impl Connection {
         key: &SecretKey,
         role: Role,
         capabilities: u64,
-        timeout: Duration,
+        timeout: Timeout,
     ) -> Checked<Self> {
         stream.set_nonblocking(true)?;
         stream.set_nodelay(true)?;
@@ -82,7 +81,7 @@ impl Connection {
         let mut settings = LinkSettings::new(key.profile(), key.public_key(), role);
         settings.allow_local = true;
         settings.capabilities |= capabilities;
-        let (clock, nonce) = (Clock::start(), *keyfile::random_seed()?);
+        let (clock, nonce) = (Clock::start(), *system::seed()?);
         let mut link = match role {
             Role::Station => Link::accept(clock.now().mono, settings, binding, nonce)?,
             _ => Link::dial(clock.now().mono, settings, None, binding, nonce)?,

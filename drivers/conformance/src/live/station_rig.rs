@@ -2,7 +2,6 @@
 
 use std::net::TcpStream;
 use std::sync::mpsc;
-use std::time::Duration;
 
 use tidings::WallMs;
 use tidings::crypto::SecretKey;
@@ -16,9 +15,8 @@ use tidings_tls::{NodeKey, Tls};
 use super::connection::Connection;
 use super::facts::{self, Facts};
 use super::reader::Reader;
-use super::wait::{Checked, NoRoom, NotApplicable};
-use crate::files::keyfile;
-use crate::terminal::exit::{Exit, Failure};
+use super::system;
+use super::wait::{Checked, NoRoom, NotApplicable, SetupError, Timeout};
 
 /// A capability bit, and what to report about a station without it.
 type Need = (u64, &'static str);
@@ -33,9 +31,9 @@ pub(super) const FOR_HISTORY: &[Need] = &[
 ];
 
 /// A publisher with a topic of its own, connected to the station.
-pub(super) struct Rig {
+pub struct Rig {
     address: StationAddress,
-    timeout: Duration,
+    timeout: Timeout,
     pub(super) facts: Facts,
     pub(super) publisher: Connection,
     /// The id of the last `publish` frame.
@@ -43,15 +41,12 @@ pub(super) struct Rig {
 }
 
 impl Rig {
-    pub(super) fn new(text: &str, timeout: Duration) -> Result<Self, Failure> {
+    pub fn new(text: &str, timeout: Timeout) -> Result<Self, SetupError> {
         let address = StationAddress::parse(text)
-            .map_err(|error| Failure::usage(format!("cannot test the station: {error}")))?;
+            .map_err(|error| SetupError::Usage(format!("cannot test the station: {error}")))?;
         let (publisher, key) = dial(&address, 0, timeout).map_err(|error| {
             let next = "check the address, and that the station accepts any node";
-            Failure::new(
-                Exit::NoStation,
-                format!("cannot connect to {text}: {error}. {next}"),
-            )
+            SetupError::Unreachable(format!("cannot connect to {text}: {error}. {next}"))
         })?;
         let topic = format!("conformance/{:.16}/facts", key.node_id().to_string());
         Ok(Self {
@@ -196,15 +191,15 @@ fn subscription(filter: &str, resume: Option<Position>) -> Subscribe<'_> {
 fn dial(
     address: &StationAddress,
     capabilities: u64,
-    timeout: Duration,
+    timeout: Timeout,
 ) -> Checked<(Connection, SecretKey)> {
     let (sender, found) = mpsc::channel();
     address.look_up(move |sockets| drop(sender.send(sockets)));
     let mut stream = Err(std::io::ErrorKind::AddrNotAvailable.into());
-    for socket in found.recv_timeout(timeout)?? {
-        stream = stream.or_else(|_| TcpStream::connect_timeout(&socket, timeout));
+    for socket in found.recv_timeout(timeout.limit)?? {
+        stream = stream.or_else(|_| TcpStream::connect_timeout(&socket, timeout.limit));
     }
-    let seed = keyfile::random_seed()?;
+    let seed = system::seed()?;
     let tls = Tls::new(&NodeKey::new(SecretKey::from_seed(*seed)))?;
     let (session, key) = (address.session(Some(&tls))?, SecretKey::from_seed(*seed));
     Ok((

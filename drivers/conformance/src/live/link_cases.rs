@@ -14,7 +14,7 @@ const IDLE: Duration = Duration::from_secs(95);
 /// The time between two polls of an idle link.
 const IDLE_PAUSE: Duration = Duration::from_millis(50);
 
-pub(super) const ALL: &[Case<Rig>] = &[
+pub const ALL: &[Case<Rig>] = &[
     ("refused_dial", refused_dial),
     ("invalid_frame", invalid_frame),
     ("fresh_nonces", fresh_nonces),
@@ -64,12 +64,16 @@ fn silent_station(rig: &mut Rig) -> Checked {
 fn idle_link(rig: &mut Rig) -> Checked {
     let mut link = rig.begin()?;
     let start = Instant::now();
-    wait_for("the idle link to stay up", 2 * IDLE, || {
-        link.keep_alive();
-        link.connection.poll(|_| None::<()>)?;
-        std::thread::sleep(IDLE_PAUSE);
-        Ok((start.elapsed() >= IDLE).then_some(()))
-    })?;
+    wait_for(
+        "the idle link to stay up",
+        rig.timeout.with_limit(2 * IDLE),
+        || {
+            link.keep_alive();
+            link.connection.poll(|_| None::<()>)?;
+            std::thread::sleep(IDLE_PAUSE);
+            Ok((start.elapsed() >= IDLE).then_some(()))
+        },
+    )?;
     rig.send(&mut link, [2])?;
     rig.expect_facts(&mut link, [2])
 }

@@ -10,15 +10,15 @@ use tidings::wire::{Frame, Publication, ResumeOutcome, SKEW_MS, Subscribed};
 use super::connection::Connection;
 use super::facts;
 use super::rig::{Rig, position};
+use super::system;
 use super::wait::{Case, Checked, wait_for};
-use crate::terminal::format;
 
 /// The number of lines that the program gets on its standard input.
 const LINES: u64 = 3;
 /// How long the station waits for further publications after the first.
 const LINGER: Duration = Duration::from_secs(1);
 
-pub(super) const ALL: &[Case<Rig>] = &[("publish", publish), ("resend", resend)];
+pub const ALL: &[Case<Rig>] = &[("publish", publish), ("resend", resend)];
 
 /// Every publication arrives whole, signed, dated and numbered without a hole.
 fn publish(rig: &mut Rig) -> Checked {
@@ -116,7 +116,7 @@ type Sequences = BTreeMap<(String, Option<u64>, bool), u64>;
 fn check(object: &[u8], sequences: &mut Sequences) -> Checked {
     let (publication, _) = Publication::open(object, Profile::ED25519)
         .map_err(|fault| format!("a publication is invalid: {fault}"))?;
-    let offset = publication.published_at.as_millis().abs_diff(format::now());
+    let offset = publication.published_at.as_millis().abs_diff(system::now());
     if offset > SKEW_MS {
         return Err(format!("a publication's time is off by {offset} ms").into());
     }

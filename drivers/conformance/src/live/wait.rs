@@ -4,10 +4,46 @@ use std::error::Error;
 use std::fmt;
 use std::time::{Duration, Instant};
 
-use crate::terminal::signals::Shutdown;
+use tidings_common::files::FileError;
 
 /// The error says how the subject deviated.
-pub(super) type Checked<T = ()> = Result<T, Box<dyn Error>>;
+pub type Checked<T = ()> = Result<T, Box<dyn Error>>;
+
+/// Why a case cannot begin. The text names the next step.
+#[derive(Debug)]
+#[allow(clippy::exhaustive_enums, reason = "only the command uses it")]
+pub enum SetupError {
+    Usage(String),
+    Unreachable(String),
+}
+
+impl From<FileError> for SetupError {
+    fn from(error: FileError) -> Self {
+        Self::Usage(error.to_string())
+    }
+}
+
+/// How long a case waits for each expected line or frame.
+#[derive(Clone, Copy, Debug)]
+pub struct Timeout {
+    pub limit: Duration,
+    /// Ends every wait early once it returns true.
+    pub is_interrupted: fn() -> bool,
+}
+
+impl Timeout {
+    pub(super) fn with_limit(self, limit: Duration) -> Self {
+        Self { limit, ..self }
+    }
+
+    pub(super) fn saturating_add(self, more: Duration) -> Self {
+        self.with_limit(self.limit.saturating_add(more))
+    }
+
+    pub(super) fn has_passed(self, start: Instant) -> bool {
+        start.elapsed() > self.limit || (self.is_interrupted)()
+    }
+}
 
 /// Ends a case without failing it, because the subject lacks an optional feature.
 #[derive(Debug)]
@@ -34,7 +70,7 @@ impl fmt::Display for NoRoom {
 impl Error for NoRoom {}
 
 /// A named test that runs on a rig of type `R`.
-pub(super) type Case<R> = (&'static str, fn(&mut R) -> Checked);
+pub type Case<R> = (&'static str, fn(&mut R) -> Checked);
 
 /// The time between two polls.
 pub(super) const PAUSE: Duration = Duration::from_millis(1);
@@ -42,15 +78,15 @@ pub(super) const PAUSE: Duration = Duration::from_millis(1);
 /// Calls `poll` until it returns a value. An error names the `expected` thing.
 pub(super) fn wait_for<T>(
     expected: &str,
-    timeout: Duration,
+    timeout: Timeout,
     mut poll: impl FnMut() -> Checked<Option<T>>,
 ) -> Checked<T> {
     let start = Instant::now();
     loop {
         match poll().map_err(|why| format!("expected {expected}, but {why}"))? {
             Some(value) => return Ok(value),
-            None if start.elapsed() > timeout || Shutdown::is_requested() => {
-                return Err(format!("expected {expected} within {timeout:?}").into());
+            None if timeout.has_passed(start) => {
+                return Err(format!("expected {expected} within {:?}", timeout.limit).into());
             }
             None => std::thread::sleep(PAUSE),
         }

@@ -6,7 +6,7 @@ use super::connection::{UNLIMITED, items};
 use super::station_rig::Rig;
 use super::wait::{Case, Checked};
 
-pub(super) const ALL: &[Case<Rig>] = &[
+pub const ALL: &[Case<Rig>] = &[
     ("credit_items", credit_items),
     ("credit_bytes", credit_bytes),
     ("shared_link", shared_link),

@@ -12,7 +12,7 @@ use super::reader::{Reader, is_not_kept};
 use super::station_rig::{FOR_HISTORY, Rig};
 use super::wait::{Case, Checked, NotApplicable};
 
-pub(super) const ALL: &[Case<Rig>] = &[
+pub const ALL: &[Case<Rig>] = &[
     ("history_start", history_start),
     ("history_since", history_since),
     ("last_values", last_values),

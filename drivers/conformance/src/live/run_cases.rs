@@ -11,10 +11,10 @@ use super::station_rig::{self, FOR_BATCH, FOR_CREDIT, FOR_RUNS};
 use super::subscription::Subscription;
 use super::wait::{Case, Checked, NotApplicable};
 
-pub(super) const FOR_SUBSCRIBERS: &[Case<rig::Rig>] =
+pub const FOR_SUBSCRIBERS: &[Case<rig::Rig>] =
     &[("runs", receive_runs), ("forged_run", receive_forged_run)];
 
-pub(super) const FOR_STATIONS: &[Case<station_rig::Rig>] = &[
+pub const FOR_STATIONS: &[Case<station_rig::Rig>] = &[
     ("runs", route_runs),
     ("forged_run", refuse_forged_run),
     ("run_credit", pace_run),

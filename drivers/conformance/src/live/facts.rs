@@ -6,8 +6,8 @@ use tidings::crypto::{Profile, SecretKey};
 use tidings::wire::{BatchTree, Body, Draft, to_payload};
 use tidings::{PublicationHash, RealmId, WallMs};
 
+use super::system;
 use super::wait::Checked;
-use crate::terminal::format;
 
 pub(super) const DAY_MS: u64 = 86_400_000;
 
@@ -50,7 +50,7 @@ impl Facts {
         Self {
             key,
             topic,
-            published_at: format::now(),
+            published_at: system::now(),
         }
     }
 
