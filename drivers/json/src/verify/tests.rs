@@ -155,17 +155,23 @@ fn a_conflicting_publication_fails_and_fills_no_hole() {
 
 #[test]
 fn a_range_lacks_its_start_only_if_its_run_began_five_minutes_after_the_first_fact() {
+    // A smaller epoch would be taken for one that a subscriber has made up.
+    const START: u64 = 1_790_000_000_000;
+    let earlier = line_with(1, 9, "paid", |draft| {
+        draft.published_at = WallMs::new(START);
+    });
     for (began, published_at, first, lacks_start) in [
-        (301_001, 301_001, 51, true),
-        (301_001, 301_001, 1, false),
-        (301_000, 900_000, 51, false),
+        (300_001, 300_001, 51, true),
+        (300_001, 300_001, 1, false),
+        (300_000, 900_000, 51, false),
         // The epoch is ahead of its publisher's clock.
-        (900_000, 301_000, 51, false),
+        (900_000, 300_000, 51, false),
     ] {
         let later = line_with(1, first, "paid", |draft| {
-            (draft.epoch, draft.published_at) = (Some(began * 1000), WallMs::new(published_at));
+            draft.epoch = Some((START + began) * 1000);
+            draft.published_at = WallMs::new(START + published_at);
         });
-        let ranges = verify(&(line(9) + &later)).unwrap().ranges;
+        let ranges = verify(&format!("{earlier}{later}")).unwrap().ranges;
         let found = Vec::from_iter(ranges.iter().map(|range| range.lacks_start));
         assert_eq!(found, [false, lacks_start], "{began} {published_at}");
     }
