@@ -81,8 +81,19 @@ struct Known {
     is_resynced: bool,
     /// `Resynced` has said that the numbers below this one may be missing.
     resynced_below: u64,
-    /// The latest facts are the numbers from 1 to this one. Otherwise it is 0.
+    /// The latest facts and skips are the numbers from 1 to this one. Otherwise it is 0.
     counted_to: u64,
+}
+
+impl Known {
+    /// Whether `seq` counts up from 1. After an eviction, the reader takes that for a new run.
+    fn looks_new(&self, seq: u64) -> bool {
+        seq == 1 || seq == self.counted_to + 1
+    }
+
+    fn count(&mut self, first: u64, last: u64) {
+        self.counted_to = if self.looks_new(first) { last } else { 0 };
+    }
 }
 
 struct Reader<'a> {
@@ -111,8 +122,7 @@ impl Reader<'_> {
                     known.delivered.insert(seq);
                 }
                 known.edge = known.edge.max(seq);
-                let counts_on = seq == 1 || seq == known.counted_to + 1;
-                known.counted_to = if counts_on { seq } else { 0 };
+                known.count(seq, seq);
                 known
                     .payloads
                     .extend(is_own.then_some((seq, (at, *number))));
@@ -131,7 +141,10 @@ impl Reader<'_> {
         let Some(of) = notice.numbering() else { return };
         let known = self.known.entry(self.scope.sequence(of)).or_default();
         match *notice {
-            Notice::Skipped { first, last, .. } => known.skipped.extend(first..=last),
+            Notice::Skipped { first, last, .. } => {
+                known.skipped.extend(first..=last);
+                known.count(first, last);
+            }
             Notice::Conflict { first, last, .. } if is_own => known.conflicts.extend(first..=last),
             Notice::Resynced { .. } => known.is_resynced = true,
             _ => {}
@@ -140,14 +153,15 @@ impl Reader<'_> {
 
     fn check_once(&mut self, at: Instant, sequence: Sequence, number: usize, fact: &Delivery) {
         let (known, seq) = (self.known.entry(sequence).or_default(), fact.seq());
-        // Number 1 of a forgotten sequence looks like a new run, so it gives no notice.
-        let looks_new = seq == 1 || seq == known.counted_to + 1;
-        let is_forgotten = known.is_resynced || looks_new || seq < known.resynced_below;
-        if known.delivered.contains(&seq) && !(is_forgotten && self.scope.may_evict(at)) {
+        let is_forgotten = known.is_resynced || known.looks_new(seq) || seq < known.resynced_below;
+        let is_repeat =
+            known.delivered.contains(&seq) || known.forgotten.contains(&seq) && seq <= known.edge;
+        if is_repeat && !(is_forgotten && self.scope.may_evict(at)) {
             self.add("once", format!("got seq {seq} again, as #{number}"));
         }
         let known = &self.known[&sequence];
-        if known.is_resynced && seq == 1 {
+        // A number that is signed again can overtake the fact that the notice was for.
+        if known.is_resynced && seq == 1 && !self.scope.is_signed_again(sequence, seq) {
             self.add(
                 "cause",
                 format!("got resynced before #{number}, a first fact"),
@@ -163,8 +177,11 @@ impl Reader<'_> {
         let is_outdated = later.any(|(_, known)| known.edge > 0);
         let known = &self.known[&sequence];
         let is_behind = fact.seq() < known.edge;
-        // After `Resynced`, a resumed stream may repeat what the reader has forgotten.
-        if is_behind && !known.is_resynced && !self.scope.is_signed_again(sequence, fact.seq()) {
+        // The rule `once` judges a repeat.
+        let is_repeat = known.is_resynced
+            || known.delivered.contains(&fact.seq())
+            || known.forgotten.contains(&fact.seq());
+        if is_behind && !is_repeat && !self.scope.is_signed_again(sequence, fact.seq()) {
             self.add("order", format!("got #{number} after a later fact"));
         }
         if fact.late() && !is_behind && !self.scope.has_greater_epoch(sequence, at) {
@@ -189,8 +206,11 @@ impl Reader<'_> {
             _ => "hole",
         };
         let mut passed = known.edge + 1..fact.seq();
-        let is_silent =
-            |seq: &u64| !known.skipped.contains(seq) && !scope.is_dropped(sequence, *seq);
+        let is_silent = |seq: &u64| {
+            !known.skipped.contains(seq)
+                && !known.forgotten.contains(seq)
+                && !scope.is_dropped(sequence, *seq)
+        };
         if let Some(seq) = passed.find(is_silent) {
             let next = fact.seq();
             self.add(
@@ -224,6 +244,10 @@ impl Reader<'_> {
     fn is_missing(&self, at: Instant, of: &SequenceId, seq: u64) -> bool {
         let (scope, sequence) = (&self.scope, self.scope.sequence(of));
         let known = self.known.get(&sequence);
+        let has_begun_again = |known: &Known| (1..seq.min(known.edge)).contains(&known.counted_to);
+        if known.is_some_and(|known| has_begun_again(known) && known.delivered.contains(&seq)) {
+            return scope.may_evict(at) && scope.is_signed_again(sequence, 1);
+        }
         let lowest = known.and_then(|known| known.delivered.first());
         let is_expected = lowest.is_some_and(|lowest| *lowest < seq)
             || scope.covers(sequence, seq)

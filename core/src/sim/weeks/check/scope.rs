@@ -35,11 +35,16 @@ fn millis(at: Instant) -> i64 {
     (at.as_micros() / 1000) as i64
 }
 
+/// When a fact's run began, as far as that fact shows: the earlier of its epoch and its date.
+fn began(fact: &Fact) -> i64 {
+    let began = WallMs::new(fact.epoch / 1000).min(fact.published_at);
+    began.since(START)
+}
+
 /// The first publication of a sequence that has arrived at the reader.
 #[derive(Clone, Copy)]
 struct Arrival {
     at: Instant,
-    /// The earlier of its epoch and its date.
     began: i64,
 }
 
@@ -86,8 +91,7 @@ impl<'a> Scope<'a> {
             }
         }
         for (at, fact) in this.events() {
-            let began = WallMs::new(fact.epoch / 1000).min(fact.published_at);
-            let (at, began) = (*at, began.since(START));
+            let (at, began) = (*at, began(fact));
             let sequence = this.sequence_of(fact);
             this.arrivals
                 .entry(sequence)
@@ -172,13 +176,20 @@ impl<'a> Scope<'a> {
     }
 
     /// Whether this run must expect a sequence from number 1. Its live stream begins at the
-    /// acceptance. Its replay begins at the first fact, or when the previous run ended.
+    /// acceptance. Its replay begins at the first fact, or when the previous run ended. A position
+    /// need not have that time until its reader has caught up.
     pub(super) fn owes_from_one(&self, sequence: Sequence) -> bool {
         let first_fact = self.run.events.first();
         let first_fact = first_fact.map(|(_, fact)| fact.published_at.since(START));
+        let entries = self.stream.entries_after(self.run_index);
+        let has_time = entries
+            .take(self.run.resumes_at)
+            .any(|(_, entry)| matches!(entry, Entry::Notice(Notice::CaughtUp)));
         let replay = match (self.stream.plan.wants, self.lineage) {
-            (Wants::Nothing, _) | (Wants::Last | Wants::Now, [_]) => None,
-            (_, [.., previous, _]) => previous.ended.map(millis),
+            (Wants::Nothing, _) => None,
+            (_, [.., previous, _]) if has_time => previous.ended.map(millis),
+            (Wants::Last | Wants::Now, _) => None,
+            (_, [.., previous, _]) => previous.ended.map(millis).max(first_fact),
             _ => first_fact,
         };
         let start = [replay, self.run.accepted.map(millis)]
@@ -192,8 +203,14 @@ impl<'a> Scope<'a> {
     /// Whether the reader has to assume that a sequence began after its start. That is wrong only
     /// if the epoch is ahead of the clock, and the publisher was quiet after the reader's start.
     pub(super) fn seems_new(&self, sequence: Sequence) -> bool {
-        let arrival = self.arrivals.get(&sequence);
-        arrival.is_some_and(|first| first.began > self.start + TOLERANCE - TRANSIT)
+        // Each run judges by the first fact that its lanes have not dropped.
+        self.lineage.iter().any(|run| {
+            let facts = run.events.iter().map(|(_, fact)| fact);
+            let mut facts = facts.filter(|fact| self.sequence_of(fact) == sequence);
+            let is_new = |fact: &Fact| began(fact) > self.start + TOLERANCE - TRANSIT;
+            let first = facts.find(|fact| is_new(fact) || !self.is_dropped(sequence, fact.seq));
+            first.is_some_and(is_new)
+        })
     }
 
     /// Whether a number was used, and the reader cannot have had its original by this time.
