@@ -77,9 +77,7 @@ fn a_replay_continues_after_another_station_has_finished() {
         "!n1 < s0 caught_up",
         "n1 < s1 caught_up",
         "!n1 < s0 caught_up",
-        "!q0 caught_up",
         "n1 < s0 event",
-        "!q0 caught_up",
         "n1 < s0 caught_up",
         "q0 caught_up",
     ];

@@ -9,7 +9,7 @@ use crate::common::{example, numbers};
 use crate::daily_use::monitoring::monitored_at;
 use crate::daily_use::site::{Process, Site};
 
-const REPLAY: &str = "sub demo/** --from open --since start --until-now AT";
+const REPLAY: &str = "sub demo/acme/** --from open --since start --until-now AT";
 
 /// A station, and a publisher that can leave out the numbers that a log would have lost.
 struct Log {
@@ -159,7 +159,7 @@ fn a_twin_is_a_copy_in_a_replay_and_in_joined_exports() {
         repeat_number(sealed, "pay 10", |log, keys| {
             let all = log.export(keys, 0).logged("delivered 1,").out();
             let line = format!(
-                "sub demo/** --from open --since 30m --until-now --json --signed AT {keys}"
+                "sub demo/acme/** --from open --since 30m --until-now --json --signed AT {keys}"
             );
             log.site
                 .write("export", all + &log.site.start(&line).exits(0).out());

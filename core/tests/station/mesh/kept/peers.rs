@@ -81,6 +81,27 @@ fn a_replay_fails_over_to_another_station_of_the_mesh() {
 }
 
 #[test]
+fn a_reader_has_not_caught_up_while_its_slower_station_replays() {
+    let mut mesh = keeping(2, &Store::default());
+    let (publisher, request) = (mesh.node(&[0]), || open().reading().committing());
+    let first = reader(&mut mesh, &[0, 1], request());
+    mesh.publish(publisher, 1);
+    assert_eq!(read_all(&mut mesh, first), ["caught_up", "1"]);
+    let position = mesh.client(first.0).checkpoint(first.1).unwrap();
+    (0..2).for_each(|station| mesh.cut(first.0, station));
+    mesh.publish(publisher, 59);
+    mesh.run(1000);
+    // No fact has expired, so both stations resume at once. Each sends as far as its credit goes.
+    let request = request().resume_from(&position).unwrap();
+    let reader = reader(&mut mesh, &[0, 1], request.queue_capacity(15));
+    mesh.stalled.insert((0, reader.0));
+    assert_eq!(read_all(&mut mesh, reader), with(&["resumed"], 2..=60, &[]));
+    mesh.stalled.clear();
+    mesh.run(1000);
+    assert_eq!(read_all(&mut mesh, reader), ["caught_up"]);
+}
+
+#[test]
 fn an_idle_lane_keeps_its_holes_while_copies_can_arrive() {
     let mut mesh = keeping(2, &Store::default());
     let publisher = mesh.configured_node(&[0, 1], |config| config.replication_factor(1));
