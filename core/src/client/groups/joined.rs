@@ -123,7 +123,7 @@ impl JoinedGroup {
         fact: &mut Delivery,
         profile: Profile,
     ) -> Result<bool, UnopenedReason> {
-        if let Some(at) = wanted.published_at.filter(|_| self.group.pulls) {
+        if let Some(at) = wanted.published_at.filter(|_| self.needs_range(wanted)) {
             if let Some((period, subkey)) = self.archive.find(&wanted.id, fact.publisher()) {
                 let valid = check_keys(
                     KeySelector::One(wanted.id),
