@@ -106,7 +106,9 @@ impl Reader {
             self.receive(now, &facts.many(now, PER_READ));
         }
         let taken = std::mem::take(&mut self.taken);
-        assert_eq!((taken.facts, taken.notices), (reads as usize * PER_READ, 0));
+        // A reader that commits is also told that it has caught up.
+        let expected = (reads as usize * PER_READ, usize::from(self.commits));
+        assert_eq!((taken.facts, taken.notices), expected);
         reads * pace
     }
 

@@ -1,4 +1,4 @@
-//! What callers pass to a client or a station, and what they get back. The root exports these types.
+//! What callers pass to a client or a station, and what they get back.
 
 #[cfg(feature = "alloc")]
 pub(crate) mod action;

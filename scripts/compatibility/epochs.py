@@ -63,7 +63,7 @@ def check_crowd(released: Path) -> None:
 
 
 class SharedKey:
-    """A key whose publishers each have a numbered topic, and a subscriber that sees their epochs."""
+    """A key whose publishers each have a numbered topic, and a reader of their epochs."""
 
     def __init__(self, scene: Scene) -> None:
         self.scene = scene

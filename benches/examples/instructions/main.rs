@@ -18,7 +18,7 @@ const MAX_GROWTH: f64 = 1.25;
 const RECORDED: [(&str, &[&str], f64); 11] = [
     ("new", &[], 375_109.0),
     ("verified-elsewhere", &["decode-and-hash"], 7_800.0),
-    ("committed", &["verified-elsewhere"], 1_000.0),
+    ("committed", &["verified-elsewhere"], 1_158.0),
     ("copy", &["hash"], 1_538.0),
     ("run", &[], 28_303.0),
     ("copy-of-run", &[], 1_931.0),

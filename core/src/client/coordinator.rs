@@ -232,11 +232,11 @@ impl Client {
     /// last fact taken from the stream. Pass them to [`Subscribe::resume_from`].
     ///
     /// Every item taken so far counts as processed. The call examines every queued item, and every
-    /// sequence that the subscription remembers, including silent ones. With many publishers, commit
-    /// at intervals or use a [`Reader`](crate::reader::Reader), whose commits take constant time.
+    /// sequence that the subscription remembers, including silent ones. With many publishers,
+    /// commit at intervals, or use a driver's `read`, whose commits take constant time.
     ///
-    /// In `as_arrives` mode, the next run may repeat a fact that overtook a missing one. It may also
-    /// repeat facts if the sequences exceed the size limit of the format (WIRE.md section 11).
+    /// In `as_arrives` mode, the next run may repeat a fact that overtook a missing one. It may
+    /// also repeat facts if the sequences exceed the size limit of the format (WIRE.md section 11).
     ///
     /// The positions stay before facts that a later run may still deliver: those that need a new
     /// grant, and those that were lost to a failing distributor or lookup. That lasts until they

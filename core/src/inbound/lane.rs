@@ -28,7 +28,6 @@ pub use crate::deprecated::lane::*;
 pub(crate) use compact::CompactLane;
 use conflicts::{Conflict, Conflicts};
 use duplicate_publisher::DuplicatePublisher;
-#[cfg(feature = "alloc")]
 #[doc(hidden)]
 pub use epochs::is_owed_from_one;
 use gap_clock::GapClock;

@@ -1,4 +1,4 @@
-//! The tests of the command. They share one program, so that they link once and their waits overlap.
+//! The tests of the command. They share one program, so that their waits overlap.
 
 mod backbone;
 mod commands;

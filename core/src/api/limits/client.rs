@@ -15,7 +15,7 @@ pub struct ClientLimits {
     /// Lanes over all subscriptions. Default 4096. A lane is one publisher on one topic in one
     /// subscription. At the limit, a fact that needs a new lane is `Dropped { lanes_full }`.
     pub lanes: usize,
-    /// Epochs in which one lane can wait for missing numbers at once. Default 64, and 1 counts as 2.
+    /// Epochs in which one lane can wait for missing numbers at once. Default 64. 1 counts as 2.
     /// Each process that shares a key has its own epoch. At the limit, the epoch seen least
     /// recently stops waiting and reports its gaps as `Skipped`.
     pub lane_epochs: usize,

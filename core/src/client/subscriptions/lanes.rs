@@ -345,7 +345,7 @@ impl Lanes {
         (fact.offer.seq > 1 || may_be_copy) && evicted.may_include(fact.offer.epoch)
     }
 
-    /// Returns the active form of a lane, which tracks the epoch of `fact`. Call `store` afterwards.
+    /// Returns the active form of a lane, which tracks the epoch of `fact`. Then call `store`.
     ///
     /// The flag is false if the lane is too full to begin that epoch.
     pub(super) fn follow(

@@ -7,8 +7,8 @@
 //! | `conflict` | Another payload under a number that this run has delivered gives `Conflict`. |
 //! | `cause` | Every loss notice is true. |
 //! | `once` | No number is delivered twice. |
-//! | `order` | Each sequence is in order, and exactly the facts of older epochs or holes are late. |
-//! | `ledger` | In the end, every publication from the reader's start on is delivered or reported. |
+//! | `order` | Each sequence is in order. Exactly the facts of older epochs or holes are late. |
+//! | `ledger` | Every publication from the reader's start on is delivered or reported. |
 //! | `tickets` | Every publication is routed. |
 //!
 //! Each run of a reader is checked together with the entries that its position covers. `scope` has
