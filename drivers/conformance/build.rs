@@ -9,9 +9,6 @@ use miniz_oxide::deflate::compress_to_vec_zlib;
 const LEVEL: u8 = 6;
 
 fn main() -> io::Result<()> {
-    if !cfg!(feature = "vectors") {
-        return Ok(());
-    }
     // A package has its own copy. A checkout has a link, which Git for Windows turns into a file.
     let vectors = match Path::new("vectors").is_dir() {
         true => "vectors",

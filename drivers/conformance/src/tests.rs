@@ -18,5 +18,5 @@ fn path(family: &str) -> PathBuf {
 }
 
 fn read(family: &str) -> Value {
-    crate::runner::read_json(&path(family)).unwrap()
+    crate::read_json(&path(family)).unwrap()
 }

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 use serde_json::json;
-use tidings_conformance::live::{self, Case, SetupError, Timeout, Verdict};
-use tidings_conformance::live::{node_history_cases, publisher_cases, rig, station_rig};
+use tidings_live_cases::{Case, SetupError, Timeout, Verdict};
+use tidings_live_cases::{node_history_cases, publisher_cases, rig, station_rig};
 
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
@@ -90,7 +90,7 @@ fn run_cases<R>(
         is_interrupted: Shutdown::is_requested,
     };
     let run = |(name, case): Case<R>| {
-        let verdict = live::run(case, timeout, &rig).map_err(setup_failure)?;
+        let verdict = tidings_live_cases::run(case, timeout, &rig).map_err(setup_failure)?;
         Ok((name, verdict))
     };
     if !args.parallel {

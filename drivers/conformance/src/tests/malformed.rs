@@ -6,7 +6,7 @@ use std::panic::catch_unwind;
 use serde_json::{Value, json};
 
 use super::read;
-use crate::runner::{FAMILIES, Report, run_entry, run_family};
+use crate::{FAMILIES, Report, run_entry, run_family};
 
 /// Lists the JSON pointer of every value below `value`.
 fn pointers(value: &Value, prefix: &str, out: &mut Vec<String>) {

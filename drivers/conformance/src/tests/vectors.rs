@@ -1,7 +1,7 @@
 //! One test per family, so that a test filter can select a family.
 
 use super::{folder, path, read};
-use crate::runner::{BUILTIN, decompress_json, json_files, run_file};
+use crate::{BUILTIN, decompress_json, json_files, run_file};
 
 fn passes(family: &str) {
     let report = run_file(&folder(), &path(family));

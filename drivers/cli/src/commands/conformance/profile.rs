@@ -1,7 +1,7 @@
 //! Which vectors and cases each kind of implementation must pass (WIRE.md, "Profiles").
 
 use clap::ValueEnum;
-use tidings_conformance::live::{
+use tidings_live_cases::{
     Case, credit_cases, history_cases, link_cases, node_history_cases, publisher_cases, rig,
     run_cases, station_cases, station_rig, subscriber_cases,
 };

@@ -16,21 +16,21 @@ use tidings::wire::{
 use tidings_common::{Clock, Socket, Transport, would_block};
 use tidings_tls::Session;
 
-use super::system;
-use super::wait::{Checked, PAUSE, Timeout, wait_for};
+use crate::system;
+use crate::wait::{Checked, PAUSE, Timeout, wait_for};
 
 /// The highest credit that a frame can carry.
-pub(super) const UNLIMITED: CreditLimits = CreditLimits {
+pub(crate) const UNLIMITED: CreditLimits = CreditLimits {
     items: (1 << 53) - 1,
     bytes: (1 << 53) - 1,
 };
 
 /// Credit that limits only the number of events.
-pub(super) const fn items(items: u64) -> CreditLimits {
+pub(crate) const fn items(items: u64) -> CreditLimits {
     CreditLimits { items, ..UNLIMITED }
 }
 
-pub(super) struct Connection {
+pub(crate) struct Connection {
     transport: Transport<Stream>,
     input: BytesMut,
     output: BytesMut,
@@ -40,17 +40,17 @@ pub(super) struct Connection {
     /// The capability bits that both sides announced.
     capabilities: u64,
     /// The nonce in the peer's `connect`, if it dialled.
-    pub(super) dialler_nonce: [u8; 32],
+    pub(crate) dialler_nonce: [u8; 32],
     /// The time in the peer's `challenge`, if it answered.
-    pub(super) station_time: Option<WallMs>,
+    pub(crate) station_time: Option<WallMs>,
     /// Whether `poll` answers a `publish` itself, so that a subscriber may also publish.
-    pub(super) routes: bool,
+    pub(crate) routes: bool,
     ended: bool,
 }
 
 impl Connection {
     /// Completes the handshakes. A node dials, and a station answers.
-    pub(super) fn open(
+    pub(crate) fn open(
         stream: TcpStream,
         session: Option<Session>,
         key: &SecretKey,
@@ -107,22 +107,22 @@ impl Connection {
     }
 
     /// Whether both sides announced a capability.
-    pub(super) fn supports(&self, bit: u64) -> bool {
+    pub(crate) fn supports(&self, bit: u64) -> bool {
         self.capabilities & bit != 0
     }
 
-    pub(super) fn queue(&mut self, frame: &Frame<'_>) {
+    pub(crate) fn queue(&mut self, frame: &Frame<'_>) {
         let mut bytes = Vec::new();
         frame.encode_framed(&mut bytes);
         self.queue_bytes(&bytes);
     }
 
-    pub(super) fn queue_bytes(&mut self, bytes: &[u8]) {
+    pub(crate) fn queue_bytes(&mut self, bytes: &[u8]) {
         self.output.extend_from_slice(bytes);
     }
 
     /// Writes queued bytes without blocking. Returns whether all of them were written.
-    pub(super) fn flush(&mut self) -> Checked<bool> {
+    pub(crate) fn flush(&mut self) -> Checked<bool> {
         while !self.output.is_empty() || self.transport.wants_write() {
             match self.transport.write(&[&self.output]) {
                 Ok(written) => self.output.advance(written.link),
@@ -134,7 +134,7 @@ impl Connection {
     }
 
     /// Writes the queued bytes in pieces of `size`, with pauses that keep the pieces apart.
-    pub(super) fn trickle(&mut self, size: usize) -> Checked {
+    pub(crate) fn trickle(&mut self, size: usize) -> Checked {
         for piece in self.output.split().chunks(size) {
             self.queue_bytes(piece);
             self.flush()?;
@@ -144,14 +144,14 @@ impl Connection {
     }
 
     /// Writes the first half of the queued bytes and closes.
-    pub(super) fn cut(mut self) -> Checked {
+    pub(crate) fn cut(mut self) -> Checked {
         self.output.truncate(self.output.len() / 2);
         self.flush().map(drop)
     }
 
     /// Waits for the next frame other than `ping`, `progress` and `checkpoint`. Fails unless `pick`
     /// accepts it. A run arrives as its single frames.
-    pub(super) fn expect<T>(
+    pub(crate) fn expect<T>(
         &mut self,
         expected: &str,
         pick: impl Fn(Frame<'_>) -> Option<T>,
@@ -160,7 +160,7 @@ impl Connection {
     }
 
     /// Like [`Self::expect`], without waiting.
-    pub(super) fn poll<T>(&mut self, pick: impl Fn(Frame<'_>) -> Option<T>) -> Checked<Option<T>> {
+    pub(crate) fn poll<T>(&mut self, pick: impl Fn(Frame<'_>) -> Option<T>) -> Checked<Option<T>> {
         self.flush()?;
         let Some(body) = self.read_body()? else {
             return Ok(None);
@@ -182,22 +182,22 @@ impl Connection {
         Ok(None)
     }
 
-    pub(super) fn expect_pong(&mut self, number: u128) -> Checked {
+    pub(crate) fn expect_pong(&mut self, number: u128) -> Checked {
         self.expect(&format!("the pong for ping {number}"), |frame| {
             matches!(frame, Frame::Pong(nonce) if *nonce == number.to_be_bytes()).then_some(())
         })
     }
 
-    pub(super) fn queue_ping(&mut self, number: u128) {
+    pub(crate) fn queue_ping(&mut self, number: u128) {
         self.queue(&Frame::Ping(&number.to_be_bytes()));
     }
 
     /// Whether the peer has closed the link on purpose or between two frames.
-    pub(super) fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         self.ended
     }
 
-    pub(super) fn queue_routed(&mut self, id: u64) {
+    pub(crate) fn queue_routed(&mut self, id: u64) {
         self.queue(&Frame::Published(Published {
             id,
             limit: None,

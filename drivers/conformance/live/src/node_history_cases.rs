@@ -8,11 +8,11 @@ use tidings::code::SkipReason;
 use tidings::wire::capability::{BATCH, CREDIT, HISTORY};
 use tidings::wire::{Checkpoint, Frame, History, Position, ResumeOutcome, Skipped};
 
-use super::facts::DAY_MS;
-use super::rig::{Rig, position};
-use super::subscription::Subscription;
-use super::system;
-use super::wait::{Case, Checked};
+use crate::facts::DAY_MS;
+use crate::rig::{Rig, position};
+use crate::subscription::Subscription;
+use crate::system;
+use crate::wait::{Case, Checked};
 
 pub const ALL: &[Case<Rig>] = &[
     ("history_start", history_start),

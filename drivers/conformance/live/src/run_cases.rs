@@ -3,13 +3,13 @@
 use tidings::wire::capability::{BATCH, RUNS};
 use tidings::wire::{Event, Frame, Pace, Publish, ResumeOutcome, Route, Via};
 
-use super::connection::{UNLIMITED, items};
-use super::reader::Reader;
-use super::rig::{self, position};
-use super::runs::{self, Members, SIZE};
-use super::station_rig::{self, FOR_BATCH, FOR_CREDIT, FOR_RUNS};
-use super::subscription::Subscription;
-use super::wait::{Case, Checked, NotApplicable};
+use crate::connection::{UNLIMITED, items};
+use crate::reader::Reader;
+use crate::rig::{self, position};
+use crate::runs::{self, Members, SIZE};
+use crate::station_rig::{self, FOR_BATCH, FOR_CREDIT, FOR_RUNS};
+use crate::subscription::Subscription;
+use crate::wait::{Case, Checked, NotApplicable};
 
 pub const FOR_SUBSCRIBERS: &[Case<rig::Rig>] =
     &[("runs", receive_runs), ("forged_run", receive_forged_run)];

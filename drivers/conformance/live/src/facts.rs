@@ -6,28 +6,28 @@ use tidings::crypto::{Profile, SecretKey};
 use tidings::wire::{BatchTree, Body, Draft, to_payload};
 use tidings::{PublicationHash, RealmId, WallMs};
 
-use super::system;
-use super::wait::Checked;
+use crate::system;
+use crate::wait::Checked;
 
-pub(super) const DAY_MS: u64 = 86_400_000;
+pub(crate) const DAY_MS: u64 = 86_400_000;
 
-pub(super) fn realm() -> RealmId {
+pub(crate) fn realm() -> RealmId {
     RealmId::of_name("conformance")
 }
 
 /// The realm of [`Flaw::OtherRealm`].
-pub(super) fn other_realm() -> RealmId {
+pub(crate) fn other_realm() -> RealmId {
     RealmId::of_name("conformance-other")
 }
 
 /// The payload of the genuine publication `seq`.
-pub(super) fn text(seq: u64) -> String {
+pub(crate) fn text(seq: u64) -> String {
     format!("fact {seq}")
 }
 
 /// A way in which a publication is unfit for delivery.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Flaw {
+pub(crate) enum Flaw {
     /// The payload differs from the one that was signed.
     Altered,
     /// Another key signed in the publisher's name.
@@ -39,14 +39,14 @@ pub(super) enum Flaw {
 }
 
 /// One publisher's sequence. The same number always gives the same bytes.
-pub(super) struct Facts {
+pub(crate) struct Facts {
     key: SecretKey,
-    pub(super) topic: String,
+    pub(crate) topic: String,
     published_at: u64,
 }
 
 impl Facts {
-    pub(super) fn new(key: SecretKey, topic: String) -> Self {
+    pub(crate) fn new(key: SecretKey, topic: String) -> Self {
         Self {
             key,
             topic,
@@ -54,17 +54,17 @@ impl Facts {
         }
     }
 
-    pub(super) fn genuine(&self, seq: u64) -> Checked<Vec<u8>> {
+    pub(crate) fn genuine(&self, seq: u64) -> Checked<Vec<u8>> {
         sign(&self.draft(seq, &to_payload(&text(seq))?), &self.key)
     }
 
     /// The time at which the facts of [`Self::historic`] were published.
-    pub(super) fn yesterday(&self) -> WallMs {
+    pub(crate) fn yesterday(&self) -> WallMs {
         WallMs::new(self.published_at.saturating_sub(DAY_MS))
     }
 
     /// A genuine publication that has expired.
-    pub(super) fn historic(&self, seq: u64) -> Checked<Vec<u8>> {
+    pub(crate) fn historic(&self, seq: u64) -> Checked<Vec<u8>> {
         let payload = to_payload(&text(seq))?;
         let mut draft = self.draft(seq, &payload);
         draft.published_at = self.yesterday();
@@ -72,7 +72,7 @@ impl Facts {
     }
 
     /// Genuine publications under one batch signature.
-    pub(super) fn batch(&self, numbers: RangeInclusive<u64>) -> Checked<Vec<Vec<u8>>> {
+    pub(crate) fn batch(&self, numbers: RangeInclusive<u64>) -> Checked<Vec<Vec<u8>>> {
         let mut members = Vec::new();
         for seq in numbers {
             let (payload, tbs) = (to_payload(&text(seq))?, members.push_mut(Vec::new()));
@@ -90,7 +90,7 @@ impl Facts {
     }
 
     /// The payload names the flaw, so a report shows which one was delivered.
-    pub(super) fn flawed(&self, seq: u64, flaw: Flaw) -> Checked<Vec<u8>> {
+    pub(crate) fn flawed(&self, seq: u64, flaw: Flaw) -> Checked<Vec<u8>> {
         let payload = to_payload(&format!("{flaw:?}"))?;
         let mut draft = self.draft(seq, &payload);
         match flaw {

@@ -6,9 +6,9 @@ use serde_json::json;
 use tidings::wire::ResumeOutcome;
 use tidings::wire::capability::CREDIT;
 
-use super::facts::Flaw;
-use super::rig::{Rig, position};
-use super::wait::{Case, Checked, NotApplicable, wait_for};
+use crate::facts::Flaw;
+use crate::rig::{Rig, position};
+use crate::wait::{Case, Checked, NotApplicable, wait_for};
 
 /// The answers to this many pings take about 10 MB, which is more than socket buffers hold.
 const MAX_PINGS: u128 = 200_000;

@@ -10,32 +10,32 @@ use tidings::crypto::SecretKey;
 use tidings::wire::{Frame, Position, ResumeOutcome, Role, SubscribePaced};
 use tidings_common::would_block;
 
-use super::connection::Connection;
-use super::facts::{self, Facts};
-use super::program::Program;
-use super::subscription::{Pacing, Subscription};
-use super::system;
-use super::wait::{Checked, SetupError, Timeout, wait_for};
+use crate::connection::Connection;
+use crate::facts::{self, Facts};
+use crate::program::Program;
+use crate::subscription::{Pacing, Subscription};
+use crate::system;
+use crate::wait::{Checked, SetupError, Timeout, wait_for};
 
 const TOPIC: &str = "conformance/facts";
 /// A case fails on one of these notices unless it expects it. All other notices are allowed.
 const LOSS_NOTICES: [&str; 5] = ["conflict", "ended", "gap", "lagged", "skipped"];
 
-pub(super) fn position(run: u8, offset: u64) -> Position {
+pub(crate) fn position(run: u8, offset: u64) -> Position {
     let run = RunId::new([run; 8]);
     Position { run, offset }
 }
 
 pub struct Rig {
-    pub(super) program: Program,
+    pub(crate) program: Program,
     command: (OsString, Vec<OsString>),
     address: SocketAddr,
     /// `None` while the station refuses connections.
     listener: Option<TcpListener>,
     key: SecretKey,
-    pub(super) facts: Facts,
+    pub(crate) facts: Facts,
     /// How long to wait for each expected line or frame.
-    pub(super) timeout: Timeout,
+    pub(crate) timeout: Timeout,
 }
 
 impl Rig {
@@ -73,13 +73,13 @@ impl Rig {
     }
 
     /// Accepts the first subscription and delivers fact 1.
-    pub(super) fn begin(&mut self) -> Checked<Subscription> {
+    pub(crate) fn begin(&mut self) -> Checked<Subscription> {
         let connection = self.connect(0)?;
         self.begin_on(connection)
     }
 
     /// Like [`Self::begin`], on a given connection.
-    pub(super) fn begin_on(&mut self, connection: Connection) -> Checked<Subscription> {
+    pub(crate) fn begin_on(&mut self, connection: Connection) -> Checked<Subscription> {
         let mut link = Self::accept_on(connection, None)?;
         link.confirm(ResumeOutcome::None, position(1, 0));
         self.send(&mut link, [1])?;
@@ -88,7 +88,7 @@ impl Rig {
     }
 
     /// Expects the subscriber back after fact 1, and replays what it has missed.
-    pub(super) fn expect_resumption(&mut self) -> Checked {
+    pub(crate) fn expect_resumption(&mut self) -> Checked {
         let mut link = self.accept(Some(position(1, 1)))?;
         link.confirm(ResumeOutcome::Resumed { count: 2 }, position(1, 3));
         link.offset = 1;
@@ -97,7 +97,7 @@ impl Rig {
     }
 
     /// Kills the program and starts it again.
-    pub(super) fn restart_program(&mut self) -> Checked {
+    pub(crate) fn restart_program(&mut self) -> Checked {
         self.program.kill();
         // A new listener has no connections of the old process in its queue.
         self.refuse_connections();
@@ -106,11 +106,11 @@ impl Rig {
         Ok(())
     }
 
-    pub(super) fn refuse_connections(&mut self) {
+    pub(crate) fn refuse_connections(&mut self) {
         self.listener = None;
     }
 
-    pub(super) fn listen_again(&mut self) -> Checked {
+    pub(crate) fn listen_again(&mut self) -> Checked {
         let bind = || Ok(listen(self.address).ok());
         self.listener = Some(wait_for(
             "the station's port to be free",
@@ -121,7 +121,7 @@ impl Rig {
     }
 
     /// Waits for a connection and completes its handshake.
-    pub(super) fn connect(&mut self, capabilities: u64) -> Checked<Connection> {
+    pub(crate) fn connect(&mut self, capabilities: u64) -> Checked<Connection> {
         let listener = self
             .listener
             .as_ref()
@@ -141,12 +141,12 @@ impl Rig {
     }
 
     /// Waits for a connection and its request to subscribe from `resume`.
-    pub(super) fn accept(&mut self, resume: Option<Position>) -> Checked<Subscription> {
+    pub(crate) fn accept(&mut self, resume: Option<Position>) -> Checked<Subscription> {
         Self::accept_on(self.connect(0)?, resume)
     }
 
     /// Like [`Self::accept`], on a given connection.
-    pub(super) fn accept_on(
+    pub(crate) fn accept_on(
         connection: Connection,
         resume: Option<Position>,
     ) -> Checked<Subscription> {
@@ -154,7 +154,7 @@ impl Rig {
     }
 
     /// Like [`Self::accept_on`], for a request that also `fits`. `what` describes such a request.
-    pub(super) fn accept_if(
+    pub(crate) fn accept_if(
         mut connection: Connection,
         resume: Option<Position>,
         what: &str,
@@ -174,7 +174,7 @@ impl Rig {
         Ok(Subscription::new(connection, id, pacing))
     }
 
-    pub(super) fn send(
+    pub(crate) fn send(
         &self,
         link: &mut Subscription,
         numbers: impl IntoIterator<Item = u64>,
@@ -185,7 +185,7 @@ impl Rig {
         Ok(())
     }
 
-    pub(super) fn expect_facts(
+    pub(crate) fn expect_facts(
         &mut self,
         link: &mut Subscription,
         numbers: impl IntoIterator<Item = u64>,
@@ -197,7 +197,7 @@ impl Rig {
     }
 
     /// Waits for a line that has all the fields of `wanted`.
-    pub(super) fn expect(&mut self, link: &mut Subscription, wanted: &Value) -> Checked {
+    pub(crate) fn expect(&mut self, link: &mut Subscription, wanted: &Value) -> Checked {
         wait_for(&wanted.to_string(), self.timeout, || {
             let Some(line) = self.program.poll_line()? else {
                 return link.poll().map(|()| None);

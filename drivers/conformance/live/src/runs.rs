@@ -3,23 +3,23 @@
 use tidings::wire::Object;
 use tidings::wire::cbor::Writer;
 
-use super::wait::Checked;
+use crate::wait::Checked;
 
 /// The number of members in each batch.
-pub(super) const SIZE: u64 = 4;
+pub(crate) const SIZE: u64 = 4;
 /// The bytes at the start of a `tbs` that all facts share: the map's head and `alg`.
 const SHARED: usize = 13;
 
 /// The members that a run carries. One hash stands for the other half.
 #[derive(Clone, Copy)]
-pub(super) enum Members {
+pub(crate) enum Members {
     All,
     FirstHalf,
     SecondHalf,
 }
 
 /// `step` is the distance between the ids or offsets of two members.
-pub(super) fn encode(batch: &[Vec<u8>], members: Members, step: u64) -> Checked<Vec<u8>> {
+pub(crate) fn encode(batch: &[Vec<u8>], members: Members, step: u64) -> Checked<Vec<u8>> {
     let objects = batch.iter().map(|bytes| Object::parse(bytes));
     let objects = objects.collect::<Result<Vec<_>, _>>();
     let objects = objects.map_err(|fault| fault.to_string())?;
@@ -53,7 +53,7 @@ pub(super) fn encode(batch: &[Vec<u8>], members: Members, step: u64) -> Checked<
 }
 
 /// Changes the payload of the first member from `fact N` to `fake N`.
-pub(super) fn forge(mut run: Vec<u8>) -> Checked<Vec<u8>> {
+pub(crate) fn forge(mut run: Vec<u8>) -> Checked<Vec<u8>> {
     // The topic has the word too, but not the space.
     let at = run.windows(5).position(|bytes| bytes == b"fact ");
     let at = at.ok_or("the run has no fact")?;

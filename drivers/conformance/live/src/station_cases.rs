@@ -6,11 +6,11 @@ use tidings::wire::capability::RESEND;
 use tidings::wire::cbor::Writer;
 use tidings::wire::{Frame, Position, ResumeOutcome};
 
-use super::connection::Connection;
-use super::facts::{Facts, Flaw};
-use super::station_rig::Rig;
-use super::system;
-use super::wait::{Case, Checked};
+use crate::connection::Connection;
+use crate::facts::{Facts, Flaw};
+use crate::station_rig::Rig;
+use crate::system;
+use crate::wait::{Case, Checked};
 
 pub const ALL: &[Case<Rig>] = &[
     ("in_order", in_order),

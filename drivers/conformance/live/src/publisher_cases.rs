@@ -7,11 +7,11 @@ use tidings::crypto::Profile;
 use tidings::wire::capability::RESEND;
 use tidings::wire::{Frame, Publication, ResumeOutcome, SKEW_MS, Subscribed};
 
-use super::connection::Connection;
-use super::facts;
-use super::rig::{Rig, position};
-use super::system;
-use super::wait::{Case, Checked, wait_for};
+use crate::connection::Connection;
+use crate::facts;
+use crate::rig::{Rig, position};
+use crate::system;
+use crate::wait::{Case, Checked, wait_for};
 
 /// The number of lines that the program gets on its standard input.
 const LINES: u64 = 3;

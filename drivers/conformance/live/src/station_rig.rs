@@ -12,19 +12,19 @@ use tidings::wire::{
 use tidings_common::StationAddress;
 use tidings_tls::{NodeKey, Tls};
 
-use super::connection::Connection;
-use super::facts::{self, Facts};
-use super::reader::Reader;
-use super::system;
-use super::wait::{Checked, NoRoom, NotApplicable, SetupError, Timeout};
+use crate::connection::Connection;
+use crate::facts::{self, Facts};
+use crate::reader::Reader;
+use crate::system;
+use crate::wait::{Checked, NoRoom, NotApplicable, SetupError, Timeout};
 
 /// A capability bit, and what to report about a station without it.
 type Need = (u64, &'static str);
 
-pub(super) const FOR_BATCH: Need = (BATCH, "the station does not announce batch");
-pub(super) const FOR_CREDIT: Need = (CREDIT, "the station does not announce credit");
-pub(super) const FOR_RUNS: Need = (RUNS, "the station does not announce runs");
-pub(super) const FOR_HISTORY: &[Need] = &[
+pub(crate) const FOR_BATCH: Need = (BATCH, "the station does not announce batch");
+pub(crate) const FOR_CREDIT: Need = (CREDIT, "the station does not announce credit");
+pub(crate) const FOR_RUNS: Need = (RUNS, "the station does not announce runs");
+pub(crate) const FOR_HISTORY: &[Need] = &[
     FOR_CREDIT,
     (HISTORY, "the station does not announce history"),
     FOR_BATCH,
@@ -34,10 +34,10 @@ pub(super) const FOR_HISTORY: &[Need] = &[
 pub struct Rig {
     address: StationAddress,
     timeout: Timeout,
-    pub(super) facts: Facts,
-    pub(super) publisher: Connection,
+    pub(crate) facts: Facts,
+    pub(crate) publisher: Connection,
     /// The id of the last `publish` frame.
-    pub(super) last_id: u64,
+    pub(crate) last_id: u64,
 }
 
 impl Rig {
@@ -59,19 +59,19 @@ impl Rig {
     }
 
     /// Connects a new node.
-    pub(super) fn dial(&self, capabilities: u64) -> Checked<(Connection, SecretKey)> {
+    pub(crate) fn dial(&self, capabilities: u64) -> Checked<(Connection, SecretKey)> {
         dial(&self.address, capabilities, self.timeout)
     }
 
     /// Connects a new node and asks for a subscription.
-    pub(super) fn request(&self, filter: &str, resume: Option<Position>) -> Checked<Connection> {
+    pub(crate) fn request(&self, filter: &str, resume: Option<Position>) -> Checked<Connection> {
         let (mut connection, _) = self.dial(0)?;
         connection.queue(&Frame::Subscribe(subscription(filter, resume)));
         Ok(connection)
     }
 
     /// Like [`Self::dial`]. The case does not apply if the station lacks one of the capabilities.
-    pub(super) fn dial_with(&self, needs: &[Need]) -> Checked<(Connection, SecretKey)> {
+    pub(crate) fn dial_with(&self, needs: &[Need]) -> Checked<(Connection, SecretKey)> {
         let (connection, key) = self.dial(needs.iter().map(|(bit, _)| bit).sum())?;
         match needs.iter().find(|(bit, _)| !connection.supports(*bit)) {
             Some((_, why)) => Err(NotApplicable(why).into()),
@@ -80,7 +80,7 @@ impl Rig {
     }
 
     /// Continues with a new publisher that has these capabilities.
-    pub(super) fn replace_publisher(&mut self, needs: &[Need]) -> Checked {
+    pub(crate) fn replace_publisher(&mut self, needs: &[Need]) -> Checked {
         let (publisher, key) = self.dial_with(needs)?;
         self.facts = Facts::new(key, self.facts.topic.clone());
         self.publisher = publisher;
@@ -88,7 +88,7 @@ impl Rig {
     }
 
     /// A request for the rig's topic, without a position or history.
-    pub(super) fn paced(&self, paced: Pace, limits: CreditLimits) -> SubscribePaced<'_> {
+    pub(crate) fn paced(&self, paced: Pace, limits: CreditLimits) -> SubscribePaced<'_> {
         SubscribePaced {
             subscribe: subscription(&self.facts.topic, None),
             limits,
@@ -98,34 +98,34 @@ impl Rig {
         }
     }
 
-    pub(super) fn subscribe_paced(&self, request: SubscribePaced<'_>) -> Checked<Reader> {
+    pub(crate) fn subscribe_paced(&self, request: SubscribePaced<'_>) -> Checked<Reader> {
         let needs = request.history.map_or(&[FOR_CREDIT][..], |_| FOR_HISTORY);
         self.subscribe_by(needs, &Frame::SubscribePaced(request))
     }
 
     /// Subscribes to the rig's topic on a link with these capabilities.
-    pub(super) fn subscribe_with(&self, needs: &[Need]) -> Checked<Reader> {
+    pub(crate) fn subscribe_with(&self, needs: &[Need]) -> Checked<Reader> {
         self.subscribe_by(
             needs,
             &Frame::Subscribe(subscription(&self.facts.topic, None)),
         )
     }
 
-    pub(super) fn subscribe_by(&self, needs: &[Need], request: &Frame<'_>) -> Checked<Reader> {
+    pub(crate) fn subscribe_by(&self, needs: &[Need], request: &Frame<'_>) -> Checked<Reader> {
         let (mut connection, _) = self.dial_with(needs)?;
         connection.queue(request);
         Reader::accepted(connection, self.timeout)
     }
 
-    pub(super) fn subscribe(&self, resume: Option<Position>) -> Checked<Reader> {
+    pub(crate) fn subscribe(&self, resume: Option<Position>) -> Checked<Reader> {
         self.subscribe_to(&self.facts.topic, resume)
     }
 
-    pub(super) fn subscribe_to(&self, filter: &str, resume: Option<Position>) -> Checked<Reader> {
+    pub(crate) fn subscribe_to(&self, filter: &str, resume: Option<Position>) -> Checked<Reader> {
         Reader::accepted(self.request(filter, resume)?, self.timeout)
     }
 
-    pub(super) fn queue(&mut self, publication: &[u8]) {
+    pub(crate) fn queue(&mut self, publication: &[u8]) {
         self.last_id += 1;
         self.publisher.queue(&Frame::Publish(Publish {
             id: self.last_id,
@@ -135,12 +135,12 @@ impl Rig {
     }
 
     /// Expects one of these outcomes or refusal reasons for the last publication.
-    pub(super) fn expect_answer(&mut self, codes: &[&str]) -> Checked {
+    pub(crate) fn expect_answer(&mut self, codes: &[&str]) -> Checked {
         self.answer(codes).map(drop)
     }
 
     /// Like `expect_answer`, and returns the code that arrived.
-    pub(super) fn answer(&mut self, codes: &[&str]) -> Checked<&'static str> {
+    pub(crate) fn answer(&mut self, codes: &[&str]) -> Checked<&'static str> {
         let code = self
             .publisher
             .expect(&codes.join(" or "), |frame| match frame {
@@ -157,7 +157,7 @@ impl Rig {
         }
     }
 
-    pub(super) fn publish(&mut self, numbers: impl IntoIterator<Item = u64>) -> Checked {
+    pub(crate) fn publish(&mut self, numbers: impl IntoIterator<Item = u64>) -> Checked {
         for seq in numbers {
             self.queue(&self.facts.genuine(seq)?);
             self.expect_answer(&["routed"])?;
@@ -166,7 +166,7 @@ impl Rig {
     }
 
     /// Expects these publications unchanged, at rising offsets.
-    pub(super) fn expect_events(
+    pub(crate) fn expect_events(
         &self,
         reader: &mut Reader,
         numbers: impl IntoIterator<Item = u64>,

@@ -2,9 +2,9 @@
 
 use tidings::wire::{CreditLimits, Frame, Pace, ResumeOutcome, Subscribe, Subscribed};
 
-use super::connection::{UNLIMITED, items};
-use super::station_rig::Rig;
-use super::wait::{Case, Checked};
+use crate::connection::{UNLIMITED, items};
+use crate::station_rig::Rig;
+use crate::wait::{Case, Checked};
 
 pub const ALL: &[Case<Rig>] = &[
     ("credit_items", credit_items),

@@ -8,25 +8,25 @@ use tidings::wire::{
     Subscribed, Via,
 };
 
-use super::connection::{Connection, UNLIMITED};
-use super::wait::Checked;
+use crate::connection::{Connection, UNLIMITED};
+use crate::wait::Checked;
 
 /// Half of the longest time between two `progress` frames (WIRE.md section 9.3).
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
-pub(super) struct Subscription {
-    pub(super) connection: Connection,
-    pub(super) id: u64,
+pub(crate) struct Subscription {
+    pub(crate) connection: Connection,
+    pub(crate) id: u64,
     /// The offset of the last event.
-    pub(super) offset: u64,
+    pub(crate) offset: u64,
     /// The age of the next unsent entry. While it is above 0, the subscription does not catch up.
-    pub(super) behind_ms: u64,
+    pub(crate) behind_ms: u64,
     progress_at: Instant,
     pacing: Option<Pacing>,
 }
 
 /// The credit of a paced subscription (WIRE.md section 9.10).
-pub(super) struct Pacing {
+pub(crate) struct Pacing {
     pace: Pace,
     is_history: bool,
     limits: CreditLimits,
@@ -37,7 +37,7 @@ pub(super) struct Pacing {
 }
 
 impl Subscription {
-    pub(super) fn new(connection: Connection, id: u64, pacing: Option<Pacing>) -> Self {
+    pub(crate) fn new(connection: Connection, id: u64, pacing: Option<Pacing>) -> Self {
         Self {
             connection,
             id,
@@ -49,11 +49,11 @@ impl Subscription {
     }
 
     /// What the subscriber has granted, if the subscription is paced.
-    pub(super) fn limits(&self) -> Option<CreditLimits> {
+    pub(crate) fn limits(&self) -> Option<CreditLimits> {
         self.pacing.as_ref().map(|pacing| pacing.limits)
     }
 
-    pub(super) fn confirm(&mut self, resume: ResumeOutcome, position: Position) {
+    pub(crate) fn confirm(&mut self, resume: ResumeOutcome, position: Position) {
         let id = self.id;
         self.connection.queue(&Frame::Subscribed(Subscribed {
             id,
@@ -63,7 +63,7 @@ impl Subscription {
     }
 
     /// On a paced subscription, the event waits for [`Self::poll`] and for credit.
-    pub(super) fn queue_event(&mut self, publication: &[u8]) {
+    pub(crate) fn queue_event(&mut self, publication: &[u8]) {
         match &mut self.pacing {
             Some(pacing) => pacing.backlog.push_back(publication.to_vec()),
             None => self.write_event(publication),
@@ -71,7 +71,7 @@ impl Subscription {
     }
 
     /// Sends what the credit allows, and reads a frame. Fails on any request other than `credit`.
-    pub(super) fn poll(&mut self) -> Checked {
+    pub(crate) fn poll(&mut self) -> Checked {
         while let Some(publication) = self.pacing.as_mut().and_then(Pacing::release) {
             self.write_event(&publication);
         }
@@ -95,13 +95,13 @@ impl Subscription {
     }
 
     /// Queues `progress` if it is due. A case that lasts long must keep calling this.
-    pub(super) fn keep_alive(&mut self) {
+    pub(crate) fn keep_alive(&mut self) {
         if self.progress_at.elapsed() >= PROGRESS_EVERY {
             self.queue_progress();
         }
     }
 
-    pub(super) fn queue_progress(&mut self) {
+    pub(crate) fn queue_progress(&mut self) {
         self.progress_at = Instant::now();
         self.connection.queue(&Frame::Progress(Progress {
             id: self.id,
@@ -122,7 +122,7 @@ impl Subscription {
 }
 
 impl Pacing {
-    pub(super) fn new(request: &SubscribePaced<'_>) -> Self {
+    pub(crate) fn new(request: &SubscribePaced<'_>) -> Self {
         Self {
             pace: request.paced,
             is_history: request.history.is_some(),

@@ -32,22 +32,22 @@ pub struct Timeout {
 }
 
 impl Timeout {
-    pub(super) fn with_limit(self, limit: Duration) -> Self {
+    pub(crate) fn with_limit(self, limit: Duration) -> Self {
         Self { limit, ..self }
     }
 
-    pub(super) fn saturating_add(self, more: Duration) -> Self {
+    pub(crate) fn saturating_add(self, more: Duration) -> Self {
         self.with_limit(self.limit.saturating_add(more))
     }
 
-    pub(super) fn has_passed(self, start: Instant) -> bool {
+    pub(crate) fn has_passed(self, start: Instant) -> bool {
         start.elapsed() > self.limit || (self.is_interrupted)()
     }
 }
 
 /// Ends a case without failing it, because the subject lacks an optional feature.
 #[derive(Debug)]
-pub(super) struct NotApplicable(pub(super) &'static str);
+pub(crate) struct NotApplicable(pub(crate) &'static str);
 
 impl fmt::Display for NotApplicable {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -59,7 +59,7 @@ impl Error for NotApplicable {}
 
 /// The station has refused a publication with `topics_full`. The case is run again.
 #[derive(Debug)]
-pub(super) struct NoRoom;
+pub(crate) struct NoRoom;
 
 impl fmt::Display for NoRoom {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -73,10 +73,10 @@ impl Error for NoRoom {}
 pub type Case<R> = (&'static str, fn(&mut R) -> Checked);
 
 /// The time between two polls.
-pub(super) const PAUSE: Duration = Duration::from_millis(1);
+pub(crate) const PAUSE: Duration = Duration::from_millis(1);
 
 /// Calls `poll` until it returns a value. An error names the `expected` thing.
-pub(super) fn wait_for<T>(
+pub(crate) fn wait_for<T>(
     expected: &str,
     timeout: Timeout,
     mut poll: impl FnMut() -> Checked<Option<T>>,

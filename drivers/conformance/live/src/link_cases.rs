@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use super::rig::Rig;
-use super::wait::{Case, Checked, wait_for};
+use crate::rig::Rig;
+use crate::wait::{Case, Checked, wait_for};
 
 /// How long the station refuses connections. A program's first retry falls within this time.
 const OUTAGE: Duration = Duration::from_secs(2);

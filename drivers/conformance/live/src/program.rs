@@ -8,7 +8,7 @@ use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
 
 use serde_json::Value;
 
-use super::wait::Checked;
+use crate::wait::Checked;
 
 /// A longer line is split, which makes it invalid.
 const MAX_LINE: u64 = 64 * 1024;
@@ -16,14 +16,14 @@ const MAX_LINE: u64 = 64 * 1024;
 const MAX_UNREAD: usize = 256;
 
 /// Dropping it kills the process.
-pub(super) struct Program {
+pub(crate) struct Program {
     child: Child,
     lines: Receiver<String>,
     killed: bool,
 }
 
 impl Program {
-    pub(super) fn start(
+    pub(crate) fn start(
         program: &OsStr,
         words: &[OsString],
         station: SocketAddr,
@@ -49,7 +49,7 @@ impl Program {
     }
 
     /// Returns the next line of standard output, if one is ready.
-    pub(super) fn poll_line(&mut self) -> Checked<Option<Value>> {
+    pub(crate) fn poll_line(&mut self) -> Checked<Option<Value>> {
         match self.lines.try_recv() {
             Ok(line) => match serde_json::from_str(&line) {
                 Ok(value) => Ok(Some(value)),
@@ -63,20 +63,20 @@ impl Program {
     }
 
     /// Writes a short line to standard input. A program may have closed that.
-    pub(super) fn offer_line(&mut self, line: &str) {
+    pub(crate) fn offer_line(&mut self, line: &str) {
         if let Some(input) = &mut self.child.stdin {
             input.write_all(format!("{line}\n").as_bytes()).ok();
         }
     }
 
-    pub(super) fn check_running(&mut self) -> Checked {
+    pub(crate) fn check_running(&mut self) -> Checked {
         match self.child.try_wait()? {
             Some(status) => Err(format!("the program ended ({status}). -v shows its log").into()),
             None => Ok(()),
         }
     }
 
-    pub(super) fn kill(&mut self) {
+    pub(crate) fn kill(&mut self) {
         // After the first call, another process may have the same id.
         if std::mem::replace(&mut self.killed, true) {
             return;

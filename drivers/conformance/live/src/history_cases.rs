@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use tidings::wire::{CreditLimits, Frame, History, Pace, SubscribePaced};
 
-use super::connection::{UNLIMITED, items};
-use super::facts::{self, Flaw};
-use super::reader::{Reader, is_not_kept};
-use super::station_rig::{FOR_HISTORY, Rig};
-use super::wait::{Case, Checked, NotApplicable};
+use crate::connection::{UNLIMITED, items};
+use crate::facts::{self, Flaw};
+use crate::reader::{Reader, is_not_kept};
+use crate::station_rig::{FOR_HISTORY, Rig};
+use crate::wait::{Case, Checked, NotApplicable};
 
 pub const ALL: &[Case<Rig>] = &[
     ("history_start", history_start),

@@ -6,16 +6,16 @@ use tidings::code::SubscribeRefusal;
 use tidings::wire::capability::HISTORY;
 use tidings::wire::{Credit, CreditLimits, Frame, Position, ResumeOutcome, Subscribed};
 
-use super::connection::Connection;
-use super::wait::{Checked, NotApplicable, Timeout, wait_for};
+use crate::connection::Connection;
+use crate::wait::{Checked, NotApplicable, Timeout, wait_for};
 
 /// How long a station gets to send an event that it must not send.
 const QUIET: Duration = Duration::from_millis(100);
 
-pub(super) struct Reader {
-    pub(super) connection: Connection,
-    pub(super) outcome: ResumeOutcome,
-    pub(super) position: Position,
+pub(crate) struct Reader {
+    pub(crate) connection: Connection,
+    pub(crate) outcome: ResumeOutcome,
+    pub(crate) position: Position,
     timeout: Timeout,
     /// The number of events so far.
     events: u64,
@@ -36,7 +36,7 @@ enum Next<T> {
 
 impl Reader {
     /// Waits for `subscribed`. The case does not apply if the answer is `not_kept`.
-    pub(super) fn accepted(mut connection: Connection, timeout: Timeout) -> Checked<Self> {
+    pub(crate) fn accepted(mut connection: Connection, timeout: Timeout) -> Checked<Self> {
         let may_refuse = connection.supports(HISTORY);
         let answer = connection.expect("subscribed", |frame| match frame {
             Frame::Subscribed(answer @ Subscribed { id: 1, .. }) => Some(Some(answer)),
@@ -55,13 +55,13 @@ impl Reader {
         })
     }
 
-    pub(super) fn grant(&mut self, limits: CreditLimits) {
+    pub(crate) fn grant(&mut self, limits: CreditLimits) {
         self.connection
             .queue(&Frame::Credit(Credit { id: 1, limits }));
     }
 
     /// Expects this publication unchanged, at a higher offset than the one before.
-    pub(super) fn expect_event(&mut self, seq: u64, wanted: &[u8]) -> Checked {
+    pub(crate) fn expect_event(&mut self, seq: u64, wanted: &[u8]) -> Checked {
         let last = self.position.offset;
         let expected = format!("fact {seq} at an offset above {last}");
         self.position.offset = self.expect(&expected, |frame| match frame {
@@ -74,7 +74,7 @@ impl Reader {
     }
 
     /// Expects the station to send no event for a moment. An event would precede the pong.
-    pub(super) fn expect_no_event(&mut self, why: &str) -> Checked {
+    pub(crate) fn expect_no_event(&mut self, why: &str) -> Checked {
         self.connection.flush()?;
         std::thread::sleep(QUIET);
         self.connection.queue_ping(0);
@@ -84,7 +84,7 @@ impl Reader {
     }
 
     /// Expects `caught_up` directly after the events so far.
-    pub(super) fn expect_caught_up(&mut self) -> Checked {
+    pub(crate) fn expect_caught_up(&mut self) -> Checked {
         let after = wait_for("caught_up", self.timeout, || {
             if self.caught_up.is_none() {
                 self.poll(|_| None::<()>)?;
@@ -98,7 +98,7 @@ impl Reader {
     }
 
     /// Like [`Self::expect_caught_up`]. `replayed` must lie between the `stored` events and it.
-    pub(super) fn expect_end_of_history(&mut self, stored: u64) -> Checked {
+    pub(crate) fn expect_end_of_history(&mut self, stored: u64) -> Checked {
         self.expect_caught_up()?;
         match self.replayed {
             Some(after) if after >= stored => Ok(()),
@@ -110,7 +110,7 @@ impl Reader {
     }
 
     /// Like [`Connection::expect`], but `replayed` and `caught_up` may each pass once.
-    pub(super) fn expect<T>(
+    pub(crate) fn expect<T>(
         &mut self,
         expected: &str,
         pick: impl Fn(Frame<'_>) -> Option<T>,
@@ -142,6 +142,6 @@ impl Reader {
     }
 }
 
-pub(super) fn is_not_kept(frame: Frame<'_>) -> bool {
+pub(crate) fn is_not_kept(frame: Frame<'_>) -> bool {
     matches!(frame, Frame::Refused(refused) if refused.reason == SubscribeRefusal::NotKept)
 }

@@ -1,12 +1,12 @@
 //! The cases with which `tidings conformance` tests another implementation over a socket.
 //!
-//! Each case runs on a fresh *rig*: [`rig::Rig`] plays a station for a program, and
-//! [`station_rig::Rig`] plays nodes for a station. The cases block their threads.
+//! Each case runs on a fresh *rig*: `rig::Rig` plays a station for a program, and
+//! `station_rig::Rig` plays nodes for a station. The cases block their threads.
+//!
+//! Only the command uses this crate. Its items are no part of the public interface.
 
-#![allow(
-    missing_debug_implementations,
-    reason = "only the command uses this module"
-)]
+#![doc(hidden)]
+#![allow(missing_debug_implementations, reason = "only the command uses it")]
 
 mod connection;
 pub mod credit_cases;
