@@ -3,7 +3,7 @@
 //! A client must deliver each new, authentic and fresh publication to every matching reader.
 //! Otherwise a notice (`Skipped`, `Unopened`, `Dropped`, `Lagged`, `Conflict`) or a counter of
 //! superseded, expired or refused publications must cover it. A reader of history is also owed the
-//! expired publications above its floor.
+//! expired publications above its floor. The twin of a delivered publication counts as its copy.
 //!
 //! A station must send each `routed` publication once and in offset order to every subscription
 //! that existed when it arrived. Otherwise a `skipped` frame must count it. On a backbone and in a
@@ -481,7 +481,9 @@ impl Books {
         let mut expected: Vec<_> = reader.expected.iter().collect();
         expected.sort_by_key(|(sent, _)| sent.seal.is_none());
         for (sent, at) in expected {
-            if reader.seen.contains(&sent.hash) || reader.was_skipped(sent) {
+            let mut seen = reader.seen.iter().map(|hash| &self.genuine[hash]);
+            let is_delivered = seen.any(|seen| seen.hash == sent.hash || seen.is_twin_of(sent));
+            if is_delivered || reader.was_skipped(sent) {
                 continue;
             }
             let told = unopened.get_mut(&sent.name());

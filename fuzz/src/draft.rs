@@ -2,7 +2,7 @@
 
 use tidings::crypto::{SealContext, Signer};
 use tidings::sim::{FAKE_PROFILE, fake_signer};
-use tidings::wire::{Body, Draft, Sealed};
+use tidings::wire::{Body, Draft, SKEW_MS, Sealed};
 use tidings::{NodeId, PublicationHash, RealmId, WallMs};
 
 use crate::keys;
@@ -31,6 +31,18 @@ impl Sent {
     pub fn name(&self) -> Name {
         let key_id = self.seal.map_or([0; 8], |seal| keys::id_of(seal.period));
         (self.publisher, self.topic.to_owned(), self.seq, key_id)
+    }
+
+    /// Whether both sign one payload under one number, with lifetimes that do not overlap.
+    pub fn is_twin_of(&self, other: &Self) -> bool {
+        let fact = |of: &Self| (of.publisher, of.topic, of.epoch, of.seq, of.payload);
+        // The validity period exceeds the lifetime by the tolerated skew at each end.
+        let precedes = |one: &Self, next: &Self| {
+            one.until.saturating_sub(SKEW_MS) < next.from.saturating_add(SKEW_MS)
+        };
+        fact(self) == fact(other)
+            && !(self.one || other.one)
+            && (precedes(self, other) || precedes(other, self))
     }
 }
 
