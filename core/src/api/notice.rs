@@ -126,7 +126,8 @@ pub enum Notice {
     /// A station carries the subscription again and replayed what was missed.
     Resumed {
         /// The number of publications that the stations announced for replay. It includes
-        /// duplicates, and each mesh counts separately. A replay from a kept log announces none.
+        /// duplicates, and each mesh counts separately. More may follow, for example what
+        /// publishers resend after a station's restart.
         recovered: u64,
     },
     /// This node has reached a limit, and may have forgotten how far the sequence had come. Earlier

@@ -68,7 +68,7 @@ export interface Notice {
   readonly missed?: number;
   readonly notices?: number;
   readonly publishers?: number;
-  /** How many facts the stations announced for replay. A kept log announces none. */
+  /** How many facts the stations announced for replay. More may follow. */
   readonly recovered?: number;
   readonly greater?: boolean;
   readonly waitedMs?: number;

@@ -43,7 +43,7 @@ class Notice:
     notices: int | None = None
     publishers: int | None = None
     recovered: int | None = None
-    """How many facts the stations announced for replay. A kept log announces none."""
+    """How many facts the stations announced for replay. More may follow."""
     greater: bool | None = None
     waited_ms: int | None = None
     station: str | None = None

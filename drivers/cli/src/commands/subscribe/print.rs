@@ -172,7 +172,7 @@ impl Printer {
                     format!(" after {}", format::duration(Duration::from_millis(lasted)))
                 });
                 match recovered {
-                    // A replay from a kept log announces no count.
+                    // Publishers may still resend what the station has missed.
                     0 => format!("{code}{after}: a station carries the subscription again"),
                     _ => format!("{code}{after}: {} recovered", count(*recovered)),
                 }
