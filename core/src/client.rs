@@ -11,7 +11,7 @@ mod distribution;
 mod duplicates;
 mod groups;
 mod links;
-mod outbox;
+mod publishing;
 mod records;
 mod reports;
 mod signature_checks;

@@ -1,6 +1,6 @@
 //! The state of a client's calls and services.
 //!
-//! Call messages are anycast publications on system topics. They bypass the outbox and the local
+//! Call messages are anycast publications on system topics. They bypass `Publishing` and the local
 //! subscriptions, because they need neither order nor replay.
 
 mod caller;

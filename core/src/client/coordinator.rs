@@ -28,7 +28,7 @@ use super::distribution::Distribution;
 use super::duplicates::Duplicates;
 use super::groups::Groups;
 use super::links::Links;
-use super::outbox::Outbox;
+use super::publishing::Publishing;
 use super::records::Records;
 use super::reports::Reports;
 use super::signature_checks::SignatureChecks;
@@ -82,7 +82,7 @@ pub struct Client {
     checks: SignatureChecks,
     admission: Admission,
     subscriptions: Subscriptions,
-    outbox: Outbox,
+    publishing: Publishing,
     groups: Groups,
     records: Records<purpose::Purpose>,
     calls: Calls,
@@ -109,7 +109,7 @@ impl Client {
             checks: SignatureChecks::new(&config, &mut tables),
             admission: Admission::new(limits, &mut seed.fork("sources")),
             subscriptions: Subscriptions::new(limits, config.order_timeout, tables),
-            outbox: Outbox::new(id, &config),
+            publishing: Publishing::new(id, &config),
             groups: Groups::new(id, signer.profile(), seed),
             records: Records::new(&config),
             calls: Calls::default(),
@@ -138,7 +138,7 @@ impl Client {
         for link in self.links.ids() {
             self.end_link(link, Ending::Local(CloseReason::Normal));
         }
-        self.with_outbox(Outbox::settle_all);
+        self.with_publishing(Publishing::settle_all);
         for group in self.groups.ids() {
             self.groups.leave(group);
         }
@@ -274,9 +274,9 @@ impl Client {
     pub fn publish(&mut self, now: Now, request: Publish) -> Result<Ticket, Refused<Publish>> {
         let now = self.advance_clock(now);
         let result = self.check_open().and_then(|()| {
-            let (outbox, groups, mut cx) = self.sending_parts();
-            outbox.check(now, &request)?;
-            outbox.publish(&mut cx, &request, groups.sealing_key(now, &request)?)
+            let (publishing, groups, mut cx) = self.sending_parts();
+            publishing.check(now, &request)?;
+            publishing.publish(&mut cx, &request, groups.sealing_key(now, &request)?)
         });
         if let Err(Refusal::GroupPending { group } | Refusal::Group { group, .. }) = result {
             self.groups.refresh(now, group, &mut self.actions);
@@ -290,7 +290,7 @@ impl Client {
     /// [`Misuse::DeadHandle`] if the publication is already settled.
     pub fn cancel(&mut self, now: Now, ticket: Ticket) -> Result<(), Misuse> {
         self.advance_clock(now);
-        self.with_outbox(|outbox, cx| outbox.cancel(cx, ticket))
+        self.with_publishing(|publishing, cx| publishing.cancel(cx, ticket))
     }
 
     /// Opens a handle for publications that can be cancelled together. See [`Publish::by`].
@@ -303,7 +303,7 @@ impl Client {
     pub fn open_publisher(&mut self, announce: bool) -> Result<PublisherId, Refusal> {
         self.check_open()?;
         let limit = self.config.limits.open_publishers;
-        let opened = self.outbox.open_publisher(announce, limit);
+        let opened = self.publishing.open_publisher(announce, limit);
         opened.ok_or(Refusal::TooManyPublishers)
     }
 
@@ -314,7 +314,7 @@ impl Client {
     /// [`Misuse::DeadHandle`] if the handle is already finished.
     pub fn end_publisher(&mut self, now: Now, publisher: PublisherId) -> Result<(), Misuse> {
         self.advance_clock(now);
-        self.with_outbox(|outbox, cx| outbox.end_publisher(cx, publisher))
+        self.with_publishing(|publishing, cx| publishing.end_publisher(cx, publisher))
     }
 
     /// Applies [`cancel`](Self::cancel) to a handle's unsettled publications and finishes it.
@@ -323,19 +323,19 @@ impl Client {
     /// [`Misuse::DeadHandle`] if the handle is already finished.
     pub fn cancel_publisher(&mut self, now: Now, publisher: PublisherId) -> Result<(), Misuse> {
         self.advance_clock(now);
-        self.with_outbox(|outbox, cx| outbox.cancel_publisher(cx, publisher))
+        self.with_publishing(|publishing, cx| publishing.cancel_publisher(cx, publisher))
     }
 
     /// The greatest epoch used so far. Pass it to [`ClientConfig::last_epoch`] in the next run.
     pub fn last_epoch(&self) -> u64 {
-        self.outbox.sequences.last_epoch()
+        self.publishing.sequences.last_epoch()
     }
 
     /// Confirms that `upto` is stored durably, so that no later run reuses an epoch up to it.
     ///
     /// A value below an earlier one has no effect. Storing more than was asked for saves writes.
     pub fn epochs_kept(&mut self, upto: u64) {
-        self.outbox.sequences.keep(upto);
+        self.publishing.sequences.keep(upto);
     }
 
     /// Joins a sealed group. The client requests its keys now and as they rotate, and refuses to
@@ -491,11 +491,11 @@ impl Client {
     /// sent earlier ones.
     pub fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
         let next = self.links.next_publication(link);
-        if next.is_none_or(|ticket| self.outbox.signed(ticket).is_none()) {
-            self.with_outbox(Outbox::sign_batch);
+        if next.is_none_or(|ticket| self.publishing.signed(ticket).is_none()) {
+            self.with_publishing(Publishing::sign_batch);
         }
         self.links
-            .poll_transmit(link, out, |ticket| self.outbox.signed(ticket))
+            .poll_transmit(link, out, |ticket| self.publishing.signed(ticket))
     }
 
     /// Reports that the transport has accepted this many bytes.
@@ -504,7 +504,7 @@ impl Client {
         self.links.connections.handle_written(now, link, bytes);
         while let Some(ticket) = self.links.poll_written(link) {
             self.actions
-                .extend(self.outbox.handle_written(link, ticket));
+                .extend(self.publishing.handle_written(link, ticket));
         }
     }
 

@@ -28,7 +28,7 @@ use crate::{LinkId, StationRef, Ticket};
 #[derive(Debug)]
 enum QueuedFrame {
     Encoded(Vec<u8>),
-    /// A publication, with its request id on this link. The outbox holds its bytes.
+    /// A publication, with its request id on this link. `Publishing` holds its bytes.
     Publish(Ticket, u64),
 }
 

@@ -8,7 +8,7 @@ use crate::api::action::{Intake, Outcome};
 use crate::api::error::LinkError;
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::client::groups::{Groups, KeyUpdate};
-use crate::client::outbox::{Outbox, SendContext};
+use crate::client::publishing::{Publishing, SendContext};
 use crate::client::subscriptions::Subscriptions;
 use crate::client::subscriptions::types::Host;
 use crate::client::types::{Salt, UpstreamId};
@@ -37,7 +37,7 @@ pub(super) enum Timer {
     Sweep,
     Records,
     Admission,
-    Outbox,
+    Publishing,
     Upstream,
     Calls,
     Dials,
@@ -66,20 +66,20 @@ impl Client {
         result
     }
 
-    /// Calls the outbox with its context.
-    pub(super) fn with_outbox<R>(
+    /// Calls `Publishing` with its context.
+    pub(super) fn with_publishing<R>(
         &mut self,
-        call: impl FnOnce(&mut Outbox, &mut SendContext<'_>) -> R,
+        call: impl FnOnce(&mut Publishing, &mut SendContext<'_>) -> R,
     ) -> R {
-        let (outbox, _, mut cx) = self.sending_parts();
-        let result = call(outbox, &mut cx);
-        if self.outbox.needs_sweep() {
+        let (publishing, _, mut cx) = self.sending_parts();
+        let result = call(publishing, &mut cx);
+        if self.publishing.needs_sweep() {
             self.schedule_sweep();
         }
         result
     }
 
-    pub(super) fn sending_parts(&mut self) -> (&mut Outbox, &mut Groups, SendContext<'_>) {
+    pub(super) fn sending_parts(&mut self) -> (&mut Publishing, &mut Groups, SendContext<'_>) {
         let cx = SendContext {
             now: self.now,
             config: &self.config,
@@ -87,7 +87,7 @@ impl Client {
             links: &mut self.links,
             actions: &mut self.actions,
         };
-        (&mut self.outbox, &mut self.groups, cx)
+        (&mut self.publishing, &mut self.groups, cx)
     }
 
     pub(super) fn report(
@@ -206,7 +206,7 @@ impl Client {
             for id in self.upstream.ids() {
                 self.request_upstream(id, link);
             }
-            self.with_outbox(Outbox::reassign);
+            self.with_publishing(Publishing::reassign);
             self.records_link_up(link);
             self.admission.handle_links(self.now, true);
             self.add_call_link(link);
@@ -261,7 +261,9 @@ impl Client {
                 self.links.check_id(link, id)?;
                 // Without a ticket, the publication has already been sent again.
                 if let Some(ticket) = self.links.take_answered(self.now.mono, link, id) {
-                    self.with_outbox(|outbox, cx| outbox.handle_sign_singly(cx, link, id, ticket));
+                    self.with_publishing(|publishing, cx| {
+                        publishing.handle_sign_singly(cx, link, id, ticket)
+                    });
                 }
             }
             Frame::Subscribed(wire::Subscribed { id, .. })
@@ -312,7 +314,9 @@ impl Client {
             _ => Outcome::NoSubscriber,
         };
         match self.links.take_answered(self.now.mono, link, answer.id) {
-            Some(ticket) => self.with_outbox(|o, cx| o.handle_answer(cx, link, ticket, outcome)),
+            Some(ticket) => {
+                self.with_publishing(|o, cx| o.handle_answer(cx, link, ticket, outcome))
+            }
             None => self.reports.unasked_frames += 1,
         }
         Ok(())
@@ -439,7 +443,9 @@ impl Client {
             .handle_link_ended(self.now, link, ending.reason());
         self.drain_upstream();
         let (unanswered, unsent) = (&stopped.unanswered, stopped.unsent);
-        self.with_outbox(|outbox, cx| outbox.handle_link_ended(cx, link, unanswered, unsent));
+        self.with_publishing(|publishing, cx| {
+            publishing.handle_link_ended(cx, link, unanswered, unsent)
+        });
         self.records.remove_link(self.now, link);
         if !self.links.connections.iter().any(|(_, c)| c.is_live()) {
             self.admission.handle_links(self.now, false);
@@ -487,7 +493,7 @@ impl Client {
             (self.sweep_at, Timer::Sweep),
             (self.records.poll_timeout(), Timer::Records),
             (self.admission.poll_timeout(), Timer::Admission),
-            (self.outbox.poll_timeout(), Timer::Outbox),
+            (self.publishing.poll_timeout(), Timer::Publishing),
             (self.upstream.poll_timeout(), Timer::Upstream),
             (
                 soonest(self.calls.deadline, self.groups.pulls_due),
@@ -531,7 +537,7 @@ impl Client {
                     self.resume_deferred(released);
                 }
             }
-            Timer::Outbox => self.with_outbox(Outbox::handle_timeout),
+            Timer::Publishing => self.with_publishing(Publishing::handle_timeout),
             Timer::Upstream => {
                 self.upstream
                     .handle_timeout(now, |link| self.links.read_clock(now.mono, link));
@@ -545,7 +551,7 @@ impl Client {
         self.with_subscriptions(|all, host| all.sweep(host, SWEEP_BUDGET));
         self.checks.sweep();
         self.links.connections.sweep();
-        self.outbox.sweep();
+        self.publishing.sweep();
         self.admission.sweep(self.now, SWEEP_BUDGET);
         self.sweep_at = None;
         self.schedule_sweep();
@@ -556,7 +562,7 @@ impl Client {
             && (self.duplicates.needs_sweep()
                 || self.subscriptions.needs_sweep()
                 || self.checks.needs_sweep()
-                || self.outbox.needs_sweep()
+                || self.publishing.needs_sweep()
                 || self.admission.needs_sweep())
         {
             self.sweep_at = Some(self.now.mono.saturating_add(SWEEP_INTERVAL));

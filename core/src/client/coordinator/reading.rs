@@ -35,14 +35,14 @@ impl Client {
     /// them that no flush has returned.
     #[doc(hidden)]
     pub fn submissions(&self) -> (u64, Option<NotAccepted>) {
-        let submissions = &self.outbox.submissions;
+        let submissions = &self.publishing.submissions;
         (submissions.count(), submissions.failed())
     }
 
     /// Returns each failure once, as soon as the first `count` submissions are settled.
     #[doc(hidden)]
     pub fn poll_flush(&mut self, count: u64) -> Poll<Result<(), NotAccepted>> {
-        self.outbox.submissions.poll_flush(count)
+        self.publishing.submissions.poll_flush(count)
     }
 
     /// Like [`Publish::draws_entropy`], but false for a topic that no joined group covers.
@@ -60,14 +60,14 @@ impl Client {
     /// Makes every new epoch greater than `used`, for a driver that reads the stored one late.
     #[doc(hidden)]
     pub fn skip_epochs(&mut self, used: u64) {
-        self.outbox.sequences.skip(used);
+        self.publishing.sequences.skip(used);
     }
 
     /// Continues a sequence after the number `last`, as a process from a snapshot does.
     #[cfg(feature = "sim")]
     pub(crate) fn continue_after(&mut self, request: &Publish, (epoch, last): (u64, u64)) {
         let number = crate::rules::sequences::SequenceNumber { epoch, seq: last };
-        let sequences = &mut self.outbox.sequences;
+        let sequences = &mut self.publishing.sequences;
         sequences.commit(request.realm, &request.topic, request.one, number);
     }
 

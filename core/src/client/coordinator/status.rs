@@ -41,21 +41,24 @@ impl Client {
             id: self.id,
             links: self.links.status(),
             subscriptions: self.subscriptions.len(),
-            unsettled: self.outbox.len(),
+            unsettled: self.publishing.len(),
             lanes: self.subscriptions.lanes(),
             dedup_fill: self.duplicates.fill(),
             faults: self.reports.faults.clone(),
             sources: self.admission.status(self.now),
             refused_in_clear: self.groups.unsealed.list(),
             counters: alloc::vec![
-                ("announcements_dropped", self.outbox.announcements_dropped),
+                (
+                    "announcements_dropped",
+                    self.publishing.announcements_dropped
+                ),
                 ("call_answers_lost", self.calls.answers_lost),
                 ("clear_refused", self.reports.unsealed),
                 ("clock_jumps", counts.clock_jumps),
                 ("dials_failed", self.links.dialler.dials_failed()),
                 ("dropped", self.reported(DiagnosticCode::FactsDropped)),
                 ("links_failed", counts.links_failed),
-                ("signatures_failed", self.outbox.signatures_failed),
+                ("signatures_failed", self.publishing.signatures_failed),
                 ("stray_pongs", counts.stray_pongs),
                 ("unasked_frames", self.reports.unasked_frames),
                 ("unknown_frames", counts.unknown_frames),
@@ -95,7 +98,7 @@ impl Client {
         self.checks.report_key_memory(&mut report);
         self.admission.report_memory(&mut report, limits);
         self.checks.report_pending_memory(&mut report);
-        self.outbox.report_memory(&mut report, limits);
+        self.publishing.report_memory(&mut report, limits);
         self.groups.report_memory(&mut report, limits);
         self.records.report_memory(&mut report);
         self.calls.report_memory(&mut report);

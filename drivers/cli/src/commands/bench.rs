@@ -11,7 +11,7 @@ use tidings::{Item, OnFull, Publish, Sources, Subscribe};
 use tidings_tokio::{Node, StaticResolver, StationServer, Subscription};
 use tokio::time::{Instant, interval, timeout};
 
-use super::publish::{Ledger, Outbox, Unsent};
+use super::publish::{InFlight, Ledger, Unsent};
 use crate::files::keyfile;
 use crate::settings::node_args::NodeArgs;
 use crate::startup::failure::start_failure;
@@ -143,13 +143,13 @@ async fn publish(
     let realm = realm::select(args.realm.as_deref(), TOPIC)?;
     let began = Instant::now();
     let ledger = Ledger::new();
-    let mut outbox = Outbox::new(node, args, &ledger);
+    let mut in_flight = InFlight::new(node, args, &ledger);
     let padding = "x".repeat(load.size as usize);
     for number in 0..load.count {
         let value = (number, load.count, wall_micros(), padding.as_str());
         let request = Publish::new(realm, TOPIC, &value)
             .map_err(|fault| Failure::usage(format!("cannot publish: {fault}. choose a --size")))?;
-        let Some(sent) = Shutdown::cancels(outbox.send(request, None)).await else {
+        let Some(sent) = Shutdown::cancels(in_flight.send(request, None)).await else {
             break;
         };
         match sent {
@@ -164,8 +164,8 @@ async fn publish(
             tokio::task::yield_now().await;
         }
     }
-    outbox.settle_all().await;
-    drop(outbox);
+    in_flight.settle_all().await;
+    drop(in_flight);
     Ok((began.elapsed(), ledger))
 }
 

@@ -1,11 +1,11 @@
 //! `tidings pub`: publishes each record of the input and waits for every outcome.
 
 pub(super) mod args;
+mod in_flight;
 mod input;
 mod json_stream;
 mod ledger;
 mod lines;
-mod outbox;
 mod record;
 
 use std::time::Duration;
@@ -22,10 +22,10 @@ use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
 use crate::values::{payload, realm};
 use args::{OnInvalid, PubArgs};
+pub(crate) use in_flight::{InFlight, Unsent};
 use input::{Input, Source};
 pub(crate) use ledger::Ledger;
 use ledger::add_one;
-pub(crate) use outbox::{Outbox, Unsent};
 use record::{Content, Record};
 
 /// How many invalid records are logged one by one. The ledger counts all of them.
@@ -65,7 +65,7 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
         args: &args,
         realm,
         ledger: &ledger,
-        outbox: Outbox::new(&node, &args.node, &ledger),
+        in_flight: InFlight::new(&node, &args.node, &ledger),
         next_send: Instant::now(),
         current_line: None,
     };
@@ -74,7 +74,7 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
         () = ledger.show_progress() => Ok(()),
         () = Shutdown::requested() => Ok(()),
     };
-    sender.outbox.settle_all().await;
+    sender.in_flight.settle_all().await;
     ledger.records_read.set(input.close().await);
     if let Some(line) = sender.current_line {
         log(format_args!(
@@ -113,7 +113,7 @@ struct Sender<'a> {
     args: &'a PubArgs,
     realm: RealmId,
     ledger: &'a Ledger,
-    outbox: Outbox<'a>,
+    in_flight: InFlight<'a>,
     /// The earliest time at which `--rate` allows the next publication.
     next_send: Instant,
     /// The line of the record that is being sent.
@@ -126,7 +126,7 @@ impl Sender<'_> {
             let batch = tokio::select! {
                 batch = input.next() => batch?,
                 // Keeps the progress display current while the input is idle.
-                true = self.outbox.settle_next() => continue,
+                true = self.in_flight.settle_next() => continue,
             };
             let Some(batch) = batch else { return Ok(()) };
             for Record { line, content } in batch {
@@ -176,7 +176,7 @@ impl Sender<'_> {
             request = request.one();
         }
         self.pace().await;
-        match self.outbox.send(request, self.current_line).await {
+        match self.in_flight.send(request, self.current_line).await {
             Ok(()) => {
                 if let Some(why) = invalid {
                     add_one(&self.ledger.sent_as_bytes);

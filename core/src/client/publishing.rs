@@ -35,7 +35,7 @@ use crate::collections::arena::Arena;
 use crate::rules::sequences::Sequences;
 use crate::{LinkId, NodeId, PublisherId, Ticket};
 
-/// Everything that the outbox borrows for one call.
+/// Everything that `Publishing` borrows for one call.
 pub(super) struct SendContext<'a> {
     pub(super) now: Now,
     pub(super) config: &'a ClientConfig,
@@ -45,7 +45,7 @@ pub(super) struct SendContext<'a> {
 }
 
 #[derive(Debug)]
-pub(super) struct Outbox {
+pub(super) struct Publishing {
     node: NodeId,
     unsettled: Arena<Ticket, Unsettled>,
     /// One entry for each link that a publication waits for, by rank and then by insertion. An
@@ -68,7 +68,7 @@ pub(super) struct Outbox {
     pub(super) signatures_failed: u64,
 }
 
-impl Outbox {
+impl Publishing {
     pub(super) fn new(node: NodeId, config: &ClientConfig) -> Self {
         let persisted = config.keep_epochs.then_some(config.last_epoch);
         Self {

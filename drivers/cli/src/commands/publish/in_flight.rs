@@ -44,7 +44,7 @@ struct Unsettled {
 }
 
 /// Publications that await their outcomes.
-pub(crate) struct Outbox<'a> {
+pub(crate) struct InFlight<'a> {
     node: &'a Node,
     args: &'a NodeArgs,
     ledger: &'a Ledger,
@@ -57,7 +57,7 @@ pub(crate) struct Outbox<'a> {
     unknown: Option<(u64, u64)>,
 }
 
-impl<'a> Outbox<'a> {
+impl<'a> InFlight<'a> {
     pub(crate) fn new(node: &'a Node, args: &'a NodeArgs, ledger: &'a Ledger) -> Self {
         Self {
             node,

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::signing::{MAX_MEMBER_BYTES, Outgoing, sign_draft};
 use super::unsettled::{Audience, Resend, Unsettled};
-use super::{Outbox, SendContext};
+use super::{Publishing, SendContext};
 use crate::Ticket;
 use crate::api::action::Outcome;
 use crate::api::error::Refusal;
@@ -25,7 +25,7 @@ const SMALL_PAYLOAD: usize = 16 * 1024;
 /// The id of a group key and this node's subkey for it.
 type SealingKey<'a> = ([u8; 8], &'a Subkey);
 
-impl Outbox {
+impl Publishing {
     /// Checks everything about a request that depends on neither keys nor links.
     pub(crate) fn check(&self, now: Now, request: &Publish) -> Result<(), Refusal> {
         request.check()?;

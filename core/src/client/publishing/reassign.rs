@@ -7,13 +7,13 @@ use alloc::collections::BTreeSet;
 
 use super::pauses::Pauses;
 use super::unsettled::Unsettled;
-use super::{Outbox, SendContext};
+use super::{Publishing, SendContext};
 use crate::Ticket;
 use crate::api::action::Outcome;
 use crate::client::types::LinkLoad;
 use crate::code::PublishRefusal;
 
-impl Outbox {
+impl Publishing {
     /// Queues a publication for one more link. An ordered one is queued at most once.
     pub(super) fn request_link(&mut self, ticket: Ticket) {
         let Some(rank) = self
