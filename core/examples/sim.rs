@@ -16,6 +16,7 @@
 //! | `--membership` | Simulate revocations, lying stations and distributor restarts. |
 //! | `--resending` | Simulate short link faults that must lose nothing. |
 //! | `--weeks` | Simulate quiet publishers, shared keys and readers that return after days. |
+//! | `--outbox` | Simulate an outbox with power cuts at every step, outages and wrong clocks. |
 //! | `--step N` | Run every Nth seed of the range. |
 //! | `--trace` | Print the trace of a single seed. Add `--lazily` for small, delayed reads. |
 //! | `--check-habits` | Require the same trace from a repeat and, without credit, lazy reads. |
@@ -39,6 +40,7 @@ struct Args {
     single: bool,
     accidents: bool,
     weeks: bool,
+    outbox: bool,
     mesh: bool,
     backbone: bool,
     kept: bool,
@@ -60,6 +62,7 @@ impl Args {
         let mut options = Options::default();
         options.accidents = self.accidents;
         options.weeks = self.weeks;
+        options.outbox = self.outbox;
         options.mesh = self.mesh;
         options.backbone = self.backbone;
         options.kept = self.kept;
@@ -78,6 +81,7 @@ fn parse() -> Result<Args, String> {
         single: false,
         accidents: false,
         weeks: false,
+        outbox: false,
         mesh: false,
         backbone: false,
         kept: false,
@@ -121,6 +125,7 @@ fn parse() -> Result<Args, String> {
             "--kept" => args.kept = true,
             "--resending" => args.resending = true,
             "--weeks" => args.weeks = true,
+            "--outbox" => args.outbox = true,
             "--mesh" => args.mesh = true,
             "--membership" => (args.membership, args.allow_absent) = (true, true),
             "--trace" => args.trace = true,
@@ -207,7 +212,7 @@ fn check_seed(seed: u64, args: &Args) -> Outcomes {
 fn one(args: &Args) -> (Tally, u64) {
     let seed = args.seeds.start;
     let is_other = args.mesh || args.backbone || args.membership || args.kept || args.resending;
-    if !args.json && !is_other && !args.accidents && !args.weeks {
+    if !args.json && !is_other && !args.accidents && !args.weeks && !args.outbox {
         println!("seed {seed}, drawn {:#018x}", drawn(seed));
     }
     let outcome = check_seed(seed, args);

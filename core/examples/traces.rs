@@ -1,7 +1,7 @@
 //! Prints the trace hash of each of the first N simulator seeds (2,000 by default).
 //!
-//! Usage: `traces [--mesh | --backbone | --kept | --resending | --accidents | --weeks]
-//! [--batches] [N]`. The flags are those of the `sim` example.
+//! Usage: `traces [--mesh | --backbone | --kept | --resending | --accidents | --weeks
+//! | --outbox] [--batches] [N]`. The flags are those of the `sim` example.
 //!
 //! A refactoring must not change the output. Run this before and after, and compare with `diff`.
 
@@ -16,6 +16,7 @@ fn main() -> Result<(), String> {
             "--batches" => options.batches = true,
             "--kept" => options.kept = true,
             "--mesh" => options.mesh = true,
+            "--outbox" => options.outbox = true,
             "--resending" => options.resending = true,
             "--weeks" => options.weeks = true,
             _ => {

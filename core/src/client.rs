@@ -26,3 +26,4 @@ pub use self::status::{
     ClientStatus, GroupStatus, LinkState, LinkStatus, RefusedUnsealed, SourceStatus,
 };
 pub use self::subscriptions::SubscriptionStatus;
+pub(crate) use self::types::{Numbered, Settled, StoredPublication};

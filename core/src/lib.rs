@@ -234,6 +234,9 @@ pub mod link;
 #[cfg(all(doc, feature = "alloc"))]
 pub mod manual;
 #[cfg(feature = "alloc")]
+#[doc(hidden)]
+pub mod outbox;
+#[cfg(feature = "alloc")]
 pub mod pump;
 #[cfg(feature = "alloc")]
 #[doc(hidden)]

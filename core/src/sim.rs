@@ -37,6 +37,7 @@ mod mesh;
 mod net;
 mod observe;
 mod oracle;
+mod outbox;
 mod persisted;
 mod plan;
 mod report;
@@ -110,8 +111,11 @@ pub struct Options {
     /// jump. Only `weeks` wins over it, and [`drawn`] does not describe it.
     pub accidents: bool,
     /// Whether the seed generates weeks in a kept realm: quiet publishers, shared keys, and readers
-    /// that return after days. It wins over all other kinds, and [`drawn`] does not describe it.
+    /// that return after days. Only `outbox` wins over it, and [`drawn`] does not describe it.
     pub weeks: bool,
+    /// Whether the seed generates processes that share an outbox, with power cuts, outages and wrong
+    /// clocks. It wins over all other kinds, and [`drawn`] does not describe it.
+    pub outbox: bool,
 }
 
 impl Options {
@@ -138,6 +142,9 @@ pub enum Habit {
 
 /// Runs one seed.
 pub fn run(seed: u64, options: &Options) -> Outcomes {
+    if options.outbox {
+        return outbox::run(seed, options);
+    }
     if options.weeks {
         return weeks::run(seed, options);
     }

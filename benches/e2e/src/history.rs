@@ -13,12 +13,13 @@ use tidings::{Publish, RealmId};
 use tidings_tokio::Node;
 use tokio::runtime::Runtime;
 
+use crate::Result;
 use crate::client::node::Sender;
 use crate::client::{Publisher, REALM};
 use crate::load::{Load, LoadName};
 use crate::message::{Ledger, payload, percentiles};
 use crate::process::{cpu, folder_bytes, peak_memory};
-use crate::{Result, report};
+use crate::report::{self, Column};
 use tidings_faults::commands::Tidings;
 use tidings_faults::party::{Ended, Party, Signal};
 
@@ -39,21 +40,10 @@ pub(crate) struct Args {
     write: Option<PathBuf>,
 }
 
-/// The name and the value of each figure.
-type Column = Vec<(&'static str, String)>;
-
 pub(crate) fn run(args: &Args, tidings: PathBuf) -> Result<()> {
     let commands = Tidings::new(tidings, "");
     let columns = args.count.iter().map(|count| measure(&commands, *count));
-    let columns: Vec<Column> = columns.collect::<Result<_>>()?;
-    let mut table = String::new();
-    for (row, (name, _)) in columns[0].iter().enumerate() {
-        let cells: Vec<_> = columns.iter().map(|column| &*column[row].1).collect();
-        table += &format!("| {name} | {} |\n", cells.join(" | "));
-        if row == 0 {
-            table += &format!("|---|{}\n", "--:|".repeat(cells.len()));
-        }
-    }
+    let table = report::columns(&columns.collect::<Result<Vec<_>>>()?);
     println!("\n## {TITLE}\n\n{table}");
     let mut page = args.write.iter();
     page.try_for_each(|page| report::write(page, TITLE, &table))

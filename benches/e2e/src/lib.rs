@@ -12,6 +12,7 @@ mod job;
 mod load;
 mod measure;
 mod message;
+mod outbox;
 mod plot;
 mod process;
 mod report;
@@ -71,6 +72,11 @@ enum Other {
     Faults(faults::Args),
     /// Compare a backbone's station without subscribers with the publisher's station
     Backbone(backbone::Args),
+    /// Measure how fast an outbox stores and drains, and what a backlog costs
+    Outbox(outbox::Args),
+    /// Run as the publisher of that measurement
+    #[command(hide = true)]
+    OutboxJob(outbox::JobArgs),
     /// Run as a publisher or subscriber under faults
     #[command(hide = true)]
     Lines(faults::ClientArgs),
@@ -97,6 +103,8 @@ fn run(args: Args) -> Result<()> {
         Some(Other::Disk(disk)) => return disk::run(disk, &programs),
         Some(Other::Faults(faults)) => return faults::run(faults, programs.tidings),
         Some(Other::Backbone(backbone)) => return backbone::run(backbone, &programs),
+        Some(Other::Outbox(outbox)) => return outbox::run(outbox, &programs.tidings),
+        Some(Other::OutboxJob(job)) => return outbox::run_job(job),
         Some(Other::Lines(client)) => return faults::run_client(client),
         None => {}
     }

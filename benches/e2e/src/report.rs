@@ -139,6 +139,22 @@ pub(crate) fn summary(tables: &[Table]) -> String {
     text
 }
 
+/// The name and the value of each figure.
+pub(crate) type Column = Vec<(&'static str, String)>;
+
+/// Puts columns with the same figures side by side. The first figure is their heading.
+pub(crate) fn columns(columns: &[Column]) -> String {
+    let mut table = String::new();
+    for (row, (name, _)) in columns[0].iter().enumerate() {
+        let cells: Vec<_> = columns.iter().map(|column| &*column[row].1).collect();
+        table += &format!("| {name} | {} |\n", cells.join(" | "));
+        if row == 0 {
+            table += &format!("|---|{}\n", "--:|".repeat(cells.len()));
+        }
+    }
+    table
+}
+
 /// Replaces the table under the heading `title` in a Markdown page.
 pub(crate) fn write(page: &Path, title: &str, table: &str) -> Result<()> {
     let name = page.display();

@@ -55,7 +55,7 @@ impl Outcome {
     }
 }
 
-/// How a station has accepted a publication.
+/// How a station or an outbox has accepted a publication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Accepted {
@@ -66,6 +66,8 @@ pub enum Accepted {
         /// The highest number of matching subscriptions at any one station.
         subscribers: u64,
     },
+    /// The node's outbox has the publication on disk, and passes it to a station when it can.
+    Stored,
 }
 
 /// Publications that no station is known to have accepted.

@@ -2,8 +2,8 @@
 //!
 //! This file holds the methods for publishing, subscribing and driving. `receive` is the path of an
 //! incoming publication, and `dispatch` routes frames and timers. `credit` paces the stations by
-//! the readers, and `reading` serves the drivers' `read` and `submit`. `calls`, `distribution`,
-//! `records` and `subscriptions` connect the part of the same name.
+//! the readers, `reading` serves the drivers' `read` and `submit`, and `stored` serves the outbox.
+//! `calls`, `distribution`, `records` and `subscriptions` connect the part of the same name.
 
 mod calls;
 mod credit;
@@ -15,6 +15,7 @@ mod reading;
 mod receive;
 mod records;
 mod status;
+mod stored;
 mod subscriptions;
 
 use alloc::vec::Vec;
@@ -278,10 +279,15 @@ impl Client {
             publishing.check(now, &request)?;
             publishing.publish(&mut cx, &request, groups.sealing_key(now, &request)?)
         });
-        if let Err(Refusal::GroupPending { group } | Refusal::Group { group, .. }) = result {
+        self.ask_for_keys(now, result.err());
+        result.map_err(|reason| Refused { reason, request })
+    }
+
+    /// Sends the request that a refusal for a lack of keys has caused.
+    fn ask_for_keys(&mut self, now: Now, refusal: Option<Refusal>) {
+        if let Some(Refusal::GroupPending { group } | Refusal::Group { group, .. }) = refusal {
             self.groups.refresh(now, group, &mut self.actions);
         }
-        result.map_err(|reason| Refused { reason, request })
     }
 
     /// Cancels a publication. A station may already have routed it, so its number stays used.

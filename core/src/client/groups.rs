@@ -110,7 +110,7 @@ impl Groups {
         self.joined.get(id).is_some_and(|joined| joined.group.pulls)
     }
 
-    fn find(&self, realm: &RealmId, prefix: &str) -> Option<GroupId> {
+    pub(super) fn find(&self, realm: &RealmId, prefix: &str) -> Option<GroupId> {
         self.by_prefix.get(realm)?.get(prefix).copied()
     }
 
@@ -219,15 +219,33 @@ impl Groups {
         now: Now,
         request: &Publish,
     ) -> Result<Option<([u8; 8], &Subkey)>, Refusal> {
-        let (node, realm, topic) = (self.node, &request.realm, &request.topic);
-        let group = match request.group.ok_or_else(|| self.covering(realm, topic)) {
-            Ok(named) => named,
-            Err(Some(covering)) if request.finds_group => covering,
-            Err(Some(group)) => return Err(Refusal::GroupHeld { group }),
-            Err(None) => return Ok(None),
+        let Some(group) = self.sealing_group(request)? else {
+            return Ok(None);
         };
-        let joined = self.named(group, realm, topic)?;
+        let node = self.node;
+        let joined = self.named(group, &request.realm, &request.topic)?;
         joined.sealing_key(now, group, &node, request).map(Some)
+    }
+
+    /// The prefix of the group whose key [`sealing_key`](Self::sealing_key) returns.
+    pub(super) fn sealing_prefix(&self, request: &Publish) -> Result<Option<&str>, Refusal> {
+        let Some(group) = self.sealing_group(request)? else {
+            return Ok(None);
+        };
+        let group = self.joined.get(group).map(|joined| &joined.group);
+        let covers =
+            |it: &&Group| it.realm == request.realm && is_under(&request.topic, &it.prefix);
+        Ok(Some(&group.filter(covers).ok_or(Refusal::BadGroup)?.prefix))
+    }
+
+    #[inline]
+    fn sealing_group(&self, request: &Publish) -> Result<Option<GroupId>, Refusal> {
+        let covering = || self.covering(&request.realm, &request.topic);
+        match request.group.ok_or_else(covering) {
+            Ok(named) => Ok(Some(named)),
+            Err(Some(group)) if !request.finds_group => Err(Refusal::GroupHeld { group }),
+            Err(covering) => Ok(covering),
+        }
     }
 
     /// Requests the key of a sealed fact if it is missing.

@@ -1,7 +1,7 @@
 //! Outgoing publications, from numbering and signing until their outcome is known.
 //!
 //! `send` takes a request up to the links. This file follows the answers. `reassign` finds
-//! another link after a lost one, or after a passing refusal.
+//! another link after a lost one, or after a passing refusal. `stored` serves the outbox.
 
 mod buffers;
 mod carriers;
@@ -10,6 +10,7 @@ mod publisher;
 mod reassign;
 mod send;
 mod signing;
+mod stored;
 mod submissions;
 mod timers;
 mod unsettled;
@@ -21,6 +22,8 @@ use self::carriers::Carriers;
 use self::pauses::Pauses;
 use self::publisher::Publisher;
 use self::signing::{PendingBatch, SinglySigned};
+pub(super) use self::stored::Signing;
+use self::stored::StoredOutcomes;
 use self::submissions::Submissions;
 use self::timers::Timers;
 use self::unsettled::{Audience, Unsettled};
@@ -57,12 +60,13 @@ pub(super) struct Publishing {
     carriers: Carriers,
     publishers: Arena<PublisherId, Publisher>,
     timers: Timers,
-    batch: PendingBatch,
+    batch: PendingBatch<Ticket>,
     singly: SinglySigned,
     /// The links for the current publication. The buffer is reused.
     loads: Vec<LinkLoad>,
     pub(super) sequences: Sequences,
     pub(super) submissions: Submissions,
+    pub(super) stored: StoredOutcomes,
     pub(super) announcements_dropped: u64,
     /// Publications that the signer failed to sign after they were numbered.
     pub(super) signatures_failed: u64,
@@ -90,6 +94,7 @@ impl Publishing {
             sequences: Sequences::new(config.last_epoch, persisted, config.limits.counters)
                 .in_blocks(config.epoch_block),
             submissions: Submissions::default(),
+            stored: StoredOutcomes::default(),
             announcements_dropped: 0,
             signatures_failed: 0,
         }
@@ -220,6 +225,7 @@ impl Publishing {
         match settled.audience {
             Audience::Driver => cx.actions.push_back(Action::Settle { ticket, outcome }),
             Audience::Flush(number) => self.submissions.settle(number, outcome),
+            Audience::Outbox(queue, index) => self.stored.add(settled.for_outbox((queue, index))),
             Audience::Nobody => {}
         }
         if let Some(id) = settled.publisher
@@ -276,7 +282,7 @@ impl Publishing {
             }
         }
         if let Some(completed) = publisher.completion(true) {
-            self.choose_links(cx, &completed);
+            self.choose_links(cx, false);
             self.announce(cx, &completed);
         }
         Ok(())
@@ -286,7 +292,7 @@ impl Publishing {
         if self.publishers.get(id).is_some_and(Publisher::is_finished)
             && let Some(completed) = self.publishers.remove(id).and_then(|p| p.completion(false))
         {
-            self.choose_links(cx, &completed);
+            self.choose_links(cx, false);
             self.announce(cx, &completed);
         }
     }
@@ -310,7 +316,13 @@ impl Publishing {
             self.timers.cancel(due, ticket);
             self.timers.insert(deadline, ticket);
         } else {
+            let lapsed = self.unsettled.get(ticket).filter(|u| u.is_resending());
+            let queue = lapsed.and_then(Unsettled::queue);
             self.settle(cx, ticket);
+            // The outbox sends it again, and the later rows of its queue must not overtake it.
+            if queue.is_some() {
+                self.recall_stored(cx, queue);
+            }
         }
         self.reassign(cx);
     }

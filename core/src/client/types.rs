@@ -5,15 +5,17 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::api::action::Action;
+use crate::api::action::{Action, Outcome};
 use crate::api::delivery::Delivery;
-use crate::base::time::{Instant, WallMs};
+use crate::api::request::Publish;
+use crate::base::time::{Duration, Instant, WallMs};
 pub(super) use crate::client::subscriptions::types::{
     Backlog, Fact, LaneKey, LaneRef, Load, MAX_RESUMED_STATIONS, Paced, Scope, StationOffset,
     TopicId,
 };
 use crate::collections::arena::{Handle, arena_handle};
 use crate::inbound::dedup::SignatureKey;
+use crate::rules::sequences::SequenceNumber;
 use crate::wire::{MAX_BATCH_OVERHEAD, Route};
 use crate::{LinkId, PublicationHash, Ticket};
 
@@ -91,6 +93,38 @@ pub(super) struct Incoming {
 pub(super) struct Signed<'a> {
     pub(super) object: &'a Bytes,
     pub(super) route: Route,
+}
+
+/// A fact from an outbox, with the number that it got when it was stored.
+#[derive(Debug)]
+pub(crate) struct Numbered<'a> {
+    pub(crate) request: Publish,
+    /// The prefix of the group that must seal it.
+    pub(crate) group: Option<&'a str>,
+    pub(crate) number: SequenceNumber,
+}
+
+/// A signed fact from an outbox.
+#[derive(Debug)]
+pub(crate) struct StoredPublication {
+    /// Its queue and its index there.
+    pub(crate) row: (u32, u64),
+    pub(crate) object: Bytes,
+    pub(crate) epoch: u64,
+    /// How long it may be resent.
+    pub(crate) time_left: Duration,
+    /// Whether a station may have admitted its number before.
+    pub(crate) is_repeat: bool,
+}
+
+/// What has become of a [`StoredPublication`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Settled {
+    pub(crate) row: (u32, u64),
+    /// The most informative answer.
+    pub(crate) outcome: Outcome,
+    /// Whether a station may have admitted it, whatever the outcome says.
+    pub(crate) may_have_arrived: bool,
 }
 
 /// The capacity of an established link to take publications.

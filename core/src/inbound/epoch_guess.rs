@@ -5,7 +5,7 @@
 pub const JUMP: u64 = 10_000;
 
 /// Synthetic epochs are below this value. Epochs read from a clock (µs since 1970) are above it.
-const FIRST_REAL_EPOCH: u64 = 1 << 32;
+pub(crate) const FIRST_REAL_EPOCH: u64 = 1 << 32;
 
 /// Assigns the synthetic epochs 1, 2, 3 and so on, one per detected restart.
 ///

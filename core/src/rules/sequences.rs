@@ -104,6 +104,17 @@ impl Sequences {
         number.epoch <= self.kept
     }
 
+    /// Fails if the number cannot be used, or not yet.
+    pub(crate) fn check(&self, number: SequenceNumber) -> Result<(), Refusal> {
+        number.check()?;
+        match self.is_kept(number) {
+            true => Ok(()),
+            false => Err(Refusal::EpochNotKept {
+                epoch: number.epoch,
+            }),
+        }
+    }
+
     /// Like `next`, for a publication that cannot wait for storage. A new epoch is capped at the
     /// stored one. Returns `None` if no stored epoch is unused.
     pub(crate) fn next_kept(
@@ -138,6 +149,14 @@ impl Sequences {
                 seq: 1,
             },
         }
+    }
+
+    /// Gives away a new epoch, for a sequence that is numbered elsewhere.
+    pub(crate) fn take_epoch(&mut self, wall: WallMs) -> Result<u64, Refusal> {
+        let epoch = self.next_epoch(wall);
+        self.check(SequenceNumber { epoch, seq: 1 })?;
+        self.last_epoch = epoch;
+        Ok(epoch)
     }
 
     fn next_epoch(&self, wall: WallMs) -> u64 {

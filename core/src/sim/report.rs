@@ -36,6 +36,8 @@ pub struct Tally {
     accident_runs: u64,
     /// How many of the runs lasted for weeks.
     weeks_runs: u64,
+    /// How many of the runs had an outbox.
+    outbox_runs: u64,
     faults: Faults,
     notices: [u64; NoticeCode::ALL.len() + 1],
     gaps: [u64; GapReason::ALL.len() + 1],
@@ -88,6 +90,14 @@ impl Tally {
         }
     }
 
+    pub(super) fn of_outbox_run() -> Self {
+        Self {
+            runs: 1,
+            outbox_runs: 1,
+            ..Self::default()
+        }
+    }
+
     pub(super) fn fault(&mut self, fault: Fault, times: u64) {
         self.faults.0[fault as usize] += times;
     }
@@ -114,6 +124,7 @@ impl Tally {
         self.resending_runs += other.resending_runs;
         self.accident_runs += other.accident_runs;
         self.weeks_runs += other.weeks_runs;
+        self.outbox_runs += other.outbox_runs;
         self.published += other.published;
         self.refused += other.refused;
         self.delivered += other.delivered;
@@ -175,7 +186,9 @@ impl Tally {
     }
 
     fn expects(&self, event: (&str, &str)) -> bool {
-        if self.weeks_runs > 0 && WEEKS.contains(&event) {
+        if self.weeks_runs > 0 && WEEKS.contains(&event)
+            || self.outbox_runs > 0 && OUTBOX.contains(&event)
+        {
             return true;
         }
         if MESH.contains(&event) {
@@ -191,7 +204,7 @@ impl Tally {
             return self.accident_runs > 0;
         }
         let others = self.mesh_runs + self.backbone_runs + self.kept_runs + self.resending_runs;
-        let others = others + self.accident_runs + self.weeks_runs;
+        let others = others + self.accident_runs + self.weeks_runs + self.outbox_runs;
         (others == 0 || others < self.runs) && !OPTIONAL.contains(&event)
     }
 }
@@ -242,6 +255,16 @@ const WEEKS: &[(&str, &str)] = &[
     ("notice", "resynced"),
     ("notice", "skipped"),
     ("notice", "two_counters"),
+];
+
+/// Events that runs with an outbox must produce. Other runs produce them too.
+const OUTBOX: &[(&str, &str)] = &[
+    ("fault", Fault::CommitFailed.text()),
+    ("fault", Fault::CrashStation.text()),
+    ("fault", Fault::Import.text()),
+    ("fault", Fault::LongAbsence.text()),
+    ("fault", Fault::WriteLost.text()),
+    ("notice", "restarted"),
 ];
 
 /// Events that a range of seeds is not required to produce.

@@ -1,8 +1,9 @@
 //! Stations, nodes and their storage on one network. The world executes a scenario and records
 //! its history.
 //!
-//! [`mesh`](super::mesh), [`lossless`](super::lossless), [`accidents`](super::accidents) and
-//! [`weeks`](super::weeks) each draw scenarios, say when a run is over, and check its history.
+//! [`mesh`](super::mesh), [`lossless`](super::lossless), [`accidents`](super::accidents),
+//! [`weeks`](super::weeks) and [`outbox`](super::outbox) each draw scenarios, say when a run is
+//! over, and check its history.
 //!
 //! A new fault needs an [`Op`], its effect in [`World::apply`], and a scenario that draws it. The
 //! world itself checks the rules `credit`, `deadlines`, `memory`, `store` and `wire`.
@@ -11,6 +12,8 @@ mod backbone;
 mod changes;
 mod disk;
 pub(super) mod history;
+mod outbox_disk;
+mod outboxes;
 pub(super) mod outstanding;
 pub(super) mod publishers;
 mod readers;
@@ -23,6 +26,7 @@ use alloc::vec::Vec;
 
 use self::changes::Changes;
 use self::history::History;
+use self::outboxes::Outboxes;
 use self::publishers::Processes;
 use self::scenario::{Condition, DiskOp, Op, Pair, Scenario};
 use self::stores::{Change, Stores};
@@ -53,6 +57,7 @@ pub(super) struct World<'a> {
     removed: BTreeSet<Pair>,
     changes: Changes,
     processes: Processes,
+    outboxes: Outboxes,
     credit: CreditAudit,
     found: Findings,
     pub(super) history: History,
@@ -72,6 +77,7 @@ impl<'a> World<'a> {
             removed: BTreeSet::new(),
             changes: Changes::default(),
             processes: Processes::default(),
+            outboxes: Outboxes::new(scenario.seed),
             credit: CreditAudit::default(),
             found: Findings::default(),
             history: History::new(scenario, &keys, tally, options.trace),
@@ -118,6 +124,9 @@ impl<'a> World<'a> {
         let changes = self.stores.stop(host, is_synced);
         self.record(changes);
         self.net.end_host(host);
+        if let Some(node) = host.checked_sub(self.scenario.stations.len()) {
+            self.outboxes.stop(node);
+        }
     }
 
     fn station_config(&self, station: usize) -> StationConfig {
@@ -260,13 +269,15 @@ impl<'a> World<'a> {
     /// Runs the network, the stores and the readers, in that order at any one instant.
     fn run_until(&mut self, end: Instant) {
         while self.net.stuck.is_none() {
-            let due = self.stores.schedule(&mut self.net, &mut self.found);
+            let due = self.schedule_outboxes();
+            let due = soonest(due, self.stores.schedule(&mut self.net, &mut self.found));
             let due = soonest(due, self.next_read()).filter(|due| *due <= end);
             if self.net.step(due.unwrap_or(end)) {
                 self.observe();
             } else if due.is_some() {
                 let changes = self.stores.step(&mut self.net);
                 self.record(changes);
+                self.step_outboxes();
                 self.read_due();
             } else {
                 return;
@@ -345,6 +356,7 @@ impl<'a> World<'a> {
             } => self.launch(node, key, reserves),
             Op::Exit(node) => self.stop(self.scenario.host(node), false),
             Op::AdvanceEpoch(key, time) => self.advance_epoch(key, time),
+            Op::Outbox(op) => self.apply_to_outbox(op),
             Op::SignAgain(plan) => self.sign_again(plan),
             Op::Set(hosts, condition) => {
                 if condition == Condition::Normal {

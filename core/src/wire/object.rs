@@ -66,6 +66,12 @@ impl<'a> Object<'a> {
         self.signature.len() > 64
     }
 
+    /// The length that the object has with a single signature.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn single_len(&self) -> usize {
+        object_len(self.tbs.len(), 64)
+    }
+
     /// Returns the key and the [`signature_id`](super::Publication::signature_id).
     ///
     /// # Errors

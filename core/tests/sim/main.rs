@@ -7,6 +7,7 @@ mod case;
 mod deadlines;
 mod kept;
 mod mesh;
+mod outbox;
 mod regressions;
 mod rig;
 mod scripted;

@@ -14,6 +14,7 @@ pub(crate) mod invite;
 pub(crate) mod manual;
 pub(crate) mod membership;
 mod monitor;
+pub(crate) mod outbox;
 pub(crate) mod publish;
 pub(crate) mod station;
 pub(crate) mod subscribe;

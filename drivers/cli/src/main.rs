@@ -61,6 +61,7 @@ fn run(command: Command) -> Result<Exit, Failure> {
         }
         Command::Man { dir } => manual::write_pages(&dir),
         Command::Org(command) => block_on(membership::org(command)),
+        Command::Outbox(command) => block_on(commands::outbox::run(command)),
         Command::Pub(args) => block_on(publish::run(args)),
         Command::Realm(command) => block_on(membership::realm(command)),
         Command::Record(command) => block_on(membership::record(command)),

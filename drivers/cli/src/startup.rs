@@ -5,5 +5,6 @@ pub(crate) mod backbone;
 pub(crate) mod failure;
 pub(crate) mod logs;
 pub(crate) mod node;
+pub(crate) mod outbox;
 pub(crate) mod sealing;
 pub(crate) mod station;

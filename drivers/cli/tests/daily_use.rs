@@ -16,6 +16,7 @@ mod many_members;
 mod membership;
 mod mesh;
 mod monitoring;
+mod outbox;
 mod partial_lines;
 mod positions;
 mod rules;

@@ -130,6 +130,11 @@ impl NodeSettings {
         self
     }
 
+    #[cfg(feature = "files")]
+    pub(crate) fn node_id(&self) -> tidings::NodeId {
+        tidings::NodeId::of_key(self.key.profile().name(), &self.key.public_key())
+    }
+
     /// The handle through which a driver calls the resolver.
     #[doc(hidden)]
     pub fn resolver_thread(&self) -> ResolverThread {

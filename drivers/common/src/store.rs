@@ -1,4 +1,4 @@
-//! A station's databases: its kept logs and its records.
+//! The databases: a station's kept logs and records, and a node's outbox.
 
 #[cfg(feature = "data")]
 pub mod data;
@@ -6,6 +6,10 @@ pub mod data;
 mod handover;
 #[cfg(feature = "log-store")]
 pub(crate) mod log_store;
+#[cfg(feature = "outbox")]
+pub(crate) mod outbox_store;
 #[cfg(feature = "store")]
 pub(crate) mod record_store;
+#[cfg(feature = "log-store")]
+mod sqlite;
 pub(crate) mod store_threads;

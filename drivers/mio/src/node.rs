@@ -94,13 +94,16 @@ impl Node {
             PollDriver::node(settings, registry, SOCKETS)
         })?;
         let id = shared.lock().driver.machine().id();
-        Ok(Self(Arc::new(Inner {
+        let node = Self(Arc::new(Inner {
             shared,
             id,
             epochs,
             #[cfg(feature = "files")]
             context,
-        })))
+        }));
+        #[cfg(feature = "files")]
+        tidings_common::node::start_outbox(&node)?;
+        Ok(node)
     }
 
     pub(crate) fn shared(&self) -> &Shared<Client> {

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 use tidings::{Accepted, Client, Now, Publish, Refused};
-use tidings_common::node::{self as steps, Context, Driver, FINISH, LASTING, TICK};
+use tidings_common::node::{self as steps, Context, DrainLimit, Driver, LASTING, TICK};
 use tidings_common::{ClientRef, EpochFile, timeouts};
 use tidings_tls::TlsFaults;
 
@@ -20,6 +20,9 @@ impl Node {
     /// The node resends each publication for five minutes, and waits as long for an absent station.
     /// It joins the file's group, and loads a renewed grant. It writes its epoch file only when it
     /// publishes.
+    ///
+    /// With an [outbox](crate::files::NodeConfig::outbox), the node waits for neither a link nor a
+    /// key. Its disk accepts each fact, and the node delivers it when it can.
     ///
     /// A wait of more than a second is logged with `tracing`, or on standard error if the program
     /// has no `tracing` subscriber.
@@ -46,9 +49,11 @@ impl Node {
     /// The topic's first segment names the realm. If a joined group covers the topic, the payload
     /// is sealed. The call waits out an absent station or distributor.
     ///
+    /// With an outbox, it returns [`Accepted::Stored`] once the fact would survive a power cut.
+    ///
     /// # Errors
     /// [`NodeError::NotAccepted`] if a station has refused the publication, or none has answered in
-    /// time. After any other error, nothing was sent.
+    /// time. After any other error, nothing was sent, unless it says that an outbox has the fact.
     ///
     /// # Examples
     /// ```no_run
@@ -62,7 +67,11 @@ impl Node {
         topic: &str,
         value: &T,
     ) -> Result<Accepted, NodeError> {
-        let pending = self.enqueue(steps::publication(self, topic, value)?)?;
+        let request = steps::publication(self, topic, value)?;
+        if steps::uses_outbox(self, &request) {
+            return self.until(steps::store(self, request));
+        }
+        let pending = self.enqueue(request)?;
         let mut step = steps::outcome(self);
         loop {
             if let Some(result) = step(pending.wait_for(LASTING)) {
@@ -73,6 +82,9 @@ impl Node {
 
     /// Like [`send`](Self::send), but waits only for room, so that publications share signatures
     /// and frames. Call [`flush`](Self::flush) or [`finish`](Self::finish) for the outcomes.
+    ///
+    /// With an outbox, it returns once the fact would survive the death of the process. The calling
+    /// thread does that write, and a sync follows within a second.
     ///
     /// # Errors
     /// This publication was not sent. The outcomes of earlier ones are never returned here.
@@ -92,7 +104,7 @@ impl Node {
     }
 
     /// Like [`submit`](Self::submit), for a request with its own realm, time to live or route. The
-    /// caller gets the outcome, and [`flush`](Self::flush) does not count it.
+    /// caller gets the outcome, and [`flush`](Self::flush) does not count it. It bypasses an outbox.
     ///
     /// # Errors
     /// The publication was not sent.
@@ -100,7 +112,8 @@ impl Node {
         self.until(steps::enqueue(self, request))
     }
 
-    /// Waits for the outcome of everything that was submitted so far.
+    /// Waits for the outcome of everything that was submitted so far. With an outbox, it waits
+    /// until those facts would survive a power cut.
     ///
     /// # Errors
     /// [`NodeError::NotAccepted`] counts the refused and the unanswered publications. Each is
@@ -109,21 +122,37 @@ impl Node {
         self.until(steps::flush(self))
     }
 
+    /// Waits until stations have accepted everything that was stored or submitted so far.
+    ///
+    /// # Errors
+    /// [`NodeError::NotDrained`] says why they have not. Without an outbox, also the errors of
+    /// [`flush`](Self::flush).
+    pub fn drain(&self, timeout: Duration) -> Result<(), NodeError> {
+        self.until(steps::drain(self, DrainLimit::within(timeout)))
+    }
+
     /// Flushes for up to a minute, and closes the node.
+    ///
+    /// It first drains an outbox while that makes progress, and for 2 s if it cannot. What is left
+    /// is logged, and waits for the next run.
     ///
     /// # Errors
     /// As for [`flush`](Self::flush). Publications that still have no answer count as unknown.
     pub fn finish(&self) -> Result<(), NodeError> {
-        self.until(self.finishing(FINISH))
+        self.until(self.finishing(None))
     }
 
-    /// For language bindings: the step of [`finish`](Self::finish), which flushes for `within`.
+    /// For language bindings: the step of [`finish`](Self::finish), which takes at most `within`
+    /// before it closes the links.
     #[doc(hidden)]
-    pub fn finishing(&self, within: Duration) -> impl FnMut() -> Option<Result<(), NodeError>> {
-        let (began, mut flush, mut closing) = (Instant::now(), steps::flush(self), None);
+    pub fn finishing(
+        &self,
+        within: impl Into<Option<Duration>>,
+    ) -> impl FnMut() -> Option<Result<(), NodeError>> {
+        let (mut finish, mut closing) = (steps::finish(self, within.into()), None);
         move || {
             if closing.is_none() {
-                let flushed = flush().or_else(|| (began.elapsed() >= within).then_some(Ok(())))?;
+                let flushed = finish()?;
                 self.shared().call(PollDriver::close);
                 closing = Some((flushed, Instant::now()));
             }
@@ -173,9 +202,7 @@ impl Driver for Node {
 
     fn detached(&self) -> ClientRef {
         let shared = Arc::clone(&self.0.shared);
-        ClientRef::new(move |call| {
-            shared.poll(|state, now| state.client(|client| call(client, now)))
-        })
+        ClientRef::new(move |call| shared.call(|driver| driver.with(call)))
     }
 
     fn is_closed(&self) -> bool {

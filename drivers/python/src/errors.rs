@@ -15,6 +15,8 @@ import_exception!(tidings._errors, Error);
 import_exception!(tidings._errors, FileError);
 import_exception!(tidings._errors, InvalidArgument);
 import_exception!(tidings._errors, NotAccepted);
+import_exception!(tidings._errors, NotDrained);
+import_exception!(tidings._errors, OutboxFull);
 import_exception!(tidings._errors, PayloadError);
 import_exception!(tidings._errors, PossibleLoss);
 import_exception!(tidings._errors, Refused);
@@ -64,6 +66,13 @@ pub(crate) fn node_error(error: NodeError, stations: &[String]) -> PyErr {
             let reason = failed.reason.map(|reason| reason.text());
             NotAccepted::new_err((text, failed.refused, failed.unknown, reason))
         }
+        (
+            _,
+            NodeError::NotDrained {
+                waiting, set_aside, ..
+            },
+        ) => NotDrained::new_err((text, waiting, set_aside)),
+        (_, NodeError::OutboxFull(_)) => OutboxFull::new_err(text),
         (_, NodeError::PossibleLoss(notice)) => {
             PossibleLoss::new_err((text, Notice::new(&notice, stations)))
         }

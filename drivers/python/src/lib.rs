@@ -33,7 +33,7 @@ mod native {
         fact::Fact,
         files::{create_group_keys, create_key, node_id, verify},
         logs::take_logs,
-        node::{Accepted, Node, open},
+        node::{Accepted, Node, after_fork, before_fork, open},
         reader::Reader,
         station::Station,
         step::Step,

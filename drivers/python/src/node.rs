@@ -10,7 +10,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyString;
 use tidings::Publish;
 use tidings::call::Call;
-use tidings_common::node as steps;
+use tidings_common::node::{self as steps, DrainLimit};
 use tidings_mio::Target;
 
 use crate::errors::Failure;
@@ -26,6 +26,7 @@ pub(crate) fn open(
     key: Option<PathBuf>,
     group_keys: Option<PathBuf>,
     resend_for: Option<&Bound<'_, PyAny>>,
+    outbox: Option<PathBuf>,
 ) -> PyResult<Step> {
     let py = target.py();
     let target = match target.cast::<PyString>() {
@@ -38,6 +39,7 @@ pub(crate) fn open(
         let mut settings = target.settings_with(|config| {
             config.key = key.or_else(|| config.key.take());
             config.keys = group_keys.or_else(|| config.keys.take());
+            config.outbox = outbox.or_else(|| config.outbox.take());
             stations.clone_from(&config.stations);
         })?;
         if let Some(duration) = resend_for {
@@ -53,6 +55,18 @@ pub(crate) fn open(
             node: Owned::new(node),
         })
     })
+}
+
+/// Closes the connections of every outbox. It releases the GIL, because another thread may be
+/// forking too.
+#[pyfunction]
+pub(crate) fn before_fork(py: Python<'_>) {
+    py.detach(steps::outbox::before_fork);
+}
+
+#[pyfunction]
+pub(crate) fn after_fork() {
+    steps::outbox::after_fork();
 }
 
 #[pyclass(frozen, module = "tidings._native")]
@@ -79,6 +93,9 @@ impl Node {
     ) -> PyResult<Step> {
         let request = request(&self.node.for_step()?, topic, value, anycast, ttl)?;
         Step::new(&self.node, |node| async move {
+            if steps::uses_outbox(&node, &request) {
+                return Ok(until(&node, steps::store(&node, request)).await?.into());
+            }
             let pending = until(&node, steps::enqueue(&node, request)).await?;
             let mut step = steps::outcome(&node);
             let outcome = poll_fn(|context| {
@@ -107,8 +124,15 @@ impl Node {
         })
     }
 
-    fn finish(&self, timeout: &Bound<'_, PyAny>) -> PyResult<Step> {
-        let within = arguments::duration("timeout", timeout)?;
+    fn drain(&self, timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Step> {
+        let limit = DrainLimit::within(time_limit(timeout)?.unwrap_or(Duration::MAX));
+        Step::new(&self.node, |node| async move {
+            Ok(until(&node, steps::drain(&node, limit)).await?)
+        })
+    }
+
+    fn finish(&self, timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Step> {
+        let within = time_limit(timeout)?;
         Step::new(&self.node, |node| async move {
             Ok(until(&node, node.finishing(within)).await?)
         })
@@ -152,6 +176,11 @@ impl Node {
     }
 }
 
+fn time_limit(timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Option<Duration>> {
+    let limit = timeout.map(|value| arguments::duration("timeout", value));
+    limit.transpose()
+}
+
 fn request(
     node: &tidings_mio::Node,
     topic: &str,
@@ -166,9 +195,11 @@ fn request(
     Ok(if anycast { request.one() } else { request })
 }
 
-/// How a station has accepted a publication.
+/// How a station or the outbox has accepted a publication.
 #[pyclass(frozen, get_all, module = "tidings")]
 pub(crate) struct Accepted {
+    /// True if the node's outbox has it. No station has answered then.
+    stored: bool,
     /// False if nobody had subscribed and the station does not keep the realm.
     routed: bool,
     /// The highest number of matching subscriptions at any one station.
@@ -182,6 +213,7 @@ impl From<tidings::Accepted> for Accepted {
             _ => (false, 0),
         };
         Self {
+            stored: accepted == tidings::Accepted::Stored,
             routed,
             subscribers,
         }
@@ -193,6 +225,7 @@ impl Accepted {
     fn __repr__(&self) -> String {
         match self.routed {
             true => format!("<Accepted: routed, subscribers={}>", self.subscribers),
+            false if self.stored => "<Accepted: stored>".to_owned(),
             false => "<Accepted: no subscriber>".to_owned(),
         }
     }

@@ -295,7 +295,7 @@ impl NodeBuilder {
         let engine = Engine::start(host, parts.clock, parts.reporter, runtime, self.tuning);
         // Dispatch the initial `Dial` actions.
         engine.with(|_, _| ());
-        Ok(Node {
+        let node = Node {
             shared: Arc::new(Shared {
                 engine,
                 id,
@@ -304,7 +304,10 @@ impl NodeBuilder {
                 context,
                 publish_queue: tokio::sync::Mutex::new(()),
             }),
-        })
+        };
+        #[cfg(feature = "files")]
+        tidings_common::node::start_outbox(&node)?;
+        Ok(node)
     }
 }
 

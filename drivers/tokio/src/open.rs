@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 use tidings::{Accepted, Client, Group, GroupId, Now, Publish, Refused};
-use tidings_common::node::{self as steps, Context, Driver, FINISH, LASTING, TICK};
+use tidings_common::node::{self as steps, Context, DrainLimit, Driver, LASTING, TICK};
 use tidings_common::{ClientRef, EpochFile};
 use tidings_tls::TlsFaults;
 use tokio::time::timeout;
@@ -21,6 +21,9 @@ impl Node {
     /// The node resends each publication for five minutes, and waits as long for an absent station.
     /// It joins the file's group, and loads a renewed grant. It writes its epoch file only when it
     /// publishes.
+    ///
+    /// With an [outbox](crate::files::NodeConfig::outbox), the node waits for neither a link nor a
+    /// key. Its disk accepts each fact, and the node delivers it when it can.
     ///
     /// A wait of more than a second is logged with `tracing`, or on standard error if the program
     /// has no `tracing` subscriber.
@@ -48,9 +51,11 @@ impl Node {
     /// is sealed. The call waits out an absent station or distributor. If it is cancelled, the
     /// publication may still be sent.
     ///
+    /// With an outbox, it returns [`Accepted::Stored`] once the fact would survive a power cut.
+    ///
     /// # Errors
     /// [`NodeError::NotAccepted`] if a station has refused the publication, or none has answered in
-    /// time. After any other error, nothing was sent.
+    /// time. After any other error, nothing was sent, unless it says that an outbox has the fact.
     ///
     /// # Examples
     /// ```no_run
@@ -65,6 +70,9 @@ impl Node {
         value: &T,
     ) -> Result<Accepted, NodeError> {
         let request = steps::publication(self, topic, value)?;
+        if steps::uses_outbox(self, &request) {
+            return self.in_turn(steps::store(self, request)).await;
+        }
         let mut pending = self.enqueue(request).await?;
         let mut step = steps::outcome(self);
         loop {
@@ -77,6 +85,9 @@ impl Node {
     /// Like [`send`](Self::send), but waits only for room, so that publications share signatures
     /// and frames. Call [`flush`](Self::flush) or [`finish`](Self::finish) for the outcomes.
     /// A cancelled call has sent nothing.
+    ///
+    /// With an outbox, it returns once the fact would survive the death of the process. The calling
+    /// thread does that write, and a sync follows within a second.
     ///
     /// # Errors
     /// This publication was not sent. The outcomes of earlier ones are never returned here.
@@ -101,7 +112,7 @@ impl Node {
     }
 
     /// Like [`submit`](Self::submit), for a request with its own realm, time to live or route. The
-    /// caller gets the outcome, and [`flush`](Self::flush) does not count it.
+    /// caller gets the outcome, and [`flush`](Self::flush) does not count it. It bypasses an outbox.
     ///
     /// # Errors
     /// The publication was not sent.
@@ -109,7 +120,8 @@ impl Node {
         self.in_turn(steps::enqueue(self, request)).await
     }
 
-    /// Waits for the outcome of everything that was submitted so far.
+    /// Waits for the outcome of everything that was submitted so far. With an outbox, it waits
+    /// until those facts would survive a power cut.
     ///
     /// # Errors
     /// [`NodeError::NotAccepted`] counts the refused and the unanswered publications. Each is
@@ -118,14 +130,27 @@ impl Node {
         self.until(steps::flush(self)).await
     }
 
+    /// Waits until stations have accepted everything that was stored or submitted so far.
+    ///
+    /// # Errors
+    /// [`NodeError::NotDrained`] says why they have not. Without an outbox, also the errors of
+    /// [`flush`](Self::flush).
+    pub async fn drain(&self, timeout: Duration) -> Result<(), NodeError> {
+        self.until(steps::drain(self, DrainLimit::within(timeout)))
+            .await
+    }
+
     /// Flushes for up to a minute, and closes the node.
+    ///
+    /// It first drains an outbox while that makes progress, and for 2 s if it cannot. What is left
+    /// is logged, and waits for the next run.
     ///
     /// # Errors
     /// As for [`flush`](Self::flush). Publications that still have no answer count as unknown.
     pub async fn finish(&self) -> Result<(), NodeError> {
-        let flushed = timeout(FINISH, self.flush()).await;
+        let flushed = self.until(steps::finish(self, None)).await;
         self.close().await;
-        flushed.unwrap_or(Ok(()))?;
+        flushed?;
         self.flush().await
     }
 
@@ -161,7 +186,8 @@ impl Node {
     }
 
     /// Repeats a step until it has a result.
-    pub(crate) async fn until<T>(&self, mut step: impl FnMut() -> Option<T>) -> T {
+    #[doc(hidden)]
+    pub async fn until<T>(&self, mut step: impl FnMut() -> Option<T>) -> T {
         loop {
             // This future sees every change after its creation.
             let changed = self.engine().changed.notified();

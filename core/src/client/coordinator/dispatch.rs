@@ -207,6 +207,7 @@ impl Client {
                 self.request_upstream(id, link);
             }
             self.with_publishing(Publishing::reassign);
+            self.publishing.stored.wake();
             self.records_link_up(link);
             self.admission.handle_links(self.now, true);
             self.add_call_link(link);
@@ -447,7 +448,8 @@ impl Client {
             publishing.handle_link_ended(cx, link, unanswered, unsent)
         });
         self.records.remove_link(self.now, link);
-        if !self.links.connections.iter().any(|(_, c)| c.is_live()) {
+        if !self.has_link() {
+            self.publishing.stored.wake();
             self.admission.handle_links(self.now, false);
         }
         self.remove_call_link(link);

@@ -7,23 +7,23 @@ use alloc::vec::Vec;
 use super::signing::{MAX_MEMBER_BYTES, Outgoing, sign_draft};
 use super::unsettled::{Audience, Resend, Unsettled};
 use super::{Publishing, SendContext};
-use crate::Ticket;
 use crate::api::action::Outcome;
 use crate::api::error::Refusal;
 use crate::api::request::Publish;
-use crate::base::time::Now;
-use crate::client::config::Batches;
+use crate::base::time::{Now, WallMs};
+use crate::client::config::{Batches, ClientConfig};
 use crate::client::types::LinkLoad;
 use crate::crypto::{Seal, SealError, Subkey};
 use crate::rules::resend;
 use crate::rules::sequences::SequenceNumber;
 use crate::wire::{Body, DEFAULT_MAX_FRAME, Draft, MAX_HEAD, Route};
+use crate::{NodeId, Ticket};
 
 /// The largest payload to which `ClientLimits::batch_window` applies.
-const SMALL_PAYLOAD: usize = 16 * 1024;
+pub(super) const SMALL_PAYLOAD: usize = 16 * 1024;
 
 /// The id of a group key and this node's subkey for it.
-type SealingKey<'a> = ([u8; 8], &'a Subkey);
+pub(super) type SealingKey<'a> = ([u8; 8], &'a Subkey);
 
 impl Publishing {
     /// Checks everything about a request that depends on neither keys nor links.
@@ -46,39 +46,16 @@ impl Publishing {
         request: &Publish,
         key: Option<SealingKey<'_>>,
     ) -> Result<Ticket, Refusal> {
-        self.choose_links(cx, request);
+        self.choose_links(cx, request.one);
         let number = self
             .sequences
             .next(cx.now.wall, request.realm, &request.topic, request.one);
         let may_batch = cx.config.batches == Batches::Sign
             && self.loads.iter().all(|load| load.carries_batches)
             && !self.singly.contains(cx.now.mono, number.epoch);
-        let limits = &cx.config.limits;
-        // Publications that have lost a link use the plain window, and new ones must not starve
-        // them.
-        let window =
-            match may_batch && request.payload.len() <= SMALL_PAYLOAD && self.needs_link.is_empty()
-            {
-                true => limits.extended_window(),
-                false => limits.publish_window,
-            };
-        let busiest = self.loads.iter().map(|load| load.unanswered).max();
-        if busiest.is_none() && cx.config.resend_for.is_none() {
-            return Err(Refusal::NoStation);
-        }
-        let must_wait = self.must_wait(cx, number.epoch);
-        if busiest.unwrap_or(0) >= window
-            || self.len() >= limits.tickets
-            || must_wait && self.len() >= limits.publish_window
-        {
-            return Err(Refusal::WouldBlock);
-        }
-        number.check()?;
-        if !self.sequences.is_kept(number) {
-            return Err(Refusal::EpochNotKept {
-                epoch: number.epoch,
-            });
-        }
+        let is_small_member = may_batch && request.payload.len() <= SMALL_PAYLOAD;
+        let must_wait = self.check_room(cx, number.epoch, is_small_member)?;
+        self.sequences.check(number)?;
         let outgoing = self.encode(cx, request, number, key, may_batch)?;
         if let Some(publisher) = request.publisher.and_then(|id| self.publishers.get_mut(id))
             && let Some(started) = publisher.add(request, cx.entropy)
@@ -90,6 +67,35 @@ impl Publishing {
             unsettled.audience = Audience::Flush(self.submissions.add());
         }
         Ok(self.send(cx, unsettled, must_wait))
+    }
+
+    /// Fails if the chosen links have no room. Otherwise it returns [`must_wait`](Self::must_wait).
+    #[inline]
+    pub(super) fn check_room(
+        &self,
+        cx: &SendContext<'_>,
+        epoch: u64,
+        is_small_member: bool,
+    ) -> Result<bool, Refusal> {
+        let limits = &cx.config.limits;
+        // Publications that have lost a link use the plain window, and new ones must not starve
+        // them.
+        let window = match is_small_member && self.needs_link.is_empty() {
+            true => limits.extended_window(),
+            false => limits.publish_window,
+        };
+        let busiest = self.loads.iter().map(|load| load.unanswered).max();
+        if busiest.is_none() && cx.config.resend_for.is_none() {
+            return Err(Refusal::NoStation);
+        }
+        let must_wait = self.must_wait(cx, epoch);
+        if busiest.unwrap_or(0) >= window
+            || self.len() >= limits.tickets
+            || must_wait && self.len() >= limits.publish_window
+        {
+            return Err(Refusal::WouldBlock);
+        }
+        Ok(must_wait)
     }
 
     /// Whether a resending client must queue a new publication of this sequence, because none of
@@ -114,10 +120,10 @@ impl Publishing {
 
     /// Chooses one link for an anycast, and otherwise up to `replication_factor`. A resending
     /// client chooses its carriers.
-    pub(super) fn choose_links(&mut self, cx: &SendContext<'_>, request: &Publish) {
+    pub(super) fn choose_links(&mut self, cx: &SendContext<'_>, one: bool) {
         let (links, copies) = (&mut self.loads, cx.config.replication_factor);
         cx.links.by_load(links);
-        if cx.config.resend_for.is_some() && !request.one {
+        if cx.config.resend_for.is_some() && !one {
             self.carriers.sort(links);
             links.truncate(copies);
         } else {
@@ -129,7 +135,7 @@ impl Publishing {
         if links.iter().any(counts) {
             links.retain(counts);
         }
-        links.truncate(if request.one { 1 } else { copies });
+        links.truncate(if one { 1 } else { copies });
     }
 
     /// Sends an announcement on the chosen links, or counts it as dropped. Announcements may exceed
@@ -161,27 +167,15 @@ impl Publishing {
         key: Option<SealingKey<'_>>,
         may_batch: bool,
     ) -> Result<Outgoing, Refusal> {
-        let draft = Draft {
-            realm: request.realm,
-            topic: &request.topic,
-            publisher: self.node,
-            epoch: Some(number.epoch),
-            seq: number.seq,
-            published_at: cx.now.wall,
-            ttl_ms: request.ttl_ms()?,
-            one: request.one,
-            body: Body::Payload(&request.payload),
-        };
-        let signer = &*cx.config.signer.0;
-        let len = match key {
-            Some(_) => draft.sealed_object_len(signer.profile()),
-            None => draft.object_len(signer.profile()),
-        };
+        let draft = draft(self.node, cx.now.wall, request, number)?;
+        let (signer, len) = (
+            &*cx.config.signer.0,
+            object_len(&draft, key.is_some(), cx.config),
+        );
         let limit = match self.loads.iter().map(|load| load.max_len).min() {
             Some(limit) => limit as u32,
             None if cx.config.resend_for.is_none() => 0,
-            // `reassign` refuses the publication if the station's limit turns out to be lower.
-            None => cx.config.max_frame.max(DEFAULT_MAX_FRAME) - MAX_HEAD as u32,
+            None => limit_without_link(cx.config),
         };
         if len > limit as usize {
             return Err(Refusal::TooLarge { limit });
@@ -218,7 +212,7 @@ impl Publishing {
 
     /// Queues a publication on the chosen links. If it `must_wait`, or a carrier cannot take it
     /// now, `reassign` sends it later.
-    fn send(
+    pub(super) fn send(
         &mut self,
         cx: &mut SendContext<'_>,
         mut unsettled: Unsettled,
@@ -267,4 +261,38 @@ impl Publishing {
             unsettled.outgoing.object = object;
         }
     }
+}
+
+#[inline]
+pub(super) fn draft(
+    publisher: NodeId,
+    published_at: WallMs,
+    request: &Publish,
+    number: SequenceNumber,
+) -> Result<Draft<'_>, Refusal> {
+    Ok(Draft {
+        realm: request.realm,
+        topic: &request.topic,
+        publisher,
+        epoch: Some(number.epoch),
+        seq: number.seq,
+        published_at,
+        ttl_ms: request.ttl_ms()?,
+        one: request.one,
+        body: Body::Payload(&request.payload),
+    })
+}
+
+/// The length of the singly signed object.
+#[inline]
+pub(super) fn object_len(draft: &Draft<'_>, is_sealed: bool, config: &ClientConfig) -> usize {
+    match is_sealed {
+        true => draft.sealed_object_len(config.signer.0.profile()),
+        false => draft.object_len(config.signer.0.profile()),
+    }
+}
+
+/// `reassign` refuses a publication if the station's limit turns out to be lower than this.
+pub(super) fn limit_without_link(config: &ClientConfig) -> u32 {
+    config.max_frame.max(DEFAULT_MAX_FRAME) - MAX_HEAD as u32
 }

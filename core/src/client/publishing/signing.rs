@@ -7,12 +7,12 @@ use core::ops::Range;
 use bytes::Bytes;
 
 use super::buffers::Buffers;
+use crate::RealmId;
 use crate::base::time::{Duration, Instant};
 use crate::client::types::Signed;
 use crate::crypto::{Seal, SealError, SignError, Signer, hash_all};
 use crate::wire::object::{PUBLICATION_LABEL, sign_object};
 use crate::wire::{BatchTree, Draft, MAX_BATCH, Object, Route};
-use crate::{RealmId, Ticket};
 
 /// A batch is full at this size. Hashing it then costs far more than signing it.
 const MAX_BATCH_BYTES: usize = 1024 * 1024;
@@ -77,16 +77,27 @@ fn sign_encoded(tbs: &[u8], signer: &dyn Signer) -> Result<Bytes, SignError> {
 }
 
 /// Publications of one realm that wait for a common signature.
-#[derive(Debug, Default)]
-pub(super) struct PendingBatch {
+#[derive(Debug)]
+pub(super) struct PendingBatch<Id> {
     realm: Option<RealmId>,
     /// The `tbs` of all members.
     encoded: Vec<u8>,
-    members: Vec<(Ticket, Range<usize>)>,
+    members: Vec<(Id, Range<usize>)>,
     buffers: Buffers,
 }
 
-impl PendingBatch {
+impl<Id> Default for PendingBatch<Id> {
+    fn default() -> Self {
+        Self {
+            realm: None,
+            encoded: Vec::new(),
+            members: Vec::new(),
+            buffers: Buffers::default(),
+        }
+    }
+}
+
+impl<Id> PendingBatch<Id> {
     pub(super) fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
@@ -129,19 +140,19 @@ impl PendingBatch {
         Ok(())
     }
 
-    pub(super) fn add(&mut self, ticket: Ticket) {
-        self.members.push((ticket, self.end()..self.encoded.len()));
+    pub(super) fn add(&mut self, id: Id) {
+        self.members.push((id, self.end()..self.encoded.len()));
     }
 
     /// Empties the batch. Returns each member with its object, or with `None` if the signer failed.
     pub(super) fn sign(
         &mut self,
         signer: &dyn Signer,
-    ) -> impl Iterator<Item = (Ticket, Option<Bytes>)> {
+    ) -> impl Iterator<Item = (Id, Option<Bytes>)> {
         let mut objects = self.objects(signer).unwrap_or_default().into_iter();
         self.members
             .drain(..)
-            .map(move |(ticket, _)| (ticket, objects.next()))
+            .map(move |(id, _)| (id, objects.next()))
     }
 
     fn objects(&mut self, signer: &dyn Signer) -> Result<Vec<Bytes>, SignError> {

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use super::signing::Outgoing;
 use crate::api::action::Outcome;
 use crate::base::time::{Duration, Instant};
-use crate::client::types::PublishSink;
+use crate::client::types::{PublishSink, Settled};
 use crate::code::PublishRefusal;
 use crate::rules::resend;
 use crate::wire::Route;
@@ -47,6 +47,8 @@ pub(super) enum Audience {
     Driver,
     /// The next flush, which knows the publication by this number.
     Flush(u64),
+    /// The outbox, which knows the publication by its queue and its index there.
+    Outbox(u32, u64),
     /// The application has no ticket for an announcement.
     Nobody,
 }
@@ -66,6 +68,10 @@ pub(super) struct Unsettled {
     is_decided: bool,
     /// Whether a station may have admitted the publication without an answer.
     is_in_doubt: bool,
+    /// Whether a station has refused it while its log may have taken it.
+    may_be_logged: bool,
+    /// Whether a station may have admitted its number before this publication was made.
+    pub(super) is_repeat: bool,
     /// The number of transports that have accepted all its bytes.
     written: u8,
     /// The most informative answer so far, apart from passing refusals.
@@ -92,6 +98,8 @@ impl Unsettled {
             resend,
             is_decided: false,
             is_in_doubt: false,
+            may_be_logged: false,
+            is_repeat: false,
             written: 0,
             outcome: Outcome::Unknown,
             created: now,
@@ -194,7 +202,9 @@ impl Unsettled {
     pub(super) fn handle_answer(&mut self, link: LinkId, outcome: Outcome) -> bool {
         let passing = match outcome {
             Outcome::Refused(reason) if self.is_ordered() => {
-                resend::is_passing(reason, self.is_in_doubt).then_some(reason)
+                use PublishRefusal::{Draining, NotStored};
+                self.may_be_logged |= matches!(reason, Draining | NotStored);
+                resend::is_passing(reason, self.is_in_doubt || self.is_repeat).then_some(reason)
             }
             _ => None,
         };
@@ -257,15 +267,38 @@ impl Unsettled {
         if self.resend.is_none() || self.outcome == Outcome::Cancelled {
             return self.outcome;
         }
-        let passing = self.attempts().filter_map(|attempt| attempt.refusal);
-        let answers = passing.map(Outcome::Refused).chain([self.outcome]);
-        match answers.max_by_key(rank).unwrap_or(self.outcome) {
+        match self.best_answer() {
             // `Refused` would deny that an unanswered attempt may have been routed.
-            Outcome::Refused(_) if self.is_in_doubt || self.awaiting().next().is_some() => {
-                Outcome::Unknown
-            }
+            Outcome::Refused(_) if self.is_unanswered() => Outcome::Unknown,
             best => best,
         }
+    }
+
+    /// Its queue, if it comes from an outbox.
+    pub(super) fn queue(&self) -> Option<u32> {
+        match self.audience {
+            Audience::Outbox(queue, _) => Some(queue),
+            _ => None,
+        }
+    }
+
+    pub(super) fn for_outbox(&self, row: (u32, u64)) -> Settled {
+        Settled {
+            row,
+            outcome: self.best_answer(),
+            may_have_arrived: self.is_unanswered() || self.may_be_logged,
+        }
+    }
+
+    fn best_answer(&self) -> Outcome {
+        let passing = self.attempts().filter_map(|attempt| attempt.refusal);
+        let answers = passing.map(Outcome::Refused).chain([self.outcome]);
+        answers.max_by_key(rank).unwrap_or(self.outcome)
+    }
+
+    /// Whether a station may have got it without answering.
+    fn is_unanswered(&self) -> bool {
+        self.is_in_doubt || self.awaiting().next().is_some()
     }
 }
 

@@ -183,6 +183,8 @@ pub(in crate::sim) struct History {
     /// The station, filter and time of each `subscribed` that a station wrote to a node.
     pub(in crate::sim) answers: Vec<(usize, u8, Instant)>,
     pub(in crate::sim) was_restored: bool,
+    /// The publications that a power cut took from the outbox before they were synced.
+    pub(in crate::sim) never_stored: Vec<usize>,
     /// The time that has passed while every host was suspended.
     pub(in crate::sim) passed: Duration,
     pub(super) tally: Tally,
@@ -217,6 +219,7 @@ impl History {
             wire_ids: BTreeMap::new(),
             answers: Vec::new(),
             was_restored: false,
+            never_stored: Vec::new(),
             passed: Duration::ZERO,
             tally,
             trace,
@@ -269,6 +272,12 @@ impl History {
     pub(super) fn published(&mut self, made: Publication) {
         self.tally.published += 1;
         self.publications.push(made);
+    }
+
+    pub(super) fn cut_power(&mut self, now: Instant, lost: Vec<usize>) {
+        let line = format_args!("the outbox loses its power, and the facts {lost:?}");
+        self.trace.line(now, Name::Run, line);
+        self.never_stored.extend(lost);
     }
 
     pub(super) fn observe(&mut self, net: &Net, seen: Observation) {

@@ -270,6 +270,7 @@ pub(in crate::sim) enum Op {
     /// Puts the epoch file of a key this far ahead of the clock.
     AdvanceEpoch(usize, Duration),
     SignAgain(SignAgain),
+    Outbox(OutboxOp),
     Set(Pair, Condition),
     /// Cuts a link. The second host notices after the delay.
     Cut(Pair, Duration),
@@ -308,6 +309,25 @@ pub(in crate::sim) struct SignAgain {
     pub(in crate::sim) count: u64,
     /// Whether the payloads are the same, as from an outbox. It signs only what has expired.
     pub(in crate::sim) is_twin: bool,
+}
+
+/// What happens to the outbox that the publishers share.
+#[derive(Clone, Copy, Debug)]
+pub(in crate::sim) enum OutboxOp {
+    /// Starts a process on a node, in place of the one that runs there.
+    Open(usize),
+    Store {
+        node: usize,
+        topic: u8,
+        count: u8,
+    },
+    Sync,
+    /// Cuts the publishers' power after this many steps of their disk, or with `None` never.
+    CutPowerAfter(Option<u64>),
+    /// A third of the steps fail.
+    Failing(bool),
+    /// Moves the publishers' wall clock by this many milliseconds.
+    Jump(i64),
 }
 
 /// What a station does while its peers remove it.

@@ -15,6 +15,7 @@ use super::distributor::DistributorCommand;
 use super::group::GroupCommand;
 use super::invite::InviteArgs;
 use super::membership::{OrgCommand, RealmCommand, RecordCommand};
+use super::outbox::OutboxCommand;
 use super::publish::args::PubArgs;
 use super::station::StationArgs;
 use super::subscribe::args::SubArgs;
@@ -97,6 +98,9 @@ pub(crate) enum Command {
     /// Create an organisation, and delegate, revoke and grant in its name
     #[command(subcommand)]
     Org(OrgCommand),
+    /// Show, send or drop the facts that wait in a node's outbox
+    #[command(subcommand)]
+    Outbox(OutboxCommand),
     /// Publish a message, lines of text, JSON values or a whole file
     Pub(PubArgs),
     /// Create a realm, and admit and revoke its members and organisations
@@ -131,6 +135,7 @@ impl Command {
                 Some(node)
             }
             Self::Distributor(DistributorCommand::Run(args)) => Some(&mut args.node),
+            Self::Outbox(OutboxCommand::Send(args)) => Some(&mut args.node),
             Self::Pub(args) => Some(&mut args.node),
             Self::Sub(args) => Some(&mut args.node),
             _ => None,

@@ -1,4 +1,5 @@
-//! `tidings pub`: publishes each record of the input and waits for every outcome.
+//! `tidings pub`: publishes each record of the input and waits for every outcome, or stores it in an
+//! outbox.
 
 pub(super) mod args;
 mod in_flight;
@@ -7,11 +8,12 @@ mod json_stream;
 mod ledger;
 mod lines;
 mod record;
+mod storing;
 
 use std::time::Duration;
 
 use tidings::{Publish, RealmId, Refusal, topic};
-use tidings_tokio::NodeError;
+use tidings_tokio::{Node, NodeError};
 use tokio::time::Instant;
 
 use crate::files::keyfile;
@@ -38,8 +40,15 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
     check(&args)?;
     let realm = realm::select(args.node.realm.as_deref(), &args.topic)?;
     let sealing = sealing::choose(&args.seal, &args.node, realm, &args.topic)?;
+    let outbox = args.outbox.as_ref().or(args.node.file.outbox.as_ref());
+    let outbox = outbox.filter(|_| !args.one);
     let start = async {
         let source = Source::open(&args).await?;
+        if let Some(folder) = outbox {
+            let node = node::start_storing(&args.node, folder, sealing.resolver())?;
+            sealing.begin_join(&node, realm)?;
+            return Ok((source, node));
+        }
         let node = node::start(&args.node, true, sealing.resolver())?;
         sealing.join(&node, &args.node, realm).await?;
         node::connected(&node, &args.node).await?;
@@ -59,13 +68,14 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
         ));
     }
 
-    let ledger = Ledger::new();
+    let ledger = outbox.map_or_else(Ledger::new, |_| Ledger::of_outbox());
     let mut input = source.start(&args);
     let mut sender = Sender {
         args: &args,
         realm,
         ledger: &ledger,
         in_flight: InFlight::new(&node, &args.node, &ledger),
+        outbox: outbox.map(|_| &node),
         next_send: Instant::now(),
         current_line: None,
     };
@@ -81,6 +91,10 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
             "stopped at line {line}: the input from there on was not sent"
         ));
     }
+    let synced = match outbox {
+        Some(_) => storing::finish(&node, &args.node).await,
+        None => Ok(()),
+    };
     if ledger.was_refused_for_time() {
         log(node::clock_advice(&node, &args.node));
     }
@@ -89,7 +103,7 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
     if ledger.no_subscriber.get() > 0 {
         log("some publications had no subscriber. to receive them, start tidings sub first");
     }
-    result.map(|()| ledger.exit())
+    result.and(synced).map(|()| ledger.exit())
 }
 
 fn check(args: &PubArgs) -> Result<(), Failure> {
@@ -114,6 +128,8 @@ struct Sender<'a> {
     realm: RealmId,
     ledger: &'a Ledger,
     in_flight: InFlight<'a>,
+    /// The node, if its outbox takes the publications.
+    outbox: Option<&'a Node>,
     /// The earliest time at which `--rate` allows the next publication.
     next_send: Instant,
     /// The line of the record that is being sent.
@@ -176,7 +192,7 @@ impl Sender<'_> {
             request = request.one();
         }
         self.pace().await;
-        match self.in_flight.send(request, self.current_line).await {
+        match self.send(request).await {
             Ok(()) => {
                 if let Some(why) = invalid {
                     add_one(&self.ledger.sent_as_bytes);
@@ -189,6 +205,17 @@ impl Sender<'_> {
         }
     }
 
+    async fn send(&mut self, request: Publish) -> Result<(), Unsent> {
+        let Some(node) = self.outbox else {
+            return self.in_flight.send(request, self.current_line).await;
+        };
+        // A single message has no input that could pause.
+        let stored = storing::store(node, request, self.current_line.is_some()).await;
+        stored.map_err(Unsent::Refused)?;
+        add_one(&self.ledger.published);
+        Ok(())
+    }
+
     fn handle_refusal(&self, error: &NodeError) -> Result<(), Failure> {
         match (error, self.args.node.epoch_file()) {
             (NodeError::Refused(Refusal::TooLarge { limit }), _) => self.reject(
@@ -199,7 +226,9 @@ impl Sender<'_> {
                 "split it, or raise max_frame and publication_bytes in the configuration",
             ),
             (NodeError::Refused(Refusal::Group { .. }), _) => Err(sealing::no_keys(error)),
-            (NodeError::File(_) | NodeError::Refused(Refusal::EpochNotKept { .. }), Some(file)) => {
+            (NodeError::File(_) | NodeError::Refused(Refusal::EpochNotKept { .. }), Some(file))
+                if self.outbox.is_none() =>
+            {
                 Err(self.failure(&format!(
                     "{} cannot be written. check its folder, or name another file with --epochs",
                     file.display()

@@ -87,6 +87,8 @@ trust = []                             # realm keys, as "REALM=KEYID"; these rea
 #group = "demo/acme"                   # topics under this prefix are sealed or refused, never sent in the clear
 #grant = "node.grant"                  # fetch that group's keys from its distributor; needs key and trust
 #sources = "sources.toml"              # members and organisations, for --from members and org:NAME
+#outbox = "outbox"                     # facts wait in this folder until a station accepts them; needs key
+outbox_bytes = "1GiB"                  # a full outbox takes no further facts
 probe_every = "30s"
 replication_factor = 2                 # stations that receive each publication, 1 to 16
 order_timeout = "2s"                   # how long to wait for a missing sequence number

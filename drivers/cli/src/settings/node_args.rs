@@ -40,7 +40,8 @@ pub(crate) struct NodeArgs {
     #[arg(long, value_name = "REALM=KEYID", value_parser = realm::parse_trust)]
     pub(crate) trust: Vec<(RealmId, KeyId)>,
     /// How long to wait for a station, and how long a publisher resends [default: 5s at the start,
-    /// 5m later]
+    /// 5m later]; with an outbox, how long to wait at the end while nothing is sent [default: 2s;
+    /// 5s for outbox send]
     #[arg(long, value_name = "TIME", value_parser = parse::duration)]
     pub(crate) wait: Option<Duration>,
     /// Keepalive interval, 1s to 1h; two missed answers close the link [default: 30s]
@@ -80,8 +81,8 @@ impl NodeArgs {
         Ok(())
     }
 
-    /// The node's configuration, with the flags in place of the file's keys. It has no group keys
-    /// and no sources, because each subcommand selects those for its topic.
+    /// The node's configuration, with the flags in place of the file's keys. It has no group
+    /// keys, no sources and no outbox, because each subcommand selects those.
     pub(crate) fn merged(&self) -> NodeConfig {
         let mut config = self.file.clone();
         config.stations.clone_from(&self.stations);
@@ -89,7 +90,7 @@ impl NodeArgs {
         config.epochs.clone_from(&self.epochs);
         config.trust.clone_from(&self.trust);
         config.probe_every = self.probe.or(config.probe_every);
-        (config.keys, config.sources) = (None, None);
+        (config.keys, config.sources, config.outbox) = (None, None, None);
         (config.group, config.grant) = (None, None);
         config
     }

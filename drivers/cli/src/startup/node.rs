@@ -1,5 +1,6 @@
 //! Starts and connects the node of a subcommand.
 
+use std::path::Path;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -35,16 +36,32 @@ pub(crate) fn start(
     resolver: StaticResolver,
 ) -> Result<Node, Failure> {
     let settings = match publishes {
-        true => publisher_settings(args)?,
+        true => publisher_settings(args, None)?.resend_for(outage_timeout(args)),
         false => args.merged().subscriber()?,
     };
-    // The subcommands report outages and outcomes in their own words.
-    let settings = settings.log_with(Log::to(|subject, text| {
-        if matches!(subject, Subject::Grant | Subject::Keys) {
+    start_with(settings, resolver)
+}
+
+/// Starts a publisher with the outbox in this folder.
+pub(crate) fn start_storing(
+    args: &NodeArgs,
+    outbox: &Path,
+    resolver: StaticResolver,
+) -> Result<Node, Failure> {
+    start_with(publisher_settings(args, Some(outbox))?, resolver)
+}
+
+/// The subcommands report outages and outcomes in their own words.
+pub(crate) fn log_sink() -> Log {
+    Log::to(|subject, text| {
+        if matches!(subject, Subject::Grant | Subject::Keys | Subject::Outbox) {
             log(text);
         }
-    }));
-    let builder = NodeBuilder::from(settings).resolver(resolver);
+    })
+}
+
+fn start_with(settings: NodeSettings, resolver: StaticResolver) -> Result<Node, Failure> {
+    let builder = NodeBuilder::from(settings.log_with(log_sink())).resolver(resolver);
     // Only a distributor gives that diagnostic a reason.
     let builder = builder.on_report(|report| {
         if report.code == DiagnosticCode::ClockJumped && !report.reason.is_empty() {
@@ -60,13 +77,15 @@ pub(crate) fn start(
     builder.start().map_err(|error| start_failure(&error))
 }
 
-fn publisher_settings(args: &NodeArgs) -> Result<NodeSettings, Failure> {
+fn publisher_settings(args: &NodeArgs, outbox: Option<&Path>) -> Result<NodeSettings, Failure> {
     let missing = args.epoch_file().filter(|file| !file.exists());
-    let settings = args.merged().publisher()?;
+    let mut config = args.merged();
+    config.outbox = outbox.map(Path::to_owned);
+    let settings = config.publisher()?;
     if let Some(file) = missing {
         log(format_args!("created epoch file {}", file.display()));
     }
-    Ok(settings.resend_for(outage_timeout(args)))
+    Ok(settings)
 }
 
 /// Closes the node. A signal shortens the wait for its links.

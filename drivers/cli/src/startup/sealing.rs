@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use tidings::code::UnopenedReason;
-use tidings::{Group, NodeId, RealmId, Refusal, WallMs};
+use tidings::{Group, GroupId, NodeId, RealmId, Refusal, WallMs};
 use tidings_common::files::{GrantSource, load_group_keys};
 use tidings_tokio::{Node, NodeError, SharedKeys, StaticResolver};
 
@@ -40,22 +40,7 @@ impl Sealing {
         args: &NodeArgs,
         realm: RealmId,
     ) -> Result<(), Failure> {
-        let Some(prefix) = &self.prefix else {
-            return Ok(());
-        };
-        let joined = match self.pulled.clone() {
-            Some((group, grants)) => node.join_with_grants(group, grants),
-            None => node
-                .join_group(Group::new(realm, prefix))
-                .map_err(Into::into),
-        };
-        let group = joined.map_err(|error| match error {
-            NodeError::Refused(reason) => Failure::usage(format!(
-                "cannot join group {prefix:?}: {reason}. choose another"
-            )),
-            other => Failure::usage(other.to_string()),
-        })?;
-        let Some((_, grants)) = &self.pulled else {
+        let (Some(group), Some((_, grants))) = (self.begin_join(node, realm)?, &self.pulled) else {
             return Ok(());
         };
         node::wait_for_station(node, args, args.wait.unwrap_or(node::CONNECT_TIMEOUT)).await?;
@@ -71,6 +56,29 @@ impl Sealing {
                 expired.into()
             }
             _ => no_keys(&error),
+        })
+    }
+
+    /// Like [`join`](Self::join), but it does not wait.
+    pub(crate) fn begin_join(
+        &self,
+        node: &Node,
+        realm: RealmId,
+    ) -> Result<Option<GroupId>, Failure> {
+        let Some(prefix) = &self.prefix else {
+            return Ok(None);
+        };
+        let joined = match self.pulled.clone() {
+            Some((group, grants)) => node.join_with_grants(group, grants),
+            None => node
+                .join_group(Group::new(realm, prefix))
+                .map_err(Into::into),
+        };
+        joined.map(Some).map_err(|error| match error {
+            NodeError::Refused(reason) => Failure::usage(format!(
+                "cannot join group {prefix:?}: {reason}. choose another"
+            )),
+            other => Failure::usage(other.to_string()),
         })
     }
 }

@@ -1,6 +1,7 @@
 //! Running the real binary.
 #![allow(dead_code, reason = "the test `namespaces` uses only a part")]
 
+pub(crate) mod failing_disk;
 pub(crate) mod raw_publisher;
 pub(crate) mod shifted_clock;
 #[path = "../../../../core/tests/common/skip.rs"]

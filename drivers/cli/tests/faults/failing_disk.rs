@@ -1,17 +1,15 @@
 //! A disk that fails reads, writes and syncs for a while loses nothing that was acknowledged.
 
-use std::fs;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
-use std::process::Command;
 use std::thread::{self, sleep};
 use std::time::Duration;
 
 use tidings::Seed;
 
+use crate::common::failing_disk::Disk;
 use crate::common::folder;
 use crate::faults::checks::{assert_complete, assert_stored, kept, losses, publish, replay};
-use crate::faults::party::{Ended, Signal, comes_true};
+use crate::faults::party::{Ended, Signal};
 use crate::faults::pipeline::{Layout, Pipeline};
 
 /// Reads, writes and syncs: each alone, and together.
@@ -19,49 +17,17 @@ const KINDS: [&str; 7] = ["r", "w", "s", "rw", "rs", "ws", "rws"];
 /// A log of 1 MiB holds more lines than this.
 const LINES_IN_A_MIB: u64 = 1000;
 
-/// Controls `failing_disk.c`, which lies between SQLite and the system.
-struct Disk {
-    control: PathBuf,
-    hits: PathBuf,
-}
-
-impl Disk {
-    /// Starts a pipeline on such a disk. Its station gets these further flags.
-    fn start(flags: &str) -> (Self, Pipeline) {
-        let (mut commands, folder) = (kept(), folder("faults"));
-        println!("the logs are in {}", folder.display());
-        let library = folder.join("failing_disk.so");
-        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/faults/failing_disk.c");
-        let mut cc = Command::new("cc");
-        cc.args(["-shared", "-fPIC", source, "-ldl", "-o"]);
-        assert!(cc.arg(&library).status().unwrap().success());
-        let disk = Self {
-            control: folder.join("failing"),
-            hits: folder.join("hits"),
-        };
-        disk.fail("");
-        commands.station += flags;
-        commands.environment = vec![
-            ("LD_PRELOAD", library.display().to_string()),
-            ("FAILING_DISK", disk.control.display().to_string()),
-            ("FAILING_DISK_HITS", disk.hits.display().to_string()),
-        ];
-        let pipeline = Pipeline::start(Box::new(commands), folder, Layout::Lone);
-        (disk, pipeline)
-    }
-
-    fn fail(&self, kinds: &str) {
-        fs::write(&self.hits, "").unwrap();
-        fs::write(&self.control, kinds).unwrap();
-    }
-
-    /// Waits until a call has failed, and repairs the disk `after` that.
-    fn repair(&self, after: Duration) {
-        let was_hit = || self.hits.metadata().unwrap().len() > 0;
-        assert!(comes_true(was_hit), "no call has failed");
-        sleep(after);
-        self.fail("");
-    }
+/// Starts a pipeline on a disk that can fail. Its station gets these further flags.
+fn start(flags: &str) -> (Disk, Pipeline) {
+    let (mut commands, folder) = (kept(), folder("faults"));
+    println!("the logs are in {}", folder.display());
+    let disk = Disk::new(&folder);
+    commands.station += flags;
+    commands.environment = disk.environment();
+    (
+        disk,
+        Pipeline::start(Box::new(commands), folder, Layout::Lone),
+    )
 }
 
 /// Empties the station's caches, so that it must read from the disk.
@@ -72,7 +38,7 @@ fn restart(pipeline: &mut Pipeline) {
 
 #[test]
 fn a_replay_waits_for_a_disk_that_fails_reads() {
-    let (disk, mut pipeline) = Disk::start("");
+    let (disk, mut pipeline) = start("");
     publish(&mut pipeline, 0..1000);
     assert_complete(&pipeline.finish());
     restart(&mut pipeline);
@@ -90,7 +56,7 @@ fn a_replay_waits_for_a_disk_that_fails_reads() {
 
 #[test]
 fn a_log_is_neither_served_before_a_sync_nor_called_damaged_after_a_failed_read() {
-    let (disk, mut pipeline) = Disk::start("");
+    let (disk, mut pipeline) = start("");
     publish(&mut pipeline, 0..100);
     pipeline.servers[0].stop(Signal::KILL);
     for kind in ["s", "r"] {
@@ -110,7 +76,7 @@ fn a_log_is_neither_served_before_a_sync_nor_called_damaged_after_a_failed_read(
 /// With `is_full`, the log is at its size limit throughout.
 fn fail_under_load(seed: u8, kinds: &[&str], millis: RangeInclusive<u64>, is_full: bool) {
     let mut rng = Seed::new([seed; 32]).fork("disk");
-    let (disk, mut pipeline) = Disk::start(if is_full { " --keep-bytes 1MiB" } else { "" });
+    let (disk, mut pipeline) = start(if is_full { " --keep-bytes 1MiB" } else { "" });
     publish(&mut pipeline, 0..if is_full { 16_000 } else { 500 });
     for kind in kinds {
         let first = pipeline.lines;

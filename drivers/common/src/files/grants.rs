@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use tidings::grant::Grant;
 use tidings::{NodeId, WallMs};
 
 use crate::formats::{FileError, signedfile};
@@ -32,17 +33,28 @@ impl GrantSource {
         self.select(node, now, false).map(drop)
     }
 
+    /// Whether any of its grants is for `node`, at whatever time.
+    pub(crate) fn names(&self, node: NodeId) -> bool {
+        let is_own = |bytes: &Vec<u8>| {
+            Grant::decode_unverified(bytes).is_ok_and(|grant| grant.audience == node)
+        };
+        self.read().is_ok_and(|all| all.iter().any(is_own))
+    }
+
+    fn read(&self) -> Result<Vec<Vec<u8>>, FileError> {
+        match self {
+            Self::File(file) => signedfile::read(file, signedfile::GRANT),
+            Self::Invitation(grants) => Ok(grants.clone()),
+        }
+    }
+
     fn select(
         &self,
         node: NodeId,
         now: WallMs,
         may_extend: bool,
     ) -> Result<Vec<Vec<u8>>, FileError> {
-        let all = match self {
-            Self::File(file) => &signedfile::read(file, signedfile::GRANT)?,
-            Self::Invitation(grants) => grants,
-        };
-        let grants = signedfile::select_grants(all, node, now, may_extend);
+        let grants = signedfile::select_grants(&self.read()?, node, now, may_extend);
         grants.map_err(|why| FileError::new(format!("cannot use {self}: {why}")))
     }
 }

@@ -18,10 +18,14 @@ use crate::formats::readers::{
 };
 use crate::formats::tomlfile::{self, Context, Section};
 use crate::formats::{FileError, parse, realm, signedfile};
+use crate::node::Outbox;
 use crate::{Clock, NodeError, NodeSettings, StaticResolver, generate_key};
 
 /// How long to wait for a missing sequence number. A busy machine may need this for half a ring.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
+
+const OUTBOX_BYTES: u64 = 1 << 30;
+const MIN_OUTBOX_BYTES: u64 = 1 << 20;
 
 /// The `[node]` table that `Node::open`, `tidings pub --config` and `tidings sub --config` read.
 ///
@@ -50,6 +54,11 @@ pub struct NodeConfig {
     pub grant: Option<PathBuf>,
     /// The file that lists members and organisations.
     pub sources: Option<PathBuf>,
+    /// The folder in which `send` and `submit` store facts until a station has accepted them. It is
+    /// created on first use. It needs a lasting key, and the driver's feature `outbox`.
+    pub outbox: Option<PathBuf>,
+    /// The size at which the outbox takes no further facts. Default: 1 GiB.
+    pub outbox_bytes: u64,
     /// The keepalive interval.
     pub probe_every: Option<Duration>,
     /// Supplies the key and the grants, unless `key` and `grant` name files.
@@ -75,6 +84,8 @@ impl Default for NodeConfig {
             group: None,
             grant: None,
             sources: None,
+            outbox: None,
+            outbox_bytes: OUTBOX_BYTES,
             probe_every: None,
             invitation: None,
             replication_factor: None,
@@ -165,17 +176,31 @@ impl NodeConfig {
     }
 
     /// The settings of a node like that of `tidings pub`. Beyond those of a
-    /// [`subscriber`](Self::subscriber), it resends and records the epochs of its key.
+    /// [`subscriber`](Self::subscriber), it resends, records the epochs of its key, and opens
+    /// the outbox.
     ///
     /// # Errors
-    /// The errors of `subscriber`, or the epoch file is missing or cannot be replaced.
+    /// The errors of `subscriber`, or the epoch file or the outbox cannot be used.
     pub fn publisher(&self) -> Result<NodeSettings, FileError> {
-        let settings = self.subscriber()?.resend_for(Self::RESEND_FOR);
+        let mut settings = self.subscriber()?.resend_for(Self::RESEND_FOR);
+        settings.context.outbox = self.open_outbox(&settings)?;
         let Some((key, epochs)) = self.epoch_file()? else {
             return Ok(settings);
         };
         prepare_epochs(key, &epochs)?;
         Ok(settings.epoch_file(epochs))
+    }
+
+    fn open_outbox(&self, settings: &NodeSettings) -> Result<Option<Outbox>, FileError> {
+        let Some(folder) = &self.outbox else {
+            return Ok(None);
+        };
+        if !self.has_key() {
+            return Err(FileError::new(
+                "cannot use an outbox with a temporary key, because no later run could send its facts. add --key FILE or node.key",
+            ));
+        }
+        Outbox::open(folder, settings.node_id(), self.outbox_bytes).map(Some)
     }
 
     /// The key file and its epoch file. A temporary key has neither.
@@ -189,14 +214,15 @@ impl NodeConfig {
         }
     }
 
-    /// The settings of `Node::open`. The node writes no file before its first publication, and
-    /// joins a group with a grant once it runs.
+    /// The settings of `Node::open`. The node writes no file but its outbox before its first
+    /// publication, and joins a group with a grant once it runs.
     pub(crate) fn for_open(&self) -> Result<NodeSettings, FileError> {
         let (grant, mut rest) = (self.granted_group()?, self.clone());
         rest.group.take_if(|_| grant.is_some());
         let mut settings = rest.subscriber()?;
         settings.context.grant = grant;
         settings.context.lacks_keys = rest.group.is_some() && self.keys.is_none();
+        settings.context.outbox = self.open_outbox(&settings)?;
         let Some((key, epochs)) = self.epoch_file()? else {
             return Ok(settings);
         };
@@ -279,7 +305,7 @@ impl NodeConfig {
     /// [`subscriber`](Self::subscriber), and resends.
     ///
     /// The driver dials `stations` by their index. It answers the questions about the files `keys`
-    /// and `sources`, and stores the epochs if it needs to.
+    /// and `sources`, and stores the epochs if it needs to. It has no outbox.
     ///
     /// # Errors
     /// A file, an address or a setting cannot be used.
@@ -348,6 +374,12 @@ impl NodeConfig {
         self.sources = file_path(section, "sources", folder, context, |file| {
             SourcesFile::load(file)
         });
+        self.outbox = path(section, "outbox", folder, context);
+        let outbox_bytes = section.number("outbox_bytes", context);
+        self.outbox_bytes = outbox_bytes.map_or(OUTBOX_BYTES, |bytes| bytes as u64);
+        if self.outbox_bytes < MIN_OUTBOX_BYTES {
+            context.report(&section.key("outbox_bytes"), "write at least \"1MiB\"");
+        }
         self.probe_every = section.duration("probe_every", context);
         self.replication_factor = section.number("replication_factor", context);
         self.order_timeout = section.duration("order_timeout", context);

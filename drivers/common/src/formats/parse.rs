@@ -69,6 +69,15 @@ pub fn grouped(number: u64) -> String {
     text
 }
 
+/// A [`grouped`] number with its noun, such as `1 fact` or `1,200 facts`.
+pub fn counted(number: u64, noun: &str) -> String {
+    format!(
+        "{} {noun}{}",
+        grouped(number),
+        if number == 1 { "" } else { "s" }
+    )
+}
+
 /// Removes thousands separators from the number at the start of `text`. A comma in any other place
 /// may be a decimal comma, so it stays and makes the value invalid.
 fn ungrouped(text: &str) -> String {

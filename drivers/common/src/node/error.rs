@@ -43,6 +43,20 @@ pub enum NodeError {
     File(crate::files::FileError),
     /// A station refused publications, or did not answer.
     NotAccepted(NotAccepted),
+    /// `drain` has ended before stations had accepted everything.
+    #[non_exhaustive]
+    NotDrained {
+        /// The number of facts that still wait. They are not lost.
+        waiting: u64,
+        /// The number of facts that the outbox has set aside since the last report. They are too
+        /// large, damaged or past their time to live, and are never sent.
+        set_aside: u64,
+        /// Why facts wait, and the next step.
+        reason: String,
+    },
+    /// The outbox or its disk is full, so the fact was not stored. The outbox still drains.
+    #[cfg(feature = "files")]
+    OutboxFull(crate::files::FileError),
     /// The reader has no position, because neither `resume` nor `resume_from` was called.
     NotResuming,
     /// Publications may be missing, as the notice explains. The program may read on.
@@ -119,7 +133,21 @@ impl fmt::Display for NodeError {
                 "facts have waited five minutes for a key or a lookup ({reason}), and are not lost; check the distributor and the stations, then read on"
             ),
             #[cfg(feature = "files")]
-            Self::File(error) => error.fmt(f),
+            Self::File(error) | Self::OutboxFull(error) => error.fmt(f),
+            Self::NotDrained {
+                waiting,
+                set_aside,
+                reason,
+            } => {
+                if *waiting > 0 || *set_aside == 0 {
+                    write!(f, "not sent yet: {waiting} ({reason})")?;
+                }
+                let and = if *waiting > 0 { ". " } else { "" };
+                match set_aside {
+                    0 => Ok(()),
+                    count => write!(f, "{and}set aside: {count}; see tidings outbox status"),
+                }
+            }
             Self::NotAccepted(error) => error.fmt(f),
             Self::NotResuming => f.write_str(
                 "the reader keeps no position; start it with `resume` or `resume_from`, in ordered mode",

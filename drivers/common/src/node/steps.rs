@@ -5,8 +5,14 @@
 
 mod bindings;
 mod failures;
+mod finishing;
 mod grants;
 mod log;
+#[cfg(feature = "outbox")]
+pub mod outbox;
+#[cfg(not(feature = "outbox"))]
+#[path = "steps/no_outbox.rs"]
+mod outbox;
 mod position;
 mod read;
 mod reading;
@@ -14,7 +20,7 @@ mod sending;
 mod target;
 mod wait;
 
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use tidings::{Client, Group, Now, Publish, RealmId, Refused};
@@ -22,17 +28,19 @@ use tidings_tls::TlsFaults;
 
 pub use self::bindings::{ErrorKind, call, call_failure, is_answer_sent, service_accepted};
 use self::failures::FailureLog;
+pub use self::finishing::{STALLED, drain, finish, leave};
 use self::grants::Follower;
 pub use self::grants::join_with_grants;
 pub use self::log::{Log, Subject};
+pub(crate) use self::outbox::Outbox;
 pub use self::read::{AsyncNode, BlockingNode, Read, Since, Starting};
 pub use self::reading::Reading;
-pub use self::sending::{enqueue, flush, keys, outcome, publication, submit};
+pub use self::sending::{enqueue, flush, keys, outcome, publication, store, submit, uses_outbox};
 pub use self::target::{Target, connect, first_link};
-pub use self::wait::{LASTING, log_unanswered};
+pub use self::wait::{DrainLimit, LASTING, log_unanswered};
 use crate::files::{FileError, GrantSource};
 use crate::requests::NodeHandle;
-use crate::{ClientRef, EpochFile, NodeError, secrets};
+use crate::{ClientRef, EpochFile, NodeError, StartError, secrets};
 
 /// The longest time between two attempts of a step.
 pub const TICK: Duration = Duration::from_millis(250);
@@ -55,7 +63,7 @@ pub trait Driver: NodeHandle {
     /// Only locks the client, for a call that causes no action and sets no timer.
     fn lock_client<R>(&self, call: impl FnOnce(&mut Client) -> R) -> R;
 
-    /// A handle that does not keep the node open.
+    /// A handle that does not keep the node open. Its calls repeat the waiting steps.
     fn detached(&self) -> ClientRef;
 
     fn is_closed(&self) -> bool;
@@ -79,6 +87,7 @@ pub struct Context {
     pub(crate) lacks_keys: bool,
     /// The group to join, and its grants.
     pub(crate) grant: Option<(Group, GrantSource)>,
+    pub(crate) outbox: Option<Outbox>,
     followers: Mutex<Vec<Follower>>,
     failures: FailureLog,
 }
@@ -108,6 +117,21 @@ impl Context {
             self.log.warn(Subject::Publications, text);
         }
     }
+}
+
+/// Starts the thread of a new node's outbox, if it has one.
+///
+/// # Errors
+/// [`StartError::Io`].
+pub fn start_outbox(node: &impl Driver) -> Result<(), StartError> {
+    let context = node.context();
+    let mut outbox = context.outbox.iter();
+    let started = outbox.try_for_each(|outbox| outbox.start(node.detached(), context.log));
+    started.map_err(|error| StartError::Io { kind: error.kind() })
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

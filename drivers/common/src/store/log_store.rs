@@ -63,7 +63,6 @@ pub(super) mod check;
 mod commit;
 mod entries;
 mod error;
-mod failure;
 mod file;
 mod last_values;
 mod locate;
@@ -71,10 +70,9 @@ mod meta;
 mod packing;
 mod read;
 mod retention;
-mod rows;
 mod serve;
 mod spans;
-mod spare;
+mod tables;
 #[cfg(test)]
 mod tests;
 mod unkept;
@@ -87,8 +85,9 @@ use tidings::store::{Commit, Contents, Event, Extent, Request};
 
 pub use self::error::LogStoreError;
 use self::meta::Meta;
-use self::rows::{Rows, Throttle};
-use self::spare::Spare;
+use super::sqlite::failure;
+use super::sqlite::rows::{Rows, Throttle};
+use super::sqlite::spare::{self, Spare};
 use crate::StateFileLock;
 
 /// The log of one kept realm, in a station's data folder. Only one process can have it open.

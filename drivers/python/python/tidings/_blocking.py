@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from . import _native
 from ._exit import close_at_exit
 from ._handles import BaseNode, BaseReader, BaseService, finish_time, leaving_block
-from ._native import FINISH, Accepted, Fact, Request
+from ._native import Accepted, Fact, Request
 from ._notice import Notice
 from ._thread_wait import wait
 from ._types import Duration, Path, Position, ReadOptions, Since, Sources
@@ -21,6 +21,7 @@ def open(
     key: Path | None = None,
     group_keys: Path | None = None,
     resend_for: Duration | None = None,
+    outbox: Path | None = None,
 ) -> "Node":
     """Opens a node, and waits for its first link. Use it in a `with` block.
 
@@ -30,9 +31,12 @@ def open(
 
     The node resends each publication, and waits for an absent station, for `resend_for`. The
     default is five minutes. Then `open` raises `Unreachable`.
+
+    `outbox` names a folder, as `node.outbox` does. The disk then accepts each fact, and the node
+    delivers it when it can. Such a node needs a lasting key, and `open` waits for no link.
     """
     close_at_exit()
-    return Node(wait(_native.open(target, key, group_keys, resend_for)))
+    return Node(wait(_native.open(target, key, group_keys, resend_for, outbox)))
 
 
 class Node(BaseNode):
@@ -49,6 +53,10 @@ class Node(BaseNode):
 
         Raises `NotAccepted` if a station has refused it, or none has answered in time. After any
         other `Error`, nothing was sent. An interrupted call may have sent it.
+
+        With an outbox, it returns once the fact would survive a power cut, or raises `OutboxFull`.
+        If only the sync fails, the `FileError` says that the fact is stored. An anycast bypasses
+        the outbox.
         """
         return wait(self._node.send(topic, payload, anycast, ttl))
 
@@ -58,6 +66,7 @@ class Node(BaseNode):
         """Like `send`, but waits only for room, so that a stream forms batches.
 
         `flush` and `close` report the outcomes. After an `Error`, this publication was not sent.
+        With an outbox, it returns once the fact would survive the death of the process.
         """
         wait(self._node.submit(topic, payload, anycast, ttl))
 
@@ -65,8 +74,16 @@ class Node(BaseNode):
         """Waits for the outcome of everything that was submitted so far.
 
         Raises `NotAccepted` if any was refused or is unknown. Only one flush reports each failure.
+        With an outbox, it waits until those facts would survive a power cut.
         """
         wait(self._node.flush())
+
+    def drain(self, timeout: Duration | None = None) -> None:
+        """Waits until stations have accepted everything that was stored or submitted so far.
+
+        Raises `NotDrained` with the reason after `timeout`, or if facts were set aside.
+        """
+        wait(self._node.drain(timeout))
 
     def read(
         self,
@@ -113,8 +130,11 @@ class Node(BaseNode):
         """Offers a procedure, and waits up to 10 seconds until a station passes on its calls."""
         return Service(self._adopt(wait(self._node.serve(realm, procedure))), procedure)
 
-    def close(self, timeout: Duration = FINISH) -> None:
-        """Flushes for up to `timeout`, and closes the node with its readers and services.
+    def close(self, timeout: Duration | None = None) -> None:
+        """Flushes for up to a minute, and closes the node with its readers and services.
+
+        It first drains an outbox while that makes progress, and for 2 s if it cannot. What is left
+        is logged, and waits for the next run. `timeout` limits both together.
 
         Raises `NotAccepted` as `flush` does. Publications that still have no answer are unknown.
         """

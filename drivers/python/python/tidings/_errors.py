@@ -32,7 +32,7 @@ class PayloadError(InvalidArgument):
 
 
 class FileError(Error):
-    """A configuration, key, grant, position or export file cannot be used."""
+    """A configuration, key, grant, position, outbox or export file cannot be used."""
 
 
 class Unreachable(Error):
@@ -54,6 +54,22 @@ class NotAccepted(Error):
         self.refused = refused
         self.unknown = unknown
         self.reason = reason
+
+
+class OutboxFull(Error):
+    """The outbox or its disk is full, so the fact was not stored. The outbox still drains."""
+
+
+class NotDrained(Error):
+    """Stations have not accepted everything, and the message says why.
+
+    `waiting` facts are not lost. Those that the outbox has `set_aside` are never sent.
+    """
+
+    def __init__(self, message: str, waiting: int, set_aside: int) -> None:
+        super().__init__(message, waiting, set_aside)
+        self.waiting = waiting
+        self.set_aside = set_aside
 
 
 class PossibleLoss(Error):

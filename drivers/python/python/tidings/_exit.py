@@ -7,6 +7,7 @@ import sys
 import time
 
 from ._handles import finish_time, logging_failures, open_nodes
+from ._native import FINISH
 from ._thread_wait import wait
 
 
@@ -27,7 +28,7 @@ def close_at_exit() -> None:
 
 @atexit.register
 def _close_all() -> None:
-    end = time.monotonic() + finish_time(getattr(sys, "last_value", None))
+    end = time.monotonic() + (finish_time(getattr(sys, "last_value", None)) or FINISH)
     for node in open_nodes.copy():
         try:
             with logging_failures(), node._closing(max(0, end - time.monotonic())) as step:

@@ -10,7 +10,6 @@ from weakref import ref
 from . import _native
 from ._errors import Error
 from ._logs import forward_logs, logger
-from ._native import FINISH
 from ._types import Duration
 
 if TYPE_CHECKING:
@@ -24,12 +23,17 @@ _Part = TypeVar("_Part", _native.Reader, _native.Service)
 # A node stays here until it is closed, so that garbage collection drops no publication.
 open_nodes: set["BaseNode"] = set()
 os.register_at_fork(after_in_child=open_nodes.clear)
+os.register_at_fork(
+    before=_native.before_fork,
+    after_in_parent=_native.after_fork,
+    after_in_child=_native.after_fork,
+)
 
 
-def finish_time(error: BaseException | None) -> float:
-    """How long a node flushes when a block or the program ends with `error`."""
+def finish_time(error: BaseException | None) -> float | None:
+    """The `timeout` of `close` when a block or the program ends with `error`."""
     is_interrupt = isinstance(error, KeyboardInterrupt | CancelledError)
-    return _FINISH_INTERRUPTED if is_interrupt else FINISH
+    return _FINISH_INTERRUPTED if is_interrupt else None
 
 
 @contextmanager
@@ -68,7 +72,7 @@ class BaseNode:
         return part
 
     @contextmanager
-    def _closing(self, timeout: Duration) -> Iterator["_native.Step[object] | None"]:
+    def _closing(self, timeout: Duration | None) -> Iterator["_native.Step[object] | None"]:
         """Yields the step that flushes and closes. The node is closed however the wait ends."""
         if self not in open_nodes:
             yield None

@@ -17,7 +17,7 @@ from . import _native
 from ._exit import close_at_exit
 from ._handles import BaseNode, BaseReader, BaseService, Closable, finish_time, leaving_block
 from ._loop_wait import wait
-from ._native import FINISH, Accepted, Fact, Request, Step
+from ._native import Accepted, Fact, Request, Step
 from ._notice import Notice
 from ._types import Duration, Path, Position, ReadOptions, Since, Sources
 
@@ -35,12 +35,13 @@ def open(
     key: Path | None = None,
     group_keys: Path | None = None,
     resend_for: Duration | None = None,
+    outbox: Path | None = None,
 ) -> "_Opening":
     """Like `tidings.open`. Use the result in `async with`, or await it."""
 
     async def start() -> Node:
         close_at_exit()
-        return Node(await wait(_native.open(target, key, group_keys, resend_for)))
+        return Node(await wait(_native.open(target, key, group_keys, resend_for, outbox)))
 
     return _Opening(start())
 
@@ -90,6 +91,10 @@ class Node(BaseNode):
         """Waits for the outcome of everything submitted so far. See `tidings.Node.flush`."""
         await wait(self._node.flush())
 
+    async def drain(self, timeout: Duration | None = None) -> None:
+        """Waits until stations have accepted everything so far. See `tidings.Node.drain`."""
+        await wait(self._node.drain(timeout))
+
     async def read(
         self,
         filter: str,
@@ -121,8 +126,8 @@ class Node(BaseNode):
         """Offers a procedure. See `tidings.Node.serve`."""
         return Service(self._adopt(await wait(self._node.serve(realm, procedure))), procedure)
 
-    async def close(self, timeout: Duration = FINISH) -> None:
-        """Flushes for up to `timeout`, and closes. See `tidings.Node.close`."""
+    async def close(self, timeout: Duration | None = None) -> None:
+        """Drains, flushes and closes. See `tidings.Node.close`."""
         with self._closing(timeout) as step:
             if step:
                 await wait(step)

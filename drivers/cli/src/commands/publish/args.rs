@@ -46,6 +46,10 @@ pub(crate) struct PubArgs {
     /// How long a publication stays valid, one hour at most
     #[arg(long, value_name = "TIME", value_parser = parse::duration)]
     pub(crate) ttl: Option<Duration>,
+    /// Store each publication in this folder, and send it when a station can be reached; needs a
+    /// lasting key [default: node.outbox of --config]
+    #[arg(long, value_name = "DIR", value_parser = parse::path_flag(), conflicts_with = "one")]
+    pub(crate) outbox: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) seal: SealArgs,
     #[command(flatten)]

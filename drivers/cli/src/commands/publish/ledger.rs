@@ -15,6 +15,8 @@ use crate::terminal::stderr::{self, log};
 #[derive(Debug)]
 pub(crate) struct Ledger {
     began: Instant,
+    /// Whether an outbox takes the publications, so that they have no outcomes.
+    is_stored: bool,
     pub(crate) published: Cell<u64>,
     routed: Cell<u64>,
     pub(super) no_subscriber: Cell<u64>,
@@ -35,6 +37,7 @@ impl Ledger {
     pub(crate) fn new() -> Self {
         Self {
             began: Instant::now(),
+            is_stored: false,
             published: Cell::new(0),
             routed: Cell::new(0),
             no_subscriber: Cell::new(0),
@@ -44,6 +47,13 @@ impl Ledger {
             skipped: Cell::new(0),
             sent_as_bytes: Cell::new(0),
             records_read: Cell::new(0),
+        }
+    }
+
+    pub(super) fn of_outbox() -> Self {
+        Self {
+            is_stored: true,
+            ..Self::new()
         }
     }
 
@@ -64,19 +74,25 @@ impl Ledger {
     }
 
     fn unanswered(&self) -> u64 {
-        self.published.get() - self.answered()
+        match self.is_stored {
+            true => 0,
+            false => self.published.get() - self.answered(),
+        }
     }
 
     pub(crate) fn line(&self) -> String {
         let spent = self.began.elapsed();
-        let mut line = format!(
-            "published {}: routed {}, no subscriber {}, refused {}, unknown {}",
-            count(self.published.get()),
-            count(self.routed.get()),
-            count(self.no_subscriber.get()),
-            count(self.refused.get()),
-            count(self.unknown.get()),
-        );
+        let mut line = match self.is_stored {
+            true => format!("stored {}", count(self.published.get())),
+            false => format!(
+                "published {}: routed {}, no subscriber {}, refused {}, unknown {}",
+                count(self.published.get()),
+                count(self.routed.get()),
+                count(self.no_subscriber.get()),
+                count(self.refused.get()),
+                count(self.unknown.get()),
+            ),
+        };
         let handled = self.published.get() + self.skipped.get();
         for (name, number) in [
             ("unanswered", self.unanswered()),
@@ -131,7 +147,13 @@ impl Ledger {
         tick.tick().await;
         loop {
             tick.tick().await;
-            if terminal {
+            if terminal && self.is_stored {
+                stderr::progress(format_args!(
+                    "stored {}{}",
+                    count(self.published.get()),
+                    self.rate()
+                ));
+            } else if terminal {
                 let (published, answered) = (count(self.published.get()), count(self.answered()));
                 stderr::progress(format_args!(
                     "published {published}, answered {answered}{}",

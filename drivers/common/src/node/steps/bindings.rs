@@ -48,8 +48,8 @@ impl ErrorKind {
             NodeError::Unreachable(_) | NodeError::Wait(_) => Self::Unreachable,
             NodeError::Refused(_) | NodeError::StationRefused(_) => Self::Refused,
             NodeError::Delayed(_) => Self::Delayed,
-            NodeError::File(_) => Self::File,
-            NodeError::NotAccepted(_) => Self::NotAccepted,
+            NodeError::File(_) | NodeError::OutboxFull(_) => Self::File,
+            NodeError::NotAccepted(_) | NodeError::NotDrained { .. } => Self::NotAccepted,
             NodeError::PossibleLoss(_) => Self::PossibleLoss,
             NodeError::Start(_) | NodeError::TimedOut => Self::Other,
         }

@@ -1,14 +1,14 @@
 //! Joins a group with a member's grants, and follows their file and their end.
 
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tidings::code::UnopenedReason;
 use tidings::grant::Grant;
 use tidings::{Group, GroupId, NodeId, Refusal, Token, WallMs};
 
-use super::{Context, Driver, Log, Subject};
+use super::{Context, Driver, Log, Subject, lock};
 use crate::files::{FileError, GrantSource};
 use crate::formats::{signedfile, times};
 use crate::{ClientRef, Clock, NodeError, StartError};
@@ -28,17 +28,29 @@ pub fn join_with_grants(
     source: GrantSource,
 ) -> Result<GroupId, NodeError> {
     let (client, own) = (node.detached(), node.poll_client(|client, _| client.id()));
-    let grants = source.usable(own, wall())?;
-    let id = join(&client, &group, &grants).map_err(NodeError::Refused)?;
+    let grants = match source.usable(own, wall()) {
+        // An outbox takes facts while the clock is wrong, and while a new grant is on its way.
+        Err(error) if node.context().outbox.is_some() && source.names(own) => {
+            let text = format_args!("facts wait in the outbox until this is mended: {error}");
+            node.context().log.warn(Subject::Grant, text);
+            Err(error)
+        }
+        grants => Ok(grants?),
+    };
+    let usable = grants.as_deref().unwrap_or_default();
+    let id = join(&client, &group, usable).map_err(NodeError::Refused)?;
     // A pipe cannot be read twice.
-    let is_file = matches!(&source, GrantSource::File(file) if file.is_file());
+    let reloads = match &source {
+        GrantSource::File(file) => file.is_file(),
+        GrantSource::Invitation(_) => grants.is_err(),
+    };
     let mut held = Held {
         client,
         node: own,
         log: node.context().log,
         group: (id, group),
         source,
-        last: Ok(grants),
+        last: grants,
         warned: None,
     };
     held.warn_of_end();
@@ -47,7 +59,7 @@ pub fn join_with_grants(
     let follow = move || {
         while stopped.recv_timeout(RELOAD_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             let mut held = lock(&followed);
-            if is_file && held.reload().is_err() {
+            if reloads && held.reload().is_err() {
                 return;
             }
             held.warn_of_end();
@@ -143,14 +155,10 @@ impl Held {
     }
 }
 
-fn join(client: &ClientRef, group: &Group, grants: &Grants) -> Result<GroupId, Refusal> {
+fn join(client: &ClientRef, group: &Group, grants: &[Vec<u8>]) -> Result<GroupId, Refusal> {
     let group = group.clone().token(Token::new(grants.concat()));
     let joined = client.with(|client, now| client.join_group(now, group));
     joined.map_err(|refused| refused.reason)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn wall() -> WallMs {

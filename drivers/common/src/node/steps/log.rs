@@ -11,6 +11,7 @@ use tracing::subscriber::NoSubscriber;
 pub enum Subject {
     Grant,
     Keys,
+    Outbox,
     Publications,
     Reader,
     Stations,

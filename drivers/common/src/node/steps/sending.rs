@@ -8,7 +8,7 @@ use tidings::code::UnopenedReason;
 use tidings::{Accepted, GroupId, Outcome, Publish, Refusal, Refused};
 
 use super::wait::{self, Wait};
-use super::{Driver, Subject};
+use super::{Context, Driver, Outbox, Subject};
 use crate::files::FileError;
 use crate::formats::times;
 use crate::{NodeError, requests, timeouts};
@@ -48,8 +48,57 @@ pub fn outcome(
     }
 }
 
-/// Like [`enqueue`], but the outcome is left to [`flush`].
+/// Whether `send` must use [`store`] for this request, in place of [`enqueue`] and [`outcome`].
+pub fn uses_outbox(node: &impl Driver, request: &Publish) -> bool {
+    outbox_for(node, request).is_some()
+}
+
+#[inline]
+fn outbox_for<'a>(node: &'a impl Driver, request: &Publish) -> Option<&'a Outbox> {
+    let outbox = node.context().outbox.as_ref();
+    outbox.filter(|_| tidings::outbox::takes(request))
+}
+
+/// The step that submits a request to the outbox, and waits for its sync.
+pub fn store(
+    node: &impl Driver,
+    request: Publish,
+) -> impl FnMut() -> Option<Result<Accepted, NodeError>> {
+    let (mut submit, mut sync) = (submit(node, request), None);
+    move || {
+        if sync.is_none()
+            && let Err(error) = submit()?
+        {
+            return Some(Err(error));
+        }
+        let synced = sync.get_or_insert_with(|| synced(node))()?;
+        Some(synced.map(|()| Accepted::Stored))
+    }
+}
+
+/// The step that waits until the facts in the outbox would survive a power cut.
+fn synced(node: &impl Driver) -> impl FnMut() -> Option<Result<(), NodeError>> {
+    let mut sync = node.context().outbox.as_ref().map(Outbox::sync);
+    move || sync.as_mut().map_or(Some(Ok(())), |sync| sync())
+}
+
+/// Stores a request in the outbox. Without one, it is like [`enqueue`], but the outcome is left to
+/// [`flush`].
 pub fn submit(
+    node: &impl Driver,
+    request: Publish,
+) -> impl FnMut() -> Option<Result<(), NodeError>> {
+    let mut step = match outbox_for(node, &request) {
+        Some(outbox) => Ok(outbox.append(node, request)),
+        None => Err(submit_to_client(node, request)),
+    };
+    move || match &mut step {
+        Ok(append) => append(),
+        Err(submit) => submit(),
+    }
+}
+
+fn submit_to_client(
     node: &impl Driver,
     request: Publish,
 ) -> impl FnMut() -> Option<Result<(), NodeError>> {
@@ -118,7 +167,7 @@ fn offer<T>(
 }
 
 /// Finds out why the epoch file cannot be used.
-fn epoch_error(node: &impl Driver, refusal: Refusal) -> NodeError {
+pub(super) fn epoch_error(node: &impl Driver, refusal: Refusal) -> NodeError {
     let cause = node.epochs().and_then(|epochs| {
         let unwritable = || epochs.check().map_err(|error| epochs.describe(error));
         epochs.claim_late(node).and_then(|()| unwritable()).err()
@@ -163,9 +212,8 @@ impl KeyWait {
         limit: Duration,
     ) -> Option<NodeError> {
         let context = node.context();
-        if context.lacks_keys {
-            let text = "cannot seal: node.group has no keys. add node.grant or node.keys";
-            return Some(FileError::new(text).into());
+        if let Err(error) = check_keys(context) {
+            return Some(error);
         }
         self.failed = failed.or(self.failed);
         let reason = self.failed.unwrap_or(UnopenedReason::NoDistributor);
@@ -180,11 +228,24 @@ impl KeyWait {
     }
 }
 
+/// Fails if the configured group can never have keys.
+pub(super) fn check_keys(context: &Context) -> Result<(), NodeError> {
+    let text = "cannot seal: node.group has no keys. add node.grant or node.keys";
+    match context.lacks_keys {
+        true => Err(FileError::new(text).into()),
+        false => Ok(()),
+    }
+}
+
 /// The step that waits for the outcomes of everything submitted so far. Each has its own deadline.
+/// For a fact in the outbox, it waits for the sync.
 pub fn flush(node: &impl Driver) -> impl FnMut() -> Option<Result<(), NodeError>> {
     let (count, _) = node.poll_client(|client, _| client.submissions());
-    let mut wait = Wait::default();
+    let (mut wait, mut synced) = (Wait::default(), synced(node));
     move || {
+        if let Err(error) = synced()? {
+            return Some(Err(error));
+        }
         let Poll::Ready(result) = node.poll_client(|client, _| client.poll_flush(count)) else {
             wait.is_over(Duration::MAX, || wait::log_unanswered(node));
             return node

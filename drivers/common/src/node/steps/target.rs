@@ -127,7 +127,8 @@ impl From<NodeSettings> for Target {
     }
 }
 
-/// Joins the configured group, and returns the step that waits for the first link.
+/// Joins the configured group, and returns the step that waits for the first link. A node with an
+/// outbox does not wait.
 ///
 /// # Errors
 /// The grant file cannot be used.
@@ -137,7 +138,8 @@ pub fn connect(
     if let Some((group, grants)) = node.context().grant.clone() {
         join_with_grants(node, group, grants)?;
     }
-    Ok(first_link(node))
+    let mut first_link = node.context().outbox.is_none().then(|| first_link(node));
+    Ok(move || first_link.as_mut().map_or(Some(Ok(())), |step| step()))
 }
 
 /// The step of [`connect`], for a driver that has no threads and joins its group itself.

@@ -12,6 +12,24 @@ use crate::{NodeError, links_up};
 /// A wait is logged after this time.
 pub const LASTING: Duration = Duration::from_secs(1);
 
+/// Why facts wait if nothing is wrong.
+pub(super) const NOT_YET: &str = "the stations have not answered yet; wait longer";
+
+/// When a drain gives up.
+#[derive(Clone, Copy, Debug)]
+pub struct DrainLimit {
+    pub total: Duration,
+    /// The time without progress. While a link is up and nothing is refused, it is at least 10 s.
+    pub stalled: Duration,
+}
+
+impl DrainLimit {
+    pub fn within(total: Duration) -> Self {
+        let stalled = Duration::MAX;
+        Self { total, stalled }
+    }
+}
+
 /// Starts at the first attempt that fails.
 #[derive(Debug, Default)]
 pub(super) struct Wait {

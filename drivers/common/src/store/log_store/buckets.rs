@@ -11,7 +11,8 @@ use sha2::{Digest, Sha256};
 use tidings::NodeId;
 
 use super::meta::Meta;
-use super::rows::{Rows, Table, Write, put_topic};
+use super::tables;
+use crate::store::sqlite::rows::{Rows, Write, put_topic};
 
 /// The table grows by one bucket when a new record makes any bucket longer than this.
 const SPLIT_ABOVE: usize = 32;
@@ -111,7 +112,7 @@ impl<'a> Buckets<'a> {
             meta.lost = self.meta.last;
         }
         let rows = self.loaded.iter().map(|(key, records)| {
-            Write::put(Table::Buckets, *key, |body| {
+            Write::put(tables::BUCKETS, *key, |body| {
                 for record in records {
                     body.put_u128(record.hash);
                     body.put_u64(record.number);
@@ -121,7 +122,7 @@ impl<'a> Buckets<'a> {
             })
         });
         let merged = (self.count < self.meta.buckets)
-            .then(|| Write::Delete(Table::Buckets, self.count..=self.meta.buckets - 1));
+            .then(|| Write::Delete(tables::BUCKETS, self.count..=self.meta.buckets - 1));
         merged.into_iter().chain(rows).collect()
     }
 
@@ -141,7 +142,7 @@ impl<'a> Buckets<'a> {
         Ok(match self.loaded.entry(key) {
             Entry::Occupied(loaded) => loaded.into_mut(),
             Entry::Vacant(place) => {
-                let stored = self.rows.get(Table::Buckets, key, decode)?;
+                let stored = self.rows.get(tables::BUCKETS, key, decode)?;
                 self.is_damaged |= stored.is_none();
                 let mut records = stored.unwrap_or_default();
                 records.retain(|record| record.number > self.meta.removed);

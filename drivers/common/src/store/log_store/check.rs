@@ -11,11 +11,13 @@ use tidings::{RealmId, WallMs};
 use tidings_json::Signatures;
 
 use super::entries::break_if;
-use super::error::{Cause, LogStoreError};
-use super::failure::diagnose;
+use super::error::LogStoreError;
 use super::meta::Meta;
-use super::rows::{Rows, Table};
+use super::tables;
 use super::{file, read};
+use crate::store::sqlite::failure::{Cause, diagnose};
+use crate::store::sqlite::file::wal_bytes;
+use crate::store::sqlite::rows::Rows;
 
 const READ_BYTES: usize = 1 << 20;
 /// The share of the work that the entries take. SQLite's check of the pages takes the rest.
@@ -188,13 +190,13 @@ impl Check<'_> {
         let mut lacks_last_values = self.report.ranges.is_empty()
             && read_pages(rows, meta, true, |page| break_if(page.is_damaged))?.is_break();
         for key in 0..meta.buckets {
-            lacks_last_values |= rows.get(Table::Buckets, key, |_| Some(()))?.is_none();
+            lacks_last_values |= rows.get(tables::BUCKETS, key, |_| Some(()))?.is_none();
         }
         if lacks_last_values {
             self.damage
                 .push("the table of last values is incomplete".into());
         }
-        if !rows.is_intact(Table::Spans)? {
+        if !rows.is_intact(tables::SPANS)? {
             self.damage
                 .push("a checksum fails in the index of topics".into());
         }
@@ -235,11 +237,11 @@ fn read_pages(
 }
 
 fn open(path: &Path) -> Result<Rows, Cause> {
-    let has_wal = file::wal_bytes(path)? > 0;
+    let has_wal = wal_bytes(path)? > 0;
     if has_wal && !path.try_exists()? {
         return Err(Cause::Damaged("only its -wal file exists".into()));
     }
-    file::check_header(path)?;
+    file::LAYOUT.check_header(path)?;
     let mut uri = String::from("file:");
     for byte in std::path::absolute(path)?.as_os_str().as_encoded_bytes() {
         write!(uri, "%{byte:02x}").ok();

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use tidings::store::Commit;
 
 use super::buckets::Buckets;
-use super::failure::{diagnose, is_damage};
 use super::meta::{self, Meta};
-use super::rows::{PAGE_BYTES, Rows, Write};
 use super::{entries, file, last_values, packing, retention, spans};
+use crate::store::sqlite::failure::{diagnose, is_damage};
+use crate::store::sqlite::rows::{PAGE_BYTES, Rows, Write};
 
 /// A commit that appends leaves this many free pages for the next one.
 const KEPT_FREE_PAGES: u32 = 128;
@@ -97,7 +97,7 @@ impl Plan {
         }
 
         let mut required = entries::clear(rows, old.last + 1..=meta.last)?;
-        required.extend(is_appending.then_some(Write::Format(file::FORMAT)));
+        required.extend(is_appending.then_some(Write::Format(file::LAYOUT.format)));
         required.extend(packed);
         required.extend(state.map(|state| meta::state_row(state)));
         let vacuum = (removed > 0).then_some(Write::Vacuum {

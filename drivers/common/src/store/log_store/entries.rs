@@ -5,7 +5,8 @@ use std::ops::{ControlFlow, RangeInclusive};
 use tidings::store::Entry;
 
 use super::packing::{Stored, unpack};
-use super::rows::{Rows, Table, Write};
+use super::tables;
+use crate::store::sqlite::rows::{Rows, Write};
 
 /// Visiting an entry takes about as long as reading this many bytes.
 const ENTRY_WORK: u64 = 512;
@@ -33,8 +34,8 @@ pub(super) fn get(rows: &Rows, number: u64) -> rusqlite::Result<Option<Entry>> {
 pub(super) fn clear(rows: &Rows, new: RangeInclusive<u64>) -> rusqlite::Result<Vec<Write>> {
     let mut deletions = Vec::new();
     if !new.is_empty() {
-        rows.scan(Table::Entries, *new.start(), |key, _| {
-            deletions.push(Write::Delete(Table::Entries, key..=key));
+        rows.scan(tables::ENTRIES, *new.start(), |key, _| {
+            deletions.push(Write::Delete(tables::ENTRIES, key..=key));
             break_if(key >= *new.end())
         })?;
     }
@@ -53,7 +54,7 @@ pub(super) fn walk(
     let mut is_done = next > last;
     while !is_done {
         let start = next;
-        rows.scan(Table::Entries, start, |key, body| {
+        rows.scan(tables::ENTRIES, start, |key, body| {
             unpack(key, body, next, |entry| {
                 is_done = visit(next, Some(entry)).is_break() || next == last;
                 next += 1;

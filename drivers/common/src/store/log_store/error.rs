@@ -1,12 +1,9 @@
 //! Why a store cannot be opened.
 
+use std::fmt;
 use std::path::{Path, PathBuf};
-use std::{fmt, io};
 
-use tidings::RealmId;
-
-use super::failure::is_damage;
-use crate::StateFileError;
+use crate::store::sqlite::failure::Cause;
 
 pub(super) const DAMAGE_REMEDY: &str = "restore a backup, or move the file and its -wal file away \
     while the station is stopped, to start an empty log";
@@ -16,16 +13,6 @@ pub(super) const DAMAGE_REMEDY: &str = "restore a backup, or move the file and i
 pub struct LogStoreError {
     path: PathBuf,
     cause: Cause,
-}
-
-#[derive(Debug)]
-pub(super) enum Cause {
-    Damaged(String),
-    Foreign,
-    NewerFormat(u32),
-    OtherRealm(RealmId),
-    InUse,
-    Io(String),
 }
 
 impl LogStoreError {
@@ -47,7 +34,7 @@ impl fmt::Display for LogStoreError {
                 f,
                 "{path} has format {format}, which this release cannot read. use a newer release"
             ),
-            Cause::OtherRealm(realm) => write!(
+            Cause::OtherOwner(realm) => write!(
                 f,
                 "{path} is the log of another realm. rename it to {realm}.sqlite, or move it away"
             ),
@@ -55,7 +42,7 @@ impl fmt::Display for LogStoreError {
                 f,
                 "another process uses {path}. stop it, or give each station its own folder"
             ),
-            Cause::Io(cause) => write!(
+            Cause::Full(cause) | Cause::Io(cause) => write!(
                 f,
                 "cannot open {path}: {cause}. check the path, its permissions, the disk and its \
                  free space"
@@ -65,31 +52,3 @@ impl fmt::Display for LogStoreError {
 }
 
 impl core::error::Error for LogStoreError {}
-
-impl From<io::Error> for Cause {
-    fn from(error: io::Error) -> Self {
-        Self::Io(error.to_string())
-    }
-}
-
-impl From<StateFileError> for Cause {
-    fn from(error: StateFileError) -> Self {
-        match error {
-            StateFileError::InUse => Self::InUse,
-            StateFileError::Io(kind) => Self::Io(kind.to_string()),
-            _ => Self::Io("it is not a regular file".into()),
-        }
-    }
-}
-
-impl From<rusqlite::Error> for Cause {
-    fn from(error: rusqlite::Error) -> Self {
-        if error.sqlite_error_code() == Some(rusqlite::ErrorCode::DatabaseBusy) {
-            Self::InUse
-        } else if is_damage(&error) {
-            Self::Damaged(error.to_string())
-        } else {
-            Self::Io(error.to_string())
-        }
-    }
-}

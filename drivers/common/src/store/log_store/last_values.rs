@@ -12,7 +12,8 @@ use tidings::store::{Commit, Entry, Rank};
 use super::buckets::{Buckets, Record};
 use super::entries;
 use super::meta::Meta;
-use super::rows::{Rows, Table, Write};
+use super::tables;
+use crate::store::sqlite::rows::{Rows, Write};
 
 /// The number of entries that share a row of marks.
 pub(super) const BLOCK: u64 = 4096;
@@ -34,7 +35,7 @@ impl Marks {
     }
 
     pub(super) fn load(rows: &Rows, block: u64) -> Result<Self> {
-        let stored = rows.get(Table::Marks, block, |body| {
+        let stored = rows.get(tables::MARKS, block, |body| {
             let (flag, bits) = body.split_first()?;
             Some(Self {
                 is_damaged: *flag != 0,
@@ -95,7 +96,7 @@ pub(super) fn append(
         }
     }
     let row = |(block, marks): (u64, Marks)| {
-        Write::put(Table::Marks, block, |body| {
+        Write::put(tables::MARKS, block, |body| {
             body.put_u8(marks.is_damaged.into());
             body.put_slice(&marks.bits);
         })

@@ -7,8 +7,8 @@ use tidings::store::{Locate, Located};
 
 use super::entries::{self, break_if};
 use super::meta::Meta;
-use super::rows::Rows;
 use super::spans::{self, Filter};
+use crate::store::sqlite::rows::Rows;
 
 /// The work of counting, in bytes read. That covers about 700,000 entries on 1,000 topics.
 const MAX_WORK: u64 = 8 << 20;

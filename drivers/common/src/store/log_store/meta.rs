@@ -6,7 +6,8 @@ use bytes::{Buf, BufMut, Bytes};
 use tidings::store::Extent;
 use tidings::{RealmId, RunId, WallMs};
 
-use super::rows::{Rows, Table, Write};
+use super::tables;
+use crate::store::sqlite::rows::{Rows, Write};
 
 const META_KEY: u64 = 1;
 const STATE_KEY: u64 = 2;
@@ -75,7 +76,7 @@ impl Meta {
     }
 
     pub(super) fn row(&self) -> Write {
-        Write::put(Table::Meta, META_KEY, |body| {
+        Write::put(tables::META, META_KEY, |body| {
             body.put_slice(self.realm.as_bytes());
             body.put_slice(self.id.as_bytes());
             body.put_slice(&self.salt);
@@ -124,15 +125,15 @@ impl Meta {
 }
 
 pub(super) fn state_row(state: &[u8]) -> Write {
-    Write::put(Table::Meta, STATE_KEY, |body| body.put_slice(state))
+    Write::put(tables::META, STATE_KEY, |body| body.put_slice(state))
 }
 
 /// Returns the metadata and the station's state, or `None` if either is damaged.
 pub(super) fn load(rows: &Rows) -> rusqlite::Result<Option<(Meta, Bytes)>> {
-    let meta = rows.first(Table::Meta, META_KEY, |key, body| {
+    let meta = rows.first(tables::META, META_KEY, |key, body| {
         Meta::decode(body).filter(|_| key == META_KEY)
     })?;
-    let state = rows.first(Table::Meta, STATE_KEY, |key, body| {
+    let state = rows.first(tables::META, STATE_KEY, |key, body| {
         (key == STATE_KEY).then(|| Bytes::copy_from_slice(body))
     })?;
     Ok(meta.zip(state))

@@ -6,7 +6,8 @@ use bytes::{Buf, BufMut};
 use tidings::WallMs;
 use tidings::store::{Entry, Rank};
 
-use super::rows::{Table, Write, put_topic, take_topic};
+use super::tables;
+use crate::store::sqlite::rows::{Write, put_topic, take_topic};
 
 /// The number of parts into which the contents of an entry are cut.
 const PARTS: usize = 22;
@@ -72,7 +73,7 @@ pub(super) fn pack(mut entries: &[(Entry, Option<Rank>)]) -> (Vec<Write>, u64) {
     while let Some((first, _)) = entries.first() {
         let count = fill(&mut body, entries.iter().map(|(entry, _)| entry)).max(1);
         let key = first.number + (count as u64 - 1);
-        rows.push(Write::put(Table::Entries, key, |row| {
+        rows.push(Write::put(tables::ENTRIES, key, |row| {
             if count > 1 {
                 disk_bytes += body.len() as u64 + ROW_BYTES;
                 return row.put_slice(&body);

@@ -9,8 +9,8 @@ use super::entries::{self, SEEK_WORK, break_if};
 use super::last_values::{BLOCK, Marks};
 use super::meta::Meta;
 use super::packing::Stored;
-use super::rows::Rows;
 use super::spans::{self, Filter, Selection};
+use crate::store::sqlite::rows::Rows;
 
 /// The work for one page, in bytes read.
 const MAX_WORK: u64 = 2 << 20;

@@ -7,7 +7,8 @@ use tidings::store::Commit;
 use super::entries;
 use super::last_values::BLOCK;
 use super::meta::Meta;
-use super::rows::{Rows, Table, Write};
+use super::tables;
+use crate::store::sqlite::rows::{Rows, Write};
 
 /// The work of one commit, in bytes read, beyond what it needs to keep up with its appends.
 const MAX_WORK: u64 = 1 << 20;
@@ -75,12 +76,12 @@ pub(super) fn deletions(old: u64, new: u64) -> Vec<Write> {
     }
     let mut writes: Vec<_> = (old + 1..=new)
         .step_by(DELETE_STEP as usize)
-        .map(|first| Write::Delete(Table::Entries, first..=new.min(first + DELETE_STEP - 1)))
+        .map(|first| Write::Delete(tables::ENTRIES, first..=new.min(first + DELETE_STEP - 1)))
         .collect();
-    writes.push(Write::Delete(Table::Spans, old + 1..=new));
+    writes.push(Write::Delete(tables::SPANS, old + 1..=new));
     let (old_block, new_block) = ((old + 1) / BLOCK, (new + 1) / BLOCK);
     if old_block < new_block {
-        writes.push(Write::Delete(Table::Marks, old_block..=new_block - 1));
+        writes.push(Write::Delete(tables::MARKS, old_block..=new_block - 1));
     }
     writes
 }

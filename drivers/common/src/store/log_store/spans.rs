@@ -8,8 +8,9 @@ use tidings::store::Commit;
 use tidings::topic;
 
 use super::meta::Meta;
-use super::rows::{Rows, Table, Write, put_topic, take_topic};
+use super::tables;
 use super::{entries, packing};
+use crate::store::sqlite::rows::{Rows, Write, put_topic, take_topic};
 
 const MAX_ENTRIES: u64 = 4096;
 /// A span also ends at this size, because the commit that ends it reads its entries again.
@@ -76,7 +77,7 @@ pub(super) fn select(
     if from > meta.spanned {
         return Ok(None);
     }
-    rows.first(Table::Spans, from, |through, mut body| {
+    rows.first(tables::SPANS, from, |through, mut body| {
         let mut work = body.len() as u64 + entries::SEEK_WORK;
         let first = body.try_get_u64().ok().filter(|first| *first <= from)?;
         let mut numbers = Vec::new();
@@ -160,7 +161,7 @@ impl Builder {
         let last = self.before + self.count;
         // Without a row, readers walk the span and meet the damage themselves.
         if !self.is_damaged {
-            self.finished.push(Write::put(Table::Spans, last, |body| {
+            self.finished.push(Write::put(tables::SPANS, last, |body| {
                 body.put_u64(self.before + 1);
                 for (topic, offsets) in &self.offsets {
                     put_topic(body, topic);

@@ -8,6 +8,7 @@ use tidings::wire::{BatchTree, Body, Draft, Sealed};
 use tidings::{PublicationHash, Rng, Seed};
 
 use super::*;
+use crate::store::sqlite::rows::Write;
 
 fn random_bytes(rng: &mut Rng, length: usize) -> Vec<u8> {
     (0..length).map(|_| rng.next_u64() as u8).collect()
@@ -305,7 +306,7 @@ proptest! {
     fn a_malformed_row_yields_no_number_beyond_its_key(seed: [u8; 32]) {
         let rng = &mut Seed::new(seed).fork("packs");
         for write in packing::pack(&mixed_entries(rng)).0 {
-            let rows::Write::Put(_, key, value) = write else {
+            let Write::Put(_, key, value) = write else {
                 panic!("a pack is a row");
             };
             for _ in 0..20 {

@@ -4,11 +4,11 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::PathBuf;
 
-pub(super) const BYTES: u64 = 8 << 20;
+pub(crate) const BYTES: u64 = 8 << 20;
 const CHUNK_BYTES: u64 = 1 << 20;
 
 #[derive(Debug)]
-pub(super) struct Spare {
+pub(crate) struct Spare {
     path: PathBuf,
     bytes: u64,
     is_present: bool,
@@ -17,7 +17,7 @@ pub(super) struct Spare {
 }
 
 impl Spare {
-    pub(super) fn find(path: PathBuf, bytes: u64) -> Self {
+    pub(crate) fn find(path: PathBuf, bytes: u64) -> Self {
         Self {
             is_present: fs::metadata(&path).is_ok_and(|file| file.is_file() && file.len() == bytes),
             path,
@@ -26,12 +26,12 @@ impl Spare {
         }
     }
 
-    pub(super) fn is_present(&self) -> bool {
+    pub(crate) fn is_present(&self) -> bool {
         self.is_present
     }
 
     /// Deletes the file after a commit of this size has failed.
-    pub(super) fn release(&mut self, failed_bytes: u64) {
+    pub(crate) fn release(&mut self, failed_bytes: u64) {
         self.is_present = false;
         self.failed_bytes = failed_bytes;
         fs::remove_file(&self.path).ok();
@@ -41,7 +41,7 @@ impl Spare {
     ///
     /// Emptying the write-ahead log frees some space. The margin keeps that from passing for a
     /// recovery.
-    pub(super) fn restore(&mut self) -> io::Result<()> {
+    pub(crate) fn restore(&mut self) -> io::Result<()> {
         let written = self.write(2 * (self.bytes + self.failed_bytes));
         self.is_present = written.is_ok();
         if !self.is_present {

@@ -11,55 +11,50 @@ use rusqlite::Connection;
 
 use super::failure::{diagnose, is_damage};
 
-pub(super) const PAGE_BYTES: u64 = 4096;
+pub(crate) const PAGE_BYTES: u64 = 4096;
 const CHECKSUM_BYTES: usize = 4;
 /// A scan gives up after this many invalid rows.
 const MAX_INVALID_ROWS: u32 = 64;
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The discriminant is the table's tag in checksums.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Table {
-    Meta = 1,
-    Entries = 2,
-    Spans = 3,
-    Marks = 4,
-    Buckets = 5,
+/// A table's tag in checksums, its name, and its statements.
+#[derive(Debug)]
+pub(crate) struct Table {
+    pub(crate) tag: u8,
+    pub(crate) name: &'static str,
+    pub(crate) schema: &'static str,
+    pub(crate) select: &'static str,
+    pub(crate) put: &'static str,
+    pub(crate) delete: &'static str,
 }
 
-/// Puts a table's name into a statement at compile time.
-macro_rules! sql {
-    ($table:expr, $before:literal, $after:literal) => {
-        match $table {
-            Table::Meta => concat!($before, " meta ", $after),
-            Table::Entries => concat!($before, " entries ", $after),
-            Table::Spans => concat!($before, " spans ", $after),
-            Table::Marks => concat!($before, " marks ", $after),
-            Table::Buckets => concat!($before, " buckets ", $after),
+/// Makes a constant reference to a [`Table`] from its tag and its name.
+macro_rules! table {
+    ($tag:literal, $name:literal) => {
+        &$crate::store::sqlite::rows::Table {
+            tag: $tag,
+            name: $name,
+            schema: concat!(
+                "CREATE TABLE ",
+                $name,
+                " (key INTEGER PRIMARY KEY, value BLOB)"
+            ),
+            select: concat!(
+                "SELECT key, value FROM ",
+                $name,
+                " WHERE key >= ? ORDER BY key"
+            ),
+            put: concat!("INSERT OR REPLACE INTO ", $name, " VALUES (?, ?)"),
+            delete: concat!("DELETE FROM ", $name, " WHERE key BETWEEN ? AND ?"),
         }
     };
 }
+pub(crate) use table;
 
 impl Table {
-    pub(super) const ALL: [Self; 5] = [
-        Self::Meta,
-        Self::Entries,
-        Self::Spans,
-        Self::Marks,
-        Self::Buckets,
-    ];
-
-    pub(super) fn schema(self) -> &'static str {
-        sql!(
-            self,
-            "CREATE TABLE",
-            "(key INTEGER PRIMARY KEY, value BLOB)"
-        )
-    }
-
-    fn checksum(self, key: u64, body: &[u8]) -> [u8; CHECKSUM_BYTES] {
+    fn checksum(&self, key: u64, body: &[u8]) -> [u8; CHECKSUM_BYTES] {
         let mut hasher = crc32fast::Hasher::new();
-        hasher.update(&[self as u8]);
+        hasher.update(&[self.tag]);
         hasher.update(&key.to_be_bytes());
         hasher.update(body);
         hasher.finalize().to_be_bytes()
@@ -68,9 +63,9 @@ impl Table {
 
 /// One change to the database.
 #[derive(Debug)]
-pub(super) enum Write {
-    Put(Table, u64, Vec<u8>),
-    Delete(Table, RangeInclusive<u64>),
+pub(crate) enum Write {
+    Put(&'static Table, u64, Vec<u8>),
+    Delete(&'static Table, RangeInclusive<u64>),
     /// Raises the format version, if it is lower.
     Format(u32),
     /// Keeps up to `keep` free pages. If there are more, it returns up to `limit` of them to the
@@ -83,7 +78,7 @@ pub(super) enum Write {
 
 impl Write {
     /// Inserts or replaces a row, whose body `fill` appends.
-    pub(super) fn put(table: Table, key: u64, fill: impl FnOnce(&mut Vec<u8>)) -> Self {
+    pub(crate) fn put(table: &'static Table, key: u64, fill: impl FnOnce(&mut Vec<u8>)) -> Self {
         let mut value = vec![0; CHECKSUM_BYTES];
         fill(&mut value);
         let (checksum, body) = value.split_at_mut(CHECKSUM_BYTES);
@@ -96,14 +91,14 @@ impl Write {
 ///
 /// A read fails only if the disk does. Its caller then knows nothing about the remaining rows.
 #[derive(Debug)]
-pub(super) struct Rows {
+pub(crate) struct Rows {
     connection: Connection,
     path: PathBuf,
     damage: Throttle,
 }
 
 impl Rows {
-    pub(super) fn new(connection: Connection, path: &Path) -> Self {
+    pub(crate) fn new(connection: Connection, path: &Path) -> Self {
         connection.set_prepared_statement_cache_capacity(32);
         Self {
             connection,
@@ -112,18 +107,18 @@ impl Rows {
         }
     }
 
-    pub(super) fn connection(&self) -> &Connection {
+    pub(crate) fn connection(&self) -> &Connection {
         &self.connection
     }
 
-    pub(super) fn path(&self) -> &Path {
+    pub(crate) fn path(&self) -> &Path {
         &self.path
     }
 
     /// Decodes a row that must exist. Logs damage and returns `None` if it does not.
-    pub(super) fn get<T>(
+    pub(crate) fn get<T>(
         &self,
-        table: Table,
+        table: &Table,
         key: u64,
         decode: impl FnOnce(&[u8]) -> Option<T>,
     ) -> rusqlite::Result<Option<T>> {
@@ -131,15 +126,15 @@ impl Rows {
             decode(body).filter(|_| found == key)
         })?;
         if found.is_none() {
-            self.warn(&format_args!("row {key} of {table:?} is unreadable"));
+            self.warn(&format_args!("row {key} of {} is unreadable", table.name));
         }
         Ok(found)
     }
 
     /// Decodes the first valid row at or above the key `from`.
-    pub(super) fn first<T>(
+    pub(crate) fn first<T>(
         &self,
-        table: Table,
+        table: &Table,
         from: u64,
         decode: impl FnOnce(u64, &[u8]) -> Option<T>,
     ) -> rusqlite::Result<Option<T>> {
@@ -152,9 +147,9 @@ impl Rows {
     }
 
     /// Visits valid rows from the key `from` on. Damage can hide rows or end the scan early.
-    pub(super) fn scan(
+    pub(crate) fn scan(
         &self,
-        table: Table,
+        table: &Table,
         from: u64,
         visit: impl FnMut(u64, &[u8]) -> ControlFlow<()>,
     ) -> rusqlite::Result<()> {
@@ -167,16 +162,11 @@ impl Rows {
 
     fn query(
         &self,
-        table: Table,
+        table: &Table,
         from: u64,
         mut visit: impl FnMut(u64, &[u8]) -> ControlFlow<()>,
     ) -> rusqlite::Result<()> {
-        let sql = sql!(
-            table,
-            "SELECT key, value FROM",
-            "WHERE key >= ? ORDER BY key"
-        );
-        let mut statement = self.connection.prepare_cached(sql)?;
+        let mut statement = self.connection.prepare_cached(table.select)?;
         let mut rows = statement.query([from.cast_signed()])?;
         let mut invalid = 0;
         while invalid < MAX_INVALID_ROWS
@@ -198,25 +188,23 @@ impl Rows {
 
     /// Whether every row of a table has the right checksum.
     #[cfg(feature = "data")]
-    pub(super) fn is_intact(&self, table: Table) -> rusqlite::Result<bool> {
+    pub(crate) fn is_intact(&self, table: &Table) -> rusqlite::Result<bool> {
         let mut valid = 0;
         self.scan(table, 0, |_, _| {
             valid += 1;
             ControlFlow::Continue(())
         })?;
-        Ok(self.pragma(sql!(table, "SELECT count(*) FROM", ""))? == valid)
+        Ok(self.pragma(&format!("SELECT count(*) FROM {}", table.name))? == valid)
     }
 
-    pub(super) fn apply(&self, write: &Write) -> rusqlite::Result<()> {
+    pub(crate) fn apply(&self, write: &Write) -> rusqlite::Result<()> {
         match write {
             Write::Put(table, key, value) => {
-                let sql = sql!(table, "INSERT OR REPLACE INTO", "VALUES (?, ?)");
-                let mut statement = self.connection.prepare_cached(sql)?;
+                let mut statement = self.connection.prepare_cached(table.put)?;
                 statement.execute((key.cast_signed(), value))?;
             }
             Write::Delete(table, keys) => {
-                let sql = sql!(table, "DELETE FROM", "WHERE key BETWEEN ? AND ?");
-                let mut statement = self.connection.prepare_cached(sql)?;
+                let mut statement = self.connection.prepare_cached(table.delete)?;
                 statement.execute([keys.start().cast_signed(), keys.end().cast_signed()])?;
             }
             Write::Format(format) => {
@@ -241,13 +229,13 @@ impl Rows {
     }
 
     /// Returns the size of the pages that hold data.
-    pub(super) fn used_bytes(&self) -> rusqlite::Result<u64> {
+    pub(crate) fn used_bytes(&self) -> rusqlite::Result<u64> {
         let free = self.pragma("PRAGMA freelist_count")?;
         let used = self.pragma("PRAGMA page_count")?.saturating_sub(free);
         Ok(u64::from(used) * PAGE_BYTES)
     }
 
-    pub(super) fn pragma(&self, sql: &str) -> rusqlite::Result<u32> {
+    pub(crate) fn pragma(&self, sql: &str) -> rusqlite::Result<u32> {
         diagnose(|| {
             let mut statement = self.connection.prepare_cached(sql)?;
             statement.query_row([], |row| row.get(0))
@@ -255,7 +243,7 @@ impl Rows {
     }
 
     /// Moves the write-ahead log into the file, and empties it. A failure loses nothing.
-    pub(super) fn checkpoint(&self) {
+    pub(crate) fn checkpoint(&self) {
         if let Err(error) = self.pragma("PRAGMA wal_checkpoint(TRUNCATE)") {
             let path = self.path.display();
             tracing::debug!(target: "tidings", "cannot checkpoint {path}: {error}");
@@ -263,7 +251,7 @@ impl Rows {
     }
 
     /// Logs damage that the store works around.
-    pub(super) fn warn(&self, cause: &dyn fmt::Display) {
+    pub(crate) fn warn(&self, cause: &dyn fmt::Display) {
         if self.damage.allows() {
             let path = self.path.display();
             tracing::warn!(target: "tidings", "{path} is damaged: {cause}. check the disk");
@@ -272,22 +260,22 @@ impl Rows {
 }
 
 /// Appends a topic, whose length the commit has checked.
-pub(super) fn put_topic(body: &mut Vec<u8>, topic: &str) {
+pub(crate) fn put_topic(body: &mut Vec<u8>, topic: &str) {
     body.put_u16(topic.len() as u16);
     body.put_slice(topic.as_bytes());
 }
 
-pub(super) fn take_topic<'a>(body: &mut &'a [u8]) -> Option<&'a [u8]> {
+pub(crate) fn take_topic<'a>(body: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = body.try_get_u16().ok()?;
     body.split_off(..usize::from(length))
 }
 
 /// Limits how often a warning is logged.
 #[derive(Debug, Default)]
-pub(super) struct Throttle(Cell<Option<Instant>>);
+pub(crate) struct Throttle(Cell<Option<Instant>>);
 
 impl Throttle {
-    pub(super) fn allows(&self) -> bool {
+    pub(crate) fn allows(&self) -> bool {
         let is_due = self
             .0
             .get()

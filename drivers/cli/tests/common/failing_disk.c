@@ -1,4 +1,4 @@
-/* Fails the disk under a station's logs with EIO. Load it with LD_PRELOAD.
+/* Fails the disk under SQLite's files with EIO. Load it with LD_PRELOAD.
  *
  * The file that FAILING_DISK names has a letter for each kind of call that fails at present: r for
  * reads, w for writes and s for syncs. Each failure appends its letter to FAILING_DISK_HITS. */

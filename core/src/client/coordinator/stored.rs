@@ -1,0 +1,78 @@
+//! The client's share of the [outbox](crate::outbox).
+
+use alloc::vec::Vec;
+use core::task::Waker;
+
+use bytes::Bytes;
+
+use super::Client;
+use crate::client::publishing::Signing;
+use crate::client::types::{Numbered, Settled, StoredPublication};
+use crate::inbound::epoch_guess::FIRST_REAL_EPOCH;
+use crate::{Now, Publish, Refusal, WallMs};
+
+impl Client {
+    /// Checks a request for an outbox. Returns the prefix of the group that must seal it.
+    pub(crate) fn check_storable(&self, request: &Publish) -> Result<Option<&str>, Refusal> {
+        self.check_open()?;
+        request.check()?;
+        let group = self.groups.sealing_prefix(request)?;
+        self.publishing
+            .check_storable(&self.config, request, group.is_some())?;
+        Ok(group)
+    }
+
+    pub(crate) fn take_epoch(&mut self, wall: WallMs, after: u64) -> Result<u64, Refusal> {
+        // A clock in 1970 would give an epoch that readers take for one of their own guesses.
+        self.publishing.sequences.skip(after.max(FIRST_REAL_EPOCH));
+        self.publishing.sequences.take_epoch(wall)
+    }
+
+    pub(crate) fn has_link(&self) -> bool {
+        self.links.connections.iter().any(|(_, c)| c.is_live())
+    }
+
+    /// Seals and signs facts, and returns a result for each. A fact whose group the client has not
+    /// joined gets `BadGroup`.
+    pub(crate) fn sign_stored<'a>(
+        &mut self,
+        now: Now,
+        facts: impl Iterator<Item = Numbered<'a>>,
+    ) -> Vec<Result<Bytes, Refusal>> {
+        let (now, mut signing) = (self.advance_clock(now), Signing::new(self.id));
+        for mut fact in facts {
+            let (_, groups, mut cx) = self.sending_parts();
+            let key = match fact.group.map(|it| groups.find(&fact.request.realm, it)) {
+                Some(None) => Err(Refusal::BadGroup),
+                joined => {
+                    fact.request.group = joined.flatten();
+                    groups.sealing_key(now, &fact.request)
+                }
+            };
+            let refusal = key.as_ref().err().copied();
+            signing.add(&mut cx, &fact, key);
+            self.ask_for_keys(now, refusal);
+        }
+        signing.finish(&self.config)
+    }
+
+    pub(crate) fn send_stored(
+        &mut self,
+        now: Now,
+        publication: StoredPublication,
+    ) -> Result<(), Refusal> {
+        self.advance_clock(now);
+        self.with_publishing(|publishing, cx| publishing.send_stored(cx, publication))
+    }
+
+    /// Settles every publication of the outbox now.
+    pub(crate) fn recall_stored(&mut self, now: Now) {
+        self.advance_clock(now);
+        self.with_publishing(|publishing, cx| publishing.recall_stored(cx, None));
+    }
+
+    /// Takes their outcomes. `waker` is woken at the next one, and when a link begins or ends.
+    pub(crate) fn take_settled_stored(&mut self, waker: &Waker) -> Vec<Settled> {
+        self.publishing.stored.take(waker)
+    }
+}

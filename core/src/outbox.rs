@@ -1,0 +1,58 @@
+//! The rules of the outbox, in which facts wait on a disk until a station has accepted them.
+//!
+//! This module serves the drivers of this project. It is not part of the public interface.
+//!
+//! A fact gets its number when it is stored, and its seal and signature when it is sent. The store
+//! has one *queue* of *rows* for each topic. A driver appends the facts that [`admit`] returns, and
+//! runs a [`Sender`], which empties the queues through its [`Request`]s.
+
+mod cause;
+mod holds;
+mod requests;
+mod run;
+mod sender;
+mod signatures;
+
+pub use self::cause::{Cause, Unsendable};
+pub use self::requests::{Answer, Commit, Held, Load, Queue, QueueId, Request, Row, SetAside};
+pub use self::sender::Sender;
+pub use self::signatures::Signature;
+use crate::{Client, Now, Publish, RealmId, Refusal};
+
+/// A fact that may be stored.
+#[derive(Clone, Copy, Debug)]
+pub struct Fact<'a> {
+    pub realm: RealmId,
+    pub topic: &'a str,
+    /// The length of the topic's prefix that names the group which must seal it, or 0.
+    pub group_len: u16,
+    pub ttl_ms: Option<u32>,
+    pub payload: &'a [u8],
+}
+
+/// Whether a request goes through the outbox. An anycast needs a subscriber that is there now.
+pub fn takes(request: &Publish) -> bool {
+    !request.one && request.publisher.is_none()
+}
+
+/// Checks everything about a request that depends on neither links, keys nor the clock.
+///
+/// # Errors
+/// The request is invalid, or the client is closed.
+pub fn admit<'a>(client: &Client, request: &'a Publish) -> Result<Fact<'a>, Refusal> {
+    Ok(Fact {
+        group_len: client.check_storable(request)?.map_or(0, str::len) as u16,
+        realm: request.realm,
+        topic: &request.topic,
+        ttl_ms: request.ttl_ms()?,
+        payload: &request.payload,
+    })
+}
+
+/// Takes an epoch above `after` from the client, which will not use it itself.
+///
+/// # Errors
+/// [`Refusal::EpochNotKept`] or [`Refusal::EpochsExhausted`].
+pub fn new_epoch(client: &mut Client, now: Now, after: u64) -> Result<u64, Refusal> {
+    client.take_epoch(now.wall, after)
+}

@@ -1,0 +1,95 @@
+//! Why a stored fact is not sent.
+
+use core::fmt;
+
+use crate::code::{PublishRefusal, UnopenedReason};
+use crate::{Outcome, Refusal};
+
+/// Why the rows of a topic wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Cause {
+    /// A row's signature is too old to be sent, and too young to be replaced.
+    Expiring,
+    /// The node has not got its first keys yet.
+    KeysPending,
+    /// The node cannot seal or sign.
+    Local(Refusal),
+    /// The node has not joined the group that a row records.
+    NoGroup,
+    NoSubscriber,
+    Refused(PublishRefusal),
+    Unanswered,
+}
+
+impl Cause {
+    pub(super) fn of_outcome(outcome: Outcome) -> Self {
+        match outcome {
+            Outcome::NoSubscriber => Self::NoSubscriber,
+            Outcome::Refused(reason) => Self::Refused(reason),
+            _ => Self::Unanswered,
+        }
+    }
+
+    pub(super) fn of_refusal(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::BadGroup => Self::NoGroup,
+            Refusal::GroupPending { .. } => Self::KeysPending,
+            other => Self::Local(other),
+        }
+    }
+}
+
+impl fmt::Display for Cause {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match *self {
+            Self::Expiring => f.write_str(
+                "a fact that was sent without an answer must expire before it is signed again; \
+                 wait up to ten minutes",
+            ),
+            Self::KeysPending => f.write_str("the group's keys have not arrived yet"),
+            Self::Local(Refusal::Group { reason, .. }) => no_keys(f, reason),
+            Self::Local(refusal) => refusal.fmt(f),
+            Self::NoGroup => f.write_str(
+                "the sending node has not joined the group that must seal them; \
+                 send them with the configuration that stored them",
+            ),
+            Self::NoSubscriber => f.write_str(
+                "nobody has subscribed, and the station does not keep the realm (no_subscriber); \
+                 start a subscriber, or keep the realm",
+            ),
+            Self::Refused(reason) => {
+                let code = reason.explain();
+                write!(f, "{} ({reason}); {}", code.means, code.advice)
+            }
+            Self::Unanswered => f.write_str("no station has answered; check the stations"),
+        }
+    }
+}
+
+fn no_keys(f: &mut fmt::Formatter<'_>, reason: UnopenedReason) -> fmt::Result {
+    let (means, advice) = (reason.explain().means, reason.explain().advice);
+    write!(
+        f,
+        "cannot get the group's keys: {means} ({reason}); {advice}"
+    )
+}
+
+/// Why a row is set aside.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Unsendable {
+    Damaged,
+    Expired,
+    TooLarge,
+}
+
+impl fmt::Display for Unsendable {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Damaged => "its row is damaged; check the disk",
+            Self::Expired => "its ttl has passed",
+            Self::TooLarge => "it is too large for the station (too_large)",
+        })
+    }
+}

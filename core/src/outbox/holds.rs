@@ -1,0 +1,97 @@
+//! The topics that have left the window, and when each probes with its oldest row.
+
+use alloc::collections::BTreeMap;
+use core::ops::RangeBounds;
+
+use super::cause::Cause;
+use super::requests::{Queue, QueueId};
+use crate::wire::{MAX_TTL_MS, SKEW_MS};
+use crate::{Duration, Instant, Now, soonest};
+
+/// The first and the longest pause before a probe. The first is shorter than a reader's wait for a
+/// missing number.
+const PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(8)];
+/// The same while the first keys are under way. Such a probe writes nothing.
+const KEY_PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(250)];
+/// Only a wrong clock has asked for a longer silence.
+const MAX_SILENCE_MS: i64 = MAX_TTL_MS as i64 + 3 * SKEW_MS as i64;
+
+#[derive(Debug)]
+struct Hold {
+    /// The index of the row that was not accepted.
+    row: u64,
+    /// The last cause that was reported.
+    cause: Option<Cause>,
+    pause: Duration,
+    probe_at: Instant,
+}
+
+/// How many rows of a queue may enter the window.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Allowed {
+    All,
+    Oldest,
+    None,
+}
+
+/// It has at most one entry for each queue of the store.
+#[derive(Debug, Default)]
+pub(super) struct Holds {
+    by_queue: BTreeMap<QueueId, Hold>,
+    /// The first probe among the queues that were held or passed over since the last timeout.
+    timer: Option<Instant>,
+}
+
+impl Holds {
+    /// Holds a queue at `row`. Returns whether the cause must be reported.
+    pub(super) fn insert(&mut self, now: Instant, queue: QueueId, row: u64, cause: Cause) -> bool {
+        let earlier = self.by_queue.get(&queue).filter(|hold| hold.row == row);
+        let (reported, pause) = earlier.map_or((None, Duration::ZERO), |it| (it.cause, it.pause));
+        let ([least, most], cause) = match cause {
+            Cause::KeysPending => (KEY_PAUSES, reported),
+            other => (PAUSES, Some(other)),
+        };
+        let pause = pause.saturating_mul(2).clamp(least, most);
+        let probe_at = now.saturating_add(pause);
+        self.timer = soonest(self.timer, Some(probe_at));
+        let hold = Hold {
+            row,
+            cause,
+            pause,
+            probe_at,
+        };
+        self.by_queue.insert(queue, hold);
+        cause != reported
+    }
+
+    pub(super) fn check(&mut self, now: Now, queue: &Queue) -> Allowed {
+        let hold = self.by_queue.get(&queue.id);
+        let probe_at = match hold.filter(|hold| hold.row == queue.rows.start) {
+            _ if (1..=MAX_SILENCE_MS).contains(&queue.silent_until.since(now.wall)) => {
+                now.mono.saturating_add(PAUSES[1])
+            }
+            Some(hold) if hold.probe_at <= now.mono => return Allowed::Oldest,
+            Some(hold) => hold.probe_at,
+            None => {
+                self.by_queue.remove(&queue.id);
+                return Allowed::All;
+            }
+        };
+        self.timer = soonest(self.timer, Some(probe_at));
+        Allowed::None
+    }
+
+    /// Forgets the queues that have no rows any more.
+    pub(super) fn remove(&mut self, empty: impl RangeBounds<QueueId>) {
+        self.by_queue.extract_if(empty, |_, _| true).for_each(drop);
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        self.timer
+    }
+
+    /// Returns whether a queue may be due for its probe.
+    pub(super) fn handle_timeout(&mut self, now: Instant) -> bool {
+        self.timer.take_if(|at| *at <= now).is_some()
+    }
+}

@@ -1,0 +1,321 @@
+//! The rows of one topic that are in the window.
+//!
+//! Rows leave their queue only from its front. A row that a station accepts behind a refused one
+//! therefore stays, and is later sent as a copy or a twin.
+
+use alloc::collections::VecDeque;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use super::cause::{Cause, Unsendable};
+use super::requests::{Commit, Held, Queue, QueueId, Row, SetAside};
+use super::signatures::{self, Choice, Signature};
+use crate::client::{Numbered, Settled, StoredPublication};
+use crate::code::PublishRefusal;
+use crate::rules::sequences::SequenceNumber;
+use crate::wire::SKEW_MS;
+use crate::{Duration, Outcome, Publish, RealmId, Refusal, WallMs};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum State {
+    Loaded,
+    /// It waits for a signature with this time to live.
+    Unsigned(Option<u32>),
+    /// An earlier signature can be sent again.
+    Reusable,
+    /// Its last signature is the one to send.
+    Signed,
+    Sent,
+    /// No station has accepted it, so it stays in its queue.
+    Returned,
+    Accepted,
+    Unsendable(Unsendable),
+}
+
+#[derive(Debug)]
+struct Slot {
+    state: State,
+    row: Row,
+    /// Whether its last signature was made in this window.
+    is_fresh: bool,
+}
+
+#[derive(Debug)]
+pub(super) struct Run {
+    queue: QueueId,
+    realm: RealmId,
+    topic: String,
+    /// The index of the first slot.
+    first: u64,
+    slots: VecDeque<Slot>,
+    is_probe: bool,
+    /// Why a row has returned. The topic then takes no further rows.
+    stop: Option<Cause>,
+    /// When everything that was sent has expired.
+    expires_at: WallMs,
+}
+
+impl Run {
+    pub(super) fn new(queue: Queue, is_probe: bool) -> Self {
+        Self {
+            queue: queue.id,
+            realm: queue.realm,
+            topic: queue.topic,
+            first: queue.rows.start,
+            slots: VecDeque::new(),
+            is_probe,
+            stop: None,
+            expires_at: WallMs::new(0),
+        }
+    }
+
+    /// The index of the next row, if the run takes one. An operator may have dropped its rows.
+    pub(super) fn next_row(&self, queue: &Queue) -> Option<u64> {
+        let takes = !self.is_probe && self.stop.is_none() && queue.rows.start == self.first;
+        takes.then(|| self.first + self.slots.len() as u64)
+    }
+
+    pub(super) fn add(&mut self, rows: Vec<Option<Row>>) {
+        self.slots.extend(rows.into_iter().map(Slot::new));
+    }
+
+    /// The number of rows, and the bytes of their payloads.
+    pub(super) fn size(&self) -> (usize, usize) {
+        let payloads = self.slots.iter().map(|slot| slot.row.payload.len());
+        (self.slots.len(), payloads.sum())
+    }
+
+    /// Decides how the loaded rows are sent. Those of a later epoch wait for all earlier answers,
+    /// because a station keeps only one epoch in order.
+    pub(super) fn prepare(&mut self, wall: WallMs) {
+        let mut open = self.slots.iter().filter(|slot| slot.is_open());
+        let epoch = open.next().map(|slot| slot.row.epoch);
+        for at in 0..self.slots.len() {
+            let slot = &mut self.slots[at];
+            if slot.state != State::Loaded {
+                continue;
+            } else if Some(slot.row.epoch) != epoch {
+                return;
+            }
+            let ttl_ms = slot.row.ttl_ms.map(|ttl| {
+                let age = wall.since(slot.row.stored_at).max(0);
+                ttl.saturating_sub(u32::try_from(age).unwrap_or(u32::MAX))
+            });
+            slot.state = match signatures::choose(&mut slot.row.signatures, wall, ttl_ms) {
+                _ if ttl_ms == Some(0) => State::Unsendable(Unsendable::Expired),
+                Choice::Resend => State::Reusable,
+                Choice::Sign => State::Unsigned(ttl_ms),
+                Choice::Wait => return self.return_unsent(at, Cause::Expiring),
+            };
+        }
+    }
+
+    /// The rows that [`handle_signed`](Self::handle_signed) expects a result for.
+    pub(super) fn unsigned(&self) -> impl Iterator<Item = Numbered<'_>> {
+        self.slots.iter().filter_map(|slot| {
+            let (row, State::Unsigned(ttl_ms)) = (&slot.row, slot.state) else {
+                return None;
+            };
+            let mut request = Publish::raw(self.realm, &*self.topic, row.payload.clone());
+            request.ttl = ttl_ms.map(|ms| Duration::from_millis(ms.into()));
+            let group = self.topic.get(..row.group_len.into());
+            Some(Numbered {
+                request: request.covering_group(),
+                group: (row.group_len > 0).then(|| group.unwrap_or_default()),
+                number: SequenceNumber {
+                    epoch: row.epoch,
+                    seq: row.seq,
+                },
+            })
+        })
+    }
+
+    /// Takes the results for its rows. `signed` gets each row that may be sent after `commit`.
+    pub(super) fn handle_signed(
+        &mut self,
+        wall: WallMs,
+        results: &mut impl Iterator<Item = Result<Bytes, Refusal>>,
+        commit: &mut Commit,
+        signed: &mut Vec<(QueueId, u64)>,
+    ) {
+        let mut failure = None;
+        for (at, slot) in self.slots.iter_mut().enumerate() {
+            let result = match slot.state {
+                State::Unsigned(ttl_ms) => results.next().map(|result| (result, ttl_ms)),
+                State::Reusable => None,
+                _ => continue,
+            };
+            let key = (self.queue, self.first + at as u64);
+            match result {
+                _ if failure.is_some() => continue,
+                Some((Ok(object), ttl_ms)) => {
+                    let signature = Signature::new(object, wall, ttl_ms);
+                    signatures::add(&mut slot.row.signatures, signature);
+                    commit.signatures.insert(key, slot.row.signatures.clone());
+                    slot.is_fresh = true;
+                }
+                Some((Err(refusal), _)) => {
+                    failure = Some((at, Cause::of_refusal(refusal)));
+                    continue;
+                }
+                None => {}
+            }
+            // Its author may have died before an earlier signature was synced.
+            (slot.state, commit.must_sync) = (State::Signed, true);
+            signed.push(key);
+        }
+        if let Some((at, cause)) = failure {
+            self.return_unsent(at, cause);
+        }
+    }
+
+    /// Passes a signed row to `send`. Returns false if it must be offered again.
+    pub(super) fn send(
+        &mut self,
+        wall: WallMs,
+        index: u64,
+        send: impl FnOnce(StoredPublication) -> Result<(), Refusal>,
+    ) -> bool {
+        let Some(at) = self.find(index, State::Signed) else {
+            return true;
+        };
+        let row = &self.slots[at].row;
+        let usable = row.signatures.last();
+        let Some((signature, time_left)) = usable.and_then(|it| Some((it, it.time_left(wall)?)))
+        else {
+            self.return_unsent(at, Cause::Unanswered);
+            return true;
+        };
+        let expires_at = signature.expires_at;
+        match send(StoredPublication {
+            row: (self.queue, index),
+            object: signature.object.clone(),
+            epoch: row.epoch,
+            time_left,
+            is_repeat: row.signatures.len() > usize::from(self.slots[at].is_fresh),
+        }) {
+            Ok(()) => {
+                self.slots[at].state = State::Sent;
+                self.expires_at = self.expires_at.max(expires_at);
+            }
+            Err(Refusal::WouldBlock) => return false,
+            Err(refusal) => self.return_unsent(at, Cause::of_refusal(refusal)),
+        }
+        true
+    }
+
+    pub(super) fn handle_settled(&mut self, settled: Settled) {
+        let Some(at) = self.find(settled.row.1, State::Sent) else {
+            return;
+        };
+        let slot = &mut self.slots[at];
+        slot.is_fresh &= !settled.may_have_arrived;
+        slot.state = match settled.outcome {
+            Outcome::Routed { .. } => State::Accepted,
+            Outcome::Refused(PublishRefusal::TooLarge) => State::Unsendable(Unsendable::TooLarge),
+            _ => State::Returned,
+        };
+        if slot.state == State::Returned {
+            self.return_unsent(at, Cause::of_outcome(settled.outcome));
+        }
+    }
+
+    /// Gives up the rows from the slot `from` on that have not been sent.
+    pub(super) fn return_unsent(&mut self, from: usize, cause: Cause) {
+        // A refusal says more than other causes, and `dedup_full` decides when to try again.
+        let rank = |cause: &Cause| match cause {
+            Cause::Refused(PublishRefusal::DedupFull) => 3,
+            Cause::NoSubscriber | Cause::Refused(_) => 2,
+            Cause::Unanswered => 0,
+            _ => 1,
+        };
+        self.stop = self.stop.into_iter().chain([cause]).max_by_key(rank);
+        for slot in self.slots.range_mut(from..) {
+            if slot.is_open() && slot.state != State::Sent {
+                slot.state = State::Returned;
+            }
+        }
+    }
+
+    /// Removes the rows at the front that need no further attempt.
+    pub(super) fn advance(&mut self, commit: &mut Commit) {
+        let is_done = |slot: &mut Slot| !slot.is_open() && slot.state != State::Returned;
+        while let Some(slot) = self.slots.pop_front_if(is_done) {
+            if let State::Unsendable(reason) = slot.state {
+                commit.set_aside.push(SetAside {
+                    queue: self.queue,
+                    index: self.first,
+                    topic: self.topic.clone(),
+                    reason,
+                });
+            }
+            self.first += 1;
+            commit.removed.insert(self.queue, self.first);
+        }
+    }
+
+    pub(super) fn is_over(&self) -> bool {
+        !self.slots.iter().any(Slot::is_open)
+    }
+
+    /// Leaves the window. If rows stay, it returns the index of the first, and the cause.
+    ///
+    /// A returned row forgets a signature that no station has, so that it can get another at once.
+    pub(super) fn end(self, commit: &mut Commit) -> Option<(u64, Held)> {
+        let cause = self.stop.filter(|_| !self.slots.is_empty())?;
+        for (index, mut slot) in (self.first..).zip(self.slots) {
+            if slot.is_fresh && slot.state != State::Accepted {
+                slot.row.signatures.pop();
+                let key = (self.queue, index);
+                commit.signatures.insert(key, slot.row.signatures);
+            }
+        }
+        // The station cannot tell this number from a copy, for as long as it remembers a signature
+        // of the sequence. Each twin would prolong that.
+        let is_silent = cause == Cause::Refused(PublishRefusal::DedupFull);
+        let held = Held {
+            queue: self.queue,
+            topic: self.topic,
+            cause,
+            silent_until: match is_silent {
+                true => self.expires_at.saturating_add(SKEW_MS),
+                false => WallMs::new(0),
+            },
+        };
+        Some((self.first, held))
+    }
+
+    fn find(&self, index: u64, state: State) -> Option<usize> {
+        let at = usize::try_from(index.checked_sub(self.first)?).ok()?;
+        (self.slots.get(at)?.state == state).then_some(at)
+    }
+}
+
+impl Slot {
+    fn new(row: Option<Row>) -> Self {
+        Self {
+            state: match row {
+                Some(_) => State::Loaded,
+                None => State::Unsendable(Unsendable::Damaged),
+            },
+            row: row.unwrap_or_else(|| Row {
+                epoch: 0,
+                seq: 0,
+                stored_at: WallMs::new(0),
+                ttl_ms: None,
+                group_len: 0,
+                payload: Bytes::new(),
+                signatures: Vec::new(),
+            }),
+            is_fresh: false,
+        }
+    }
+
+    /// Whether this window may still bring it to a station.
+    fn is_open(&self) -> bool {
+        use State::{Loaded, Reusable, Sent, Signed, Unsigned};
+        matches!(self.state, Loaded | Unsigned(_) | Reusable | Signed | Sent)
+    }
+}

@@ -1,0 +1,276 @@
+//! Moves rows from the store through the window to the client.
+//!
+//! ```text
+//! Find ─► Load ─► sign ─► Commit, with a sync ─► the client sends ─► Commit removes the row
+//! ```
+//!
+//! A sender holds the store's lock only while it has a link and rows that it can try. Another
+//! process therefore gets its turn at the rows that this one cannot send.
+
+use alloc::collections::{BTreeMap, VecDeque};
+use alloc::vec::Vec;
+use core::mem::take;
+use core::task::Waker;
+
+use super::cause::Cause;
+use super::holds::{Allowed, Holds};
+use super::requests::{Answer, Commit, Load, Queue, QueueId, Request};
+use super::run::Run;
+use crate::{Client, Duration, Instant, Now, soonest};
+
+/// The most rows in memory. The client sends about half of them while the others are signed and
+/// synced. A reader has digests of this many facts, so it recognises their twins.
+const WINDOW_ROWS: usize = 2048;
+/// The window takes no further row once its payloads have this size.
+const WINDOW_BYTES: usize = 2 << 20;
+/// The pause while the lock or the client's window is taken.
+const BUSY_PAUSE: Duration = Duration::from_millis(50);
+/// The pause after the disk has failed.
+const FAILURE_PAUSE: Duration = Duration::from_secs(1);
+
+/// The request whose answer is due.
+#[derive(Clone, Copy, Debug)]
+enum Asked {
+    Find(QueueId),
+    Load(QueueId),
+    Commit,
+    Unlock,
+}
+
+/// Sends the rows of an outbox through a client that resends.
+///
+/// A driver calls [`drive`](Self::drive), and then serves the requests one by one. It repeats both
+/// until there is no request. It then sleeps until its waker or its timeout, or until a process
+/// has stored facts.
+#[derive(Debug)]
+pub struct Sender {
+    now: Now,
+    runs: BTreeMap<QueueId, Run>,
+    /// The rows in the window, and the bytes of their payloads.
+    size: (usize, usize),
+    holds: Holds,
+    commit: Commit,
+    /// The rows that may be sent after `commit`.
+    signed: Vec<(QueueId, u64)>,
+    /// The rows that wait for room in the client, in the order of their signing.
+    ready: VecDeque<(QueueId, u64)>,
+    asked: Option<Asked>,
+    load: Option<Load>,
+    /// Where the round through the queues continues.
+    next_queue: Option<QueueId>,
+    needs_round: bool,
+    paused_until: Option<Instant>,
+    has_link: bool,
+    has_lock: bool,
+    /// Whether the client still has rows from before a failure of the disk.
+    must_recall: bool,
+    is_closed: bool,
+}
+
+impl Sender {
+    pub fn new(now: Now) -> Self {
+        Self {
+            now,
+            runs: BTreeMap::new(),
+            size: (0, 0),
+            holds: Holds::default(),
+            commit: Commit::default(),
+            signed: Vec::new(),
+            ready: VecDeque::new(),
+            asked: None,
+            load: None,
+            next_queue: None,
+            needs_round: true,
+            paused_until: None,
+            has_link: false,
+            has_lock: false,
+            must_recall: false,
+            is_closed: false,
+        }
+    }
+
+    /// Reports that this process or another has stored facts.
+    pub fn handle_stored(&mut self) {
+        self.needs_round = true;
+    }
+
+    /// Sends nothing more. The remaining requests record the answers so far.
+    pub fn close(&mut self) {
+        self.is_closed = true;
+    }
+
+    /// Whether the client had a link at the last call of [`drive`](Self::drive).
+    pub fn has_link(&self) -> bool {
+        self.has_link
+    }
+
+    /// Takes the client's answers, passes it the synced rows, and signs the loaded ones. Top up the
+    /// client's entropy first. The client wakes `waker` when an answer arrives or its links change.
+    pub fn drive(&mut self, client: &mut Client, now: Now, waker: &Waker) {
+        if self.asked.is_some() || self.load.is_some() {
+            return;
+        }
+        self.now = now;
+        self.has_link = !self.is_closed && client.has_link();
+        if take(&mut self.must_recall) || !self.has_link && !self.runs.is_empty() {
+            client.recall_stored(now);
+        }
+        for settled in client.take_settled_stored(waker) {
+            if let Some(run) = self.runs.get_mut(&settled.row.0) {
+                run.handle_settled(settled);
+            }
+        }
+        self.paused_until.take_if(|until| *until <= now.mono);
+        self.needs_round |= self.holds.handle_timeout(now.mono);
+        if self.has_link {
+            self.send(client);
+            self.sign(client);
+        } else {
+            let runs = self.runs.values_mut();
+            runs.for_each(|run| run.return_unsent(0, Cause::Unanswered));
+        }
+        self.advance();
+    }
+
+    fn send(&mut self, client: &mut Client) {
+        while let Some(&(queue, index)) = self.ready.front() {
+            let send = |publication| client.send_stored(self.now, publication);
+            let run = self.runs.get_mut(&queue);
+            if run.is_some_and(|run| !run.send(self.now.wall, index, send)) {
+                return;
+            }
+            self.ready.pop_front();
+        }
+    }
+
+    fn sign(&mut self, client: &mut Client) {
+        let wall = self.now.wall;
+        self.runs.values_mut().for_each(|run| run.prepare(wall));
+        let unsigned = self.runs.values().flat_map(Run::unsigned);
+        let mut results = client.sign_stored(self.now, unsigned).into_iter();
+        for run in self.runs.values_mut() {
+            run.handle_signed(wall, &mut results, &mut self.commit, &mut self.signed);
+        }
+    }
+
+    /// Removes the finished rows from the window, and the topics that cannot go on.
+    fn advance(&mut self) {
+        let runs = self.runs.values_mut();
+        runs.for_each(|run| run.advance(&mut self.commit));
+        for (queue, run) in self.runs.extract_if(.., |_, run| run.is_over()) {
+            self.needs_round = true;
+            // The next link starts at once with the rows that the last one has left.
+            if let Some((row, held)) = run.end(&mut self.commit)
+                && (self.has_link || held.cause != Cause::Unanswered)
+                && (self.holds.insert(self.now.mono, queue, row, held.cause)
+                    || held.silent_until > self.now.wall)
+            {
+                self.commit.held.push(held);
+            }
+        }
+        let is_in_window = |(queue, _): &(QueueId, u64)| self.runs.contains_key(queue);
+        self.signed.retain(is_in_window);
+        self.ready.retain(is_in_window);
+        let sizes = self.runs.values().map(Run::size);
+        self.size = sizes.fold((0, 0), |sum, run| (sum.0 + run.0, sum.1 + run.1));
+    }
+
+    /// Returns the next request. Each must be answered before there is another.
+    pub fn poll_request(&mut self) -> Option<Request> {
+        if self.asked.is_some() || self.must_recall {
+            return None;
+        }
+        // A commit goes first, so that the store never returns outdated rows.
+        let (asked, request) = if let Some(load) = self.load.take() {
+            (Asked::Load(load.queue), Request::Load(load))
+        } else if !self.commit.is_empty() {
+            (Asked::Commit, Request::Commit(take(&mut self.commit)))
+        } else if let Some(from) = self.continue_round() {
+            (Asked::Find(from), Request::Find(from))
+        } else if self.has_lock && self.runs.is_empty() {
+            (Asked::Unlock, Request::Unlock)
+        } else {
+            return None;
+        };
+        self.asked = Some(asked);
+        Some(request)
+    }
+
+    /// Loading resumes when a quarter of the window is free, so that many rows share a sync.
+    fn continue_round(&mut self) -> Option<QueueId> {
+        let has_room = self.size.0 <= WINDOW_ROWS / 4 * 3 && self.size.1 <= WINDOW_BYTES / 4 * 3;
+        if !has_room || !self.has_link || self.paused_until.is_some() {
+            return None;
+        }
+        if self.next_queue.is_none() && take(&mut self.needs_round) {
+            self.next_queue = Some(0);
+        }
+        self.next_queue
+    }
+
+    pub fn handle_answer(&mut self, answer: Answer) {
+        match (self.asked.take(), answer) {
+            (None, _) => {}
+            (Some(Asked::Find(from)), Answer::Found(found)) => self.handle_found(from, found),
+            (Some(Asked::Find(_)), Answer::Locked) => self.pause(BUSY_PAUSE),
+            (Some(Asked::Load(queue)), Answer::Loaded(rows)) => {
+                let payloads = rows.iter().flatten().map(|row| row.payload.len());
+                self.size.0 += rows.len();
+                self.size.1 += payloads.sum::<usize>();
+                self.runs.entry(queue).and_modify(|run| run.add(rows));
+            }
+            (Some(Asked::Commit), Answer::Done) => self.ready.extend(self.signed.drain(..)),
+            (Some(Asked::Unlock), _) => self.has_lock = false,
+            // The store has the truth, so the window is loaded again.
+            (Some(_), _) => {
+                (self.runs, self.size) = (BTreeMap::new(), (0, 0));
+                (self.signed, self.ready) = (Vec::new(), VecDeque::new());
+                (self.must_recall, self.has_lock) = (true, true);
+                self.pause(FAILURE_PAUSE);
+            }
+        }
+    }
+
+    fn handle_found(&mut self, from: QueueId, found: Option<Queue>) {
+        self.has_lock = true;
+        self.next_queue = found.as_ref().and_then(|queue| queue.id.checked_add(1));
+        let Some(queue) = found else {
+            return self.holds.remove(from..);
+        };
+        self.holds.remove(from..queue.id.max(from));
+        let (id, end) = (queue.id, queue.rows.end);
+        let room = (WINDOW_ROWS - self.size.0).min(WINDOW_ROWS / 2) as u64;
+        let (first, count) = match self.runs.get(&id) {
+            Some(run) => (run.next_row(&queue), room),
+            None => match self.holds.check(self.now, &queue) {
+                Allowed::None => return,
+                allowed => {
+                    let (first, is_probe) = (queue.rows.start, allowed == Allowed::Oldest);
+                    self.runs.insert(id, Run::new(queue, is_probe));
+                    (Some(first), if is_probe { 1 } else { room })
+                }
+            },
+        };
+        if let Some(first) = first.filter(|first| *first < end) {
+            self.needs_round = true;
+            self.load = Some(Load {
+                queue: id,
+                rows: first..end.min(first + count),
+                bytes: (WINDOW_BYTES - self.size.1).min(WINDOW_BYTES / 2),
+            });
+        }
+    }
+
+    fn pause(&mut self, time: Duration) {
+        self.paused_until = Some(self.now.mono.saturating_add(time));
+        (self.next_queue, self.needs_round) = (None, true);
+    }
+
+    /// When the driver must next call [`drive`](Self::drive).
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        let now = self.now.mono;
+        // Other publications may fill the client's window, and their answers wake nobody.
+        let retry = (!self.ready.is_empty()).then(|| now.saturating_add(BUSY_PAUSE));
+        soonest(soonest(retry, self.paused_until), self.holds.poll_timeout())
+    }
+}

@@ -1,0 +1,119 @@
+//! Whether a row is sent as it was, or signed again.
+//!
+//! A reader takes two publications of one number for a conflict, unless their lifetimes are
+//! disjoint. So a row keeps each signature that a station may have got.
+
+use alloc::vec::Vec;
+
+use bytes::Bytes;
+
+use crate::reader::may_be_twins;
+use crate::wire::{DEFAULT_TTL_MS, SKEW_MS};
+use crate::{Duration, WallMs};
+
+/// The most signatures that a row keeps. Earlier ones matter only if the clock returns to their
+/// time, as it does after an error.
+const KEPT: usize = 3;
+
+/// A row's signed publication.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Signature {
+    pub object: Bytes,
+    pub published_at: WallMs,
+    pub expires_at: WallMs,
+}
+
+impl Signature {
+    pub(super) fn new(object: Bytes, published_at: WallMs, ttl_ms: Option<u32>) -> Self {
+        Self {
+            object,
+            published_at,
+            expires_at: expiry(published_at, ttl_ms),
+        }
+    }
+
+    /// How much longer it may be sent. Its last minutes remain for clock skew (WIRE.md 9.9).
+    pub(super) fn time_left(&self, wall: WallMs) -> Option<Duration> {
+        let latest = wall.saturating_add(SKEW_MS);
+        (self.published_at..self.expires_at)
+            .contains(&latest)
+            .then(|| Duration::from_millis(self.expires_at.as_millis() - latest.as_millis()))
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Choice {
+    /// The last signature can be sent.
+    Resend,
+    Sign,
+    Wait,
+}
+
+/// Chooses how to send a row now. A signature that can be resent moves to the end.
+pub(super) fn choose(earlier: &mut [Signature], wall: WallMs, ttl_ms: Option<u32>) -> Choice {
+    if let Some(at) = earlier.iter().position(|it| it.time_left(wall).is_some()) {
+        earlier[at..].rotate_left(1);
+        return Choice::Resend;
+    }
+    let new = wall..=expiry(wall, ttl_ms);
+    let is_twin = |old: &Signature| may_be_twins(old.published_at..=old.expires_at, new.clone());
+    match earlier.iter().all(is_twin) {
+        true => Choice::Sign,
+        false => Choice::Wait,
+    }
+}
+
+pub(super) fn add(earlier: &mut Vec<Signature>, new: Signature) {
+    earlier.drain(..earlier.len().saturating_sub(KEPT - 1));
+    earlier.push(new);
+}
+
+fn expiry(published_at: WallMs, ttl_ms: Option<u32>) -> WallMs {
+    published_at.saturating_add(u64::from(ttl_ms.unwrap_or(DEFAULT_TTL_MS)) + SKEW_MS)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MINUTE: u64 = 60_000;
+
+    fn signed_at(minute: u64) -> Signature {
+        Signature::new(Bytes::new(), WallMs::new(minute * MINUTE), None)
+    }
+
+    #[test]
+    fn a_row_is_resent_for_its_ttl_and_signed_again_only_outside_its_lifetime() {
+        for (at, choice) in [
+            (85 * MINUTE - 1, Choice::Sign),
+            (85 * MINUTE, Choice::Wait),
+            (95 * MINUTE - 1, Choice::Wait),
+            (95 * MINUTE, Choice::Resend),
+            (110 * MINUTE - 1, Choice::Resend),
+            (110 * MINUTE, Choice::Wait),
+            (115 * MINUTE, Choice::Wait),
+            (115 * MINUTE + 1, Choice::Sign),
+        ] {
+            let chosen = choose(&mut [signed_at(100)], WallMs::new(at), None);
+            assert_eq!(chosen, choice, "at {at}");
+        }
+    }
+
+    #[test]
+    fn a_signature_from_a_wrong_clock_does_not_displace_the_right_one() {
+        let mut earlier = alloc::vec![signed_at(100)];
+        add(&mut earlier, signed_at(1_000_000));
+        let choice = choose(&mut earlier, WallMs::new(102 * MINUTE), None);
+        assert_eq!(choice, Choice::Resend);
+        assert_eq!(earlier.last(), Some(&signed_at(100)));
+    }
+
+    #[test]
+    fn a_row_keeps_its_latest_three_signatures() {
+        let mut earlier = Vec::new();
+        for minute in [0, 20, 40, 60] {
+            add(&mut earlier, signed_at(minute));
+        }
+        assert_eq!(earlier, [20, 40, 60].map(signed_at));
+    }
+}

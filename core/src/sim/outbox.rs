@@ -1,0 +1,86 @@
+//! Runs in which processes share an outbox, through power cuts, outages and wrong clocks.
+//!
+//! [`STEPS`] consecutive seeds have one scenario. They cut the power before its first step, before
+//! its second, and so on, counted from one moment of that scenario.
+//!
+//! | Rule | What must hold |
+//! |---|---|
+//! | `drained` | The outbox empties once the faults are over. |
+//! | `ledger` | Every reader gets every fact that survived the power cuts, and no other. |
+//! | `once` | No fact is delivered twice. |
+//! | `order` | The facts of a topic arrive in the order of their storing. |
+//! | `cause` | No reader reports a loss. |
+
+mod draw;
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+
+use super::findings::Findings;
+use super::trace::describe_notice;
+use super::world::World;
+use super::world::history::{Entry, History};
+use super::world::scenario::{Op, OutboxOp, Scenario};
+use super::{Options, Outcomes, Tally};
+
+const STEPS: u64 = 25;
+/// Longer than a row can wait for its signature to expire.
+const DRAIN_SECS: u64 = 30 * 60;
+
+pub(super) fn run(seed: u64, options: &Options) -> Outcomes {
+    let scenario = &Scenario::draw_outbox(seed / STEPS, seed % STEPS);
+    let mut world = World::new(scenario, options, Tally::of_outbox_run());
+    (0..scenario.stations.len()).for_each(|station| world.restart(station));
+    world.play();
+    world.apply(Op::Outbox(OutboxOp::CutPowerAfter(None)));
+    world.apply(Op::Outbox(OutboxOp::Open(0)));
+    for _ in 0..DRAIN_SECS {
+        if !world.is_outbox_empty() {
+            world.wait(1);
+        }
+    }
+    let is_drained = world.is_outbox_empty();
+    (0..scenario.readers.len()).for_each(|reader| world.apply(Op::StartReader(reader)));
+    world.wait(90);
+    let outcomes = world.finish(false, |history, found| {
+        if !is_drained {
+            found.add("drained", || "facts still wait in the outbox".into());
+        }
+        check(history, found)
+    });
+    Outcomes { seed, ..outcomes }
+}
+
+/// Returns the number of facts that the readers were owed.
+fn check(history: &History, found: &mut Findings) -> u64 {
+    let mut owed: BTreeSet<usize> = (0..history.publications.len()).collect();
+    owed.retain(|number| !history.never_stored.contains(number));
+    for (reader, stream) in history.streams.iter().enumerate() {
+        let (mut delivered, mut last) = (BTreeSet::new(), [None; 256]);
+        for (_, entry) in &stream.entries {
+            match entry {
+                Entry::Fact(number, _) if !delivered.insert(*number) => {
+                    found.add("once", || format!("reader {reader} got #{number} twice"));
+                }
+                Entry::Fact(number, _) => {
+                    let topic = history.publications.get(*number).map_or(0, |it| it.topic);
+                    if last[usize::from(topic)].replace(*number) > Some(*number) {
+                        found.add("order", || format!("reader {reader} got #{number} late"));
+                    }
+                }
+                Entry::Notice(notice) if notice.is_loss() => {
+                    found.add("cause", || {
+                        format!("reader {reader}: {}", describe_notice(notice))
+                    });
+                }
+                _ => {}
+            }
+        }
+        if let Some(number) = owed.symmetric_difference(&delivered).next() {
+            found.add("ledger", || {
+                format!("reader {reader} is wrong about #{number}")
+            });
+        }
+    }
+    (owed.len() * history.streams.len()) as u64
+}

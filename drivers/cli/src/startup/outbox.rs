@@ -1,0 +1,23 @@
+//! Ends the run of a node that has an outbox.
+
+use std::time::Duration;
+
+use tidings_common::node::{self as steps, DrainLimit, FINISH};
+use tidings_tokio::{Node, NodeError};
+
+use crate::terminal::exit::Failure;
+use crate::terminal::signals::Shutdown;
+
+/// Drains the outbox until it has `stalled` for this long, or a signal comes. Then it syncs and
+/// closes the outbox. Returns why facts were not sent, if any were not.
+pub(crate) async fn drain(node: &Node, stalled: Duration) -> Result<Option<NodeError>, Failure> {
+    let total = Duration::MAX;
+    let step = steps::drain(node, DrainLimit { total, stalled });
+    let drained = match Shutdown::cancels(node.until(step)).await {
+        Some(drained) => drained,
+        None => node.drain(Duration::ZERO).await,
+    };
+    let synced = node.until(steps::leave(node, FINISH)).await;
+    synced.map_err(|error| Failure::usage(error.to_string()))?;
+    Ok(drained.err())
+}

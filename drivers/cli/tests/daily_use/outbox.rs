@@ -1,0 +1,299 @@
+//! A member of a realm of `up` that stores its facts in an outbox.
+
+mod accidents;
+mod kills;
+mod refusals;
+mod twins;
+
+use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
+
+use serde_json::Value;
+use tidings_faults::pipeline::reserve_port;
+use tidings_faults::relay::{Frozen, Relay};
+use tokio::net::TcpSocket;
+
+use crate::common::{numbers, setting, shifted_clock, wait_until};
+use crate::daily_use::site::{Process, Site};
+
+/// The member `pump` has three configurations: `node`, `relayed` and `offline`. `desk` reads.
+struct Realm {
+    site: Site,
+    relay: Relay,
+    pump: String,
+    _up: Process,
+    _closed_port: TcpSocket,
+}
+
+impl Realm {
+    fn start() -> Option<Self> {
+        Some(Self::start_with(Site::shifted()?, "", ""))
+    }
+
+    /// `settings` are appended to the station's file.
+    fn start_with(site: Site, flags: &str, settings: &str) -> Self {
+        let line = "up team --group demo/acme --listen tcp://127.0.0.1:0 --keep demo=forever";
+        let start = || site.start(&format!("{line} {flags}")).awaits("invite team");
+        let mut up = start();
+        if !settings.is_empty() {
+            up.stops("-TERM", 0);
+            site.write(
+                "team/station.toml",
+                site.read("team/station.toml") + settings,
+            );
+            up = start();
+        }
+        for name in ["pump", "desk"] {
+            site.start(&format!("invite team {name}")).exits(0);
+        }
+        let config = site.read("pump/node.toml") + "outbox = 'outbox'\n";
+        let station = endpoint(&config);
+        let (relay, closed_port) = (Relay::start(&[station]), reserve_port());
+        for (name, address) in [
+            ("node", station),
+            ("relayed", relay.addresses[0]),
+            ("offline", closed_port.local_addr().unwrap()),
+        ] {
+            let config = config.replace(&station.to_string(), &address.to_string());
+            site.write(&format!("pump/{name}.toml"), config);
+        }
+        let pump = site.start("id pump/node.key").exits(0).out();
+        Self {
+            pump: pump.trim().to_owned(),
+            site,
+            relay,
+            _up: up,
+            _closed_port: closed_port,
+        }
+    }
+
+    fn publish(&self, config: &str, flags: &str) -> Process {
+        self.publish_to("demo/acme/pump", config, flags)
+    }
+
+    fn publish_to(&self, topic: &str, config: &str, flags: &str) -> Process {
+        let line = format!("pub {topic} --config pump/{config}.toml {flags}");
+        self.site.start(&line)
+    }
+
+    /// Stores lines without a link.
+    #[track_caller]
+    fn store(&self, lines: &str) {
+        self.publish("offline", "--wait 0s").feed(lines).exits(0);
+    }
+
+    /// Starts a publisher whose clock alone the offset in `own-clock` shifts.
+    fn publish_at(&self, offset: &str, topic: &str, config: &str) -> Process {
+        let clock = self.site.folder.join("own-clock");
+        shifted_clock::set(&clock, offset);
+        let line = format!("pub {topic} --config pump/{config}.toml");
+        let site = &self.site;
+        site.start_with(&line, |it| it.env("FAKETIME_TIMESTAMP_FILE", &clock))
+    }
+
+    fn send(&self, flags: &str) -> Process {
+        let line = format!("outbox send --config pump/node.toml {flags}");
+        self.site.start(&line)
+    }
+
+    fn status(&self) -> Value {
+        status(&self.site, "pump/outbox")
+    }
+
+    fn read(&self, filter: &str, flags: &str) -> Process {
+        let (config, from) = ("--config desk/node.toml", &self.pump);
+        let line = format!("sub {filter} {config} --from {from} --since start {flags}");
+        self.site.start(&line)
+    }
+
+    /// The history of the group. Its reader reports no loss.
+    #[track_caller]
+    fn history(&self) -> String {
+        self.read("demo/acme/**", "--until-now").exits(0).out()
+    }
+}
+
+/// The first loopback address in a text.
+fn endpoint(text: &str) -> SocketAddr {
+    let mut parts = text.split(|c: char| !c.is_ascii_digit() && !".:".contains(c));
+    parts.find_map(|part| part.parse().ok()).unwrap()
+}
+
+fn status(site: &Site, folder: &str) -> Value {
+    let status = site.start(&format!("outbox status {folder} --json"));
+    status.exits(0).out().parse().unwrap()
+}
+
+/// The number of rows that have a stored signature.
+fn signed_rows(site: &Site, folder: &str) -> u32 {
+    let file = site.folder.join(folder).join("outbox.sqlite");
+    let database = rusqlite::Connection::open(file).unwrap();
+    let count = database.query_row("SELECT count(*) FROM signed", [], |row| row.get(0));
+    count.unwrap()
+}
+
+fn kill(mut process: Process) -> Process {
+    process.running.0.kill().unwrap();
+    process.running.0.wait().unwrap();
+    process
+}
+
+#[test]
+fn facts_outlast_a_kill_without_a_network_and_are_sealed_on_their_way() {
+    let Some(realm) = Realm::start() else { return };
+    let online = realm.publish("node", "").feed(numbers(0, 100)).exits(0);
+    assert!(!online.logged("stored 100;").err().contains("not sent"));
+    let offline = realm.publish("offline", "").feed(numbers(100, 200));
+    wait_until(|| realm.status()["waiting"] == 100);
+    kill(offline);
+
+    realm.site.shift("+3d");
+    let text = realm.site.start("outbox status --config pump/node.toml");
+    let text = text.exits(0).out();
+    assert!(
+        text.contains("demo/acme/pump: 100, the oldest for 3days"),
+        "{text}"
+    );
+    let line = "outbox send --config pump/offline.toml --wait 100ms";
+    realm
+        .site
+        .start(line)
+        .exits(3)
+        .logged("not sent yet: 100 (cannot connect");
+    let last = realm
+        .publish("offline", "")
+        .feed(numbers(200, 300))
+        .exits(0);
+    last.logged("not sent yet: 200").logged("stored 100;");
+
+    realm.send("--wait 1m").exits(0).logged("sent 200 facts");
+    assert_eq!(realm.history(), numbers(0, 300));
+    let json = realm.read("demo/acme/**", "--until-now --json").exits(0);
+    assert_eq!(json.out().matches("\"sealed\":true").count(), 300);
+    for (name, mode) in [("", 0o700), ("outbox.sqlite", 0o600)] {
+        let found = realm.site.folder.join("pump/outbox").join(name).metadata();
+        assert_eq!(found.unwrap().permissions().mode() & 0o777, mode, "{name}");
+    }
+}
+
+#[test]
+fn facts_that_were_stored_in_1970_arrive_once_the_clock_is_right() {
+    let Some(realm) = Realm::start() else { return };
+    let reader = realm.read("demo/acme/**", "").awaits("carried by");
+    let sensor = realm.publish_at("@1970-01-01 00:00:20", "demo/acme/pump", "node");
+    let sensor = sensor
+        .feed(numbers(0, 5))
+        .awaits("facts wait in the outbox");
+    wait_until(|| realm.status()["waiting"] == 5);
+    shifted_clock::set(&realm.site.folder.join("own-clock"), "+0");
+    let reader = reader.awaits("\n4\n");
+    sensor.feed(numbers(5, 10)).exits(0);
+    assert_eq!(
+        reader.awaits("\n9\n").stops("-TERM", 0).out(),
+        numbers(0, 10)
+    );
+    assert_eq!(realm.history(), numbers(0, 10));
+}
+
+#[test]
+fn a_window_that_was_signed_in_2099_does_not_stall_its_topic() {
+    let Some(realm) = Realm::start() else { return };
+    let future = "@2099-01-01 00:00:00";
+    let refused = realm
+        .publish_at(future, "demo/plain", "node")
+        .feed(numbers(0, 20));
+    refused.exits(0).logged("not_yet_valid");
+
+    // This process dies before it hears the refusals.
+    let unanswered = realm
+        .publish_at("+0", "demo/plain", "relayed")
+        .feed(numbers(20, 21));
+    let reader = realm.read("demo/plain", "").awaits("\n20\n");
+    wait_until(|| realm.status()["waiting"] == 0);
+    shifted_clock::set(&realm.site.folder.join("own-clock"), future);
+    realm.relay.freeze(Frozen::Answers);
+    let unanswered = unanswered.feed(numbers(21, 40));
+    wait_until(|| signed_rows(&realm.site, "pump/outbox") == 19);
+    kill(unanswered);
+
+    realm.send("--wait 1m").exits(0);
+    assert_eq!(
+        reader.awaits("\n39\n").stops("-TERM", 0).out(),
+        numbers(0, 40)
+    );
+}
+
+#[test]
+fn the_runs_of_a_job_that_was_offline_arrive_in_order() {
+    let Some(realm) = Realm::start() else { return };
+    // A lane follows 64 epochs at once.
+    let runs = setting("TIDINGS_OUTBOX_RUNS", 70);
+    let reader = realm.read("demo/acme/**", "").awaits("carried by");
+    for run in 0..runs {
+        realm
+            .publish("offline", &format!("-m {run} --wait 0s"))
+            .exits(0);
+    }
+    realm.send("").exits(0);
+    let reader = reader.awaits(&format!("\n{}\n", runs - 1));
+    assert_eq!(reader.stops("-TERM", 0).out(), numbers(0, runs));
+    assert_eq!(realm.history(), numbers(0, runs));
+}
+
+#[test]
+fn a_restored_folder_reuses_no_number() {
+    let Some(realm) = Realm::start() else { return };
+    realm.publish("node", "").feed(numbers(0, 10)).exits(0);
+    realm.store(&numbers(10, 20));
+    realm.site.shell("cp -a pump copy").exits(0);
+    realm.publish("node", "").feed(numbers(20, 30)).exits(0);
+    let reader = realm.read("demo/acme/**", "").awaits("\n29\n");
+
+    realm.site.shift("+7d");
+    realm
+        .site
+        .shell("sh -c 'rm -r pump && mv copy pump'")
+        .exits(0);
+    let restored = realm.publish("node", "--wait 1m").feed(numbers(30, 40));
+    restored.exits(0);
+    assert_eq!(
+        reader.awaits("\n39\n").stops("-TERM", 0).out(),
+        numbers(0, 40)
+    );
+    assert_eq!(realm.history(), numbers(0, 40));
+}
+
+#[test]
+fn mistakes_name_the_file_and_the_next_step() {
+    let site = Site::new();
+    let owner = site.keygen("a.key");
+    site.keygen("b.key");
+    site.write("small.toml", "[node]\noutbox_bytes = 1000\n");
+    site.start("pub demo/a -m x AT --key a.key --outbox box --wait 0s")
+        .exits(0);
+    site.shell("sh -c 'cp -a box bad && printf junk | dd of=bad/outbox.sqlite conv=notrunc'")
+        .exits(0);
+    for (line, message) in [
+        ("pub demo/a -m x --outbox box", "add --key FILE"),
+        (
+            "pub demo/a -m x --outbox box --key b.key",
+            &format!("box/outbox.sqlite is the outbox of node {owner}"),
+        ),
+        (
+            "pub demo/a -m x --outbox bad --key a.key",
+            "bad/outbox.sqlite is not a tidings outbox",
+        ),
+        ("pub demo/a -m x --outbox a.key --key a.key", "cannot use"),
+        (
+            "pub demo/a -m x --outbox box --key a.key --one",
+            "cannot be used with",
+        ),
+        ("pub demo/a -m x --config small.toml", "at least \"1MiB\""),
+        ("outbox status", "no outbox is named"),
+        ("outbox status typo", "typo has no outbox"),
+        ("outbox send typo --key a.key", "typo has no outbox"),
+    ] {
+        site.start(line).exits(2).logged(message);
+    }
+    assert!(!site.folder.join("typo").exists());
+}

@@ -1,0 +1,78 @@
+//! The steps of `drain` and `finish`.
+
+use std::time::Duration;
+
+use super::sending::flush;
+use super::wait::{self, DrainLimit, Wait};
+use super::{Driver, FINISH, Subject};
+use crate::NodeError;
+
+/// How long `finish` waits for an outbox that cannot drain.
+pub const STALLED: Duration = Duration::from_secs(2);
+
+/// The step that waits until stations have accepted everything so far. Without an outbox, it
+/// flushes.
+pub fn drain(
+    node: &impl Driver,
+    limit: DrainLimit,
+) -> impl FnMut() -> Option<Result<(), NodeError>> {
+    let outbox = node.context().outbox.as_ref();
+    let mut drain = outbox.map(|outbox| outbox.drain(node, limit));
+    let (mut flush, mut wait) = (drain.is_none().then(|| flush(node)), Wait::started());
+    move || match (&mut drain, &mut flush) {
+        (Some(drain), _) => drain(),
+        (None, flush) => flush.as_mut()?().or_else(|| {
+            (wait.elapsed() >= limit.total).then(|| {
+                let reason = wait::unreachable(node).map(|error| error.to_string());
+                Err(NodeError::NotDrained {
+                    waiting: node.poll_client(|client, _| client.status().unsettled) as u64,
+                    set_aside: 0,
+                    reason: reason.unwrap_or_else(|| wait::NOT_YET.to_owned()),
+                })
+            })
+        }),
+    }
+}
+
+/// The step of `finish` up to the closing of the links. It drains an outbox while that makes
+/// progress, and then continues as [`leave`]. All of it takes at most `within`.
+pub fn finish(
+    node: &impl Driver,
+    within: Option<Duration>,
+) -> impl FnMut() -> Option<Result<(), NodeError>> {
+    let limit = DrainLimit {
+        total: within.unwrap_or(Duration::MAX),
+        stalled: STALLED,
+    };
+    let outbox = node.context().outbox.as_ref();
+    let mut drain = outbox.map(|outbox| outbox.drain(node, limit));
+    let (mut wait, mut rest) = (Wait::started(), None);
+    move || {
+        if let Some(step) = &mut drain
+            && let Err(left @ NodeError::NotDrained { waiting: 1.., .. }) = step()?
+        {
+            let text = format_args!("the next run sends what is left in the outbox. {left}");
+            node.context().log.warn(Subject::Outbox, text);
+        }
+        drain = None;
+        let left = within.map_or(FINISH, |within| within.saturating_sub(wait.elapsed()));
+        rest.get_or_insert_with(|| leave(node, left))()
+    }
+}
+
+/// The step that flushes, and then closes the outbox. It gives up without an error after `within`,
+/// so the driver flushes once more when it has closed the links.
+pub fn leave(
+    node: &impl Driver,
+    within: Duration,
+) -> impl FnMut() -> Option<Result<(), NodeError>> {
+    let (mut flush, mut wait, mut flushed) = (flush(node), Wait::started(), None);
+    move || {
+        let is_over = wait.elapsed() >= within;
+        if flushed.is_none() {
+            flushed = Some(flush().or_else(|| is_over.then_some(Ok(())))?);
+        }
+        let outbox = node.context().outbox.as_ref();
+        flushed.take_if(|_| outbox.is_none_or(|outbox| outbox.stop()) || is_over)
+    }
+}

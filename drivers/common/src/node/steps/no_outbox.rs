@@ -1,0 +1,43 @@
+//! Stands in for the outbox in a build without SQLite.
+
+use std::path::Path;
+
+use tidings::{NodeId, Publish};
+
+use super::wait::DrainLimit;
+use super::{Driver, Log};
+use crate::files::FileError;
+use crate::{ClientRef, NodeError};
+
+#[derive(Debug)]
+pub(crate) enum Outbox {}
+
+type Step = fn() -> Option<Result<(), NodeError>>;
+
+impl Outbox {
+    pub(crate) fn open(_: &Path, _: NodeId, _: u64) -> Result<Self, FileError> {
+        let text = "cannot use node.outbox: this program lacks it. enable the feature `outbox` of \
+            its tidings driver";
+        Err(FileError::new(text))
+    }
+
+    pub(super) fn start(&self, _: ClientRef, _: Log) -> std::io::Result<()> {
+        match *self {}
+    }
+
+    pub(super) fn append(&self, _: &impl Driver, _: Publish) -> Step {
+        match *self {}
+    }
+
+    pub(super) fn sync(&self) -> Step {
+        match *self {}
+    }
+
+    pub(super) fn drain(&self, _: &impl Driver, _: DrainLimit) -> Step {
+        match *self {}
+    }
+
+    pub(super) fn stop(&self) -> bool {
+        match *self {}
+    }
+}

@@ -1,0 +1,161 @@
+//! A node's outbox: the steps that store a fact and wait for its sync.
+//!
+//! The calling thread appends. The thread of [`worker`] syncs, and runs the core's `Sender`.
+
+mod drain;
+mod files;
+mod shared;
+mod worker;
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use tidings::{NodeId, Publish, Refusal, Refused, outbox};
+
+use self::files::Files;
+pub use self::files::{after_fork, before_fork};
+use self::shared::Shared;
+use super::sending::{check_keys, epoch_error};
+use super::wait::Wait;
+use super::{Driver, Log, Subject};
+use crate::files::FileError;
+use crate::store::outbox_store::{Appended, Cause, Folder, OutboxStore};
+pub use crate::store::outbox_store::{Status, TopicStatus};
+use crate::{ClientRef, NodeError, requests};
+
+/// How long a fact waits for the write lock. Only a stopped process holds it for that long.
+const LOCK_PATIENCE: Duration = Duration::from_secs(30);
+
+/// Dropping it ends the thread, after a last sync.
+#[derive(Debug)]
+pub(crate) struct Outbox {
+    shared: Arc<Shared>,
+    /// The most bytes in use.
+    limit: u64,
+    /// The count of facts that were set aside, at the start or when a drain last reported it.
+    reported: AtomicU64,
+    /// What opening has found missing.
+    loss: Option<String>,
+}
+
+impl Outbox {
+    pub(crate) fn open(folder: &Path, node: NodeId, limit: u64) -> Result<Self, FileError> {
+        let (files, totals, loss) = Files::open(Folder::new(folder), Some(node))?;
+        Ok(Self {
+            shared: Arc::new(Shared::new(files)),
+            limit,
+            reported: totals.set_aside.into(),
+            loss,
+        })
+    }
+
+    pub(super) fn start(&self, client: ClientRef, log: Log) -> std::io::Result<()> {
+        if let Some(loss) = &self.loss {
+            log.warn(Subject::Outbox, format_args!("{loss}"));
+        }
+        worker::start(&self.shared, client, log)
+    }
+
+    /// The step that stores a fact, so that it survives this process.
+    pub(super) fn append(
+        &self,
+        node: &impl Driver,
+        request: Publish,
+    ) -> impl FnMut() -> Option<Result<(), NodeError>> {
+        let (request, mut wait) = (request.covering_group(), Wait::default());
+        move || match self.try_append(node, &request) {
+            Ok(false) if wait.elapsed() < LOCK_PATIENCE => None,
+            Ok(false) => Some(Err(self.error(&Cause::InUse))),
+            result => Some(result.map(drop)),
+        }
+    }
+
+    /// Returns false if another connection has the write lock.
+    fn try_append(&self, node: &impl Driver, request: &Publish) -> Result<bool, NodeError> {
+        let admitted = node.poll_client(|client, now| Ok((outbox::admit(client, request)?, now)));
+        let (fact, now) = admitted.map_err(NodeError::Refused)?;
+        if fact.group_len > 0 {
+            check_keys(node.context())?;
+        }
+        let mut epoch = None;
+        loop {
+            let append = |store: &mut OutboxStore| {
+                let appended = store.append((&fact, now.wall), epoch, self.limit)?;
+                if appended == Appended::Stored {
+                    self.shared.handle_appended();
+                }
+                Ok(appended)
+            };
+            match self.shared.files.with_caller(append) {
+                None => return Err(NodeError::Refused(Refusal::Closed)),
+                Some(Ok(Appended::Stored)) => return Ok(true),
+                Some(Ok(Appended::NeedsEpoch(after))) => {
+                    epoch = Some(new_epoch(node, request, after)?);
+                }
+                Some(Ok(Appended::Full(why))) => {
+                    let folder = self.shared.files.folder().path().display();
+                    let text = format!("the outbox {folder} is full: {why}, or let it drain");
+                    return Err(NodeError::OutboxFull(FileError::new(text)));
+                }
+                Some(Err(Cause::InUse)) => return Ok(false),
+                Some(Err(cause)) => return Err(self.error(&cause)),
+            }
+        }
+    }
+
+    /// The step that waits until the facts so far would survive a power cut.
+    pub(super) fn sync(&self) -> impl FnMut() -> Option<Result<(), NodeError>> {
+        let request = self.shared.request_sync();
+        move || Some(self.shared.poll_sync(request)?.map_err(NodeError::File))
+    }
+
+    /// Lets the thread record the last answers, sync and end. Returns whether it has ended.
+    pub(super) fn stop(&self) -> bool {
+        self.shared.stop()
+    }
+
+    fn error(&self, cause: &Cause) -> NodeError {
+        self.shared.files.folder().error(cause).into()
+    }
+}
+
+impl Drop for Outbox {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+/// Takes an epoch from the client, as a publication on a new topic does.
+fn new_epoch(node: &impl Driver, request: &Publish, after: u64) -> Result<u64, NodeError> {
+    let attempt = |request, kept: Option<u64>| {
+        node.poll_client(|client, now| {
+            kept.into_iter().for_each(|upto| client.epochs_kept(upto));
+            outbox::new_epoch(client, now, after).map_err(|reason| Refused { reason, request })
+        })
+    };
+    let epoch = requests::publish_with_epochs(node, node.epochs(), request.clone(), attempt);
+    epoch.map_err(|refused| epoch_error(node, refused.reason))
+}
+
+/// Shows what the outbox in `folder` holds. It needs no key, and other processes may have it open.
+///
+/// # Errors
+/// The folder has no usable outbox.
+pub fn status(folder: &Path) -> Result<Status, FileError> {
+    Files::visit(Folder::new(folder), |store| store.status())
+}
+
+/// Deletes the waiting facts of a topic, or with `None` those that were set aside. Returns their
+/// number.
+///
+/// # Errors
+/// The folder has no usable outbox.
+pub fn drop_facts(folder: &Path, topic: Option<&str>) -> Result<u64, FileError> {
+    Files::visit(Folder::new(folder), |store| {
+        let count = topic.map_or_else(|| store.drop_set_aside(), |it| store.drop_topic(it))?;
+        store.shrink().ok();
+        store.sync().map(|()| count)
+    })
+}

@@ -1,0 +1,173 @@
+//! The open files of an outbox, and what becomes of them in a fork.
+//!
+//! SQLite keeps the state of its locks in the process. A child that inherited a connection would
+//! believe in locks that it does not hold, and could lose facts. So every connection closes before
+//! a fork, and opens again at its next use.
+
+use std::cell::Cell;
+use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard, TryLockError};
+use std::time::Duration;
+
+use tidings::NodeId;
+
+use crate::files::FileError;
+use crate::node::steps::lock;
+use crate::store::outbox_store::{Cause, Folder, Locks, OutboxStore, Totals};
+
+/// How long a caller's thread blocks for the write lock, before its step waits instead.
+const CALLER_PATIENCE: Duration = Duration::from_millis(50);
+/// The same for the outbox's own thread, which then reports a failure.
+const WORKER_PATIENCE: Duration = Duration::from_secs(30);
+
+/// Whoever uses an outbox's files holds it for reading. A fork holds it for writing.
+static GATE: RwLock<()> = RwLock::new(());
+static OPEN: Mutex<Vec<Arc<Files>>> = Mutex::new(Vec::new());
+
+thread_local! {
+    static FORKING: Cell<Option<RwLockWriteGuard<'static, ()>>> = const { Cell::new(None) };
+}
+
+#[derive(Debug)]
+pub(super) struct Files {
+    folder: Folder,
+    process: u32,
+    /// The outer `None` says that callers may no longer use the outbox.
+    caller: Mutex<Option<Option<OutboxStore>>>,
+    worker: Mutex<Option<OutboxStore>>,
+    locks: Mutex<Option<Locks>>,
+}
+
+impl Files {
+    /// Also returns the totals, and the loss that opening has found. Call [`close`](Self::close).
+    pub(super) fn open(
+        folder: Folder,
+        node: Option<NodeId>,
+    ) -> Result<(Arc<Self>, Totals, Option<String>), FileError> {
+        let (_gate, process) = (enter(), std::process::id());
+        if lock(&OPEN).iter().any(|files| files.process != process) {
+            return Err(FileError::new(format!(
+                "cannot open {}: this process was forked while its parent had an outbox open. \
+                 open the parent's after the fork",
+                folder.path().display()
+            )));
+        }
+        let opened = folder.open(node)?;
+        let files = Arc::new(Self {
+            folder,
+            process,
+            caller: Mutex::new(Some(None)),
+            worker: Mutex::new(Some(opened.store)),
+            locks: Mutex::new(Some(opened.locks)),
+        });
+        lock(&OPEN).push(Arc::clone(&files));
+        Ok((files, opened.totals, opened.loss))
+    }
+
+    /// Opens an existing outbox for one call.
+    pub(super) fn visit<T>(
+        folder: Folder,
+        call: impl FnOnce(&mut OutboxStore) -> Result<T, Cause>,
+    ) -> Result<T, FileError> {
+        let (files, ..) = Self::open(folder, None)?;
+        let result = files.with_worker(call);
+        files.close();
+        result.map_err(|cause| files.folder.error(&cause))
+    }
+
+    pub(super) fn folder(&self) -> &Folder {
+        &self.folder
+    }
+
+    /// Uses the callers' connection, without waiting for a fork. Returns `None` once it is closed.
+    pub(super) fn with_caller<T>(
+        &self,
+        call: impl FnOnce(&mut OutboxStore) -> Result<T, Cause>,
+    ) -> Option<Result<T, Cause>> {
+        let Some(_gate) = try_enter() else {
+            return Some(Err(Cause::InUse));
+        };
+        let mut caller = lock(&self.caller);
+        Some(
+            self.connected(caller.as_mut()?, CALLER_PATIENCE)
+                .and_then(call),
+        )
+    }
+
+    pub(super) fn with_worker<T>(
+        &self,
+        call: impl FnOnce(&mut OutboxStore) -> Result<T, Cause>,
+    ) -> Result<T, Cause> {
+        let _gate = enter();
+        call(self.connected(&mut lock(&self.worker), WORKER_PATIENCE)?)
+    }
+
+    pub(super) fn with_locks<T>(
+        &self,
+        call: impl FnOnce(&Locks) -> Result<T, Cause>,
+    ) -> Result<T, Cause> {
+        let _gate = enter();
+        call(lock(&self.locks).as_ref().ok_or(Cause::InUse)?)
+    }
+
+    fn connected<'a>(
+        &self,
+        store: &'a mut Option<OutboxStore>,
+        patience: Duration,
+    ) -> Result<&'a mut OutboxStore, Cause> {
+        match store {
+            Some(store) => Ok(store),
+            none => Ok(none.insert(OutboxStore::connect(&self.folder, patience)?)),
+        }
+    }
+
+    /// No fact is stored after this call.
+    pub(super) fn close_caller(&self) {
+        let _gate = enter();
+        *lock(&self.caller) = None;
+    }
+
+    pub(super) fn close(&self) {
+        self.close_caller();
+        let _gate = enter();
+        *lock(&self.worker) = None;
+        *lock(&self.locks) = None;
+        lock(&OPEN).retain(|files| !std::ptr::eq(&**files, self));
+    }
+}
+
+/// Call this before a fork whose child may open an outbox. It waits for the calls in progress.
+pub fn before_fork() {
+    let gate = GATE.write().unwrap_or_else(|error| error.into_inner());
+    for files in &*lock(&OPEN) {
+        lock(&files.caller).as_mut().and_then(Option::take);
+        *lock(&files.worker) = None;
+    }
+    FORKING.set(Some(gate));
+}
+
+/// Call this after the fork, in the parent and in the child, on the thread that has forked.
+pub fn after_fork() {
+    let Some(_gate) = FORKING.take() else { return };
+    // A child's copy of a lock would outlast the parent's death.
+    for files in lock(&OPEN).extract_if(.., |files| files.process != std::process::id()) {
+        *lock(&files.locks) = None;
+    }
+}
+
+/// Polls, because a thread that waits on the gate would leave its trace in a child.
+fn enter() -> RwLockReadGuard<'static, ()> {
+    loop {
+        match try_enter() {
+            Some(gate) => return gate,
+            None => std::thread::sleep(Duration::from_millis(1)),
+        }
+    }
+}
+
+fn try_enter() -> Option<RwLockReadGuard<'static, ()>> {
+    match GATE.try_read() {
+        Ok(gate) => Some(gate),
+        Err(TryLockError::Poisoned(error)) => Some(error.into_inner()),
+        Err(TryLockError::WouldBlock) => None,
+    }
+}

@@ -1,0 +1,119 @@
+//! What the callers of an outbox and its thread tell each other.
+
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::task::Wake;
+use std::thread::Thread;
+use std::time::Instant;
+
+use super::files::Files;
+use crate::files::FileError;
+use crate::node::steps::lock;
+
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) files: Arc<Files>,
+    pub(super) thread: OnceLock<Thread>,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct State {
+    /// The facts that this process has stored, and how many of them are synced.
+    pub(super) appended: u64,
+    pub(super) synced: u64,
+    /// When the oldest fact that no sync has begun for was stored.
+    pub(super) unsynced_since: Option<Instant>,
+    pub(super) is_sync_wanted: bool,
+    /// The number of failed syncs, and the last error.
+    pub(super) failed_syncs: (u64, Option<FileError>),
+    /// Why the thread's last request has failed, if it has.
+    pub(super) failure: Option<FileError>,
+    /// Counts the thread's commits, so that a drain knows when to look again.
+    pub(super) commits: u64,
+    /// Whether facts wait for a link. A further one then need not wake the thread.
+    pub(super) is_offline: bool,
+    pub(super) is_stopping: bool,
+    pub(super) has_ended: bool,
+}
+
+/// The facts that a caller needs synced, and the failures before its call.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct SyncRequest {
+    appended: u64,
+    failed_syncs: u64,
+}
+
+impl Shared {
+    pub(super) fn new(files: Arc<Files>) -> Self {
+        Self {
+            files,
+            thread: OnceLock::new(),
+            state: Mutex::default(),
+        }
+    }
+
+    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+        lock(&self.state)
+    }
+
+    pub(super) fn handle_appended(&self) {
+        let mut state = self.lock();
+        state.appended += 1;
+        state.unsynced_since.get_or_insert_with(Instant::now);
+        if !state.is_offline {
+            drop(state);
+            self.unpark();
+        }
+    }
+
+    pub(super) fn request_sync(&self) -> SyncRequest {
+        let mut state = self.lock();
+        state.is_sync_wanted |= state.synced < state.appended;
+        self.unpark();
+        SyncRequest {
+            appended: state.appended,
+            failed_syncs: state.failed_syncs.0,
+        }
+    }
+
+    pub(super) fn poll_sync(&self, request: SyncRequest) -> Option<Result<(), FileError>> {
+        let state = self.lock();
+        if state.synced >= request.appended {
+            return Some(Ok(()));
+        }
+        let (failed, error) = &state.failed_syncs;
+        let has_failed = *failed > request.failed_syncs || state.has_ended;
+        has_failed.then(|| {
+            let cause = error.as_ref().map(FileError::to_string);
+            let cause = cause.as_deref().unwrap_or("its thread has ended");
+            let fate = "the facts are in the outbox, but may not survive a power cut";
+            Err(FileError::new(format!("{fate}: {cause}")))
+        })
+    }
+
+    /// Returns whether the files are closed.
+    pub(super) fn stop(&self) -> bool {
+        let was_stopping = std::mem::replace(&mut self.lock().is_stopping, true);
+        match self.thread.get() {
+            Some(_) if was_stopping => {}
+            Some(thread) => thread.unpark(),
+            None => self.end(),
+        }
+        self.lock().has_ended
+    }
+
+    pub(super) fn end(&self) {
+        self.files.close();
+        self.lock().has_ended = true;
+    }
+
+    fn unpark(&self) {
+        self.thread.get().inspect(|thread| thread.unpark());
+    }
+}
+
+impl Wake for Shared {
+    fn wake(self: Arc<Self>) {
+        self.unpark();
+    }
+}

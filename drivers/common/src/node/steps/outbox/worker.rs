@@ -1,0 +1,252 @@
+//! The thread of an outbox. It syncs the stored facts, and serves the core's `Sender`.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+use std::task::Waker;
+use std::time::{Duration, Instant};
+
+use tidings::outbox::{Answer, Commit, QueueId, Request, Sender};
+
+use super::shared::Shared;
+use crate::formats::parse::counted;
+use crate::node::steps::{Log, Subject, TICK};
+use crate::store::outbox_store::{Cause, Throttle};
+use crate::{ClientRef, Hosted};
+
+/// A fact that nobody waits for is synced at the first tick after this time.
+const SYNC_AFTER: Duration = Duration::from_millis(600);
+/// The file shrinks once no commit has come for this time.
+const SHRINK_AFTER: Duration = Duration::from_secs(1);
+
+struct Worker {
+    shared: Arc<Shared>,
+    client: ClientRef,
+    log: Log,
+    sender: Sender,
+    has_lock: bool,
+    /// The count of stored facts at the last look. Other processes raise it too.
+    stored: u64,
+    /// The time of the last commit, unless the file was shrunk since.
+    committed_at: Option<Instant>,
+    failures: Throttle,
+}
+
+/// What one series of requests has done.
+#[derive(Clone, Copy, Default)]
+struct Served {
+    any: bool,
+    has_loaded: bool,
+}
+
+pub(super) fn start(shared: &Arc<Shared>, client: ClientRef, log: Log) -> std::io::Result<()> {
+    let worker = Worker {
+        shared: Arc::clone(shared),
+        sender: Sender::new(client.with(|_, now| now)),
+        client,
+        log,
+        has_lock: false,
+        stored: 0,
+        committed_at: None,
+        failures: Throttle::default(),
+    };
+    let thread = std::thread::Builder::new().name("tidings-outbox".to_owned());
+    let thread = thread.spawn(move || worker.run())?;
+    shared.thread.get_or_init(|| thread.thread().clone());
+    Ok(())
+}
+
+impl Worker {
+    /// Each call of the client also repeats the steps that wait for a sync or a drain.
+    fn run(mut self) {
+        let waker = Waker::from(Arc::clone(&self.shared));
+        let (mut is_active, mut last) = (false, Served::default());
+        loop {
+            let is_stopping = self.shared.lock().is_stopping;
+            if is_stopping {
+                self.shared.files.close_caller();
+                self.sender.close();
+            }
+            let has_facts = self.look();
+            let pause = match has_facts || is_active || is_stopping {
+                true => self.drive(&waker),
+                false => TICK,
+            };
+            self.shared.lock().is_offline = has_facts && !self.sender.has_link();
+            let served = self.serve();
+            if is_stopping && !served.any {
+                break;
+            }
+            // Rows that were just loaded cause a sync in the next turn anyway.
+            let may_wait = served.has_loaded && !last.has_loaded;
+            let syncs = !may_wait && self.is_sync_due();
+            if syncs {
+                self.sync().ok();
+            }
+            (is_active, last) = (served.any || syncs, served);
+            if !is_active {
+                self.shrink_after(SHRINK_AFTER);
+                std::thread::park_timeout(pause);
+            }
+        }
+        if self.shared.lock().unsynced_since.is_some() {
+            self.sync().ok();
+        }
+        self.shrink_after(Duration::ZERO);
+    }
+
+    /// Tells the sender of new facts. Returns whether any may wait.
+    fn look(&mut self) -> bool {
+        let totals = self.shared.files.with_worker(|store| store.totals());
+        let Ok(totals) = totals.inspect_err(|cause| self.report(cause)) else {
+            return true;
+        };
+        if std::mem::replace(&mut self.stored, totals.stored) != totals.stored {
+            self.sender.handle_stored();
+        }
+        totals.waiting() > 0
+    }
+
+    /// Returns the time until the next call.
+    fn drive(&mut self, waker: &Waker) -> Duration {
+        self.client.with(|client, now| {
+            client.refresh_entropy();
+            self.sender.drive(client, now, waker);
+            let due = self.sender.poll_timeout();
+            due.map_or(TICK, |due| due.saturating_since(now.mono).min(TICK))
+        })
+    }
+
+    fn serve(&mut self) -> Served {
+        let mut served = Served::default();
+        while let Some(request) = self.sender.poll_request() {
+            served.any = true;
+            served.has_loaded |= matches!(request, Request::Load(_));
+            let answer = self.answer(request).inspect_err(|cause| self.report(cause));
+            self.sender.handle_answer(answer.unwrap_or(Answer::Failed));
+        }
+        served
+    }
+
+    fn answer(&mut self, request: Request) -> Result<Answer, Cause> {
+        let files = &self.shared.files;
+        match request {
+            Request::Find(from) => self.find(from),
+            Request::Load(load) => files.with_worker(|store| store.load(&load).map(Answer::Loaded)),
+            Request::Commit(commit) => self.commit(&commit).map(|()| Answer::Done),
+            Request::Unlock => {
+                if std::mem::take(&mut self.has_lock) {
+                    files.with_locks(|locks| locks.unlock_sending())?;
+                }
+                Ok(Answer::Done)
+            }
+        }
+    }
+
+    fn find(&mut self, from: QueueId) -> Result<Answer, Cause> {
+        let files = &self.shared.files;
+        self.has_lock = self.has_lock || files.with_locks(|locks| locks.try_lock_sending())?;
+        match self.has_lock {
+            true => files.with_worker(|store| store.find(from).map(Answer::Found)),
+            false => Ok(Answer::Locked),
+        }
+    }
+
+    fn commit(&mut self, commit: &Commit) -> Result<(), Cause> {
+        self.shared
+            .files
+            .with_worker(|store| store.commit(commit))?;
+        self.committed_at = Some(Instant::now());
+        let folder = self.shared.files.folder().path().display();
+        let set_aside = commit.set_aside.iter().map(|it| (it.reason, &*it.topic));
+        for (reason, topics, count) in by_reason(set_aside) {
+            let facts = counted(count, "fact");
+            let text = format_args!("set aside {facts} of {topics} in {folder}: {reason}");
+            self.log.warn(Subject::Outbox, text);
+        }
+        for (cause, topics, _) in by_reason(commit.held.iter().map(|it| (it.cause, &*it.topic))) {
+            let text = format_args!("the facts of {topics} stay in {folder}: {cause}");
+            self.log.warn(Subject::Outbox, text);
+        }
+        let mut state = self.shared.lock();
+        (state.commits, state.failure) = (state.commits + 1, None);
+        drop(state);
+        if commit.must_sync {
+            self.sync()
+        } else {
+            Ok(())
+        }
+    }
+
+    fn is_sync_due(&self) -> bool {
+        let state = self.shared.lock();
+        let has_waited = |since: Instant| since.elapsed() >= SYNC_AFTER;
+        state.is_sync_wanted || state.unsynced_since.is_some_and(has_waited)
+    }
+
+    fn sync(&self) -> Result<(), Cause> {
+        let mut state = self.shared.lock();
+        (state.is_sync_wanted, state.unsynced_since) = (false, None);
+        let appended = state.appended;
+        drop(state);
+        let result = self.shared.files.with_worker(|store| store.sync());
+        let mut state = self.shared.lock();
+        match &result {
+            Ok(()) => state.synced = appended,
+            Err(cause) => {
+                let error = self.shared.files.folder().error(cause);
+                state.failed_syncs = (state.failed_syncs.0 + 1, Some(error));
+                state.unsynced_since.get_or_insert_with(Instant::now);
+                drop(state);
+                self.report(cause);
+            }
+        }
+        result
+    }
+
+    fn shrink_after(&mut self, idle: Duration) {
+        if self
+            .committed_at
+            .take_if(|at| at.elapsed() >= idle)
+            .is_some()
+        {
+            self.shared.files.with_worker(|store| store.shrink()).ok();
+        }
+    }
+
+    fn report(&self, cause: &Cause) {
+        let error = self.shared.files.folder().error(cause);
+        if self.failures.allows() {
+            self.log.warn(Subject::Outbox, format_args!("{error}"));
+        }
+        self.shared.lock().failure = Some(error);
+    }
+}
+
+/// Releases the files and the waiting callers, even after a panic.
+impl Drop for Worker {
+    fn drop(&mut self) {
+        self.shared.end();
+        self.client.with(|_, _| ());
+    }
+}
+
+/// Joins the entries of one reason into one message: the reason, its topics, and the count.
+fn by_reason<'a>(
+    entries: impl Iterator<Item = (impl Display, &'a str)>,
+) -> impl Iterator<Item = (String, String, u64)> {
+    let mut reasons = BTreeMap::new();
+    for (reason, topic) in entries {
+        let (first, has_others, count) = reasons
+            .entry(reason.to_string())
+            .or_insert((topic, false, 0));
+        *has_others |= *first != topic;
+        *count += 1;
+    }
+    reasons
+        .into_iter()
+        .map(|(reason, (first, has_others, count))| {
+            let others = if has_others { " and other topics" } else { "" };
+            (reason, format!("{first:?}{others}"), count)
+        })
+}

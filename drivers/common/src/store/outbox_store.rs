@@ -1,0 +1,175 @@
+//! Keeps a node's outbox in an SQLite database, which several processes share.
+//!
+//! # Format version 1
+//!
+//! | File in the folder | Purpose |
+//! |---|---|
+//! | `outbox.sqlite` | The database. Its `application_id` is `tdgo`, and it has a write-ahead log. |
+//! | `outbox.spare` | Reserves disk space for draining, and holds no data. |
+//! | `outbox.synced` | The last count of stored facts that was synced, and its CRC-32. |
+//! | `open.lock` | Each process that has the outbox open holds a shared lock on it. |
+//! | `send.lock` | The sending process holds the exclusive lock on it. |
+//!
+//! Tables, checksums, integers and texts are as in a [log](super::log_store).
+//!
+//! - `queues` (tag 1) has the totals under key 0, and the queue of each topic under the keys from 1
+//!   on. They are [`Totals`] and [`QueueRow`], in the order of their fields.
+//! - `busy` (tag 2) has one row, under key 0. It has a bit for each queue with waiting facts,
+//!   lowest bit first.
+//! - `names` (tag 3) has the id of a topic's queue (4 bytes). The key is the first 63 bits of the
+//!   SHA-256 of the realm and the topic.
+//! - `facts` (tag 4) is keyed by a queue's id times 2^40, plus the fact's index in that queue.
+//! - `signed` (tag 5) has a fact's signatures, under the same key.
+//! - `aside` (tag 6) has what was set aside, under the count of the facts that were so before.
+//!
+//! ```text
+//! fact      = epoch ‖ seq ‖ stored time ‖ ttl (4, or FFFFFFFF) ‖ group's length (2) ‖ payload
+//! signature = published time ‖ expiry ‖ length (4) ‖ signed publication
+//! aside     = count ‖ note ‖ the fact's value as it was found
+//! ```
+//!
+//! # Damage
+//!
+//! `queues` and `busy` are the header. They say which facts must exist, so a missing one counts as
+//! damaged. SQLite discards a damaged write-ahead log without an error, which `outbox.synced`
+//! reveals. A lost signature only lets readers take the next one for a conflict.
+
+mod append;
+mod folder;
+mod header;
+mod inspect;
+mod layout;
+mod serve;
+mod sync;
+#[cfg(test)]
+mod tests;
+
+use std::fs::File;
+use std::time::{Duration, Instant};
+
+use rusqlite::hooks::Wal;
+use rusqlite::wal::CheckpointMode;
+use rusqlite::{Connection, OpenFlags};
+
+pub(crate) use self::append::Appended;
+pub(crate) use self::folder::{Folder, Locks};
+pub use self::inspect::{Status, TopicStatus};
+#[cfg(doc)]
+use self::layout::QueueRow;
+pub(crate) use self::layout::Totals;
+pub(crate) use super::sqlite::failure::Cause;
+use super::sqlite::failure::diagnose;
+use super::sqlite::rows::Rows;
+pub(crate) use super::sqlite::rows::Throttle;
+
+/// A commit does not sync, so that no process waits for another's disk. See [`sync`]. Secure
+/// deletion erases outdated rows within a page, so that a damaged pointer cannot revive them.
+const SETTINGS: &str = "
+    PRAGMA synchronous = NORMAL;
+    PRAGMA fullfsync = ON;
+    PRAGMA journal_size_limit = 8388608;
+    PRAGMA cache_size = -4096;
+    PRAGMA temp_store = MEMORY;
+    PRAGMA cell_size_check = ON;
+    PRAGMA secure_delete = FAST;";
+/// The write-ahead log starts again once it has this many pages.
+const WAL_PAGES: i32 = 1000;
+/// The pause between two attempts at the write lock. A longer one would miss the gaps between the
+/// transactions of a busy process.
+const BUSY_PAUSE: Duration = Duration::from_micros(200);
+
+/// One connection to an outbox.
+#[derive(Debug)]
+pub(crate) struct OutboxStore {
+    /// The write-ahead log, once it was synced. It closes before SQLite may remove the file.
+    wal: Option<File>,
+    rows: Rows,
+    folder: Folder,
+    /// The bytes that may be appended before the free room is measured again.
+    headroom: u64,
+    /// When the spare file last failed to fit.
+    lacked_space_at: Option<Instant>,
+    has_sync_failed: bool,
+    /// The count in `outbox.synced`, as this connection has written it.
+    marked: u64,
+}
+
+impl OutboxStore {
+    /// Connects to a folder whose [`Locks`] this process holds. A call waits `patience` for other
+    /// connections, and then fails with [`Cause::InUse`].
+    pub(crate) fn connect(folder: &Folder, patience: Duration) -> Result<Self, Cause> {
+        let path = folder.database();
+        let mut connection = Connection::open_with_flags(&path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+        let mut began = Instant::now();
+        connection.busy_handler(Some(move |attempts| {
+            if attempts == 0 {
+                began = Instant::now();
+            }
+            std::thread::sleep(BUSY_PAUSE);
+            began.elapsed() < patience
+        }))?;
+        // SQLite's own checkpoints let the log grow without end while several processes append.
+        connection.wal_hook(Some(|wal: &mut Wal, pages| {
+            if pages >= WAL_PAGES {
+                // The commit has succeeded, and the next one tries again.
+                wal.checkpoint_v2(CheckpointMode::RESTART).ok();
+            }
+            Ok(())
+        }))?;
+        diagnose(|| connection.execute_batch(SETTINGS))?;
+        Ok(Self {
+            wal: None,
+            rows: Rows::new(connection, &path),
+            folder: folder.clone(),
+            headroom: 0,
+            lacked_space_at: None,
+            has_sync_failed: false,
+            marked: 0,
+        })
+    }
+
+    pub(crate) fn totals(&self) -> Result<Totals, Cause> {
+        header::totals(&self.rows)
+    }
+
+    /// Runs `read` on one state of the database.
+    fn read<T>(&self, read: impl FnOnce(&Rows) -> Result<T, Cause>) -> Result<T, Cause> {
+        transact(&self.rows, "BEGIN", read)
+    }
+
+    /// Runs `write` under the write lock. A failure changes nothing.
+    fn write<T>(&self, write: impl FnOnce(&Rows) -> Result<T, Cause>) -> Result<T, Cause> {
+        transact(&self.rows, "BEGIN IMMEDIATE", write)
+    }
+
+    /// Like [`write`](Self::write), for a change that must also work on a full disk.
+    fn write_with_spare<T>(&self, write: impl Fn(&Rows) -> Result<T, Cause>) -> Result<T, Cause> {
+        // The log's room is reused only after a checkpoint.
+        let restart_log = || self.rows.pragma("PRAGMA wal_checkpoint(RESTART)").ok();
+        if !self.folder.spare().is_present() {
+            restart_log();
+        }
+        match self.write(&write) {
+            Err(Cause::Full(_)) => {
+                self.folder.spare().release(0);
+                restart_log();
+                self.write(&write)
+            }
+            result => result,
+        }
+    }
+}
+
+fn transact<T>(
+    rows: &Rows,
+    begin: &str,
+    run: impl FnOnce(&Rows) -> Result<T, Cause>,
+) -> Result<T, Cause> {
+    let execute = |sql| diagnose(|| rows.connection().prepare_cached(sql)?.execute([]));
+    execute(begin)?;
+    let result = run(rows).and_then(|value| Ok(execute("COMMIT").map(|_| value)?));
+    if !rows.connection().is_autocommit() {
+        execute("ROLLBACK").ok();
+    }
+    result
+}

@@ -1,0 +1,212 @@
+//! The files of an outbox, their locks, and the steps of opening them.
+
+use std::fs::{DirBuilder, File, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rusqlite::config::DbConfig;
+use tidings::NodeId;
+
+use super::header::{self, Busy, apply};
+use super::layout::{LAYOUT, Totals, aside_row};
+use super::sync::{mark_synced, synced_count};
+use super::{Cause, OutboxStore};
+use crate::StateFile;
+use crate::formats::FileError;
+use crate::formats::parse::grouped;
+use crate::store::sqlite::spare::{self, Spare};
+
+/// How long opening waits for other processes.
+const OPEN_PATIENCE: Duration = Duration::from_secs(30);
+
+#[derive(Clone, Debug)]
+pub(crate) struct Folder(PathBuf);
+
+/// The lock files of an open outbox. Drop it after its connections.
+#[derive(Debug)]
+pub(crate) struct Locks {
+    _open: File,
+    send: File,
+}
+
+#[derive(Debug)]
+pub(crate) struct Opened {
+    /// It waits long for other connections.
+    pub(crate) store: OutboxStore,
+    pub(crate) locks: Locks,
+    /// The totals before this call.
+    pub(crate) totals: Totals,
+    /// Says how many synced facts this call has found missing.
+    pub(crate) loss: Option<String>,
+}
+
+impl Folder {
+    pub(crate) fn new(path: &Path) -> Self {
+        // SQLite would take a relative path that starts with `file:` for a URI.
+        Self(std::path::absolute(path).unwrap_or_else(|_| path.to_owned()))
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// Opens the outbox of `node`, and creates it if necessary. With `None`, it opens an existing
+    /// one of any node. The time depends on the number of topics, but not on that of facts.
+    pub(crate) fn open(&self, node: Option<NodeId>) -> Result<Opened, FileError> {
+        if node.is_none() && !self.database().exists() {
+            let path = self.0.display();
+            let text = format!("{path} has no outbox. name the folder that --outbox has created");
+            return Err(FileError::new(text));
+        }
+        let opened = match self.try_open(node) {
+            // SQLite needs a little room to open a database.
+            Err(Cause::Full(_) | Cause::Io(_)) if self.spare().is_present() && self.is_full() => {
+                self.spare().release(0);
+                self.try_open(node)
+            }
+            result => result,
+        };
+        opened.map_err(|cause| self.error(&cause))
+    }
+
+    fn try_open(&self, node: Option<NodeId>) -> Result<Opened, Cause> {
+        let (mut builder, path) = (DirBuilder::new(), self.database());
+        #[cfg(unix)]
+        std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+        builder.recursive(true).create(&self.0)?;
+        // One process at a time finds out whether it is alone, and acts on that.
+        let _opening = StateFile::new(&path)?.lock(OPEN_PATIENCE)?;
+        let open = Self::open_file(&self.0.join("open.lock"))?;
+        let send = Self::open_file(&self.0.join("send.lock"))?;
+        let is_alone = try_lock(&open)?;
+        if is_alone {
+            let first_rows = || {
+                let node = node.ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))?;
+                mark_synced(self, 0);
+                Ok(vec![Totals::new(node).row(), Busy::default().row()])
+            };
+            LAYOUT.prepare(&path, first_rows)?;
+        }
+        let store = OutboxStore::connect(self, OPEN_PATIENCE)?;
+        // Closing must not write to a file that turns out to be unusable.
+        let keeps_log = |keeps| {
+            let setting = DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
+            store.rows.connection().set_db_config(setting, keeps)
+        };
+        keeps_log(true)?;
+        let totals = store.read(|rows| LAYOUT.check(rows).and_then(|()| header::check(rows)))?;
+        if node.is_some_and(|node| node != totals.node) {
+            return Err(Cause::OtherOwner(totals.node.to_string()));
+        }
+        keeps_log(false)?;
+        let mut loss = None;
+        if is_alone {
+            loss = self.begin_run(&store, totals)?;
+            open.unlock()?;
+        }
+        open.lock_shared()?;
+        let locks = Locks { _open: open, send };
+        Ok(Opened {
+            store,
+            locks,
+            totals,
+            loss,
+        })
+    }
+
+    /// Makes every topic take a new epoch, and records the synced facts that the database lacks.
+    fn begin_run(&self, store: &OutboxStore, totals: Totals) -> Result<Option<String>, Cause> {
+        // A sync of the last run may have failed.
+        store.rows.checkpoint();
+        let lost = synced_count(self).saturating_sub(totals.stored);
+        let loss = (lost > 0).then(|| {
+            let (lost, path) = (grouped(lost), self.database());
+            let cause = "is damaged, or was not copied with the folder";
+            format!(
+                "up to {lost} stored facts are lost: {}-wal {cause}",
+                path.display()
+            )
+        });
+        store.write_with_spare(|rows| {
+            let mut totals = totals;
+            totals.run += 1;
+            if let Some(note) = &loss {
+                apply(rows, &aside_row(&mut totals, lost, note, &[]))?;
+                totals.stored += lost;
+                totals.removed += lost;
+            }
+            apply(rows, &totals.row())
+        })?;
+        Ok(loss)
+    }
+
+    /// Whether the disk refuses a small file.
+    fn is_full(&self) -> bool {
+        let written = tempfile::tempfile_in(&self.0).and_then(|mut file| {
+            io::Write::write_all(&mut file, &[1; 128 << 10])?;
+            file.sync_data()
+        });
+        matches!(written.map_err(Cause::from), Err(Cause::Full(_)))
+    }
+
+    /// Names the file, the cause and the next step.
+    pub(crate) fn error(&self, cause: &Cause) -> FileError {
+        let path = self.database();
+        let path = path.display();
+        let remedy = "restore a copy of the folder, or move it away to start an empty outbox";
+        FileError::new(match cause {
+            Cause::Damaged(why) => format!("{path} is damaged ({why}). {remedy}"),
+            Cause::Foreign => format!("{path} is not a tidings outbox. {remedy}"),
+            Cause::NewerFormat(format) => format!(
+                "{path} has format {format}, which this release cannot read. use a newer release"
+            ),
+            Cause::OtherOwner(node) => format!(
+                "{path} is the outbox of node {node}. use that node's key, or another folder"
+            ),
+            Cause::InUse => {
+                format!("another process has kept {path} locked. check whether it is stopped")
+            }
+            Cause::Full(why) | Cause::Io(why) => format!(
+                "cannot use {path}: {why}. check its permissions, the disk and its free space"
+            ),
+        })
+    }
+
+    pub(super) fn database(&self) -> PathBuf {
+        self.0.join("outbox.sqlite")
+    }
+
+    pub(super) fn synced(&self) -> PathBuf {
+        self.0.join("outbox.synced")
+    }
+
+    /// Looks at the file anew, because any process may remove or restore it.
+    pub(super) fn spare(&self) -> Spare {
+        Spare::find(self.0.join("outbox.spare"), spare::BYTES)
+    }
+
+    pub(super) fn open_file(path: &Path) -> io::Result<File> {
+        let mut options = File::options();
+        options.read(true).write(true).create(true).open(path)
+    }
+}
+
+impl Locks {
+    /// Returns whether this process is now the one that sends.
+    pub(crate) fn try_lock_sending(&self) -> Result<bool, Cause> {
+        Ok(try_lock(&self.send)?)
+    }
+
+    pub(crate) fn unlock_sending(&self) -> Result<(), Cause> {
+        Ok(self.send.unlock()?)
+    }
+}
+
+fn try_lock(file: &File) -> io::Result<bool> {
+    match file.try_lock() {
+        Ok(()) => Ok(true),
+        Err(TryLockError::WouldBlock) => Ok(false),
+        Err(TryLockError::Error(error)) => Err(error),
+    }
+}

@@ -1,0 +1,137 @@
+//! The rows that say which facts exist: the totals, the queues, and which of those are busy.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use tidings::WallMs;
+use tidings::outbox::QueueId;
+
+use super::layout::{BUSY, FACTS, QUEUES, QueueRow, SIGNED, Totals, key};
+use crate::store::sqlite::failure::{Cause, diagnose};
+use crate::store::sqlite::rows::{Rows, Table, Write};
+
+/// The queues that have waiting facts.
+#[derive(Debug, Default)]
+pub(super) struct Busy(Vec<u8>);
+
+impl Busy {
+    pub(super) fn read(rows: &Rows) -> Result<Self, Cause> {
+        required(rows, BUSY, 0, |body| Some(Self(body.to_vec())))
+    }
+
+    pub(super) fn contains(&self, id: QueueId) -> bool {
+        let byte = self.0.get(id as usize / 8);
+        byte.is_some_and(|byte| byte & 1 << (id % 8) != 0)
+    }
+
+    pub(super) fn starting_at(&self, first: QueueId) -> impl Iterator<Item = QueueId> {
+        (first..8 * self.0.len() as QueueId).filter(|id| self.contains(*id))
+    }
+
+    pub(super) fn set(&mut self, id: QueueId, is_busy: bool) {
+        let at = id as usize / 8;
+        self.0.resize(self.0.len().max(at + 1), 0);
+        self.0[at] = self.0[at] & !(1 << (id % 8)) | u8::from(is_busy) << (id % 8);
+    }
+
+    pub(super) fn row(&self) -> Write {
+        Write::put(BUSY, 0, |body| body.extend(&self.0))
+    }
+}
+
+pub(super) fn totals(rows: &Rows) -> Result<Totals, Cause> {
+    required(rows, QUEUES, 0, Totals::decode)
+}
+
+pub(super) fn queue(rows: &Rows, id: QueueId) -> Result<QueueRow, Cause> {
+    required(rows, QUEUES, id.into(), QueueRow::decode)
+}
+
+/// Checks that the header is whole, and that its parts agree. It reads no fact.
+pub(super) fn check(rows: &Rows) -> Result<Totals, Cause> {
+    let (totals, busy, mut waiting) = (totals(rows)?, Busy::read(rows)?, 0_u64);
+    for id in 1..=totals.queues {
+        let count = queue(rows, id)?.waiting();
+        if busy.contains(id) != (count > 0) {
+            return Err(damaged());
+        }
+        waiting = waiting.saturating_add(count);
+    }
+    (waiting == totals.waiting())
+        .then_some(totals)
+        .ok_or_else(damaged)
+}
+
+pub(super) fn apply(rows: &Rows, write: &Write) -> Result<(), Cause> {
+    Ok(diagnose(|| rows.apply(write))?)
+}
+
+fn required<T>(
+    rows: &Rows,
+    table: &Table,
+    key: u64,
+    decode: impl FnOnce(&[u8]) -> Option<T>,
+) -> Result<T, Cause> {
+    let found = rows.first(table, key, |at, body| decode(body).filter(|_| at == key))?;
+    found.ok_or_else(damaged)
+}
+
+fn damaged() -> Cause {
+    Cause::Damaged("its header is invalid".into())
+}
+
+/// The changes of one transaction that removes facts.
+#[derive(Debug)]
+pub(super) struct Changes<'a> {
+    rows: &'a Rows,
+    pub(super) totals: Totals,
+    queues: BTreeMap<QueueId, QueueRow>,
+}
+
+impl<'a> Changes<'a> {
+    pub(super) fn begin(rows: &'a Rows) -> Result<Self, Cause> {
+        Ok(Self {
+            rows,
+            totals: totals(rows)?,
+            queues: BTreeMap::new(),
+        })
+    }
+
+    pub(super) fn queue(&mut self, id: QueueId) -> Result<&mut QueueRow, Cause> {
+        Ok(match self.queues.entry(id) {
+            Entry::Occupied(known) => known.into_mut(),
+            Entry::Vacant(entry) => entry.insert(queue(self.rows, id)?),
+        })
+    }
+
+    /// Takes the facts before the index `end` out of a queue. With `deletes`, their rows go too.
+    pub(super) fn remove(&mut self, id: QueueId, end: u64, deletes: bool) -> Result<(), Cause> {
+        let queue = self.queue(id)?;
+        let (start, end) = (queue.rows.start, end.min(queue.rows.end));
+        if end <= start {
+            return Ok(());
+        }
+        queue.rows.start = end;
+        (queue.silent_until, queue.cause) = (WallMs::new(0), String::new());
+        self.totals.removed += end - start;
+        for table in [FACTS, SIGNED].into_iter().filter(|_| deletes) {
+            let keys = key(id, start)..=key(id, end - 1);
+            apply(self.rows, &Write::Delete(table, keys))?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn finish(self) -> Result<(), Cause> {
+        let mut busy = None;
+        for (id, queue) in &self.queues {
+            apply(self.rows, &queue.row(*id))?;
+            if queue.rows.is_empty() {
+                let mut changed = busy.take().map_or_else(|| Busy::read(self.rows), Ok)?;
+                changed.set(*id, false);
+                busy = Some(changed);
+            }
+        }
+        let mut writes = busy.iter().map(Busy::row).chain([self.totals.row()]);
+        writes.try_for_each(|write| apply(self.rows, &write))
+    }
+}

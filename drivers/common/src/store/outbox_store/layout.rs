@@ -1,0 +1,236 @@
+//! The tables of an outbox, and the encodings of their rows.
+
+use std::ops::Range;
+
+use bytes::{Buf, BufMut, Bytes};
+use sha2::{Digest, Sha256};
+use tidings::outbox::{Fact, QueueId, Row, Signature};
+use tidings::{NodeId, RealmId, WallMs};
+
+use crate::store::sqlite::file::Layout;
+use crate::store::sqlite::rows::{Table, Write, put_topic, table, take_topic};
+
+pub(super) const QUEUES: &Table = table!(1, "queues");
+pub(super) const BUSY: &Table = table!(2, "busy");
+pub(super) const NAMES: &Table = table!(3, "names");
+pub(super) const FACTS: &Table = table!(4, "facts");
+pub(super) const SIGNED: &Table = table!(5, "signed");
+pub(super) const ASIDE: &Table = table!(6, "aside");
+
+pub(super) const LAYOUT: Layout = Layout {
+    application_id: *b"tdgo",
+    format: 1,
+    tables: &[QUEUES, BUSY, NAMES, FACTS, SIGNED, ASIDE],
+};
+
+/// The most topics that can have waiting facts.
+pub(super) const MAX_QUEUES: QueueId = 1 << 16;
+const INDEX_BITS: u32 = 40;
+const NO_TTL: u32 = u32::MAX;
+
+/// The counts are of all facts since the outbox was created.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Totals {
+    pub(super) node: NodeId,
+    /// Counts how often the outbox was opened while nobody had it open.
+    pub(super) run: u64,
+    /// The greatest id of a queue (4 bytes).
+    pub(super) queues: QueueId,
+    pub(crate) stored: u64,
+    /// The facts that have left their queues, for any reason.
+    pub(super) removed: u64,
+    pub(crate) set_aside: u64,
+    /// The facts that were set aside and then dropped.
+    pub(super) dropped: u64,
+}
+
+impl Totals {
+    pub(super) fn new(node: NodeId) -> Self {
+        Self {
+            node,
+            run: 0,
+            queues: 0,
+            stored: 0,
+            removed: 0,
+            set_aside: 0,
+            dropped: 0,
+        }
+    }
+
+    pub(crate) fn waiting(&self) -> u64 {
+        self.stored.saturating_sub(self.removed)
+    }
+
+    pub(super) fn row(&self) -> Write {
+        Write::put(QUEUES, 0, |body| {
+            body.put_slice(self.node.as_bytes());
+            body.put_u64(self.run);
+            body.put_u32(self.queues);
+            for count in [self.stored, self.removed, self.set_aside, self.dropped] {
+                body.put_u64(count);
+            }
+        })
+    }
+
+    pub(super) fn decode(mut body: &[u8]) -> Option<Self> {
+        Some(Self {
+            node: NodeId::new(take_id(&mut body)?),
+            run: body.try_get_u64().ok()?,
+            queues: body.try_get_u32().ok()?,
+            stored: body.try_get_u64().ok()?,
+            removed: body.try_get_u64().ok()?,
+            set_aside: body.try_get_u64().ok()?,
+            dropped: body.try_get_u64().ok()?,
+        })
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct QueueRow {
+    pub(super) realm: RealmId,
+    pub(super) topic: String,
+    /// The index of the oldest waiting fact, and that of the next one to be stored.
+    pub(super) rows: Range<u64>,
+    /// The run in which the topic took `epoch`.
+    pub(super) run: u64,
+    pub(super) epoch: u64,
+    /// The number of its last fact.
+    pub(super) seq: u64,
+    pub(super) silent_until: WallMs,
+    /// Why the oldest fact was not accepted. It is empty before the first attempt.
+    pub(super) cause: String,
+}
+
+impl QueueRow {
+    /// A queue whose first fact will have this index.
+    pub(super) fn new(fact: &Fact<'_>, index: u64) -> Self {
+        Self {
+            realm: fact.realm,
+            topic: fact.topic.to_owned(),
+            rows: index..index,
+            run: 0,
+            epoch: 0,
+            seq: 0,
+            silent_until: WallMs::new(0),
+            cause: String::new(),
+        }
+    }
+
+    pub(super) fn waiting(&self) -> u64 {
+        self.rows.end.saturating_sub(self.rows.start)
+    }
+
+    pub(super) fn row(&self, id: QueueId) -> Write {
+        Write::put(QUEUES, id.into(), |body| {
+            body.put_slice(self.realm.as_bytes());
+            put_topic(body, &self.topic);
+            let Range { start, end } = self.rows;
+            for number in [start, end, self.run, self.epoch, self.seq] {
+                body.put_u64(number);
+            }
+            body.put_u64(self.silent_until.as_millis());
+            put_topic(body, &self.cause);
+        })
+    }
+
+    pub(super) fn decode(mut body: &[u8]) -> Option<Self> {
+        Some(Self {
+            realm: RealmId::new(take_id(&mut body)?),
+            topic: take_text(&mut body)?,
+            rows: body.try_get_u64().ok()?..body.try_get_u64().ok()?,
+            run: body.try_get_u64().ok()?,
+            epoch: body.try_get_u64().ok()?,
+            seq: body.try_get_u64().ok()?,
+            silent_until: WallMs::new(body.try_get_u64().ok()?),
+            cause: take_text(&mut body)?,
+        })
+    }
+}
+
+pub(super) fn name_key(realm: RealmId, topic: &str) -> u64 {
+    let hash = Sha256::new_with_prefix(realm.as_bytes()).chain_update(topic);
+    hash.finalize().as_slice().get_u64() >> 1
+}
+
+/// The key of a fact and of its signatures.
+pub(super) fn key(queue: QueueId, index: u64) -> u64 {
+    (u64::from(queue) << INDEX_BITS).wrapping_add(index)
+}
+
+/// The row of a fact that takes the queue's next index, and its last number.
+pub(super) fn fact_row(id: QueueId, queue: &QueueRow, fact: &Fact<'_>, at: WallMs) -> Write {
+    Write::put(FACTS, key(id, queue.rows.end), |body| {
+        body.reserve(30 + fact.payload.len());
+        for number in [queue.epoch, queue.seq, at.as_millis()] {
+            body.put_u64(number);
+        }
+        body.put_u32(fact.ttl_ms.unwrap_or(NO_TTL));
+        body.put_u16(fact.group_len);
+        body.put_slice(fact.payload);
+    })
+}
+
+pub(super) fn decode_fact(mut body: &[u8]) -> Option<Row> {
+    Some(Row {
+        epoch: body.try_get_u64().ok()?,
+        seq: body.try_get_u64().ok()?,
+        stored_at: WallMs::new(body.try_get_u64().ok()?),
+        ttl_ms: Some(body.try_get_u32().ok()?).filter(|ttl| *ttl != NO_TTL),
+        group_len: body.try_get_u16().ok()?,
+        payload: Bytes::copy_from_slice(body),
+        signatures: Vec::new(),
+    })
+}
+
+pub(super) fn signatures_row(key: u64, signatures: &[Signature]) -> Write {
+    if signatures.is_empty() {
+        return Write::Delete(SIGNED, key..=key);
+    }
+    Write::put(SIGNED, key, |body| {
+        for signature in signatures {
+            body.reserve(20 + signature.object.len());
+            body.put_u64(signature.published_at.as_millis());
+            body.put_u64(signature.expires_at.as_millis());
+            body.put_u32(signature.object.len() as u32);
+            body.put_slice(&signature.object);
+        }
+    })
+}
+
+pub(super) fn decode_signatures(mut body: &[u8]) -> Vec<Signature> {
+    let next = || {
+        let published_at = WallMs::new(body.try_get_u64().ok()?);
+        let expires_at = WallMs::new(body.try_get_u64().ok()?);
+        let length = body.try_get_u32().ok()?;
+        Some(Signature {
+            object: Bytes::copy_from_slice(body.split_off(..length as usize)?),
+            published_at,
+            expires_at,
+        })
+    };
+    std::iter::from_fn(next).collect()
+}
+
+/// The row for `count` facts that are set aside. It also adds them to the totals.
+pub(super) fn aside_row(totals: &mut Totals, count: u64, note: &str, value: &[u8]) -> Write {
+    let key = totals.set_aside;
+    totals.set_aside += count;
+    Write::put(ASIDE, key, |body| {
+        body.put_u64(count);
+        put_topic(body, note);
+        body.put_slice(value);
+    })
+}
+
+pub(super) fn decode_note(mut body: &[u8]) -> Option<String> {
+    body.try_get_u64().ok()?;
+    take_text(&mut body)
+}
+
+fn take_id(body: &mut &[u8]) -> Option<[u8; 32]> {
+    body.split_off(..32)?.try_into().ok()
+}
+
+fn take_text(body: &mut &[u8]) -> Option<String> {
+    Some(str::from_utf8(take_topic(body)?).ok()?.to_owned())
+}

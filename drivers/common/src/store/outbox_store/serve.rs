@@ -1,0 +1,134 @@
+//! Carries out the requests of the core's `Sender`.
+
+use std::ops::ControlFlow;
+
+use tidings::outbox::{Commit, Load, Queue, QueueId, Row};
+
+use super::header::{self, Busy, Changes, apply};
+use super::layout::{FACTS, SIGNED, aside_row, decode_fact, decode_signatures};
+use super::layout::{key, signatures_row};
+use super::{Cause, OutboxStore};
+use crate::store::sqlite::rows::{PAGE_BYTES, Rows};
+
+/// The file is rebuilt only if that frees this many bytes, and copies at most the second number.
+const SHRINK_BYTES: [u64; 2] = [256 << 10, 16 << 20];
+
+impl OutboxStore {
+    /// Finds the first queue from this id on that has waiting facts.
+    pub(crate) fn find(&self, from: QueueId) -> Result<Option<Queue>, Cause> {
+        self.read(|rows| {
+            let Some(id) = Busy::read(rows)?.starting_at(from).next() else {
+                return Ok(None);
+            };
+            let queue = header::queue(rows, id)?;
+            Ok(Some(Queue {
+                id,
+                realm: queue.realm,
+                topic: queue.topic,
+                rows: queue.rows,
+                silent_until: queue.silent_until,
+            }))
+        })
+    }
+
+    pub(crate) fn load(&self, load: &Load) -> Result<Vec<Option<Row>>, Cause> {
+        self.read(|rows| {
+            if header::queue(rows, load.queue)?.rows.start > load.rows.start {
+                return Ok(Vec::new());
+            }
+            let (first, mut loaded) = (key(load.queue, load.rows.start), load_facts(rows, load)?);
+            rows.scan(SIGNED, first, |key, body| {
+                let at = usize::try_from(key - first).unwrap_or(usize::MAX);
+                match loaded.get_mut(at) {
+                    Some(Some(row)) => row.signatures = decode_signatures(body),
+                    Some(None) => {}
+                    None => return ControlFlow::Break(()),
+                }
+                ControlFlow::Continue(())
+            })?;
+            Ok(loaded)
+        })
+    }
+
+    /// Applies a commit, but does not sync it.
+    pub(crate) fn commit(&self, commit: &Commit) -> Result<(), Cause> {
+        // SQLite refuses to write in a transaction that has read a damaged page.
+        let value = |queue, index| self.value_of(key(queue, index));
+        let values = Vec::from_iter(commit.set_aside.iter().map(|it| value(it.queue, it.index)));
+        match self.write_with_spare(|rows| write(rows, commit, &values, true)) {
+            // Rows on a damaged page stay in the file, but no queue has them any more.
+            Err(Cause::Damaged(_)) => self.write(|rows| write(rows, commit, &values, false)),
+            result => result,
+        }
+    }
+
+    /// The value of a fact's row, whatever its checksum says.
+    fn value_of(&self, key: u64) -> Vec<u8> {
+        let (connection, sql) = (
+            self.rows.connection(),
+            "SELECT value FROM facts WHERE key = ?",
+        );
+        let value = connection.query_row(sql, [key.cast_signed()], |row| row.get(0));
+        value.unwrap_or_default()
+    }
+
+    /// Returns unused room to the file system, if few facts are left. A failure loses nothing.
+    pub(crate) fn shrink(&self) -> Result<(), Cause> {
+        let free = u64::from(self.rows.pragma("PRAGMA freelist_count")?) * PAGE_BYTES;
+        let [least_freed, most_copied] = SHRINK_BYTES;
+        if free >= least_freed && self.rows.used_bytes()? <= free.min(most_copied) {
+            self.rows.connection().execute_batch("VACUUM")?;
+            self.rows.checkpoint();
+        }
+        Ok(())
+    }
+}
+
+/// Damage can hide rows from a scan, so a row counts as damaged only if a seek misses it too.
+fn load_facts(rows: &Rows, load: &Load) -> Result<Vec<Option<Row>>, Cause> {
+    let (mut loaded, mut bytes) = (Vec::new(), 0);
+    let next_key = |loaded: &Vec<_>, bytes| {
+        let index = load.rows.start + loaded.len() as u64;
+        (index < load.rows.end && bytes < load.bytes).then(|| key(load.queue, index))
+    };
+    while let Some(first) = next_key(&loaded, bytes) {
+        let before = loaded.len();
+        rows.scan(FACTS, first, |key, body| {
+            let is_next = next_key(&loaded, bytes) == Some(key);
+            let Some(row) = is_next.then(|| decode_fact(body)).flatten() else {
+                return ControlFlow::Break(());
+            };
+            bytes += row.payload.len();
+            loaded.push(Some(row));
+            ControlFlow::Continue(())
+        })?;
+        if loaded.len() == before {
+            loaded.push(None);
+        }
+    }
+    Ok(loaded)
+}
+
+/// `values` has the value of each fact that is set aside.
+fn write(rows: &Rows, commit: &Commit, values: &[Vec<u8>], deletes: bool) -> Result<(), Cause> {
+    for (&(queue, index), signatures) in &commit.signatures {
+        apply(rows, &signatures_row(key(queue, index), signatures))?;
+    }
+    let mut changes = Changes::begin(rows)?;
+    for (fact, value) in commit.set_aside.iter().zip(values) {
+        if changes.queue(fact.queue)?.rows.contains(&fact.index) {
+            let note = format!("a fact of {:?}: {}", fact.topic, fact.reason);
+            apply(rows, &aside_row(&mut changes.totals, 1, &note, value))?;
+        }
+    }
+    for (queue, end) in &commit.removed {
+        changes.remove(*queue, *end, deletes)?;
+    }
+    for held in &commit.held {
+        let queue = changes.queue(held.queue)?;
+        if queue.topic == held.topic && !queue.rows.is_empty() {
+            (queue.silent_until, queue.cause) = (held.silent_until, held.cause.to_string());
+        }
+    }
+    changes.finish()
+}

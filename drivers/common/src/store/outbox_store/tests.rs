@@ -1,0 +1,243 @@
+//! Tests of the store, without a node.
+
+use std::fs;
+use std::path::Path;
+
+use bytes::Bytes;
+use tempfile::TempDir;
+use tidings::outbox::{Commit, Fact, Load, Row, SetAside, Signature, Unsendable};
+use tidings::{NodeId, RealmId, Seed, WallMs};
+
+use super::folder::Opened;
+use super::layout::MAX_QUEUES;
+use super::*;
+use crate::formats::FileError;
+use crate::store::sqlite::spare;
+
+const NODE: NodeId = NodeId::new([7; 32]);
+
+/// Has a sparse spare file, because a real one takes long to write.
+fn folder() -> TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    let spare = File::create(folder.path().join("outbox.spare")).unwrap();
+    spare.set_len(spare::BYTES).unwrap();
+    folder
+}
+
+fn open(folder: &Path) -> Result<Opened, FileError> {
+    Folder::new(folder).open(Some(NODE))
+}
+
+fn try_append(store: &mut OutboxStore, topic: &str, payload: &[u8], epoch: u64) -> Appended {
+    let fact = Fact {
+        realm: RealmId::of_name("demo"),
+        topic,
+        group_len: 0,
+        ttl_ms: None,
+        payload,
+    };
+    let appended = store.append((&fact, WallMs::new(1)), Some(epoch), u64::MAX);
+    appended.unwrap()
+}
+
+fn append(store: &mut OutboxStore, topic: &str, payload: &[u8], epoch: u64) {
+    assert_eq!(try_append(store, topic, payload, epoch), Appended::Stored);
+}
+
+/// Empties the queues as a sender does. Returns the topic and the row of each fact.
+fn drain(store: &OutboxStore) -> Result<Vec<(String, Option<Row>)>, Cause> {
+    let mut drained = Vec::new();
+    while let Some(queue) = store.find(0)? {
+        let rows = store.load(&Load {
+            queue: queue.id,
+            rows: queue.rows.clone(),
+            bytes: 2000,
+        })?;
+        let mut commit = Commit::default();
+        for (index, row) in (queue.rows.start..).zip(rows) {
+            commit.removed.insert(queue.id, index + 1);
+            commit.set_aside.extend(row.is_none().then(|| SetAside {
+                queue: queue.id,
+                index,
+                topic: queue.topic.clone(),
+                reason: Unsendable::Damaged,
+            }));
+            drained.push((queue.topic.clone(), row));
+        }
+        store.commit(&commit)?;
+    }
+    Ok(drained)
+}
+
+fn numbers(store: &OutboxStore) -> Vec<(u64, u64)> {
+    let rows = drain(store).unwrap().into_iter();
+    rows.map(|(_, row)| row.map(|row| (row.epoch, row.seq)).unwrap())
+        .collect()
+}
+
+#[test]
+fn a_topic_takes_a_new_epoch_only_after_nobody_had_the_outbox_open() {
+    let folder = folder();
+    let mut first = open(folder.path()).unwrap();
+    append(&mut first.store, "a", b"", 10);
+    let mut second = open(folder.path()).unwrap();
+    append(&mut second.store, "a", b"", 20);
+    assert_eq!(numbers(&first.store), [(10, 1), (10, 2)]);
+    drop(first);
+    append(&mut open(folder.path()).unwrap().store, "a", b"", 30);
+    drop(second);
+
+    let mut alone = open(folder.path()).unwrap();
+    assert_eq!(
+        try_append(&mut alone.store, "a", b"", 10),
+        Appended::NeedsEpoch(10)
+    );
+    append(&mut alone.store, "a", b"", 40);
+    assert_eq!(numbers(&alone.store), [(10, 3), (40, 1)]);
+}
+
+#[test]
+fn signatures_return_with_their_rows_until_they_are_replaced() {
+    let folder = folder();
+    let store = &mut open(folder.path()).unwrap().store;
+    (0..3).for_each(|_| append(store, "a", b"payload", 1));
+    let signature = |time| Signature {
+        object: Bytes::from(vec![time as u8; 300]),
+        published_at: WallMs::new(time),
+        expires_at: WallMs::new(time + 1),
+    };
+    let lists = [vec![signature(1), signature(5)], vec![], vec![signature(9)]];
+    for lists in [lists.clone().map(|_| vec![signature(3)]), lists.clone()] {
+        let mut commit = Commit::default();
+        commit
+            .signatures
+            .extend((0..).map(|index| (1, index)).zip(lists));
+        store.commit(&commit).unwrap();
+    }
+    let rows = drain(store).unwrap().into_iter();
+    assert_eq!(
+        Vec::from_iter(rows.map(|(_, row)| row.unwrap().signatures)),
+        lists
+    );
+}
+
+#[test]
+fn a_new_topic_takes_an_empty_queue_once_all_ids_are_used() {
+    let folder = folder();
+    let store = &mut open(folder.path()).unwrap().store;
+    append(store, "first", b"", 1);
+    // This stands in for that many topics with waiting facts.
+    let fill = |rows: &Rows| {
+        let (mut totals, mut busy) = (header::totals(rows)?, header::Busy::default());
+        totals.queues = MAX_QUEUES;
+        (1..=MAX_QUEUES).for_each(|id| busy.set(id, true));
+        header::apply(rows, &totals.row()).and_then(|()| header::apply(rows, &busy.row()))
+    };
+    store.write(fill).unwrap();
+    assert!(matches!(
+        try_append(store, "second", b"", 2),
+        Appended::Full(_)
+    ));
+    assert_eq!(store.totals().unwrap().stored, 1);
+
+    let mut commit = Commit::default();
+    commit.removed.insert(1, 1);
+    store.commit(&commit).unwrap();
+    append(store, "second", b"", 2);
+    let queue = store.find(0).unwrap().unwrap();
+    assert_eq!((queue.id, &*queue.topic, queue.rows), (1, "second", 1..2));
+    assert!(matches!(
+        try_append(store, "first", b"", 3),
+        Appended::Full(_)
+    ));
+}
+
+/// What became of the facts after one flipped bit.
+#[derive(Debug, Default)]
+struct Fates {
+    whole: u32,
+    reported: u32,
+    refused: u32,
+}
+
+/// Flips one bit of `name` in each of 400 copies of a folder with synced facts.
+fn flip_bits(name: &str, is_closed: bool) -> Fates {
+    let (original, image) = (folder(), folder());
+    let mut opened = open(original.path()).unwrap();
+    let mut facts = Vec::new();
+    for number in 0..150_usize {
+        let length = if number % 50 == 7 { 6000 } else { 60 };
+        let (topic, payload) = (
+            format!("topic/{}", number / 50),
+            format!("{number:0length$}"),
+        );
+        append(&mut opened.store, &topic, payload.as_bytes(), 1);
+        facts.push((topic, payload));
+    }
+    opened.store.sync().unwrap();
+    let opened = (!is_closed).then_some(opened);
+    let names = ["outbox.sqlite", "outbox.sqlite-wal", "outbox.synced"];
+    let files = names.map(|name| fs::read(original.path().join(name)).unwrap_or_default());
+    drop(opened);
+
+    let target = &files[names.iter().position(|it| *it == name).unwrap()];
+    let used = Vec::from_iter((0..target.len()).filter(|at| target[*at] != 0));
+    let (mut rng, mut fates) = (Seed::new([1; 32]).fork(name), Fates::default());
+    for _ in 0..400 {
+        // The start of a page has its structure.
+        let at = match rng.below(2) {
+            0 => used[rng.below(used.len() as u64) as usize],
+            _ => (rng.below(target.len() as u64 / 4096) * 4096 + rng.below(120)) as usize,
+        };
+        let mut flipped = target.clone();
+        flipped[at] ^= 1 << rng.below(8);
+        fs::remove_file(image.path().join("outbox.sqlite-shm")).ok();
+        for (file, content) in names.iter().zip(&files) {
+            let content = if *file == name { &flipped } else { content };
+            fs::write(image.path().join(file), content).unwrap();
+        }
+        let drained = open(image.path()).and_then(|opened| {
+            let drained = drain(&opened.store).and_then(|it| Ok((it, opened.store.totals()?)));
+            drained.map_err(|cause| opened.store.folder.error(&cause))
+        });
+        let (drained, totals) = match drained {
+            Ok(drained) => drained,
+            Err(error) => {
+                assert!(
+                    error.to_string().contains("outbox.sqlite"),
+                    "byte {at}: {error}"
+                );
+                fates.refused += 1;
+                continue;
+            }
+        };
+        let mut expected = facts.iter();
+        let whole = drained
+            .iter()
+            .filter_map(|(topic, row)| Some((topic, row.as_ref()?)));
+        for (topic, row) in whole.clone() {
+            let is_next = expected.any(|it| it.0 == *topic && it.1.as_bytes() == row.payload);
+            assert!(is_next, "byte {at} has changed or repeated a fact");
+        }
+        assert_eq!(whole.count() as u64 + totals.set_aside, 150, "byte {at}");
+        *(if totals.set_aside > 0 {
+            &mut fates.reported
+        } else {
+            &mut fates.whole
+        }) += 1;
+    }
+    println!("{name}: {fates:?}");
+    fates
+}
+
+#[test]
+fn a_flipped_bit_in_the_database_loses_nothing_in_silence() {
+    let fates = flip_bits("outbox.sqlite", true);
+    assert!(fates.reported > 100 && fates.refused > 0, "{fates:?}");
+}
+
+#[test]
+fn a_flipped_bit_in_the_log_of_a_killed_process_loses_nothing_in_silence() {
+    let fates = flip_bits("outbox.sqlite-wal", false);
+    assert!(fates.reported > 300, "{fates:?}");
+}
