@@ -73,9 +73,11 @@ impl Builder {
         let mut scenario = Scenario::new(seed, Topics::new(1 + draw.below(3)), storage);
         scenario.resend_for = Some(ms(5 * MINUTE));
         scenario.client_limits.publish_window = draw.of(&[4, 256, 256]);
+        // The stations of a backbone must agree on this.
+        let batches = !draw.once_in(4);
         for _ in 0..stations {
             scenario.stations.push(StationPlan {
-                batches: !draw.once_in(4),
+                batches,
                 store_ms: draw.of(&[0, 2, 20]),
                 store_work: 1000,
                 ..StationPlan::default()

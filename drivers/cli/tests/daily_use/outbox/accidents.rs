@@ -56,6 +56,7 @@ fn an_outbox_drains_on_a_disk_that_filled_while_it_was_offline() {
         kill $! && wait $! && cat log >&2
         cat /dev/zero >pump/filler || true
         $T outbox send --config pump/node.toml
+        cat /dev/zero >>pump/filler || true
         $T pub demo/acme/pump -m more --config pump/node.toml || echo still refused >&2
         rm pump/filler
         $T pub demo/acme/pump -m last --config pump/node.toml",
