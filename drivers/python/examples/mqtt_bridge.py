@@ -24,7 +24,7 @@ def on_connect(
 
 
 def store(node: tidings.Node, message: mqtt.MQTTMessage) -> None:
-    body: bytes | str = message.payload
+    body: bytes | str = bytes(message.payload)
     with suppress(UnicodeDecodeError):
         body = message.payload.decode()
     fact = {"at": time.time(), "topic": message.topic, "body": body}

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import random
 import re
 import shutil
 import signal
@@ -107,6 +108,31 @@ def test_workers_that_end_after_each_task_lose_nothing_in_an_outage(team, script
         assert sorted(payloads(facts)) == list(range(40))
         assert [fact.seq for fact in facts] == list(range(1, 41))
         assert payloads(history(reader, "demo/acme/parent")) == [0, 20]
+
+
+@pytest.mark.parametrize("is_online", [False, True])
+def test_every_submitted_fact_survives_a_kill(is_online, nowhere, station, node, key, script):
+    """Four writers at a time submit at full speed, and each kills itself after a seeded count."""
+    code = """
+        import os, signal, sys, tidings
+
+        node = tidings.open(sys.argv[1], key="key", outbox="box")
+        writer, count = map(int, sys.argv[2:])
+        for number in range(count):
+            node.submit("demo/t", [writer, number])
+        os.kill(os.getpid(), signal.SIGKILL)
+        """
+    counts = random.Random(is_online).choices(range(1, 1500), k=12)
+    address = station.address if is_online else nowhere
+    for first in range(0, len(counts), 4):
+        writers = [script(code, address, str(n), str(counts[n])) for n in range(first, first + 4)]
+        for writer in writers:
+            writer.finish(-signal.SIGKILL)
+    with tidings.open(station.address, key=key, outbox="box") as last:
+        last.drain(PATIENCE)
+    received = payloads(history(node))
+    for writer, count in enumerate(counts):
+        assert [number for by, number in received if by == writer] == list(range(count))
 
 
 def test_a_child_sends_after_its_parent_is_killed_while_sending(server, key, script):

@@ -5,6 +5,7 @@
 //! | File in the folder | Purpose |
 //! |---|---|
 //! | `outbox.sqlite` | The database. Its `application_id` is `tdgo`, and it has a write-ahead log. |
+//! | `outbox.journal` | The facts of a burst whose transaction may still be open. See [`journal`]. |
 //! | `outbox.spare` | Reserves disk space for draining, and holds no data. |
 //! | `outbox.synced` | The last count of stored facts that was synced, and its CRC-32. |
 //! | `open.lock` | Each process that has the outbox open holds a shared lock on it. |
@@ -26,6 +27,8 @@
 //! fact      = epoch ‖ seq ‖ stored time ‖ ttl (4, or FFFFFFFF) ‖ group's length (2) ‖ payload
 //! signature = published time ‖ expiry ‖ length (4) ‖ signed publication
 //! aside     = count ‖ note ‖ the fact's value as it was found
+//! journal   = { run ‖ count of stored facts ‖ payload's length (4) ‖ new epoch or 0 ‖ stored time
+//!             ‖ realm ‖ topic ‖ ttl (4) ‖ group's length (2) ‖ payload ‖ CRC-32 of all that }
 //! ```
 //!
 //! # Damage
@@ -38,7 +41,10 @@ mod append;
 mod folder;
 mod header;
 mod inspect;
+mod journal;
 mod layout;
+mod number;
+mod reserve;
 mod serve;
 mod sync;
 #[cfg(test)]
@@ -51,12 +57,14 @@ use rusqlite::hooks::Wal;
 use rusqlite::wal::CheckpointMode;
 use rusqlite::{Connection, OpenFlags};
 
-pub(crate) use self::append::Appended;
 pub(crate) use self::folder::{Folder, Locks};
 pub use self::inspect::{Status, TopicStatus};
+pub(crate) use self::journal::Entry;
+use self::journal::Journal;
 #[cfg(doc)]
 use self::layout::QueueRow;
 pub(crate) use self::layout::Totals;
+pub(crate) use self::number::Appended;
 pub(crate) use super::sqlite::failure::Cause;
 use super::sqlite::failure::diagnose;
 use super::sqlite::rows::Rows;
@@ -84,7 +92,11 @@ pub(crate) struct OutboxStore {
     /// The write-ahead log, once it was synced. It closes before SQLite may remove the file.
     wal: Option<File>,
     rows: Rows,
+    journal: Journal,
     folder: Folder,
+    appended_at: Option<Instant>,
+    /// Whether the journal may have facts of this process that are not committed.
+    may_be_behind: bool,
     /// The bytes that may be appended before the free room is measured again.
     headroom: u64,
     /// When the spare file last failed to fit.
@@ -99,7 +111,8 @@ impl OutboxStore {
     /// connections, and then fails with [`Cause::InUse`].
     pub(crate) fn connect(folder: &Folder, patience: Duration) -> Result<Self, Cause> {
         let path = folder.database();
-        let mut connection = Connection::open_with_flags(&path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+        let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+        let mut connection = Connection::open_with_flags(&path, flags)?;
         let mut began = Instant::now();
         connection.busy_handler(Some(move |attempts| {
             if attempts == 0 {
@@ -120,7 +133,10 @@ impl OutboxStore {
         Ok(Self {
             wal: None,
             rows: Rows::new(connection, &path),
+            journal: Journal(Folder::open_file(&folder.path().join("outbox.journal"))?),
             folder: folder.clone(),
+            appended_at: None,
+            may_be_behind: true,
             headroom: 0,
             lacked_space_at: None,
             has_sync_failed: false,
@@ -139,24 +155,47 @@ impl OutboxStore {
 
     /// Runs `write` under the write lock. A failure changes nothing.
     fn write<T>(&self, write: impl FnOnce(&Rows) -> Result<T, Cause>) -> Result<T, Cause> {
-        transact(&self.rows, "BEGIN IMMEDIATE", write)
+        transact(&self.rows, "BEGIN IMMEDIATE", |rows| {
+            self.replay().and_then(|_| write(rows))
+        })
+    }
+
+    /// Appends the facts of a burst that was not committed. Returns whether there were any.
+    fn replay(&self) -> Result<bool, Cause> {
+        let before = self.totals()?;
+        let content = self.journal.read(&before)?.unwrap_or_default();
+        let mut is_any = false;
+        for entry in journal::entries(&content, before) {
+            is_any |= number::append(&self.rows, self.totals()?, &entry)? == Appended::Stored;
+        }
+        Ok(is_any)
+    }
+
+    /// Whether the journal has facts that the database lacks. Their process may have died.
+    pub(crate) fn is_behind(&self) -> Result<bool, Cause> {
+        let totals = self.totals()?;
+        let content = self.journal.read(&totals)?.unwrap_or_default();
+        Ok(journal::entries(&content, totals).next().is_some())
+    }
+
+    /// Commits those facts, or waits until their process has.
+    pub(crate) fn catch_up(&self) -> Result<(), Cause> {
+        match self.is_behind()? {
+            true => self.write_with_spare(|_| Ok(())),
+            false => Ok(()),
+        }
     }
 
     /// Like [`write`](Self::write), for a change that must also work on a full disk.
     fn write_with_spare<T>(&self, write: impl Fn(&Rows) -> Result<T, Cause>) -> Result<T, Cause> {
-        // The log's room is reused only after a checkpoint.
-        let restart_log = || self.rows.pragma("PRAGMA wal_checkpoint(RESTART)").ok();
-        if !self.folder.spare().is_present() {
-            restart_log();
-        }
-        match self.write(&write) {
-            Err(Cause::Full(_)) => {
-                self.folder.spare().release(0);
-                restart_log();
-                self.write(&write)
+        let reserve = self.folder.reserve();
+        reserve.spend(|| {
+            // The log's room is reused only after a checkpoint.
+            if !reserve.is_whole() {
+                self.rows.pragma("PRAGMA wal_checkpoint(RESTART)").ok();
             }
-            result => result,
-        }
+            self.write(&write)
+        })
     }
 }
 
@@ -165,11 +204,20 @@ fn transact<T>(
     begin: &str,
     run: impl FnOnce(&Rows) -> Result<T, Cause>,
 ) -> Result<T, Cause> {
-    let execute = |sql| diagnose(|| rows.connection().prepare_cached(sql)?.execute([]));
-    execute(begin)?;
-    let result = run(rows).and_then(|value| Ok(execute("COMMIT").map(|_| value)?));
-    if !rows.connection().is_autocommit() {
-        execute("ROLLBACK").ok();
-    }
+    execute(rows, begin)?;
+    let result = run(rows).and_then(|value| execute(rows, "COMMIT").map(|()| value));
+    roll_back(rows);
     result
+}
+
+fn execute(rows: &Rows, sql: &str) -> Result<(), Cause> {
+    diagnose(|| rows.connection().prepare_cached(sql)?.execute([]))?;
+    Ok(())
+}
+
+/// Discards the open transaction, if there is one.
+fn roll_back(rows: &Rows) {
+    if !rows.connection().is_autocommit() {
+        execute(rows, "ROLLBACK").ok();
+    }
 }

@@ -21,7 +21,7 @@ use super::sending::{check_keys, epoch_error};
 use super::wait::Wait;
 use super::{Driver, Log, Subject};
 use crate::files::FileError;
-use crate::store::outbox_store::{Appended, Cause, Folder, OutboxStore};
+use crate::store::outbox_store::{Appended, Cause, Entry, Folder, OutboxStore};
 pub use crate::store::outbox_store::{Status, TopicStatus};
 use crate::{ClientRef, NodeError, requests};
 
@@ -79,20 +79,30 @@ impl Outbox {
         if fact.group_len > 0 {
             check_keys(node.context())?;
         }
-        let mut epoch = None;
+        let mut entry = Entry {
+            fact,
+            stored_at: now.wall,
+            epoch: None,
+        };
         loop {
             let append = |store: &mut OutboxStore| {
-                let appended = store.append((&fact, now.wall), epoch, self.limit)?;
-                if appended == Appended::Stored {
+                let (was_bursting, may_burst) =
+                    (store.is_bursting(), self.shared.files.may_burst());
+                let appended = store.append(&entry, self.limit, may_burst);
+                if matches!(appended, Ok(Appended::Stored)) {
                     self.shared.handle_appended();
                 }
-                Ok(appended)
+                // The thread commits a burst that pauses. Meanwhile it wakes by itself.
+                if !was_bursting {
+                    self.shared.announce(store.is_bursting());
+                }
+                appended
             };
             match self.shared.files.with_caller(append) {
                 None => return Err(NodeError::Refused(Refusal::Closed)),
                 Some(Ok(Appended::Stored)) => return Ok(true),
                 Some(Ok(Appended::NeedsEpoch(after))) => {
-                    epoch = Some(new_epoch(node, request, after)?);
+                    entry.epoch = Some(new_epoch(node, request, after)?);
                 }
                 Some(Ok(Appended::Full(why))) => {
                     let folder = self.shared.files.folder().path().display();

@@ -1,68 +1,115 @@
-//! Numbers a fact and stores it, within the outbox's limits.
+//! Stores a fact within the outbox's limits, by itself or as part of a burst.
 
 use std::time::{Duration, Instant};
 
-use bytes::BufMut;
 use bytesize::ByteSize;
-use tidings::WallMs;
-use tidings::outbox::{Fact, QueueId};
 
-use super::header::{self, Busy, apply};
-use super::layout::{MAX_QUEUES, NAMES, QueueRow, Totals, fact_row, name_key};
-use super::{Cause, OutboxStore};
-use crate::store::sqlite::rows::{Rows, Write};
+use super::journal::Entry;
+use super::number::{self, Appended};
+use super::{Cause, OutboxStore, execute, header, roll_back};
 
-/// A connection measures the free room again after it has appended this many bytes.
+/// A connection measures the free room again after it has appended this many bytes. That also ends
+/// a burst's transaction, so that other processes get the write lock.
 const MEASURE_EVERY: u64 = 64 << 10;
 /// What a fact takes beside its payload, roughly.
 const ROW_BYTES: u64 = 64;
 /// The pause between two attempts to write the spare file.
 const SPARE_PAUSE: Duration = Duration::from_secs(2);
-
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Appended {
-    Stored,
-    /// The topic needs an epoch above this one.
-    NeedsEpoch(u64),
-    /// The text names the limit and the next step.
-    Full(String),
-}
+/// A fact that follows another within this time is part of a burst.
+const BURST_GAP: Duration = Duration::from_micros(500);
 
 impl OutboxStore {
-    /// Stores a fact so that it survives this process. It takes `epoch` if its topic needs a new
-    /// one. The database may have `limit` bytes in use.
+    /// Stores a fact so that it survives this process. The database may have `limit` bytes in use.
+    ///
+    /// With `may_burst`, the connection may keep the write lock, and nobody sees the fact until the
+    /// caller [ends the burst](Self::end_burst).
     pub(crate) fn append(
         &mut self,
-        (fact, at): (&Fact<'_>, WallMs),
-        epoch: Option<u64>,
+        entry: &Entry<'_>,
         limit: u64,
+        may_burst: bool,
     ) -> Result<Appended, Cause> {
-        let bytes = fact.payload.len() as u64 + ROW_BYTES;
-        let mut attempt = || {
-            if self.headroom < bytes {
-                self.headroom = self.measure(limit)?.min(bytes + MEASURE_EVERY);
-            }
-            let Some(left) = self.headroom.checked_sub(bytes) else {
-                let limit = ByteSize(limit);
-                let why = format!("it has reached its limit of {limit}. raise node.outbox_bytes");
-                return Ok(Appended::Full(why));
-            };
-            self.headroom = left;
-            self.write(|rows| append(rows, fact, at, epoch))
-        };
-        match attempt() {
+        let appended = self.try_append(entry, limit, may_burst && !self.has_paused());
+        self.appended_at = Some(Instant::now());
+        match appended {
             Err(Cause::Full(_)) => {
-                let why = "its disk is full, or has less than 16 MiB free. free some space";
+                let why = "its disk is full, or nearly so. free 16 MiB";
                 Ok(Appended::Full(why.into()))
             }
             result => result,
         }
     }
 
+    fn try_append(
+        &mut self,
+        entry: &Entry<'_>,
+        limit: u64,
+        bursts: bool,
+    ) -> Result<Appended, Cause> {
+        let bytes = entry.fact.payload.len() as u64 + ROW_BYTES;
+        if self.headroom < bytes {
+            self.end_burst()?;
+            self.headroom = self.measure(limit)?.min(bytes + MEASURE_EVERY);
+        }
+        let Some(left) = self.headroom.checked_sub(bytes) else {
+            let limit = ByteSize(limit);
+            let why = format!("it has reached its limit of {limit}. raise node.outbox_bytes");
+            return Ok(Appended::Full(why));
+        };
+        self.headroom = left;
+        if self.is_bursting() || bursts && bytes < MEASURE_EVERY {
+            return self
+                .append_to_burst(entry)
+                .inspect_err(|_| roll_back(&self.rows));
+        }
+        self.write(|rows| number::append(rows, header::totals(rows)?, entry))
+    }
+
+    fn append_to_burst(&mut self, entry: &Entry<'_>) -> Result<Appended, Cause> {
+        // The journal must not be overwritten before its facts are committed.
+        while !self.is_bursting() {
+            execute(&self.rows, "BEGIN IMMEDIATE")?;
+            match self.replay()? {
+                true => execute(&self.rows, "COMMIT")?,
+                false => self.journal.restart()?,
+            }
+        }
+        self.may_be_behind = true;
+        let totals = header::totals(&self.rows)?;
+        let appended = number::append(&self.rows, totals, entry)?;
+        if appended == Appended::Stored {
+            self.journal.write(&totals, entry)?;
+        }
+        Ok(appended)
+    }
+
+    /// Whether this connection holds the write lock for a burst.
+    pub(crate) fn is_bursting(&self) -> bool {
+        !self.rows.connection().is_autocommit()
+    }
+
+    /// Whether a fact would now be too late to continue a burst.
+    pub(crate) fn has_paused(&self) -> bool {
+        self.appended_at.is_none_or(|at| at.elapsed() >= BURST_GAP)
+    }
+
+    /// Makes sure that every fact of this connection is committed.
+    pub(crate) fn end_burst(&mut self) -> Result<(), Cause> {
+        if self.is_bursting() {
+            self.may_be_behind = execute(&self.rows, "COMMIT").is_err();
+            roll_back(&self.rows);
+        }
+        if self.may_be_behind {
+            self.catch_up()?;
+            self.may_be_behind = false;
+        }
+        Ok(())
+    }
+
     /// Returns the bytes that are left below `limit`. Fails while the disk lacks room for the spare
     /// file, because new facts would take the room that draining needs.
     fn measure(&mut self, limit: u64) -> Result<u64, Cause> {
-        if !self.folder.spare().is_present() {
+        if !self.folder.reserve().is_whole() {
             if self
                 .lacked_space_at
                 .is_some_and(|at| at.elapsed() < SPARE_PAUSE)
@@ -70,89 +117,10 @@ impl OutboxStore {
                 return Err(Cause::Full(String::new()));
             }
             // The write lock keeps two processes from writing the file at once.
-            let restored = self.write(|_| match self.folder.spare() {
-                spare if spare.is_present() => Ok(()),
-                mut spare => Ok(spare.restore()?),
-            });
+            let restored = self.write(|_| self.folder.reserve().restore());
             self.lacked_space_at = matches!(restored, Err(Cause::Full(_))).then(Instant::now);
             restored?;
         }
         Ok(limit.saturating_sub(self.read(|rows| Ok(rows.used_bytes()?))?))
     }
-}
-
-fn append(rows: &Rows, fact: &Fact<'_>, at: WallMs, epoch: Option<u64>) -> Result<Appended, Cause> {
-    let (mut totals, mut writes) = (header::totals(rows)?, Vec::with_capacity(3));
-    let (id, mut queue) = match find(rows, fact, &totals)? {
-        Some(found) => found,
-        None => match add_queue(rows, fact, &mut totals, &mut writes)? {
-            Some(added) => added,
-            None => {
-                return Ok(Appended::Full(format!(
-                    "{MAX_QUEUES} topics wait in it. use fewer"
-                )));
-            }
-        },
-    };
-    // A folder may have been restored, or cut back by a power cut, while nobody had it open.
-    if queue.run != totals.run {
-        let Some(epoch) = epoch.filter(|epoch| *epoch > queue.epoch) else {
-            return Ok(Appended::NeedsEpoch(queue.epoch));
-        };
-        (queue.run, queue.epoch, queue.seq) = (totals.run, epoch, 0);
-    }
-    if queue.rows.is_empty() {
-        let mut busy = Busy::read(rows)?;
-        busy.set(id, true);
-        writes.push(busy.row());
-    }
-    queue.seq += 1;
-    writes.push(fact_row(id, &queue, fact, at));
-    queue.rows.end += 1;
-    totals.stored += 1;
-    writes.extend([queue.row(id), totals.row()]);
-    writes.iter().try_for_each(|write| apply(rows, write))?;
-    Ok(Appended::Stored)
-}
-
-fn find(
-    rows: &Rows,
-    fact: &Fact<'_>,
-    totals: &Totals,
-) -> Result<Option<(QueueId, QueueRow)>, Cause> {
-    let name = name_key(fact.realm, fact.topic);
-    let id = rows.first(NAMES, name, |key, body| {
-        Some(QueueId::from_be_bytes(body.try_into().ok()?)).filter(|_| key == name)
-    })?;
-    let Some(id) = id.filter(|id| (1..=totals.queues).contains(id)) else {
-        return Ok(None);
-    };
-    let queue = header::queue(rows, id)?;
-    Ok((queue.realm == fact.realm && queue.topic == fact.topic).then_some((id, queue)))
-}
-
-/// Gives a topic a new queue, or else an empty one of another topic.
-fn add_queue(
-    rows: &Rows,
-    fact: &Fact<'_>,
-    totals: &mut Totals,
-    writes: &mut Vec<Write>,
-) -> Result<Option<(QueueId, QueueRow)>, Cause> {
-    let (id, index) = if totals.queues < MAX_QUEUES {
-        totals.queues += 1;
-        (totals.queues, 0)
-    } else {
-        let (busy, start) = (Busy::read(rows)?, totals.stored as QueueId % MAX_QUEUES);
-        let mut ids = (start + 1..=MAX_QUEUES).chain(1..=start);
-        let Some(id) = ids.find(|id| !busy.contains(*id)) else {
-            return Ok(None);
-        };
-        let old = header::queue(rows, id)?;
-        let name = name_key(old.realm, &old.topic);
-        writes.push(Write::Delete(NAMES, name..=name));
-        (id, old.rows.end)
-    };
-    let name = name_key(fact.realm, fact.topic);
-    writes.push(Write::put(NAMES, name, |body| body.put_u32(id)));
-    Ok(Some((id, QueueRow::new(fact, index))))
 }

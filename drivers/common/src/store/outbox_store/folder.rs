@@ -10,12 +10,12 @@ use tidings::NodeId;
 
 use super::header::{self, Busy, apply};
 use super::layout::{LAYOUT, Totals, aside_row};
+use super::reserve::Reserve;
 use super::sync::{mark_synced, synced_count};
 use super::{Cause, OutboxStore};
 use crate::StateFile;
 use crate::formats::FileError;
 use crate::formats::parse::grouped;
-use crate::store::sqlite::spare::{self, Spare};
 
 /// How long opening waits for other processes.
 const OPEN_PATIENCE: Duration = Duration::from_secs(30);
@@ -59,14 +59,8 @@ impl Folder {
             let text = format!("{path} has no outbox. name the folder that --outbox has created");
             return Err(FileError::new(text));
         }
-        let opened = match self.try_open(node) {
-            // SQLite needs a little room to open a database.
-            Err(Cause::Full(_) | Cause::Io(_)) if self.spare().is_present() && self.is_full() => {
-                self.spare().release(0);
-                self.try_open(node)
-            }
-            result => result,
-        };
+        // SQLite needs a little room to open a database.
+        let opened = self.reserve().spend(|| self.try_open(node));
         opened.map_err(|cause| self.error(&cause))
     }
 
@@ -100,9 +94,10 @@ impl Folder {
             return Err(Cause::OtherOwner(totals.node.to_string()));
         }
         keeps_log(false)?;
+        store.catch_up()?;
         let mut loss = None;
         if is_alone {
-            loss = self.begin_run(&store, totals)?;
+            loss = self.begin_run(&store)?;
             open.unlock()?;
         }
         open.lock_shared()?;
@@ -116,9 +111,10 @@ impl Folder {
     }
 
     /// Makes every topic take a new epoch, and records the synced facts that the database lacks.
-    fn begin_run(&self, store: &OutboxStore, totals: Totals) -> Result<Option<String>, Cause> {
+    fn begin_run(&self, store: &OutboxStore) -> Result<Option<String>, Cause> {
         // A sync of the last run may have failed.
         store.rows.checkpoint();
+        let totals = store.totals()?;
         let lost = synced_count(self).saturating_sub(totals.stored);
         let loss = (lost > 0).then(|| {
             let (lost, path) = (grouped(lost), self.database());
@@ -139,15 +135,6 @@ impl Folder {
             apply(rows, &totals.row())
         })?;
         Ok(loss)
-    }
-
-    /// Whether the disk refuses a small file.
-    fn is_full(&self) -> bool {
-        let written = tempfile::tempfile_in(&self.0).and_then(|mut file| {
-            io::Write::write_all(&mut file, &[1; 128 << 10])?;
-            file.sync_data()
-        });
-        matches!(written.map_err(Cause::from), Err(Cause::Full(_)))
     }
 
     /// Names the file, the cause and the next step.
@@ -181,13 +168,14 @@ impl Folder {
         self.0.join("outbox.synced")
     }
 
-    /// Looks at the file anew, because any process may remove or restore it.
-    pub(super) fn spare(&self) -> Spare {
-        Spare::find(self.0.join("outbox.spare"), spare::BYTES)
+    pub(super) fn reserve(&self) -> Reserve {
+        Reserve::new(&self.0)
     }
 
     pub(super) fn open_file(path: &Path) -> io::Result<File> {
         let mut options = File::options();
+        #[cfg(unix)]
+        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
         options.read(true).write(true).create(true).open(path)
     }
 }

@@ -26,7 +26,7 @@ pub(super) const LAYOUT: Layout = Layout {
 /// The most topics that can have waiting facts.
 pub(super) const MAX_QUEUES: QueueId = 1 << 16;
 const INDEX_BITS: u32 = 40;
-const NO_TTL: u32 = u32::MAX;
+pub(super) const NO_TTL: u32 = u32::MAX;
 
 /// The counts are of all facts since the outbox was created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -227,7 +227,7 @@ pub(super) fn decode_note(mut body: &[u8]) -> Option<String> {
     take_text(&mut body)
 }
 
-fn take_id(body: &mut &[u8]) -> Option<[u8; 32]> {
+pub(super) fn take_id(body: &mut &[u8]) -> Option<[u8; 32]> {
     body.split_off(..32)?.try_into().ok()
 }
 

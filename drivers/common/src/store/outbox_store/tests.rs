@@ -28,7 +28,7 @@ fn open(folder: &Path) -> Result<Opened, FileError> {
     Folder::new(folder).open(Some(NODE))
 }
 
-fn try_append(store: &mut OutboxStore, topic: &str, payload: &[u8], epoch: u64) -> Appended {
+fn entry<'a>(topic: &'a str, payload: &'a [u8], epoch: u64) -> Entry<'a> {
     let fact = Fact {
         realm: RealmId::of_name("demo"),
         topic,
@@ -36,8 +36,26 @@ fn try_append(store: &mut OutboxStore, topic: &str, payload: &[u8], epoch: u64) 
         ttl_ms: None,
         payload,
     };
-    let appended = store.append((&fact, WallMs::new(1)), Some(epoch), u64::MAX);
-    appended.unwrap()
+    Entry {
+        fact,
+        stored_at: WallMs::new(1),
+        epoch: Some(epoch),
+    }
+}
+
+fn try_append(store: &mut OutboxStore, topic: &str, payload: &[u8], epoch: u64) -> Appended {
+    store
+        .append(&entry(topic, payload, epoch), u64::MAX, false)
+        .unwrap()
+}
+
+/// Appends facts without a commit, however slow this machine is.
+fn burst(store: &mut OutboxStore, topics: &[&str], epoch: u64) {
+    for topic in topics {
+        store.appended_at = Some(Instant::now() + Duration::from_secs(600));
+        let appended = store.append(&entry(topic, topic.as_bytes(), epoch), u64::MAX, true);
+        assert!(appended.unwrap() == Appended::Stored && store.is_bursting());
+    }
 }
 
 fn append(store: &mut OutboxStore, topic: &str, payload: &[u8], epoch: u64) {
@@ -94,6 +112,55 @@ fn a_topic_takes_a_new_epoch_only_after_nobody_had_the_outbox_open() {
     );
     append(&mut alone.store, "a", b"", 40);
     assert_eq!(numbers(&alone.store), [(10, 3), (40, 1)]);
+}
+
+#[test]
+fn a_burst_that_never_commits_is_appended_once_before_any_later_fact() {
+    let folder = folder();
+    let mut survivor = open(folder.path()).unwrap();
+    for (epoch, topics) in [
+        (10, &["a", "b", "a", "a"][..]),
+        (20, &["a"]),
+        (30, &["c", "a"]),
+    ] {
+        // Closing a connection discards its transaction, as the death of its process does.
+        burst(&mut open(folder.path()).unwrap().store, topics, epoch);
+        assert!(survivor.store.is_behind().unwrap());
+    }
+    burst(&mut survivor.store, &["a"], 40);
+    survivor.store.end_burst().unwrap();
+    assert!(!survivor.store.is_behind().unwrap());
+    burst(&mut survivor.store, &["b"], 40);
+    drop(survivor);
+
+    let mut alone = open(folder.path()).unwrap();
+    append(&mut alone.store, "b", b"", 50);
+    let (a, rest) = (
+        (1..=6).map(|seq| (10, seq)),
+        [(10, 1), (10, 2), (50, 1), (30, 1)],
+    );
+    assert_eq!(numbers(&alone.store), Vec::from_iter(a.chain(rest)));
+}
+
+#[test]
+fn a_journal_that_a_power_cut_has_torn_gives_its_whole_records() {
+    let folder = folder();
+    burst(&mut open(folder.path()).unwrap().store, &["a", "a", "a"], 1);
+    let file = folder.path().join("outbox.journal");
+    let content = fs::read(&file).unwrap();
+    let totals = Totals {
+        run: 1,
+        ..Totals::new(NODE)
+    };
+    for length in 0..=content.len() {
+        let entries = journal::entries(&content[..length], totals);
+        assert_eq!(entries.count(), length / (content.len() / 3));
+    }
+    fs::write(file, &content[..content.len() - 1]).unwrap();
+    assert_eq!(
+        numbers(&open(folder.path()).unwrap().store),
+        [(1, 1), (1, 2)]
+    );
 }
 
 #[test]

@@ -17,8 +17,8 @@ use crate::store::outbox_store::Cause;
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 /// A station may defer its answers, and the first keys may take a retry.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(10);
-/// The time until the first line of progress, and between the later ones.
-const PROGRESS_AFTER: [Duration; 2] = [Duration::from_secs(1), Duration::from_secs(5)];
+/// The time between two lines of progress. An offline `finish` ends before the first.
+const PROGRESS_EVERY: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 struct Drain {
@@ -66,7 +66,7 @@ impl Outbox {
                 return Some(self.result(&drain, is_drained, reason));
             }
             if drain.log_at <= Instant::now() {
-                drain.log_at = Instant::now() + PROGRESS_AFTER[1];
+                drain.log_at = Instant::now() + PROGRESS_EVERY;
                 let left = counted(drain.waiting, "fact");
                 let why = reason.map(|it| format!(" ({it})")).unwrap_or_default();
                 let text = format_args!("draining the outbox: {left} left{why}");
@@ -79,6 +79,7 @@ impl Outbox {
     fn look(&self, drain: &mut Drain, commits: u64) -> Result<(), NodeError> {
         drain.looked = Some((Instant::now(), commits));
         let looked = self.shared.files.with_caller(|store| {
+            store.end_burst()?;
             let ends = drain.ends.clone().map_or_else(|| store.ends(), Ok)?;
             Ok((store.waiting(&ends)?, store.totals()?.set_aside, ends))
         });
@@ -127,7 +128,7 @@ impl Drain {
             looked: None,
             has_link: false,
             moved_at: began,
-            log_at: began + PROGRESS_AFTER[0],
+            log_at: began + PROGRESS_EVERY,
         }
     }
 

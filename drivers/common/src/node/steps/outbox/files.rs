@@ -5,6 +5,7 @@
 //! a fork, and opens again at its next use.
 
 use std::cell::Cell;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard, TryLockError};
 use std::time::Duration;
 
@@ -35,6 +36,7 @@ pub(super) struct Files {
     caller: Mutex<Option<Option<OutboxStore>>>,
     worker: Mutex<Option<OutboxStore>>,
     locks: Mutex<Option<Locks>>,
+    is_worker_writing: AtomicBool,
 }
 
 impl Files {
@@ -58,6 +60,7 @@ impl Files {
             caller: Mutex::new(Some(None)),
             worker: Mutex::new(Some(opened.store)),
             locks: Mutex::new(Some(opened.locks)),
+            is_worker_writing: false.into(),
         });
         lock(&OPEN).push(Arc::clone(&files));
         Ok((files, opened.totals, opened.loss))
@@ -99,6 +102,50 @@ impl Files {
     ) -> Result<T, Cause> {
         let _gate = enter();
         call(self.connected(&mut lock(&self.worker), WORKER_PATIENCE)?)
+    }
+
+    /// Like [`with_worker`](Self::with_worker), for a call that needs the write lock. A burst of
+    /// this process would keep that lock, because the waiting thread is the one that ends it.
+    pub(super) fn write_with_worker<T>(
+        &self,
+        call: impl FnOnce(&mut OutboxStore) -> Result<T, Cause>,
+    ) -> Result<T, Cause> {
+        self.is_worker_writing.store(true, Ordering::SeqCst);
+        let result = self.end_burst().and_then(|()| self.with_worker(call));
+        self.is_worker_writing.store(false, Ordering::SeqCst);
+        result
+    }
+
+    pub(super) fn may_burst(&self) -> bool {
+        !self.is_worker_writing.load(Ordering::SeqCst)
+    }
+
+    /// Commits the callers' facts, as far as they are not committed.
+    fn end_burst(&self) -> Result<(), Cause> {
+        let gate = enter();
+        let ended = lock(&self.caller)
+            .iter_mut()
+            .flatten()
+            .map(OutboxStore::end_burst)
+            .next();
+        drop(gate);
+        match ended {
+            Some(Ok(())) => Ok(()),
+            // A connection that has closed may have left its burst in the journal.
+            _ => self.with_worker(|store| store.catch_up()),
+        }
+    }
+
+    /// Commits a burst that has paused. Returns whether one goes on.
+    pub(super) fn end_paused_burst(&self) -> bool {
+        let _gate = enter();
+        lock(&self.caller).iter_mut().flatten().any(|store| {
+            if store.has_paused() {
+                // After a failure, the journal still has the facts.
+                store.end_burst().ok();
+            }
+            store.is_bursting()
+        })
     }
 
     pub(super) fn with_locks<T>(

@@ -60,8 +60,11 @@ impl Shared {
         let mut state = self.lock();
         state.appended += 1;
         state.unsynced_since.get_or_insert_with(Instant::now);
-        if !state.is_offline {
-            drop(state);
+    }
+
+    /// Wakes the thread for a new fact, if it can send it or must end its burst.
+    pub(super) fn announce(&self, is_bursting: bool) {
+        if is_bursting || !self.lock().is_offline {
             self.unpark();
         }
     }

@@ -11,11 +11,13 @@ use tidings::outbox::{Answer, Commit, QueueId, Request, Sender};
 use super::shared::Shared;
 use crate::formats::parse::counted;
 use crate::node::steps::{Log, Subject, TICK};
-use crate::store::outbox_store::{Cause, Throttle};
+use crate::store::outbox_store::{Cause, OutboxStore, Throttle};
 use crate::{ClientRef, Hosted};
 
 /// A fact that nobody waits for is synced at the first tick after this time.
 const SYNC_AFTER: Duration = Duration::from_millis(600);
+/// The time between two looks at a burst, which holds the write lock.
+const BURST_TICK: Duration = Duration::from_millis(1);
 /// The file shrinks once no commit has come for this time.
 const SHRINK_AFTER: Duration = Duration::from_secs(1);
 
@@ -25,8 +27,8 @@ struct Worker {
     log: Log,
     sender: Sender,
     has_lock: bool,
-    /// The count of stored facts at the last look. Other processes raise it too.
-    stored: u64,
+    /// The count of stored facts of all processes, and since when it has stood.
+    stored: (u64, Instant),
     /// The time of the last commit, unless the file was shrunk since.
     committed_at: Option<Instant>,
     failures: Throttle,
@@ -46,7 +48,7 @@ pub(super) fn start(shared: &Arc<Shared>, client: ClientRef, log: Log) -> std::i
         client,
         log,
         has_lock: false,
-        stored: 0,
+        stored: (0, Instant::now()),
         committed_at: None,
         failures: Throttle::default(),
     };
@@ -67,6 +69,7 @@ impl Worker {
                 self.shared.files.close_caller();
                 self.sender.close();
             }
+            let is_bursting = self.shared.files.end_paused_burst();
             let has_facts = self.look();
             let pause = match has_facts || is_active || is_stopping {
                 true => self.drive(&waker),
@@ -86,7 +89,7 @@ impl Worker {
             (is_active, last) = (served.any || syncs, served);
             if !is_active {
                 self.shrink_after(SHRINK_AFTER);
-                std::thread::park_timeout(pause);
+                std::thread::park_timeout(if is_bursting { BURST_TICK } else { pause });
             }
         }
         if self.shared.lock().unsynced_since.is_some() {
@@ -97,14 +100,22 @@ impl Worker {
 
     /// Tells the sender of new facts. Returns whether any may wait.
     fn look(&mut self) -> bool {
-        let totals = self.shared.files.with_worker(|store| store.totals());
-        let Ok(totals) = totals.inspect_err(|cause| self.report(cause)) else {
-            return true;
-        };
-        if std::mem::replace(&mut self.stored, totals.stored) != totals.stored {
+        self.try_look()
+            .inspect_err(|cause| self.report(cause))
+            .unwrap_or(true)
+    }
+
+    fn try_look(&mut self) -> Result<bool, Cause> {
+        let files = &self.shared.files;
+        let totals = files.with_worker(|store| store.totals())?;
+        if self.stored.0 != totals.stored {
+            self.stored = (totals.stored, Instant::now());
             self.sender.handle_stored();
+        } else if self.stored.1.elapsed() >= TICK && files.with_worker(|it| it.is_behind())? {
+            // A process may have died in a burst. The next look finds its facts.
+            files.write_with_worker(|store| store.catch_up())?;
         }
-        totals.waiting() > 0
+        Ok(totals.waiting() > 0)
     }
 
     /// Returns the time until the next call.
@@ -155,7 +166,7 @@ impl Worker {
     fn commit(&mut self, commit: &Commit) -> Result<(), Cause> {
         self.shared
             .files
-            .with_worker(|store| store.commit(commit))?;
+            .write_with_worker(|store| store.commit(commit))?;
         self.committed_at = Some(Instant::now());
         let folder = self.shared.files.folder().path().display();
         let set_aside = commit.set_aside.iter().map(|it| (it.reason, &*it.topic));
@@ -187,9 +198,16 @@ impl Worker {
     fn sync(&self) -> Result<(), Cause> {
         let mut state = self.shared.lock();
         (state.is_sync_wanted, state.unsynced_since) = (false, None);
-        let appended = state.appended;
+        let (appended, has_failed) = (state.appended, state.failed_syncs.0 > 0);
         drop(state);
-        let result = self.shared.files.with_worker(|store| store.sync());
+        // Only a sync after a failure needs the write lock for more than the end of a burst.
+        let files = &self.shared.files;
+        let result = match has_failed {
+            true => files.write_with_worker(OutboxStore::sync),
+            false => files
+                .write_with_worker(|_| Ok(()))
+                .and_then(|()| files.with_worker(OutboxStore::sync)),
+        };
         let mut state = self.shared.lock();
         match &result {
             Ok(()) => state.synced = appended,
@@ -210,7 +228,10 @@ impl Worker {
             .take_if(|at| at.elapsed() >= idle)
             .is_some()
         {
-            self.shared.files.with_worker(|store| store.shrink()).ok();
+            self.shared
+                .files
+                .write_with_worker(|store| store.shrink())
+                .ok();
         }
     }
 
