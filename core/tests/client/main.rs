@@ -19,6 +19,7 @@ mod limits;
 mod long_lived;
 mod loss_reports;
 mod order;
+mod outbox;
 mod pump;
 mod reading;
 mod refusals;

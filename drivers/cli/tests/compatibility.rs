@@ -30,6 +30,10 @@
 //! `holes-v1/` holds a position with `untold_more`. It lacks the even numbers from 2 to 40.
 //!
 //! `latest-v1/` holds a realm's list with `latest`. That date is a century after its record's.
+//!
+//! `outbox-v1/` holds the first outbox, of `NODE`, as a killed process has left it. It has 1 to 20 on
+//! `demo/a`, a fact for the group of `v1/`, and one that was set aside. Three facts have signatures,
+//! and the last four are only in the journal.
 #![cfg(unix)]
 
 use std::fs;
@@ -373,4 +377,29 @@ fn a_key_store_keeps_its_keys_and_their_ends() {
     assert_eq!(distributor.status().unwrap().keys, 1);
     let snapshot = client.lock().unwrap().unstored_keys().unwrap();
     assert!(base16ct::lower::encode_string(snapshot.as_bytes()).contains(SECOND_KEY));
+}
+
+#[test]
+fn the_outbox_of_a_killed_process_delivers_its_facts() {
+    let (files, outbox) = (Files::new(), Files::of("outbox-v1"));
+    let (key, keys, outbox) = (
+        files.path("node.key"),
+        files.path("group.keys"),
+        outbox.path(""),
+    );
+    let status = stdout(&run(&["outbox", "status", &outbox]));
+    assert!(
+        status.contains("waiting: 21 facts") && status.contains("ttl has passed"),
+        "{status}"
+    );
+
+    let station = Station::start(&["--data", &files.path("data"), "--keep", "demo"]);
+    let shared = ["--keys", &keys, "--station", &station.address];
+    let sent = run(&[&["outbox", "send", &outbox, "--key", &key][..], &shared].concat());
+    assert!(sent.status.success(), "{}", stderr(&sent));
+    let replay = ["--from", NODE, "--since", "start", "--until-now"];
+    let plain = run(&[&["sub", "demo/a"][..], &replay, &shared[2..]].concat());
+    assert_eq!(stdout(&plain), numbers(1, 21));
+    let sealed = run(&[&["sub", "demo/acme/pay"][..], &replay, &shared].concat());
+    assert_eq!(stdout(&sealed), "sealed\n");
 }

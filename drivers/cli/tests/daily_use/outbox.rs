@@ -7,13 +7,16 @@ mod twins;
 
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
+use std::time::Duration;
 
 use serde_json::Value;
+use tidings::{Accepted, Refusal};
 use tidings_faults::pipeline::reserve_port;
 use tidings_faults::relay::{Frozen, Relay};
+use tidings_tokio::{Node, NodeError};
 use tokio::net::TcpSocket;
 
-use crate::common::{numbers, setting, shifted_clock, wait_until};
+use crate::common::{TIMEOUT, numbers, setting, shifted_clock, wait_until};
 use crate::daily_use::site::{Process, Site};
 
 /// The member `pump` has three configurations: `node`, `relayed` and `offline`. `desk` reads.
@@ -296,4 +299,38 @@ fn mistakes_name_the_file_and_the_next_step() {
         site.start(line).exits(2).logged(message);
     }
     assert!(!site.folder.join("typo").exists());
+}
+
+#[test]
+fn a_tokio_node_stores_without_a_link_and_drains_with_one() {
+    let realm = Realm::start_with(Site::new(), "", "");
+    let open = |name| Node::open(realm.site.folder.join(name));
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    runtime.enable_all().build().unwrap().block_on(async {
+        let offline = open("pump/offline.toml").await.unwrap();
+        let accepted = offline.send("demo/acme/pump", "0").await.unwrap();
+        assert_eq!(accepted, Accepted::Stored);
+        for number in 1..3000 {
+            offline
+                .submit("demo/acme/pump", &number.to_string())
+                .await
+                .unwrap();
+        }
+        offline.flush().await.unwrap();
+        let drained = offline.drain(Duration::ZERO).await;
+        assert!(matches!(
+            drained,
+            Err(NodeError::NotDrained { waiting: 3000, .. })
+        ));
+
+        // A node without a link does not keep another from sending.
+        let online = open("pump/node.toml").await.unwrap();
+        offline.drain(TIMEOUT).await.unwrap();
+        offline.finish().await.unwrap();
+        let closed = offline.send("demo/acme/pump", "closed").await;
+        assert!(matches!(closed, Err(NodeError::Refused(Refusal::Closed))));
+        online.submit("demo/acme/pump", "3000").await.unwrap();
+        online.finish().await.unwrap();
+    });
+    assert_eq!(realm.history(), numbers(0, 3001));
 }
