@@ -8,7 +8,7 @@ use std::task::Waker;
 use tidings::code::PublishRefusal::{DedupFull, NotPermitted};
 use tidings::outbox::{Answer, Cause, Queue, Request, Row, Sender, Signature};
 use tidings::sim::{FrameKind, Net, Script, ScriptedStation};
-use tidings::{Batches, ClientConfig, Duration, StationConfig, WallMs};
+use tidings::{ClientConfig, Duration, StationConfig, WallMs};
 
 use crate::common::{TOPIC, realm, secs, signer};
 
@@ -26,16 +26,12 @@ struct Outbox {
 impl Outbox {
     fn new(rows: u64, script: Script) -> Self {
         let mut net = Net::new(1);
-        let config = || {
-            StationConfig::new(signer(100))
-                .allow_local(true)
-                .batch_signatures(true)
-        };
+        let config = || StationConfig::new(signer(100)).allow_local(true);
         let station = ScriptedStation::new(config, net.now());
         net.scripted_station(station.unwrap());
         net.at_scripted(0).set_script(script);
         let config = ClientConfig::new(signer(1)).resend_for(secs(300));
-        net.client(config.batches(Batches::Sign), &[0]);
+        net.client(config, &[0]);
         Self {
             sender: Sender::new(net.now()),
             net,
