@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-use crate::code::{PublishRefusal, UnopenedReason};
+use crate::code::PublishRefusal;
 use crate::{Outcome, Refusal};
 
 /// Why the rows of a topic wait.
@@ -48,7 +48,13 @@ impl fmt::Display for Cause {
                  wait up to ten minutes",
             ),
             Self::KeysPending => f.write_str("the group's keys have not arrived yet"),
-            Self::Local(Refusal::Group { reason, .. }) => no_keys(f, reason),
+            Self::Local(Refusal::Group { reason, .. }) => {
+                let (means, advice) = (reason.explain().means, reason.explain().advice);
+                write!(
+                    f,
+                    "cannot get the group's keys: {means} ({reason}); {advice}"
+                )
+            }
             Self::Local(refusal) => refusal.fmt(f),
             Self::NoGroup => f.write_str(
                 "the sending node has not joined the group that must seal them; \
@@ -65,14 +71,6 @@ impl fmt::Display for Cause {
             Self::Unanswered => f.write_str("no station has answered; check the stations"),
         }
     }
-}
-
-fn no_keys(f: &mut fmt::Formatter<'_>, reason: UnopenedReason) -> fmt::Result {
-    let (means, advice) = (reason.explain().means, reason.explain().advice);
-    write!(
-        f,
-        "cannot get the group's keys: {means} ({reason}); {advice}"
-    )
 }
 
 /// Why a row is set aside.

@@ -28,6 +28,10 @@ const BUSY_PAUSE: Duration = Duration::from_millis(50);
 /// The pause after the disk has failed.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 
+/// The pause after a round, for each held topic that it has passed over. Without it, every new fact
+/// would cost a look at thousands of topics while a gateway is refused.
+const HELD_PAUSE: Duration = Duration::from_micros(100);
+
 /// The request whose answer is due.
 #[derive(Clone, Copy, Debug)]
 enum Asked {
@@ -59,6 +63,8 @@ pub struct Sender {
     /// Where the round through the queues continues.
     next_queue: Option<QueueId>,
     needs_round: bool,
+    /// The held topics in the current round.
+    passed_over: u32,
     paused_until: Option<Instant>,
     has_link: bool,
     has_lock: bool,
@@ -81,6 +87,7 @@ impl Sender {
             load: None,
             next_queue: None,
             needs_round: true,
+            passed_over: 0,
             paused_until: None,
             has_link: false,
             has_lock: false,
@@ -235,6 +242,8 @@ impl Sender {
         self.has_lock = true;
         self.next_queue = found.as_ref().and_then(|queue| queue.id.checked_add(1));
         let Some(queue) = found else {
+            let pause = HELD_PAUSE * take(&mut self.passed_over);
+            self.paused_until = (pause >= BUSY_PAUSE).then(|| self.now.mono.saturating_add(pause));
             return self.holds.remove(from..);
         };
         self.holds.remove(from..queue.id.max(from));
@@ -243,7 +252,10 @@ impl Sender {
         let (first, count) = match self.runs.get(&id) {
             Some(run) => (run.next_row(&queue), room),
             None => match self.holds.check(self.now, &queue) {
-                Allowed::None => return,
+                Allowed::None => {
+                    self.passed_over += 1;
+                    return;
+                }
                 allowed => {
                     let (first, is_probe) = (queue.rows.start, allowed == Allowed::Oldest);
                     self.runs.insert(id, Run::new(queue, is_probe));

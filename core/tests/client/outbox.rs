@@ -17,6 +17,7 @@ struct Outbox {
     net: Net,
     sender: Sender,
     rows: Range<u64>,
+    rows_per_epoch: u64,
     signatures: BTreeMap<u64, Vec<Signature>>,
     silent_until: WallMs,
     loads: Vec<Range<u64>>,
@@ -36,6 +37,7 @@ impl Outbox {
             sender: Sender::new(net.now()),
             net,
             rows: 0..rows,
+            rows_per_epoch: rows,
             signatures: BTreeMap::new(),
             silent_until: WallMs::new(0),
             loads: Vec::new(),
@@ -86,8 +88,8 @@ impl Outbox {
 
     fn row(&self, index: u64) -> Row {
         Row {
-            epoch: 1 << 40,
-            seq: index + 1,
+            epoch: (1 << 40) + index / self.rows_per_epoch,
+            seq: index % self.rows_per_epoch + 1,
             stored_at: WallMs::new(0),
             ttl_ms: None,
             group_len: 0,
@@ -102,6 +104,14 @@ fn a_silent_station_leaves_one_window_of_a_backlog_in_memory() {
     let mut outbox = Outbox::new(10_000_000, Script::default().withhold(FrameKind::Published));
     outbox.run_for(3);
     assert_eq!(outbox.loads, [0..1024, 1024..2048]);
+}
+
+#[test]
+fn a_later_epoch_is_not_signed_before_the_earlier_one_has_its_answers() {
+    let mut outbox = Outbox::new(9, Script::default().withhold(FrameKind::Published));
+    outbox.rows_per_epoch = 3;
+    outbox.run_for(3);
+    assert!(outbox.signatures.into_keys().eq(0..3));
 }
 
 #[test]

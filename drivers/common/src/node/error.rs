@@ -3,6 +3,7 @@
 use std::fmt;
 
 use tidings::code::SubscribeRefusal;
+use tidings::outbox::Cause;
 use tidings::wire::{PayloadError, PositionsFault};
 use tidings::{
     Client, ClientStatus, Item, LinkStatus, NotAccepted, Notice, Refusal, Refused, SubscriptionId,
@@ -103,11 +104,7 @@ impl fmt::Display for NodeError {
                 f.write_str("the topic must start with a realm name, as in demo/hello")
             }
             Self::Payload(error) => error.fmt(f),
-            Self::Refused(Refusal::Group { reason, .. }) => {
-                let (means, advice) = (reason.explain().means, reason.explain().advice);
-                write!(f, "cannot get the group's keys: {means} ({reason}); {advice}")
-            }
-            Self::Refused(reason) => reason.fmt(f),
+            Self::Refused(reason) => Cause::Local(*reason).fmt(f),
             Self::Start(error) => error.fmt(f),
             Self::StationRefused(reason) => {
                 let advice = reason.explain().advice;

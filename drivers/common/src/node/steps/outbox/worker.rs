@@ -18,6 +18,8 @@ use crate::{ClientRef, Hosted};
 const SYNC_AFTER: Duration = Duration::from_millis(600);
 /// The time between two looks at a burst, which holds the write lock.
 const BURST_TICK: Duration = Duration::from_millis(1);
+/// A round through many topics pauses after this time, so that no sync waits for its end.
+const SERVE_FOR: Duration = Duration::from_millis(20);
 /// The file shrinks once no commit has come for this time.
 const SHRINK_AFTER: Duration = Duration::from_secs(1);
 
@@ -129,8 +131,10 @@ impl Worker {
     }
 
     fn serve(&mut self) -> Served {
-        let mut served = Served::default();
-        while let Some(request) = self.sender.poll_request() {
+        let (mut served, began) = (Served::default(), Instant::now());
+        while (!served.any || began.elapsed() < SERVE_FOR)
+            && let Some(request) = self.sender.poll_request()
+        {
             served.any = true;
             served.has_loaded |= matches!(request, Request::Load(_));
             let answer = self.answer(request).inspect_err(|cause| self.report(cause));
