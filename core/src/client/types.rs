@@ -123,7 +123,7 @@ pub(crate) struct Settled {
     pub(crate) row: (u32, u64),
     /// The most informative answer.
     pub(crate) outcome: Outcome,
-    /// Whether a station may have admitted it, whatever the outcome says.
+    /// Whether a station may have admitted it without saying so.
     pub(crate) may_have_arrived: bool,
 }
 

@@ -3,7 +3,8 @@
 use core::fmt;
 
 use crate::code::PublishRefusal;
-use crate::{Outcome, Refusal};
+use crate::wire::SKEW_MS;
+use crate::{Client, Outcome, Refusal};
 
 /// Why the rows of a topic wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +21,8 @@ pub enum Cause {
     NoSubscriber,
     Refused(PublishRefusal),
     Unanswered,
+    /// The node gets no keys, which its clock may explain.
+    WrongClock,
 }
 
 impl Cause {
@@ -36,6 +39,24 @@ impl Cause {
             Refusal::BadGroup => Self::NoGroup,
             Refusal::GroupPending { .. } => Self::KeysPending,
             other => Self::Local(other),
+        }
+    }
+
+    /// A node with a wrong clock finds no valid record of a distributor, and would blame that.
+    pub(super) fn explained_by(self, client: &Client) -> Self {
+        let is_off = |offset: i64| offset.unsigned_abs() > SKEW_MS;
+        let offsets = || {
+            client
+                .status()
+                .links
+                .into_iter()
+                .map(|it| it.clock_offset_ms)
+        };
+        match self {
+            Self::Local(Refusal::Group { .. }) if offsets().flatten().any(is_off) => {
+                Self::WrongClock
+            }
+            other => other,
         }
     }
 }
@@ -68,6 +89,10 @@ impl fmt::Display for Cause {
                 let code = reason.explain();
                 write!(f, "{} ({reason}); {}", code.means, code.advice)
             }
+            Self::WrongClock => f.write_str(
+                "cannot get the group's keys, and this host's clock was over five minutes off \
+                 that of its station when it connected; correct the clocks",
+            ),
             Self::Unanswered => f.write_str("no station has answered; check the stations"),
         }
     }

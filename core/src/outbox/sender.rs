@@ -136,7 +136,7 @@ impl Sender {
             let runs = self.runs.values_mut();
             runs.for_each(|run| run.return_unsent(0, Cause::Unanswered));
         }
-        self.advance();
+        self.advance(client);
     }
 
     fn send(&mut self, client: &mut Client) {
@@ -161,17 +161,20 @@ impl Sender {
     }
 
     /// Removes the finished rows from the window, and the topics that cannot go on.
-    fn advance(&mut self) {
+    fn advance(&mut self, client: &Client) {
         let runs = self.runs.values_mut();
         runs.for_each(|run| run.advance(&mut self.commit));
         for (queue, run) in self.runs.extract_if(.., |_, run| run.is_over()) {
             self.needs_round = true;
             // The next link starts at once with the rows that the last one has left.
-            if let Some((row, held)) = run.end(&mut self.commit)
-                && (self.has_link || held.cause != Cause::Unanswered)
-                && (self.holds.insert(self.now.mono, queue, row, held.cause)
-                    || held.silent_until > self.now.wall)
-            {
+            let ended = run.end(&mut self.commit);
+            let ended = ended.filter(|(_, held)| self.has_link || held.cause != Cause::Unanswered);
+            let Some((row, mut held)) = ended else {
+                continue;
+            };
+            held.cause = held.cause.explained_by(client);
+            let is_new = self.holds.insert(self.now.mono, queue, row, held.cause);
+            if is_new || held.silent_until > self.now.wall {
                 self.commit.held.push(held);
             }
         }

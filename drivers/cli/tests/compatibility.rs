@@ -31,9 +31,9 @@
 //!
 //! `latest-v1/` holds a realm's list with `latest`. That date is a century after its record's.
 //!
-//! `outbox-v1/` holds the first outbox, of `NODE`, as a killed process has left it. It has 1 to 20 on
-//! `demo/a`, a fact for the group of `v1/`, and one that was set aside. Three facts have signatures,
-//! and the last four are only in the journal.
+//! `outbox-v1/` holds the first outbox, of `NODE`, as a killed process has left it. It has 1 to 20
+//! on `demo/a`, a fact for the group of `v1/`, and one that was set aside. Three facts have
+//! signatures, and the last four are only in the journal.
 #![cfg(unix)]
 
 use std::fs;

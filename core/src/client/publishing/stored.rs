@@ -117,8 +117,8 @@ impl Signing {
 }
 
 impl Publishing {
-    /// Checks a request against the size limit of a node without a link, whatever its number and
-    /// its date will be.
+    /// Checks a request against the size limit of a node without a link. It assumes the longest
+    /// number and date.
     pub(crate) fn check_storable(
         &self,
         config: &ClientConfig,

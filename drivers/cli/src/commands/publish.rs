@@ -1,5 +1,5 @@
-//! `tidings pub`: publishes each record of the input and waits for every outcome, or stores it in an
-//! outbox.
+//! `tidings pub`: publishes each record of the input and waits for every outcome, or stores each
+//! in an outbox.
 
 pub(super) mod args;
 mod in_flight;

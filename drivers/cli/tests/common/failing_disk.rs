@@ -7,7 +7,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 pub(crate) struct Disk {
-    library: PathBuf,
+    shim: PathBuf,
     control: PathBuf,
     hits: PathBuf,
 }
@@ -16,14 +16,14 @@ impl Disk {
     /// Builds the library in `folder`. The disk works at first.
     pub(crate) fn new(folder: &Path) -> Self {
         let disk = Self {
-            library: folder.join("failing_disk.so"),
+            shim: folder.join("failing_disk.so"),
             control: folder.join("failing"),
             hits: folder.join("hits"),
         };
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/common/failing_disk.c");
         let mut cc = Command::new("cc");
         cc.args(["-shared", "-fPIC", source, "-ldl", "-o"]);
-        assert!(cc.arg(&disk.library).status().unwrap().success());
+        assert!(cc.arg(&disk.shim).status().unwrap().success());
         disk.fail("");
         disk
     }
@@ -31,7 +31,7 @@ impl Disk {
     /// Puts a process on this disk.
     pub(crate) fn environment(&self) -> Vec<(&'static str, String)> {
         vec![
-            ("LD_PRELOAD", self.library.display().to_string()),
+            ("LD_PRELOAD", self.shim.display().to_string()),
             ("FAILING_DISK", self.control.display().to_string()),
             ("FAILING_DISK_HITS", self.hits.display().to_string()),
         ]

@@ -188,6 +188,7 @@ fn facts_that_were_stored_in_1970_arrive_once_the_clock_is_right() {
         .feed(numbers(0, 5))
         .awaits("facts wait in the outbox");
     wait_until(|| realm.status()["waiting"] == 5);
+    let sensor = sensor.awaits("correct the clocks");
     shifted_clock::set(&realm.site.folder.join("own-clock"), "+0");
     let reader = reader.awaits("\n4\n");
     sensor.feed(numbers(5, 10)).exits(0);

@@ -33,7 +33,7 @@ impl GrantSource {
         self.select(node, now, false).map(drop)
     }
 
-    /// Whether any of its grants is for `node`, at whatever time.
+    /// Whether any of its grants is for `node`, even one that is not valid now.
     pub(crate) fn names(&self, node: NodeId) -> bool {
         let is_own = |bytes: &Vec<u8>| {
             Grant::decode_unverified(bytes).is_ok_and(|grant| grant.audience == node)

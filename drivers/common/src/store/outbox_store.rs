@@ -4,8 +4,8 @@
 //!
 //! | File in the folder | Purpose |
 //! |---|---|
-//! | `outbox.sqlite` | The database. Its `application_id` is `tdgo`, and it has a write-ahead log. |
-//! | `outbox.journal` | The facts of a burst whose transaction may still be open. See [`journal`]. |
+//! | `outbox.sqlite` | The database, with a write-ahead log and the `application_id` `tdgo`. |
+//! | `outbox.journal` | The facts of a burst that may not be committed. See [`journal`]. |
 //! | `outbox.spare` | Reserves disk space for draining, and holds no data. |
 //! | `outbox.synced` | The last count of stored facts that was synced, and its CRC-32. |
 //! | `open.lock` | Each process that has the outbox open holds a shared lock on it. |

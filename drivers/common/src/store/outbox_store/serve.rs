@@ -5,10 +5,11 @@ use std::ops::ControlFlow;
 use tidings::outbox::{Commit, Load, Queue, QueueId, Row};
 
 use super::header::{self, Busy, Changes, apply};
-use super::layout::{FACTS, SIGNED, aside_row, decode_fact, decode_signatures};
+use super::layout::{ASIDE, FACTS, SIGNED, aside_row, decode_fact, decode_signatures};
 use super::layout::{key, signatures_row};
 use super::{Cause, OutboxStore};
-use crate::store::sqlite::rows::{PAGE_BYTES, Rows};
+use crate::store::sqlite::failure::diagnose;
+use crate::store::sqlite::rows::{PAGE_BYTES, Rows, Table};
 
 /// The file is rebuilt only if that frees this many bytes, and copies at most the second number.
 const SHRINK_BYTES: [u64; 2] = [256 << 10, 16 << 20];
@@ -55,14 +56,21 @@ impl OutboxStore {
         // SQLite refuses to write in a transaction that has read a damaged page.
         let value = |queue, index| self.value_of(key(queue, index));
         let values = Vec::from_iter(commit.set_aside.iter().map(|it| value(it.queue, it.index)));
-        match self.write_with_spare(|rows| write(rows, commit, &values, true)) {
-            // Rows on a damaged page stay in the file, but no queue has them any more.
-            Err(Cause::Damaged(_)) => self.write(|rows| write(rows, commit, &values, false)),
-            result => result,
+        let mut result = self.write_with_spare(|rows| write(rows, commit, &values, true));
+        // Rows on a damaged page stay in the file, but no queue has them any more. A table that
+        // takes no rows is replaced, because it would strand every fact.
+        for replaced in [&[][..], &[SIGNED], &[ASIDE]] {
+            if matches!(result, Err(Cause::Damaged(_))) {
+                result = self.write_with_spare(|rows| {
+                    replaced.iter().try_for_each(|table| replace(rows, table))?;
+                    write(rows, commit, &values, false)
+                });
+            }
         }
+        result
     }
 
-    /// The value of a fact's row, whatever its checksum says.
+    /// The value of a fact's row, even if its checksum is wrong.
     fn value_of(&self, key: u64) -> Vec<u8> {
         let (connection, sql) = (
             self.rows.connection(),
@@ -107,6 +115,16 @@ fn load_facts(rows: &Rows, load: &Load) -> Result<Vec<Option<Row>>, Cause> {
         }
     }
     Ok(loaded)
+}
+
+/// Creates an empty table. SQLite cannot drop the damaged one, so it stays under another name.
+fn replace(rows: &Rows, table: &Table) -> Result<(), Cause> {
+    let (name, version) = (table.name, rows.pragma("PRAGMA schema_version")?);
+    let sql = format!(
+        "ALTER TABLE {name} RENAME TO {name}_{version}; {}",
+        table.schema
+    );
+    Ok(diagnose(|| rows.connection().execute_batch(&sql))?)
 }
 
 /// `values` has the value of each fact that is set aside.

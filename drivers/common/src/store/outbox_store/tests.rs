@@ -219,6 +219,31 @@ fn a_new_topic_takes_an_empty_queue_once_all_ids_are_used() {
     ));
 }
 
+#[test]
+fn a_damaged_table_of_signatures_strands_no_fact() {
+    let folder = folder();
+    append(&mut open(folder.path()).unwrap().store, "a", b"", 1);
+    let (file, sql) = (
+        folder.path().join("outbox.sqlite"),
+        "SELECT rootpage FROM sqlite_schema WHERE name = 'signed'",
+    );
+    let page = open(folder.path()).unwrap().store.rows.pragma(sql).unwrap();
+    let mut bytes = fs::read(&file).unwrap();
+    bytes[(page as usize - 1) * 4096] ^= 1;
+    fs::write(file, bytes).unwrap();
+
+    let signatures = vec![Signature {
+        object: Bytes::from("signed"),
+        published_at: WallMs::new(1),
+        expires_at: WallMs::new(2),
+    }];
+    let mut commit = Commit::default();
+    commit.signatures.insert((1, 0), signatures.clone());
+    open(folder.path()).unwrap().store.commit(&commit).unwrap();
+    let drained = drain(&open(folder.path()).unwrap().store).unwrap();
+    assert_eq!(drained[0].1.as_ref().unwrap().signatures, signatures);
+}
+
 /// What became of the facts after one flipped bit.
 #[derive(Debug, Default)]
 struct Fates {

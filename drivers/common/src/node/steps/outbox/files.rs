@@ -20,7 +20,7 @@ const CALLER_PATIENCE: Duration = Duration::from_millis(50);
 /// The same for the outbox's own thread, which then reports a failure.
 const WORKER_PATIENCE: Duration = Duration::from_secs(30);
 
-/// Whoever uses an outbox's files holds it for reading. A fork holds it for writing.
+/// A thread holds it for reading while it uses an outbox's files. A fork holds it for writing.
 static GATE: RwLock<()> = RwLock::new(());
 static OPEN: Mutex<Vec<Arc<Files>>> = Mutex::new(Vec::new());
 
