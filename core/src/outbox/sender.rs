@@ -23,9 +23,9 @@ use crate::{Client, Duration, Instant, Now, soonest};
 const WINDOW_ROWS: usize = 2048;
 /// The window takes no further row once its payloads have this size.
 const WINDOW_BYTES: usize = 2 << 20;
-/// The pause while the lock or the client's window is taken.
+/// The pause while the lock or the client's window is taken, and before a smaller window.
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
-/// The pause after the disk has failed.
+/// The pause after the disk has failed even with the smallest window.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
 
 /// The pause after a round, for each held topic that it has passed over. Without it, every new fact
@@ -52,6 +52,8 @@ pub struct Sender {
     runs: BTreeMap<QueueId, Run>,
     /// The rows in the window, and the bytes of their payloads.
     size: (usize, usize),
+    /// The most rows at present. A disk that is nearly full may still take the signatures of a few.
+    window: usize,
     holds: Holds,
     commit: Commit,
     /// The rows that may be sent after `commit`.
@@ -79,6 +81,7 @@ impl Sender {
             now,
             runs: BTreeMap::new(),
             size: (0, 0),
+            window: WINDOW_ROWS,
             holds: Holds::default(),
             commit: Commit::default(),
             signed: Vec::new(),
@@ -208,7 +211,7 @@ impl Sender {
 
     /// Loading resumes when a quarter of the window is free, so that many rows share a sync.
     fn continue_round(&mut self) -> Option<QueueId> {
-        let has_room = self.size.0 <= WINDOW_ROWS / 4 * 3 && self.size.1 <= WINDOW_BYTES / 4 * 3;
+        let has_room = self.size.0 <= self.window * 3 / 4 && self.size.1 <= WINDOW_BYTES / 4 * 3;
         if !has_room || !self.has_link || self.paused_until.is_some() {
             return None;
         }
@@ -229,14 +232,22 @@ impl Sender {
                 self.size.1 += payloads.sum::<usize>();
                 self.runs.entry(queue).and_modify(|run| run.add(rows));
             }
-            (Some(Asked::Commit), Answer::Done) => self.ready.extend(self.signed.drain(..)),
+            (Some(Asked::Commit), Answer::Done) => {
+                self.ready.extend(self.signed.drain(..));
+                self.window = (self.window + self.window.div_ceil(32)).min(WINDOW_ROWS);
+            }
             (Some(Asked::Unlock), _) => self.has_lock = false,
             // The store has the truth, so the window is loaded again.
             (Some(_), _) => {
                 (self.runs, self.size) = (BTreeMap::new(), (0, 0));
                 (self.signed, self.ready) = (Vec::new(), VecDeque::new());
                 (self.must_recall, self.has_lock) = (true, true);
-                self.pause(FAILURE_PAUSE);
+                self.window = self.window.div_ceil(4);
+                self.pause(if self.window > 1 {
+                    BUSY_PAUSE
+                } else {
+                    FAILURE_PAUSE
+                });
             }
         }
     }
@@ -251,7 +262,7 @@ impl Sender {
         };
         self.holds.remove(from..queue.id.max(from));
         let (id, end) = (queue.id, queue.rows.end);
-        let room = (WINDOW_ROWS - self.size.0).min(WINDOW_ROWS / 2) as u64;
+        let room = (self.window - self.size.0).min(self.window.div_ceil(2)) as u64;
         let (first, count) = match self.runs.get(&id) {
             Some(run) => (run.next_row(&queue), room),
             None => match self.holds.check(self.now, &queue) {

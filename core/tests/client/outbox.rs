@@ -18,6 +18,8 @@ struct Outbox {
     sender: Sender,
     rows: Range<u64>,
     rows_per_epoch: u64,
+    /// A commit with more signatures fails.
+    room: usize,
     signatures: BTreeMap<u64, Vec<Signature>>,
     silent_until: WallMs,
     loads: Vec<Range<u64>>,
@@ -38,6 +40,7 @@ impl Outbox {
             net,
             rows: 0..rows,
             rows_per_epoch: rows,
+            room: usize::MAX,
             signatures: BTreeMap::new(),
             silent_until: WallMs::new(0),
             loads: Vec::new(),
@@ -71,6 +74,7 @@ impl Outbox {
                 self.loads.push(load.rows.clone());
                 Answer::Loaded(load.rows.map(|index| Some(self.row(index))).collect())
             }
+            Request::Commit(commit) if commit.signatures.len() > self.room => Answer::Failed,
             Request::Commit(commit) => {
                 let signatures = commit.signatures.into_iter();
                 self.signatures
@@ -104,6 +108,14 @@ fn a_silent_station_leaves_one_window_of_a_backlog_in_memory() {
     let mut outbox = Outbox::new(10_000_000, Script::default().withhold(FrameKind::Published));
     outbox.run_for(3);
     assert_eq!(outbox.loads, [0..1024, 1024..2048]);
+}
+
+#[test]
+fn a_disk_that_takes_few_signatures_gets_a_smaller_window() {
+    let mut outbox = Outbox::new(5000, Script::default().withhold(FrameKind::Published));
+    outbox.room = 40;
+    outbox.run_for(5);
+    assert!((10..=40).contains(&outbox.signatures.len()));
 }
 
 #[test]

@@ -67,21 +67,23 @@ pub(crate) use self::layout::Totals;
 pub(crate) use self::number::Appended;
 pub(crate) use super::sqlite::failure::Cause;
 use super::sqlite::failure::diagnose;
-use super::sqlite::rows::Rows;
 pub(crate) use super::sqlite::rows::Throttle;
+use super::sqlite::rows::{PAGE_BYTES, Rows};
 
 /// A commit does not sync, so that no process waits for another's disk. See [`sync`]. Secure
 /// deletion erases outdated rows within a page, so that a damaged pointer cannot revive them.
 const SETTINGS: &str = "
     PRAGMA synchronous = NORMAL;
     PRAGMA fullfsync = ON;
-    PRAGMA journal_size_limit = 8388608;
+    PRAGMA journal_size_limit = 4194304;
     PRAGMA cache_size = -4096;
     PRAGMA temp_store = MEMORY;
     PRAGMA cell_size_check = ON;
     PRAGMA secure_delete = FAST;";
 /// The write-ahead log starts again once it has this many pages.
 const WAL_PAGES: i32 = 1000;
+/// With this much room, a disk takes any commit of a default window, and its checkpoint.
+const AMPLE_BYTES: u64 = 32 << 20;
 /// The pause between two attempts at the write lock. A longer one would miss the gaps between the
 /// transactions of a busy process.
 const BUSY_PAUSE: Duration = Duration::from_micros(200);
@@ -190,12 +192,28 @@ impl OutboxStore {
     fn write_with_spare<T>(&self, write: impl Fn(&Rows) -> Result<T, Cause>) -> Result<T, Cause> {
         let reserve = self.folder.reserve();
         reserve.spend(|| {
-            // The log's room is reused only after a checkpoint.
-            if !reserve.is_whole() {
-                self.rows.pragma("PRAGMA wal_checkpoint(RESTART)").ok();
+            if reserve.is_whole() && reserve.room().is_none_or(|room| room >= AMPLE_BYTES) {
+                return self.write(&write);
             }
-            self.write(&write)
+            // The log gives its room back only after a checkpoint.
+            self.rows.pragma("PRAGMA wal_checkpoint(TRUNCATE)")?;
+            self.write(|rows| write(rows).and_then(|value| self.check_room().map(|()| value)))
         })
+    }
+
+    /// Fails if the disk could take this transaction, but not its checkpoint. The log could then
+    /// never start again, and no later commit would fit.
+    fn check_room(&self) -> Result<(), Cause> {
+        self.rows.connection().cache_flush()?;
+        let bytes = u64::from(self.rows.pragma("PRAGMA page_count")?) * PAGE_BYTES;
+        let growth = bytes.saturating_sub(self.rows.path().metadata()?.len());
+        // The commit itself writes a few more pages.
+        match self.folder.reserve().room() {
+            Some(room) if growth > 0 && room < growth + 8 * PAGE_BYTES => {
+                Err(Cause::Io("the disk is nearly full".into()))
+            }
+            _ => Ok(()),
+        }
     }
 }
 

@@ -24,6 +24,17 @@ impl Reserve {
         Spare::find(self.0.clone(), BYTES).is_present()
     }
 
+    /// The free room on the disk together with this file, if the system tells it.
+    pub(super) fn room(&self) -> Option<u64> {
+        #[cfg(unix)]
+        let disk = rustix::fs::statvfs(self.0.parent()?).ok();
+        #[cfg(unix)]
+        let free = disk.map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+        #[cfg(not(unix))]
+        let free = None::<u64>;
+        Some(free?.saturating_add(self.0.metadata().map_or(0, |file| file.len())))
+    }
+
     /// Repeats `attempt` with more room for as long as the disk is full.
     pub(super) fn spend<T>(&self, attempt: impl Fn() -> Result<T, Cause>) -> Result<T, Cause> {
         loop {
