@@ -1,6 +1,6 @@
 //! A node's outbox: the steps that store a fact and wait for its sync.
 //!
-//! The calling thread appends. The thread of [`worker`] syncs, and runs the core's `Sender`.
+//! The calling thread appends. The thread of `worker` syncs, and runs the core's `Sender`.
 
 mod drain;
 mod files;
