@@ -109,7 +109,9 @@ def script(spawn, tmp_path):
         # A shell's background job inherits an ignored SIGINT.
         head = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n"
         file = tmp_path / f"script_{abs(hash(code))}.py"
-        file.write_text(head + textwrap.dedent(code))
+        # An earlier process may be reading the same script.
+        if not file.exists():
+            file.write_text(head + textwrap.dedent(code))
         return spawn(sys.executable, "-u", file, *arguments)
 
     return start
