@@ -655,6 +655,12 @@ closed_set! {
         SignatureInvalid = 15, "signature_invalid",
             "the record's signature does not verify",
             "report it to the record's issuer";
+        OutsideTerm = 16, "outside_term",
+            "the publisher was no member at the date of the fact",
+            "check the publisher's clock, or ask the realm's operator";
+        Stolen = 17, "stolen",
+            "the publisher's key may have been stolen by the date of the fact",
+            "ask the realm's operator";
     }
 }
 
@@ -700,6 +706,9 @@ closed_set! {
         Unavailable = 13, "unavailable",
             "the station's record store is busy or not up to date",
             "retry later, or use another station";
+        NotAllowed = 14, "not_allowed",
+            "the station gives a realm's terms only to the nodes that it admits",
+            "use the key of a member";
     }
 }
 

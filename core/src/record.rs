@@ -1,8 +1,9 @@
 //! Signed statements about who belongs to a realm (WIRE.md section 12).
 //!
 //! A *realm key* endorses members and names the key of each organisation. An *organisation key*
-//! delegates to nodes. A *tombstone* withdraws any of these records. Stations store and share
-//! records, but a reader trusts only the realm key that it was configured with.
+//! delegates to nodes. A *tombstone* withdraws any of these records. A [`Term`] says when a node
+//! was a member. Stations store and share records, but a reader trusts only the realm key that it
+//! was configured with.
 //!
 //! ```
 //! use tidings::crypto::SecretKey;
@@ -22,6 +23,8 @@
 mod codec;
 mod request;
 mod statement;
+mod term;
+mod term_draft;
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -29,6 +32,8 @@ use alloc::vec::Vec;
 
 pub use self::request::{Found, Query, RecordError, RecordRequest, Stored};
 pub use self::statement::{Statement, Subject};
+pub use self::term::Term;
+pub use self::term_draft::TermDraft;
 use crate::code::{ObjectFault, RecordRefusal};
 use crate::crypto::{Profile, Signer};
 use crate::wire::object::{RECORD_LABEL, sign_tbs, write_object};
@@ -255,6 +260,14 @@ impl Record {
     /// Whether the record withdraws an earlier statement.
     pub fn is_tombstone(&self) -> bool {
         matches!(self.statement(), Statement::Tombstone(_))
+    }
+
+    /// What the record states, if it is a term.
+    pub fn term(&self) -> Option<&Term> {
+        match self.statement() {
+            Statement::Term(term) => Some(term),
+            _ => None,
+        }
     }
 
     /// Orders the records about one subject.

@@ -8,6 +8,7 @@ use crate::base::time::WallMs;
 use crate::code::{ObjectFault, UnopenedReason};
 use crate::crypto::{OpenError, PeriodKey, Profile, Subkey};
 use crate::inbound::lane::Repeat;
+use crate::record::Record;
 use crate::wire::{self, Body, Freshness, PayloadError, Publication, Via};
 use crate::{NodeId, PublicationHash, RealmId, StationRef};
 
@@ -41,6 +42,7 @@ pub struct Delivery {
     seal: Option<Box<Sealed>>,
     /// Set if the publication arrived unsealed while its group's policy was unknown.
     pub(crate) policy_check: Option<PolicyCheck>,
+    pub(crate) term: Option<Record>,
 }
 
 /// Whether a group's seal policy allows an unsealed publication.
@@ -111,6 +113,7 @@ impl Delivery {
             place: 0,
             seal,
             policy_check: None,
+            term: None,
             bytes: Arc::from(bytes),
         }
     }
@@ -150,6 +153,20 @@ impl Delivery {
     /// Returns the node that signed the publication.
     pub fn publisher(&self) -> NodeId {
         NodeId::new(self.id_at(self.publisher))
+    }
+
+    /// Returns the name under which the publisher was invited. Only a subscription with
+    /// [`Sources::Invited`](crate::Sources::Invited) gets names.
+    ///
+    /// Several nodes may have had one name, so identify a node by its [id](Self::publisher).
+    pub fn name(&self) -> Option<&str> {
+        self.term.as_ref()?.term()?.name.as_deref()
+    }
+
+    /// Returns the publisher's signed [term](crate::record::Term), if the subscription has
+    /// [`Sources::Invited`](crate::Sources::Invited) and the publisher has one.
+    pub fn term(&self) -> Option<&Record> {
+        self.term.as_ref()
     }
 
     /// Returns the start of the publisher's sequence in Unix microseconds, if the publication has

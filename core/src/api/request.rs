@@ -30,11 +30,25 @@ pub enum Sources {
     Open,
     /// The delegates of the named organisation. See [`crate::Question::Source`].
     Org(String),
+    /// The nodes that were members of the realm at the date of each fact, according to their
+    /// [terms](crate::record::Term). Their facts have a [`name`](crate::Delivery::name).
+    ///
+    /// For a publisher without a term, this is the same as [`Members`](Self::Members).
+    Invited,
+}
+
+impl Sources {
+    /// Whether a node must look each publisher up, in records or through its driver.
+    #[doc(hidden)]
+    pub fn needs_lookups(&self) -> bool {
+        matches!(self, Self::Invited | Self::Members | Self::Org(_))
+    }
 }
 
 impl core::fmt::Display for Sources {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         match self {
+            Self::Invited => f.write_str("invited nodes"),
             Self::Members => f.write_str("members"),
             Self::Nodes(nodes) => write!(f, "{} listed nodes", nodes.len()),
             Self::Open => f.write_str("open, which is anybody"),

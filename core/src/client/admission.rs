@@ -4,13 +4,16 @@
 //! and the verdict is cached. Only a verified publication can start a lookup.
 //!
 //! `policies` has each subscription's sources. `deferred` stores the facts that wait. `holds` lets
-//! them outlast a lookup, for a reader that withholds credit.
+//! them outlast a lookup, for a reader that withholds credit. `tenures` has the terms by which the
+//! source `invited` judges each fact's date.
 
 mod deferred;
 mod holds;
 mod policies;
 mod rejection;
+mod tenures;
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use self::deferred::{DeferredFacts, Wait};
@@ -19,17 +22,20 @@ use self::holds::{HoldKey, Holds, Standing};
 use self::policies::{Policies, SourceId, VerdictKey};
 pub(super) use self::rejection::Rejection;
 use self::rejection::{RejectionCounts, lookup_of};
+pub(super) use self::tenures::Tenure;
+use self::tenures::Tenures;
 use super::status::SourceStatus;
 use super::types::{Fact, Load};
 use crate::api::action::SourceQuestion;
 use crate::api::limits::{ClientLimits, MemoryReport};
 use crate::base::id::Asked;
 use crate::base::rng::Rng;
-use crate::base::time::{Duration, Instant, Now, soonest};
+use crate::base::time::{Duration, Instant, Now, WallMs, soonest};
 use crate::code::{DropReason, SourceRefusal};
 use crate::inbound::verdicts::{
     Decision, LookupId, LookupResult, SourceAnswer, VerdictCache, VerdictSlot,
 };
+use crate::record::Record;
 use crate::rules::patience::{Delay, Patience, RETRY_AFTER};
 use crate::{AskId, LinkId, NodeId, SubscriptionId};
 
@@ -40,12 +46,16 @@ pub(super) struct Withheld {
     pub(super) waiting: Waiting,
     /// The lookups that the caller must start.
     pub(super) lookups: Vec<NewLookup>,
+    /// The term under which some of the other readers admit the fact.
+    pub(super) term: Option<Record>,
 }
 
 #[derive(Debug)]
 pub(super) struct NewLookup {
     pub(super) ask: AskId,
     pub(super) question: SourceQuestion,
+    /// Whether the publisher's term answers the question, if it has one.
+    pub(super) wants_term: bool,
     pub(super) deadline: Instant,
 }
 
@@ -56,6 +66,8 @@ pub(super) struct Released {
     pub(super) waiters: Vec<Waiter>,
     /// `None` if the publisher is admitted.
     pub(super) rejection: Option<Rejection>,
+    /// The term that an admitted publisher's facts must lie within.
+    pub(super) tenure: Option<Arc<Tenure>>,
     /// The readers whose facts go on waiting after a failure.
     pub(super) delays: Vec<(SubscriptionId, Delay)>,
     /// The lookups that the caller must start.
@@ -66,6 +78,7 @@ pub(super) struct Released {
 pub(super) struct Admission {
     pub(super) policies: Policies,
     verdicts: VerdictCache<VerdictKey, Vec<VerdictSlot<VerdictKey>>>,
+    tenures: Tenures,
     pub(super) deferred: DeferredFacts,
     holds: Holds,
     /// The bytes that one reader keeps for strangers whose lookups have failed.
@@ -82,6 +95,7 @@ impl Admission {
         Self {
             policies: Policies::new(limits.links),
             verdicts: VerdictCache::heap(limits.sources, rng),
+            tenures: Tenures::default(),
             deferred: DeferredFacts::new(limits.held_bytes / 4),
             holds: Holds::default(),
             max_undecided: limits.held_bytes / 32,
@@ -165,6 +179,7 @@ impl Admission {
         &mut self,
         now: Now,
         (publisher, link): (NodeId, LinkId),
+        date: WallMs,
         readers: &mut Vec<SubscriptionId>,
         knows: impl Fn(SubscriptionId) -> bool,
     ) -> Withheld {
@@ -175,8 +190,15 @@ impl Admission {
             let wait = match self.holds.get(key) {
                 // A later fact must not overtake those in the hold.
                 Some(hold) => self.join_hold(key, hold.standing),
-                None => match self.judge(now, key, link, &mut withheld.lookups) {
-                    None | Some((Decision::Admit(_), _)) => return true,
+                None => match self.judge(now, key, link, Some(date), &mut withheld.lookups) {
+                    None => return true,
+                    Some((Decision::Admit(_), _)) => match self.check_term(key, date) {
+                        Ok(term) => {
+                            withheld.term = term.or(withheld.term.take());
+                            return true;
+                        }
+                        Err(reason) => Err(Rejection::Refused(reason)),
+                    },
                     Some((decision, was_admitted)) => {
                         self.wait_for(now, (key, link), decision, || was_admitted || knows(reader))
                     }
@@ -191,12 +213,25 @@ impl Admission {
         withheld
     }
 
-    /// Consults the cache. Also returns whether it remembers an expired admission.
+    /// Checks the date of an admitted publisher's fact. Returns the term, if the reader has one.
+    fn check_term(&self, key: HoldKey, date: WallMs) -> Result<Option<Record>, SourceRefusal> {
+        let check = |tenure: &Arc<Tenure>| tenure.check(date).map(|()| tenure.signed.clone());
+        self.tenure(key).map(check).transpose()
+    }
+
+    fn tenure(&self, (reader, publisher): HoldKey) -> Option<&Arc<Tenure>> {
+        let policy = self.policies.get(reader).filter(|p| p.wants_terms())?;
+        self.tenures.get(&policy.key(publisher)?)
+    }
+
+    /// Consults the cache about a fact of this `date`, or about a whole hold. Also returns whether
+    /// it remembers an expired admission.
     fn judge(
         &mut self,
         now: Now,
         (reader, publisher): HoldKey,
         link: LinkId,
+        date: Option<WallMs>,
         lookups: &mut Vec<NewLookup>,
     ) -> Option<(Decision, bool)> {
         let (policy, rate) = self.policies.with_rate(reader)?;
@@ -205,6 +240,10 @@ impl Admission {
             return Some((*decision, false));
         }
         let (limits, mut was_admitted) = (*self.verdicts.limits(), false);
+        let is_in_doubt = |date| (self.tenures).is_in_doubt(now, &key, date, limits.refusal_ttl_ms);
+        if policy.wants_terms() && date.is_some_and(is_in_doubt) {
+            self.verdicts.expire(&key);
+        }
         let is_patient = policy.patience != Patience::None;
         let decision = self.verdicts.judge_with(now, &key, is_patient, |known| {
             was_admitted = known;
@@ -214,6 +253,7 @@ impl Admission {
             lookups.push(NewLookup {
                 ask: AskId::about(Asked::Source, lookup.id.slot, lookup.id.turn),
                 question: policy.question(publisher),
+                wants_term: policy.wants_terms(),
                 deadline: lookup.deadline,
             });
         }
@@ -328,15 +368,31 @@ impl Admission {
         }
     }
 
-    /// Applies the driver's answer. Returns `None` if the lookup has already ended.
+    /// Applies an answer, which may rest on a term. Returns `None` if the lookup has already ended.
     pub(super) fn answer(
         &mut self,
         now: Now,
         id: LookupId,
         answer: SourceAnswer,
+        tenure: Option<Tenure>,
     ) -> Option<Released> {
+        let key = *self.verdicts.key(id)?;
         let result = self.verdicts.answer(now, id, answer)?;
-        Some(self.release(now, id, result))
+        let tenure = tenure
+            .filter(|_| result == LookupResult::Admit)
+            .map(Arc::new);
+        // After a failed refresh, the earlier admission still holds.
+        if !matches!(result, LookupResult::Drop(_)) {
+            self.tenures.set(key, tenure.clone());
+            self.prune_tenures();
+        }
+        let released = self.release(now, id, result);
+        Some(Released { tenure, ..released })
+    }
+
+    fn prune_tenures(&mut self) {
+        let is_cached = |key: &_| self.verdicts.contains(key);
+        self.tenures.prune(self.verdicts.len(), is_cached);
     }
 
     /// Leaves the timeout of a lookup to the built-in resolver.
@@ -371,8 +427,8 @@ impl Admission {
     fn retry(&mut self, now: Now, key: HoldKey) -> Option<Released> {
         let (mut released, link) = (Released::default(), self.holds.get(key)?.link);
         self.decisions.clear();
-        match self.judge(now, key, link, &mut released.lookups)?.0 {
-            Decision::Admit(_) => {}
+        match self.judge(now, key, link, None, &mut released.lookups)?.0 {
+            Decision::Admit(_) => released.tenure = self.tenure(key).cloned(),
             other => match lookup_of(other) {
                 Ok(lookup) => {
                     self.await_lookup(key, lookup);
@@ -453,6 +509,7 @@ impl Admission {
 
     pub(super) fn sweep(&mut self, now: Now, budget: usize) {
         self.verdicts.sweep(now, budget);
+        self.prune_tenures();
     }
 
     pub(super) fn needs_sweep(&self) -> bool {
@@ -473,6 +530,7 @@ impl Admission {
         let (verdicts, deferred) = (&self.verdicts, &self.deferred);
         let bytes = self.policies.memory()
             + verdicts.memory()
+            + self.tenures.memory()
             + self.decisions.capacity() * size_of::<(SourceId, Decision)>();
         report.add("sources", verdicts.len(), verdicts.capacity(), bytes);
         // `held_per_key` does not limit a hold.

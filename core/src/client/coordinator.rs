@@ -396,7 +396,9 @@ impl Client {
                     .ok_or(Misuse::DeadHandle)?;
             }
             ((Asked::Source, slot, turn), Answer::Source(answer)) => {
-                let released = self.admission.answer(now, LookupId { slot, turn }, answer);
+                let released = self
+                    .admission
+                    .answer(now, LookupId { slot, turn }, answer, None);
                 self.resume_deferred(released.ok_or(Misuse::DeadHandle)?);
             }
             ((Asked::Keys, ..), Answer::KeyPeriods(answer)) => {

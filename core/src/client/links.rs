@@ -122,7 +122,8 @@ impl Links {
                 | capability::CHECKED_POSITIONS
                 | capability::CREDIT
                 | capability::HISTORY
-                | capability::PEER_LOGS,
+                | capability::PEER_LOGS
+                | capability::TERMS,
             max_frame: config.max_frame,
             allow_local: config.allow_local,
             probe_every: config.probe_every,

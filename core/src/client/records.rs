@@ -32,6 +32,7 @@ pub(super) struct RecordLink {
     pub(super) station: StationRef,
     /// The longest record that fits into a frame for this station.
     pub(super) max_len: usize,
+    pub(super) takes_terms: bool,
     /// How long the client has not read this link, in total, when that was last sampled.
     pub(super) paused: Duration,
 }
@@ -179,7 +180,9 @@ impl<P> Records<P> {
         let id = self.next_id();
         let (mut asked, mut stored) = (Vec::new(), Stored::new());
         for &to in &self.links {
-            if record.as_bytes().len() <= to.max_len {
+            if record.term().is_some() && !to.takes_terms {
+                stored.push((to.station, Err(RecordError::NoTerms)));
+            } else if record.as_bytes().len() <= to.max_len {
                 self.outputs
                     .push_back((now.mono, Output::Put(to.link, id, record.clone())));
                 asked.push(to);

@@ -406,6 +406,20 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
         }
     }
 
+    /// Ends an admission early, so that the publisher's next fact starts a lookup.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn expire(&mut self, key: &K) {
+        if let Some(at) = self.slots.find(key) {
+            self.slots[at].entry.expire(self.limits.cache_ttl_ms);
+        }
+    }
+
+    /// Whether the publisher has an entry, even an expired one.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn contains(&self, key: &K) -> bool {
+        self.slots.find(key).is_some()
+    }
+
     /// The key of a pending lookup.
     pub fn key(&self, id: LookupId) -> Option<&K> {
         self.slots[self.slot_of(id)?].key.as_ref()

@@ -2,9 +2,10 @@
 
 use alloc::string::String;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use super::statement::TOMBSTONE_LIFE_MS;
-use super::{Record, RecordDraft, Statement, Subject};
+use super::{Record, RecordDraft, Statement, Subject, Term};
 use crate::code::RecordRefusal;
 use crate::crypto::Profile;
 use crate::wire::NUMBER_LIMIT;
@@ -21,8 +22,9 @@ pub(super) fn encode(draft: &RecordDraft, profile: Profile) -> Vec<u8> {
         Text(&'a str),
         Bytes(&'a [u8]),
         Number(u64),
+        Spans(&'a [Range<WallMs>]),
     }
-    use Field::{Bytes, Number, Text};
+    use Field::{Bytes, Number, Spans, Text};
 
     let subject = draft.statement.subject();
     let (node, type_name) = (subject.node(), Text(subject.type_name()));
@@ -56,6 +58,13 @@ pub(super) fn encode(draft: &RecordDraft, profile: Profile) -> Vec<u8> {
             fields.push(("directory", Bytes(directory.as_bytes())));
             fields.push(("delegation", Bytes(delegation.as_bytes())));
         }
+        Statement::Term(term) => {
+            fields.push(("spans", Spans(&term.spans)));
+            fields.extend(term.name.as_deref().map(|name| ("name", Text(name))));
+            fields.extend(term.lasting.then_some(("lasting", Number(1))));
+            let stolen_at = term.stolen_at.map(|at| Number(at.as_millis()));
+            fields.extend(stolen_at.map(|at| ("stolen_at", at)));
+        }
     }
     fields.sort_unstable_by_key(|(name, _)| (name.len(), *name));
 
@@ -68,6 +77,11 @@ pub(super) fn encode(draft: &RecordDraft, profile: Profile) -> Vec<u8> {
             Text(text) => writer.text(text),
             Bytes(bytes) => writer.bytes(bytes),
             Number(number) => writer.unsigned(number),
+            Spans(spans) => {
+                let ends = spans.iter().flat_map(|span| [span.start, span.end]);
+                let array = writer.array(2 * spans.len());
+                ends.fold(array, |array, end| array.unsigned(end.as_millis()))
+            }
         };
     }
     tbs
@@ -108,14 +122,18 @@ fn parse(tbs: &[u8], open_carried: &dyn Fn(&[u8]) -> Option<Record>) -> Option<P
     let mut fields = Fields::new(tbs)?;
     fields.required("alg", Strict::text)?;
     let org = fields.optional("org", Strict::text)?;
+    let mut name = fields.optional("name", Strict::text)?;
     let node = fields.optional("node", id)?.map(NodeId::new);
     let mut role = fields.optional("role", Strict::text)?;
     let type_name = fields.required("type", Strict::text)?;
     let realm = RealmId::new(fields.required("realm", id)?);
+    let mut spans = fields.optional("spans", parse_spans)?;
+    let mut lasting = fields.optional("lasting", |value| value.uint().filter(|one| *one == 1))?;
     let mut org_key = fields.optional("org_key", id)?.map(KeyId::new);
     let version = fields.required("version", number)?;
     let mut directory = fields.optional("directory", Strict::bytes)?;
     let issued_at = fields.required("issued_at", number)?;
+    let mut stolen_at = fields.optional("stolen_at", number)?;
     let withdraws = fields.optional("withdraws", Strict::text)?;
     let mut delegation = fields.optional("delegation", Strict::bytes)?;
     let expires_at = fields.optional("expires_at", number)?;
@@ -128,7 +146,7 @@ fn parse(tbs: &[u8], open_carried: &dyn Fn(&[u8]) -> Option<Record>) -> Option<P
         _ => return None,
     };
     let statement = match subject {
-        Subject::Advertisement(_) if type_name == TOMBSTONE => return None,
+        Subject::Advertisement(_) | Subject::Term(_) if type_name == TOMBSTONE => return None,
         subject if type_name == TOMBSTONE => Some(Statement::Tombstone(subject)),
         Subject::Member(node) => Some(Statement::Member { node }),
         Subject::Directory(org) => Some(Statement::Directory {
@@ -152,9 +170,20 @@ fn parse(tbs: &[u8], open_carried: &dyn Fn(&[u8]) -> Option<Record>) -> Option<P
                 directory,
                 delegation,
             }),
+        Subject::Term(node) => {
+            let term = Term {
+                node,
+                name: name.take().map(String::from),
+                lasting: lasting.take().is_some(),
+                spans: spans.take()?,
+                stolen_at: stolen_at.take().map(WallMs::new),
+            };
+            Some(Statement::Term(Some(term).filter(Term::is_valid)?))
+        }
     };
     // A field that remains belongs to another type.
-    let exact = (role, org_key, directory, delegation) == (None, None, None, None);
+    let exact = (role, org_key, directory, delegation) == (None, None, None, None)
+        && (name, spans, lasting, stolen_at) == (None, None, None, None);
     exact.then_some(Parsed {
         realm,
         statement,
@@ -165,12 +194,20 @@ fn parse(tbs: &[u8], open_carried: &dyn Fn(&[u8]) -> Option<Record>) -> Option<P
     })
 }
 
+fn parse_spans(value: &mut Strict<'_>) -> Option<Vec<Range<WallMs>>> {
+    let ends = value.items().filter(|ends| ends % 2 == 0)?;
+    let mut end = || value.uint().map(WallMs::new);
+    // The record's length bounds this loop, because it stops at the first missing number.
+    (0..ends / 2).map(|_| Some(end()?..end()?)).collect()
+}
+
 fn parse_subject(type_name: &str, org: Option<&str>, node: Option<NodeId>) -> Option<Subject> {
     if org.is_some_and(|org| org.len() > MAX_ORG || !topic::is_topic_segment(org)) {
         return None;
     }
     match (type_name, org.map(String::from), node) {
         ("member", None, Some(node)) => Some(Subject::Member(node)),
+        ("term", None, Some(node)) => Some(Subject::Term(node)),
         ("directory", Some(org), None) => Some(Subject::Directory(org)),
         ("delegation", Some(org), Some(node)) => Some(Subject::Delegation(org, node)),
         ("advertisement", Some(org), None) => Some(Subject::Advertisement(org)),

@@ -10,8 +10,8 @@ use crate::{NodeId, RealmId, StationRef};
 
 /// The records to find. Each `String` is the name of an organisation.
 ///
-/// Except with [`Key`](Self::Key), the results are valid now, are not withdrawn, and descend from
-/// the trusted realm key. If there are none, the result is [`RecordError::Denied`].
+/// Except with [`Key`](Self::Key), the results descend from the trusted realm key, and the first
+/// is valid now and not withdrawn. If there is none, the result is [`RecordError::Denied`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Query {
@@ -25,6 +25,11 @@ pub enum Query {
     Distributors(RealmId, String),
     /// Finds the newest records under a key, including tombstones and expired records.
     Key(RecordKey),
+    /// Finds a node's term, followed by its member record or tombstone if the stations have one.
+    /// That record may have expired. Without a valid term, this is [`Member`](Self::Member).
+    ///
+    /// Stations give terms only to the nodes that they admit to the realm.
+    Term(RealmId, NodeId),
 }
 
 /// The handle of a request to find or store records.
@@ -55,6 +60,8 @@ pub enum RecordError {
     Busy,
     /// The signer could not sign.
     Signer,
+    /// The station does not support terms.
+    NoTerms,
 }
 
 impl fmt::Display for RecordError {
@@ -69,6 +76,7 @@ impl fmt::Display for RecordError {
             ),
             Self::Unanswered => ("a station gave no usable answer in time", "try again"),
             Self::Busy => ("too many requests are open", "wait for their results"),
+            Self::NoTerms => ("the station does not support terms", "upgrade it"),
             Self::Signer => ("the signer could not sign", "check the key's device"),
         };
         match self {

@@ -4,7 +4,7 @@ use alloc::string::String;
 
 use sha2::{Digest, Sha256};
 
-use super::{Record, RecordKey};
+use super::{Record, RecordKey, Term};
 use crate::crypto::SEPARATOR;
 use crate::{KeyId, NodeId, RealmId};
 
@@ -49,8 +49,10 @@ pub enum Statement {
         /// The delegation that makes the signer a distributor.
         delegation: Record,
     },
-    /// The signer withdraws its statement about a subject other than an advertisement.
+    /// The signer withdraws its statement about a subject other than an advertisement or a term.
     Tombstone(Subject),
+    /// When a node was a member. The realm key signs this for up to 30 days.
+    Term(Term),
 }
 
 impl Statement {
@@ -62,6 +64,7 @@ impl Statement {
             Self::Delegation { org, node, .. } => Subject::Delegation(org.clone(), *node),
             Self::Advertisement { org, .. } => Subject::Advertisement(org.clone()),
             Self::Tombstone(subject) => subject.clone(),
+            Self::Term(term) => Subject::Term(term.node),
         }
     }
 
@@ -85,12 +88,15 @@ pub enum Subject {
     Delegation(String, NodeId),
     /// An organisation's distributors.
     Advertisement(String),
+    /// A node's term.
+    Term(NodeId),
 }
 
 impl Subject {
     /// Returns the key of the records about this subject.
     ///
-    /// `authority` is the realm key for a member or a directory, and otherwise the organisation's.
+    /// `authority` is the realm key for a member, a term or a directory, and otherwise the
+    /// organisation's.
     pub fn key(&self, realm: RealmId, authority: KeyId) -> RecordKey {
         let mut hash = Sha256::new_with_prefix(KEY_LABEL)
             .chain_update(SEPARATOR)
@@ -108,7 +114,7 @@ impl Subject {
     /// The longest life of a statement about this subject, in ms.
     pub fn max_life_ms(&self) -> u64 {
         match self {
-            Self::Member(_) => 30 * DAY_MS,
+            Self::Member(_) | Self::Term(_) => 30 * DAY_MS,
             Self::Directory(_) => 6 * HOUR_MS,
             Self::Delegation(..) => 30 * MINUTE_MS,
             Self::Advertisement(_) => 5 * MINUTE_MS,
@@ -122,13 +128,14 @@ impl Subject {
             Self::Directory(_) => "directory",
             Self::Delegation(..) => "delegation",
             Self::Advertisement(_) => "advertisement",
+            Self::Term(_) => "term",
         }
     }
 
-    /// The organisation's name, unless the subject is a member.
+    /// The organisation's name, unless the subject is a member or a term.
     pub fn org(&self) -> Option<&str> {
         match self {
-            Self::Member(_) => None,
+            Self::Member(_) | Self::Term(_) => None,
             Self::Directory(org) | Self::Delegation(org, _) | Self::Advertisement(org) => Some(org),
         }
     }
@@ -136,7 +143,7 @@ impl Subject {
     /// The member or the delegate.
     pub fn node(&self) -> Option<NodeId> {
         match self {
-            Self::Member(node) | Self::Delegation(_, node) => Some(*node),
+            Self::Member(node) | Self::Term(node) | Self::Delegation(_, node) => Some(*node),
             Self::Directory(_) | Self::Advertisement(_) => None,
         }
     }

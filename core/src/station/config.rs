@@ -297,6 +297,7 @@ impl StationConfig {
         capability::RECORDS
             | capability::CALLS
             | capability::RULES
+            | capability::TERMS
             | bit(self.has_credit, capability::CREDIT)
             | bit(self.batch_signatures, capability::BATCH | capability::RUNS)
             | bit(!self.kept.is_empty(), capability::PEER_LOGS)

@@ -169,7 +169,9 @@ impl Records {
         };
         let subject = record.statement().subject();
         let (authority, priority) = match &subject {
-            Subject::Member(_) | Subject::Directory(_) => (Some(realm_key), Priority::RealmKey),
+            Subject::Member(_) | Subject::Directory(_) | Subject::Term(_) => {
+                (Some(realm_key), Priority::RealmKey)
+            }
             Subject::Delegation(org, _) => (org_key(org), Priority::OrgKey),
             Subject::Advertisement(org) => (org_key(org), Priority::Distributor),
         };
@@ -224,17 +226,30 @@ impl Records {
     }
 
     /// Returns the concatenated records under a key, if they fit into `max_len` bytes.
+    ///
+    /// `term_reader` is the node that asks, if its link carries terms.
     pub(super) fn find(
         &mut self,
+        now: Now,
         key: &RecordKey,
+        term_reader: Option<NodeId>,
         max_len: usize,
     ) -> Result<Vec<u8>, RecordRefusal> {
         self.counts.lookups += 1;
         if !self.available {
             return Err(RecordRefusal::Unavailable);
         }
-        let found: Vec<_> = self.table.under(key).map(Record::as_bytes).collect();
-        let found = found.concat();
+        let (table, mut found) = (Some(&self.table), Vec::new());
+        let evidence = Evidence { now, table };
+        for record in self.table.under(key) {
+            match (record.term(), term_reader) {
+                (Some(_), None) => {}
+                (Some(_), Some(node)) if !self.access.may_read(&evidence, node, record) => {
+                    return Err(RecordRefusal::NotAllowed);
+                }
+                _ => found.extend_from_slice(record.as_bytes()),
+            }
+        }
         (found.len() <= max_len)
             .then_some(found)
             .ok_or(RecordRefusal::TooLarge)

@@ -27,3 +27,5 @@ pub const RULES: u64 = 1 << 9;
 pub const RUNS: u64 = 1 << 10;
 /// The state of peers' logs in a kept mesh: the frames `outstanding`, `log_sync` and `log_end`.
 pub const PEER_LOGS: u64 = 1 << 11;
+/// Records of the type `term`, and the refusal `not_allowed` of a lookup.
+pub const TERMS: u64 = 1 << 12;

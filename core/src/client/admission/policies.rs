@@ -19,7 +19,7 @@ const MAX_NAMED: usize = 64;
 /// Half of the hash of a realm and a source. Only local subscriptions determine its input.
 pub(super) type SourceId = u128;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct VerdictKey {
     publisher: NodeId,
     pub(super) source: SourceId,
@@ -49,6 +49,10 @@ pub(super) struct Policy {
 impl Policy {
     pub(super) fn key(&self, publisher: NodeId) -> Option<VerdictKey> {
         self.source.map(|source| VerdictKey { publisher, source })
+    }
+
+    pub(super) fn wants_terms(&self) -> bool {
+        matches!(self.sources, Sources::Invited)
     }
 
     /// Whether the reader would be told of a refusal of this publisher.
@@ -96,7 +100,8 @@ impl Policies {
         let source = match &sources {
             Sources::Open => return,
             Sources::Nodes(_) => None,
-            // No organisation has an empty name.
+            // No organisation has either of these names.
+            Sources::Invited => source_id(&realm, "/"),
             Sources::Members => source_id(&realm, ""),
             Sources::Org(name) => source_id(&realm, name),
         };
@@ -151,6 +156,10 @@ impl Policies {
             Some(Sources::Nodes(nodes)) => nodes.contains(publisher),
             _ => true,
         }
+    }
+
+    pub(crate) fn wants_terms(&self, reader: SubscriptionId) -> bool {
+        self.policies.get(&reader).is_some_and(Policy::wants_terms)
     }
 
     pub(super) fn count_refusal(&mut self, reader: SubscriptionId) {

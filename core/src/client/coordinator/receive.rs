@@ -370,11 +370,14 @@ impl Client {
         fact.offer.copy_possible |= self.duplicates.may_be_copy(fact);
         self.expire_lookups();
         let knows = |id| self.subscriptions.knows(id, &fact.key);
+        let date = fact.delivery.published_at();
         let Withheld {
             rejected,
             waiting,
             lookups,
-        } = self.admission.decide(self.now, from, readers, knows);
+            term,
+        } = self.admission.decide(self.now, from, date, readers, knows);
+        fact.delivery.term = term;
         for lookup in lookups {
             self.start_lookup(lookup);
         }
@@ -396,7 +399,7 @@ impl Client {
 
     /// Asks the stations about a publisher, or the driver if the realm has no trusted key.
     fn start_lookup(&mut self, lookup: NewLookup) {
-        if !self.resolve_source(self.now, lookup.ask, &lookup.question) {
+        if !self.resolve_source(self.now, &lookup) {
             self.actions.push_back(Action::Ask {
                 ask: lookup.ask,
                 question: Question::Source(Box::new(lookup.question)),
@@ -414,7 +417,7 @@ impl Client {
             self.with_subscriptions(|all, host| all.handle_delay(host, id, delay));
         }
         for waiter in released.waiters {
-            let Some((fact, is_last)) = self.admission.deferred.get(&waiter) else {
+            let Some((mut fact, is_last)) = self.admission.deferred.get(&waiter) else {
                 continue;
             };
             let (bytes, publisher) = (fact.delivery.weight(), Some(fact.key.publisher));
@@ -424,7 +427,11 @@ impl Client {
             }
             let expired = self.freshness().is_expired(fact.deadline);
             let expired = expired.then_some(Rejection::Dropped(DropReason::HoldExpired));
-            let fate = match released.rejection.or(expired) {
+            let (tenure, date) = (released.tenure.as_deref(), fact.delivery.published_at());
+            let outside =
+                tenure.and_then(|tenure| tenure.check(date).err().map(Rejection::Refused));
+            fact.delivery.term = tenure.map(|tenure| tenure.signed.clone());
+            let fate = match released.rejection.or(outside).or(expired) {
                 Some(rejection) => self.reject(&fact, &waiter.readers, rejection),
                 None => self.deliver(&fact, &waiter.readers),
             };
@@ -457,6 +464,20 @@ impl Client {
 
     #[inline]
     fn offer(&mut self, fact: &Fact, readers: &[SubscriptionId]) -> Fate {
+        let wants_term = |id: &SubscriptionId| self.admission.policies.wants_terms(*id);
+        if fact.delivery.term.is_none() || readers.iter().all(wants_term) {
+            return self.offer_to(fact, readers);
+        }
+        // What a reader gets must not depend on the sources of another.
+        let (invited, others): (Readers, Readers) = readers.iter().copied().partition(wants_term);
+        let mut nameless = fact.clone();
+        nameless.delivery.term = None;
+        let fate = self.offer_to(fact, &invited);
+        fate.max(self.offer_to(&nameless, &others))
+    }
+
+    #[inline]
+    fn offer_to(&mut self, fact: &Fact, readers: &[SubscriptionId]) -> Fate {
         self.with_subscriptions(|all, host| {
             let fates = readers.iter().map(|id| match all.offer(host, *id, fact) {
                 true => Fate::Handled,

@@ -2,10 +2,11 @@
 
 use super::Client;
 use super::purpose::Purpose;
-use crate::api::action::{Answer, Source, SourceQuestion};
+use crate::api::action::Source;
 use crate::base::time::{Duration, Now};
+use crate::client::admission::{NewLookup, Tenure};
 use crate::client::records::{Output, RecordLink};
-use crate::inbound::verdicts::SourceAnswer;
+use crate::inbound::verdicts::{LookupId, SourceAnswer};
 use crate::record::{Found, Query, Record, RecordError, RecordRequest, Stored};
 use crate::wire::{self, Frame, MAX_HEAD, PutRecord, capability};
 use crate::{AskId, KeyId, LinkId, RealmId};
@@ -58,17 +59,14 @@ impl Client {
     }
 
     /// Starts to answer a question from records. Returns false if the realm has no trusted key.
-    pub(super) fn resolve_source(
-        &mut self,
-        now: Now,
-        ask: AskId,
-        question: &SourceQuestion,
-    ) -> bool {
+    pub(super) fn resolve_source(&mut self, now: Now, lookup: &NewLookup) -> bool {
+        let (ask, question) = (lookup.ask, &lookup.question);
         let (realm, publisher) = (question.realm, question.publisher);
         if self.realm_key(realm).is_none() {
             return false;
         }
         let query = match &question.source {
+            Source::Members if lookup.wants_term => Query::Term(realm, publisher),
             Source::Members => Query::Member(realm, publisher),
             Source::Org(org) => Query::Delegate(realm, org.clone(), publisher),
         };
@@ -90,6 +88,7 @@ impl Client {
                 link,
                 station: connection.state.station,
                 paused: Duration::ZERO,
+                takes_terms: connections.supports(link, capability::TERMS),
                 max_len: (peer.max_frame as usize).saturating_sub(MAX_HEAD),
             });
         }
@@ -129,11 +128,7 @@ impl Client {
                     let record = record.as_bytes();
                     self.send_record_frame(link, &Frame::PutRecord(PutRecord { id, record }));
                 }
-                Output::Found(Purpose::Source(ask), found) => {
-                    // The question has no deadline, so it is still open.
-                    self.answer(now, ask, Answer::Source(source_answer(&found)))
-                        .ok();
-                }
+                Output::Found(Purpose::Source(ask), found) => self.source_found(now, ask, &found),
                 Output::Found(Purpose::Distribution(waiter), found) => {
                     self.distribution_found(*waiter, found)
                 }
@@ -142,6 +137,19 @@ impl Client {
                 }
                 Output::Stored(Purpose::Source(_), _) => {}
             }
+        }
+    }
+
+    fn source_found(&mut self, now: Now, ask: AskId, found: &Found) {
+        let tenure = found.as_ref().ok().and_then(|found| Tenure::of(now, found));
+        let answer = (tenure.as_ref()).map_or_else(|| source_answer(found), Tenure::answer);
+        let (_, slot, turn) = ask.parts_of();
+        // The question has no deadline, so it is still open.
+        if let Some(released) = self
+            .admission
+            .answer(now, LookupId { slot, turn }, answer, tenure)
+        {
+            self.resume_deferred(released);
         }
     }
 

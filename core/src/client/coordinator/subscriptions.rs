@@ -4,7 +4,7 @@
 //! cannot pause meanwhile, so a whole burst waits and is then released at once.
 
 use super::Client;
-use crate::{Sources, Subscribe};
+use crate::Subscribe;
 
 /// The extra queue capacity for the facts that one pulled key releases.
 const QUEUED_PER_KEY: usize = 32_768;
@@ -15,7 +15,7 @@ impl Client {
     pub(super) fn fit_to_bursts(&self, request: &mut Subscribe) -> usize {
         let limits = &self.config.limits;
         // A reader that withholds credit holds whole bursts for the driver's resolver too.
-        let resolves = matches!(request.sources, Sources::Members | Sources::Org(_))
+        let resolves = request.sources.needs_lookups()
             && (self.realm_key(request.realm).is_some() || request.withholds_credit());
         let pulls = request.group.is_some_and(|id| self.groups.pulls_keys(id));
         let per_verdict = resolves.then_some(limits.sources.held_per_key as usize);

@@ -95,6 +95,7 @@ impl Chain<'_> {
                 Ok(records)
             }
             Query::Distributors(realm, org) => self.distributors(*realm, org),
+            Query::Term(realm, node) => self.term(*realm, *node),
             Query::Key(key) => match self.evidence(*key)? {
                 found if found.incomplete && found.records.is_empty() => {
                     Err(RecordError::Unanswered.into())
@@ -102,6 +103,27 @@ impl Chain<'_> {
                 found => Ok(found.records.values().cloned().collect()),
             },
         }
+    }
+
+    /// Fetches the term and the membership at once, which saves a round trip for a present member.
+    fn term(&self, realm: RealmId, node: NodeId) -> Result<Vec<Record>, Halt> {
+        let realm_key = self.realm_keys.get(&realm).ok_or(RecordError::NoRealmKey)?;
+        // An issuer sends the term first, so this order finds no term that is the older of the two.
+        let keys = [Subject::Member(node), Subject::Term(node)].map(|of| of.key(realm, *realm_key));
+        let [Some(member), Some(term)] = keys.map(|key| self.fetched.get(&key)) else {
+            return Err(Halt::Fetch(keys.into()));
+        };
+        let valid = |evidence: &Evidence| evidence.valid(self.now, SourceRefusal::NotFound);
+        match valid(term) {
+            Ok(_) if member.incomplete && member.records.is_empty() => Err(RecordError::Unanswered),
+            Ok(term) => Ok(term
+                .into_iter()
+                .chain(member.records.values().cloned())
+                .collect()),
+            Err(RecordError::Denied(_)) => valid(member),
+            Err(failure) => valid(member).or(Err(failure)),
+        }
+        .map_err(Halt::Failed)
     }
 
     /// Checks each advertiser's current delegation, because the carried one may be withdrawn.

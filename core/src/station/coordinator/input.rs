@@ -222,7 +222,7 @@ impl Station {
             }
             Frame::Credit(credit) => self.handle_credit(now, link, credit),
             Frame::Unsubscribe(id) => self.handle_unsubscribe(now, link, *id),
-            Frame::FindRecords(find) => self.handle_find_records(link, find),
+            Frame::FindRecords(find) => self.handle_find_records(now, link, find),
             // These frames answer a request, and a station sends no requests to a node.
             Frame::CaughtUp(_)
             | Frame::Checkpoint(_)

@@ -99,8 +99,10 @@ impl Station {
         self.links.answer(to.link, &Frame::RecordStored(answer));
     }
 
-    pub(super) fn handle_find_records(&mut self, link: LinkId, find: &FindRecords) {
-        let found = self.records.find(&find.key, self.links.max_object(link));
+    pub(super) fn handle_find_records(&mut self, now: Now, link: LinkId, find: &FindRecords) {
+        let term_reader = self.links.peer(link).filter(|_| self.carries_terms(link));
+        let max_len = self.links.max_object(link);
+        let found = self.records.find(now, &find.key, term_reader, max_len);
         let answer = Records {
             id: find.id,
             reason: found.as_ref().err().copied(),
@@ -112,9 +114,14 @@ impl Station {
     /// Starts to send all records on a peer's new link.
     pub(super) fn share_records(&mut self, now: Now, link: LinkId) {
         if self.links.connections.supports(link, capability::RECORDS) {
-            self.records.sharing.add_link(link);
+            let takes_terms = self.carries_terms(link);
+            self.records.sharing.add_link(link, takes_terms);
             self.send_records(now);
         }
+    }
+
+    fn carries_terms(&self, link: LinkId) -> bool {
+        self.links.connections.supports(link, capability::TERMS)
     }
 
     pub(super) fn handle_record_stored(&mut self, now: Now, link: LinkId, answer: &RecordStored) {

@@ -7,7 +7,7 @@ use super::rules::{AccessRules, Admission, Permission};
 use super::table::Table;
 use crate::base::time::{Instant, Now};
 use crate::code::{PublishRefusal, SubscribeRefusal};
-use crate::record::{self, Subject};
+use crate::record::{self, Record, Subject};
 use crate::wire::{Body, Publication};
 use crate::{KeyId, NodeId, RealmId, call, topic};
 
@@ -92,6 +92,17 @@ impl Access {
         is_permitted
             .then_some(())
             .ok_or(SubscribeRefusal::NotPermitted)
+    }
+
+    /// Whether a node may read a term. Its signer may, so that an issuer needs no membership.
+    pub(super) fn may_read(
+        &mut self,
+        evidence: &Evidence<'_>,
+        node: NodeId,
+        term: &Record,
+    ) -> bool {
+        let (rules, mut judge) = self.judge(evidence, term.realm());
+        node == term.signer_node() || judge.is_among(rules.admission(&term.realm()), node)
     }
 
     /// Returns a node whose membership or delegation has ended since the station relied on it.

@@ -73,7 +73,7 @@ impl ActiveMembers {
         let [first, last] = match subject {
             Subject::Member(node) | Subject::Delegation(_, node) => [*node; 2],
             Subject::Directory(_) => [0, 0xff].map(|byte| NodeId::new([byte; 32])),
-            Subject::Advertisement(_) => return,
+            Subject::Advertisement(_) | Subject::Term(_) => return,
         };
         if let Some((_, org, _)) = self.key((realm, subject.org(), first)) {
             for (key, entry) in self

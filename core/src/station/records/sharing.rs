@@ -17,6 +17,8 @@ const RETRY_INTERVAL_MS: u64 = 30_000;
 #[derive(Debug, Default)]
 struct Cursor {
     next: u64,
+    /// Whether the peer knows terms.
+    takes_terms: bool,
     unanswered: BTreeSet<u64>,
     /// Records that the peer could not take. They move to `due` at `retry_at`.
     refused: BTreeSet<u64>,
@@ -30,9 +32,11 @@ impl Cursor {
         &mut self,
         at_or_after: impl Fn(u64) -> Option<(u64, &'a Record)>,
     ) -> Option<(u64, &'a Record)> {
-        if let Some((serial, record)) = at_or_after(self.next) {
+        while let Some((serial, record)) = at_or_after(self.next) {
             self.next = serial + 1;
-            return Some((serial, record));
+            if self.takes_terms || record.term().is_none() {
+                return Some((serial, record));
+            }
         }
         core::iter::from_fn(|| self.due.pop_first())
             .find_map(|due| at_or_after(due).filter(|(serial, _)| *serial == due))
@@ -45,8 +49,8 @@ pub(in crate::station) struct Sharing {
 }
 
 impl Sharing {
-    pub(in crate::station) fn add_link(&mut self, link: LinkId) {
-        self.cursors.entry(link).or_default();
+    pub(in crate::station) fn add_link(&mut self, link: LinkId, takes_terms: bool) {
+        self.cursors.entry(link).or_default().takes_terms = takes_terms;
     }
 
     pub(super) fn has_link(&self, link: LinkId) -> bool {

@@ -59,6 +59,8 @@ pub(super) struct Table {
     clock: SettledClock,
     last_serial: u64,
     bytes: usize,
+    /// The part of `bytes` that terms take.
+    term_bytes: usize,
     max_bytes: usize,
 }
 
@@ -73,6 +75,7 @@ impl Table {
             clock: SettledClock::new(now, WallMs::new(0)),
             last_serial: 0,
             bytes: 0,
+            term_bytes: 0,
             max_bytes,
         }
     }
@@ -94,6 +97,7 @@ impl Table {
         let serial = self.last_serial;
         let removal = instant_of(now, record.retain_until());
         self.bytes += cost(&record);
+        self.term_bytes += term_cost(&record);
         self.slots.insert(slot, serial);
         self.fingerprints
             .insert(fingerprint(record.as_bytes()), serial);
@@ -111,15 +115,18 @@ impl Table {
     }
 
     fn has_room(&self, record: &Record, priority: Priority) -> bool {
-        let limit = match priority {
-            Priority::Acknowledged => usize::MAX,
-            _ => self.max_bytes / 16 * priority as usize,
+        // Former members must leave room for present ones.
+        let (limit, term_limit) = match priority {
+            Priority::Acknowledged => (usize::MAX, usize::MAX),
+            _ => (self.max_bytes / 16 * priority as usize, self.max_bytes / 2),
         };
-        self.bytes + cost(record) <= limit && self.under(&record.key()).count() < MAX_PER_KEY
+        self.bytes + cost(record) <= limit
+            && (record.term().is_none() || self.term_bytes + cost(record) <= term_limit)
+            && self.under(&record.key()).count() < MAX_PER_KEY
     }
 
     pub(super) fn is_nearly_full(&self) -> bool {
-        self.bytes > self.max_bytes / 10 * 9
+        self.bytes > self.max_bytes / 10 * 9 || self.term_bytes > self.max_bytes / 20 * 9
     }
 
     fn remove(&mut self, slot: &RecordSlot) {
@@ -127,6 +134,7 @@ impl Table {
             && let Some(entry) = self.entries.remove(&serial)
         {
             self.bytes -= cost(&entry.record);
+            self.term_bytes -= term_cost(&entry.record);
             self.fingerprints
                 .remove(&fingerprint(entry.record.as_bytes()));
             self.removals.cancel(entry.removal, serial);
@@ -200,14 +208,21 @@ impl Table {
     }
 }
 
-/// The bytes charged for a record. All records of a slot cost the same.
+/// The bytes charged for a record. Apart from terms, all records of a slot cost the same.
 fn cost(record: &Record) -> usize {
     let subject = record.statement().subject();
-    let one = RECORD_COST + 2 * subject.org().map_or(0, str::len);
+    let of_term = record.term().map_or(0, |term| {
+        size_of_val(&term.spans[..]) + term.name.as_ref().map_or(0, |name| name.len())
+    });
+    let one = RECORD_COST + 2 * (subject.org().map_or(0, str::len) + of_term);
     match subject {
         Subject::Advertisement(_) => 3 * one,
         _ => one,
     }
+}
+
+fn term_cost(record: &Record) -> usize {
+    record.term().map_or(0, |_| cost(record))
 }
 
 fn fingerprint(bytes: &[u8]) -> Fingerprint {

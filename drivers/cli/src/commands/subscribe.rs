@@ -99,7 +99,7 @@ const WILDCARDS: &str = "* matches one whole segment, and a final ** matches one
 
 /// Loads the sources file, if `sources` needs one.
 fn allowed_publishers(args: &SubArgs, sources: &Sources) -> Result<SourcesFile, Failure> {
-    if !matches!(sources, Sources::Members | Sources::Org(_)) {
+    if !sources.needs_lookups() {
         return Ok(SourcesFile::default());
     }
     let realm = realm::name(args.node.realm.as_deref(), &args.filter);

@@ -80,6 +80,7 @@ impl From<Order> for tidings::Mode {
 /// One `--from`.
 #[derive(Clone, Debug)]
 pub(crate) enum Source {
+    Invited,
     Members,
     Node(NodeId),
     Open,
@@ -91,14 +92,15 @@ pub(crate) fn parse_source(text: &str) -> Result<Source, String> {
         .split_once(':')
         .map_or((text, None), |(kind, value)| (kind, Some(value)));
     match (kind.trim().to_ascii_lowercase().as_str(), value) {
+        ("invited", None) => Ok(Source::Invited),
         ("members", None) => Ok(Source::Members),
         ("open", None) => Ok(Source::Open),
         ("node", Some(id)) => parse::node_id(id).map(Source::Node),
         ("org", Some(name)) if topic::is_topic_segment(name) => Ok(Source::Org(name.to_owned())),
         ("org", _) => Err("an organisation's name is one segment, such as org:acme".to_owned()),
-        _ => parse::node_id(text)
-            .map(Source::Node)
-            .map_err(|_| "write open, members, org:NAME, or node: and 64 hex digits".to_owned()),
+        _ => parse::node_id(text).map(Source::Node).map_err(|_| {
+            "write open, invited, members, org:NAME, or node: and 64 hex digits".to_owned()
+        }),
     }
 }
 
@@ -113,6 +115,7 @@ pub(crate) fn sources(from: &[Source]) -> Result<Sources, Failure> {
         .collect();
     match (nodes, from) {
         (Some(nodes), _) => Ok(Sources::Nodes(nodes)),
+        (None, [Source::Invited]) => Ok(Sources::Invited),
         (None, [Source::Members]) => Ok(Sources::Members),
         (None, [Source::Open]) => Ok(Sources::Open),
         (None, [Source::Org(name)]) => Ok(Sources::Org(name.clone())),
@@ -122,7 +125,7 @@ pub(crate) fn sources(from: &[Source]) -> Result<Sources, Failure> {
             ))
         }
         (None, _) => Err(Failure::usage(
-            "cannot subscribe: members and org:NAME cannot be combined with other sources. give one --from, or run one tidings sub for each",
+            "cannot subscribe: invited, members and org:NAME cannot be combined with other sources. give one --from, or run one tidings sub for each",
         )),
     }
 }

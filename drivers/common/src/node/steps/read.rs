@@ -126,9 +126,7 @@ impl<N: Driver> Read<N> {
         let has_realm_key = node
             .poll_client(|client, _| client.realm_key(realm))
             .is_some();
-        if matches!(sources, Sources::Members | Sources::Org(_))
-            && !(has_realm_key || context.knows_members)
-        {
+        if sources.needs_lookups() && !(has_realm_key || context.knows_members) {
             return Err(NodeError::UnknownMembers);
         }
         if let Some(file) = &self.file {
