@@ -10,7 +10,7 @@ from model_frames import FRAMES, travels
 from model_station import Json
 
 CREDIT, HISTORY = 128, 256
-RULES, RUNS, PEER_LOGS = 512, 1024, 2048
+RULES, RUNS, PEER_LOGS, TERMS = 512, 1024, 2048, 4096
 PACED: Json = {
     "id": 1,
     "bytes": 65_536,
@@ -27,6 +27,7 @@ LATER_CODES = {
     "closed_10.3_not_permitted": RULES,
     "closed_10.4_not_permitted": RULES,
     "closed_10.4_not_sealed": RULES,
+    "closed_10.17_not_allowed": 8 | TERMS,
 }
 # Each frame's bit, and a value for each of its keys.
 EXAMPLES: dict[str, tuple[int, Json]] = {
