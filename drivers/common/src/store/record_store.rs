@@ -9,7 +9,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::{fmt, fs, io};
 
-use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition};
+use redb::{
+    Database, ReadOnlyTable, ReadTransaction, ReadableDatabase, ReadableTable, TableDefinition,
+    TableError,
+};
 use tidings::crypto::Profile;
 use tidings::record::{Record, RecordSlot};
 use tidings::{RecordWrites, StationConfig};
@@ -21,9 +24,14 @@ pub(super) const FILE_NAME: &str = "records.redb";
 const FORMAT: u64 = 1;
 const FORMAT_KEY: &str = "format";
 const META: TableDefinition<&str, u64> = TableDefinition::new("meta");
-const RECORDS: TableDefinition<&RecordSlot, &[u8]> = TableDefinition::new("records");
+const RECORDS: Definition = TableDefinition::new("records");
+/// Releases up to 0.1.3 do not start if `RECORDS` holds a term, and they ignore this table.
+const TERMS: Definition = TableDefinition::new("terms");
 /// The station holds every record in memory, so the cache only serves writes.
 const CACHE_BYTES: usize = 4 << 20;
+
+type Definition = TableDefinition<'static, &'static RecordSlot, &'static [u8]>;
+type Table = ReadOnlyTable<&'static RecordSlot, &'static [u8]>;
 
 /// The file `records.redb` in a station's data folder. Only one process can have it open.
 ///
@@ -162,25 +170,42 @@ fn read_format(database: &Database) -> Result<Option<u64>, redb::Error> {
 }
 
 fn read_records(database: &Database) -> Result<Vec<Record>, redb::Error> {
-    let table = database.begin_read()?.open_table(RECORDS)?;
+    let snapshot = database.begin_read()?;
     let invalid = |reason| redb::Error::Corrupted(format!("a record is refused as {reason}"));
-    table
-        .iter()?
-        .map(|entry| Record::verify(Profile::ED25519, entry?.1.value()).map_err(invalid))
-        .collect()
+    let mut records = Vec::new();
+    for (_, table) in open_tables(&snapshot)? {
+        for entry in table.iter()? {
+            records.push(Record::verify(Profile::ED25519, entry?.1.value()).map_err(invalid)?);
+        }
+    }
+    Ok(records)
+}
+
+/// Opens the tables that hold records. A file of a release up to 0.1.3 lacks that of the terms.
+fn open_tables(snapshot: &ReadTransaction) -> Result<Vec<(Definition, Table)>, TableError> {
+    let mut tables = vec![(RECORDS, snapshot.open_table(RECORDS)?)];
+    match snapshot.open_table(TERMS) {
+        Err(TableError::TableDoesNotExist(_)) => {}
+        terms => tables.push((TERMS, terms?)),
+    }
+    Ok(tables)
 }
 
 fn commit(database: &Database, writes: &RecordWrites) -> Result<(), redb::Error> {
     let transaction = database.begin_write()?;
     transaction.open_table(META)?.insert(FORMAT_KEY, FORMAT)?;
-    let mut table = transaction.open_table(RECORDS)?;
-    for slot in &writes.remove {
-        table.remove(slot)?;
+    for (definition, holds_terms) in [(RECORDS, false), (TERMS, true)] {
+        let mut table = transaction.open_table(definition)?;
+        // A slot does not show its type.
+        for slot in &writes.remove {
+            table.remove(slot)?;
+        }
+        for record in &writes.put {
+            if record.term().is_some() == holds_terms {
+                table.insert(&record.slot(), record.as_bytes())?;
+            }
+        }
     }
-    for record in &writes.put {
-        table.insert(&record.slot(), record.as_bytes())?;
-    }
-    drop(table);
     Ok(transaction.commit()?)
 }
 
@@ -236,17 +261,31 @@ impl std::error::Error for RecordStoreError {}
 #[cfg(test)]
 mod tests {
     use tidings::crypto::SecretKey;
-    use tidings::record::{RecordDraft, Statement};
+    use tidings::record::{RecordDraft, Statement, Term};
     use tidings::{NodeId, RealmId, WallMs};
 
     use super::*;
 
     fn member(number: u8) -> Record {
-        let statement = Statement::Member {
-            node: NodeId::new([number; 32]),
-        };
+        let node = NodeId::new([number; 32]);
+        sign(Statement::Member { node })
+    }
+
+    fn term(number: u8) -> Record {
+        sign(Statement::Term(Term::new(NodeId::new([number; 32]))))
+    }
+
+    fn sign(statement: Statement) -> Record {
         let draft = RecordDraft::new(RealmId::of_name("demo"), statement, WallMs::new(1));
         draft.sign(&SecretKey::from_seed([1; 32])).unwrap()
+    }
+
+    /// Creates a store with one member and its term.
+    fn filled(folder: &Path) -> RecordStore {
+        let (mut store, mut writes) = (RecordStore::open(folder).unwrap(), RecordWrites::default());
+        writes.put = vec![term(1), member(1)];
+        store.write(&writes).unwrap();
+        store
     }
 
     #[test]
@@ -254,8 +293,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let mut store = RecordStore::open(folder.path()).unwrap();
         let (mut first, mut second) = <(RecordWrites, RecordWrites)>::default();
-        first.put = vec![member(1), member(2)];
-        second.remove = vec![member(1).slot()];
+        first.put = vec![member(1), member(2), term(1), term(2)];
+        second.remove = vec![member(1).slot(), term(2).slot()];
         store.write(&first).unwrap();
         store.write(&second).unwrap();
         assert!(matches!(
@@ -265,8 +304,36 @@ mod tests {
         drop(store);
         assert_eq!(
             RecordStore::open(folder.path()).unwrap().loaded,
-            [member(2)]
+            [member(2), term(1)]
         );
+    }
+
+    #[test]
+    fn a_file_without_the_table_of_terms_has_all_other_records_and_takes_terms() {
+        let folder = tempfile::tempdir().unwrap();
+        drop(filled(folder.path()));
+        let database = open(&folder.path().join(FILE_NAME)).unwrap();
+        let transaction = database.begin_write().unwrap();
+        assert!(transaction.delete_table(TERMS).unwrap());
+        transaction.commit().unwrap();
+        drop(database);
+        let loaded = || RecordStore::open(folder.path()).unwrap().loaded;
+        assert_eq!(loaded(), [member(1)]);
+        drop(filled(folder.path()));
+        assert_eq!(loaded(), [member(1), term(1)]);
+    }
+
+    #[test]
+    #[cfg(feature = "data")]
+    fn the_backup_of_an_open_store_and_its_check_cover_the_terms() {
+        let folder = tempfile::tempdir().unwrap();
+        let (data, copy) = (folder.path().join("data"), folder.path().join("copy"));
+        let mut store = filled(&data);
+        drop(store.configure(StationConfig::new(SecretKey::from_seed([2; 32]))));
+        crate::data::backup(&data, &copy, |_, _| std::ops::ControlFlow::Continue(())).unwrap();
+        assert_eq!(check::count(&copy.join(FILE_NAME)).unwrap(), 2);
+        let restored = RecordStore::open(&copy).unwrap();
+        assert_eq!(restored.loaded, [member(1), term(1)]);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::sync::{Mutex, PoisonError};
 
 use redb::{Database, ReadTransaction, ReadableDatabase, ReadableTable};
 
-use super::{CACHE_BYTES, FORMAT, FORMAT_KEY, META, RECORDS};
+use super::{CACHE_BYTES, FORMAT, FORMAT_KEY, META, open_tables};
 use crate::store::handover::Job;
 
 pub(super) fn write(database: &Mutex<Option<Database>>, job: &Job) -> Result<(), String> {
@@ -23,13 +23,14 @@ fn write_snapshot(snapshot: &ReadTransaction, job: &Job) -> Result<(), Box<dyn E
         .create(&job.target)?;
     let transaction = target.begin_write()?;
     transaction.open_table(META)?.insert(FORMAT_KEY, FORMAT)?;
-    let mut table = transaction.open_table(RECORDS)?;
-    for entry in snapshot.open_table(RECORDS)?.iter()? {
-        job.check_wanted()?;
-        let (slot, record) = entry?;
-        table.insert(slot.value(), record.value())?;
+    for (definition, source) in open_tables(snapshot)? {
+        let mut table = transaction.open_table(definition)?;
+        for entry in source.iter()? {
+            job.check_wanted()?;
+            let (slot, record) = entry?;
+            table.insert(slot.value(), record.value())?;
+        }
     }
-    drop(table);
     transaction.commit()?;
     Ok(target.close()?)
 }
