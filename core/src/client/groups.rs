@@ -29,12 +29,13 @@ use crate::base::rng::Seed;
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::collections::arena::{Arena, Handle, inner_handle};
-use crate::crypto::{Profile, Subkey};
+use crate::crypto::{PeriodKey, Profile, Subkey};
 use crate::distributor::{Procedure, Pull, org_of};
 use crate::keyring::KeySelector;
 use crate::record::{Query, Record};
 use crate::rules::patience::Patience;
 use crate::topic::is_under;
+use crate::wire::Publication;
 use crate::{AskId, GroupId, NodeId, RealmId, SubscriptionId, topic};
 
 inner_handle!(/** An open request for keys. */ RequestId);
@@ -283,6 +284,25 @@ impl Groups {
             .wanted(now, fact)
             .ok_or(UnopenedReason::PeriodExpired)?;
         let result = joined.open(now, wanted, lane, fact, self.profile);
+        self.refresh(now, id, actions);
+        result
+    }
+
+    /// Copies the key of a sealed publication of history, or requests it and returns `None`.
+    pub(super) fn old_key(
+        &mut self,
+        now: Now,
+        id: GroupId,
+        publication: &Publication<'_>,
+        actions: &mut Actions,
+    ) -> Result<Option<PeriodKey>, UnopenedReason> {
+        let (sealed, _) = publication.sealed().ok_or(UnopenedReason::NoGroup)?;
+        let joined = self.joined.get_mut(id).ok_or(UnopenedReason::NoGroup)?;
+        let wanted = joined
+            .wanted_by_id(now, *sealed.key_id, Some(publication.published_at))
+            .ok_or(UnopenedReason::PeriodExpired)?;
+        let copy = |_: &Subkey, period: &PeriodKey| PeriodKey::new(*period.id(), *period.secret());
+        let result = joined.with_key(now, wanted, publication.publisher, copy);
         self.refresh(now, id, actions);
         result
     }

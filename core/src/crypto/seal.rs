@@ -220,9 +220,16 @@ impl Subkey {
         self.0.zeroize();
     }
 
-    #[cfg(test)]
-    pub(crate) fn bytes(&self) -> &[u8; 32] {
+    /// Exposes the secret, for the saved keys of an export.
+    #[doc(hidden)]
+    pub fn bytes(&self) -> &[u8; 32] {
         &self.0
+    }
+
+    /// Restores a saved subkey. The caller must wipe its own copy.
+    #[doc(hidden)]
+    pub fn from_bytes(secret: &[u8; 32]) -> Self {
+        Self(*secret)
     }
 }
 

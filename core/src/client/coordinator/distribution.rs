@@ -10,11 +10,13 @@ use super::purpose::{Purpose, Waiter};
 use crate::call::{Call, CallError, CallId, Response, ServiceId};
 use crate::client::groups::KeyPull;
 use crate::code::{PublishRefusal, RecordRefusal, SubscribeRefusal, UnopenedReason};
+use crate::crypto::PeriodKey;
 use crate::distributor::{
     Distributor, DistributorConfig, DistributorStatus, KeySnapshot, NotReady, Procedure,
 };
 use crate::record::{Found, Query, RecordError, Stored};
-use crate::{Answer, ConfigError, KeyPeriods, NodeId, Now};
+use crate::wire::Publication;
+use crate::{Answer, ConfigError, GroupId, KeyPeriods, NodeId, Now};
 
 impl Client {
     /// Starts to hand out an organisation's group keys. The driver has no further duties.
@@ -131,6 +133,25 @@ impl Client {
             Some(ready) => ready.map_err(NotReady::Calls).and(status.ready),
         };
         Some(status)
+    }
+
+    /// For the check of an export: the key of a sealed publication, as a replay would get it.
+    ///
+    /// Returns `None` while the client pulls the key. No action announces its arrival, so repeat
+    /// the call after each input.
+    ///
+    /// # Errors
+    /// The reason that a replay would report in an `Unopened` notice.
+    #[doc(hidden)]
+    pub fn old_key(
+        &mut self,
+        now: Now,
+        group: GroupId,
+        publication: &Publication<'_>,
+    ) -> Result<Option<PeriodKey>, UnopenedReason> {
+        let now = self.advance_clock(now);
+        self.groups
+            .old_key(now, group, publication, &mut self.actions)
     }
 
     pub(super) fn renew_advertisement(&mut self) {

@@ -15,11 +15,11 @@ use crate::api::error::Refusal;
 use crate::api::limits::ClientLimits;
 use crate::api::request::{Group, Publish};
 use crate::base::rng::Rng;
-use crate::base::time::{Instant, Now};
+use crate::base::time::{Instant, Now, WallMs};
 use crate::client::status::GroupStatus;
 use crate::client::types::LaneRef;
 use crate::code::{SealPolicy, UnopenedReason};
-use crate::crypto::{Profile, Subkey};
+use crate::crypto::{PeriodKey, Profile, Subkey};
 use crate::distributor::{Procedure, RANGE_PERIODS};
 use crate::keyring::{
     AnswerReader, HeapKeyring, KeyLookup, KeyPeriod, KeySelector, MOST_PERIODS, NoKey, OPENS_MS,
@@ -123,33 +123,47 @@ impl JoinedGroup {
         fact: &mut Delivery,
         profile: Profile,
     ) -> Result<bool, UnopenedReason> {
+        let publisher = fact.publisher();
+        let open = |subkey: &Subkey, period: &PeriodKey| fact.open(subkey, period, profile);
+        let opened = self.with_key(now, wanted, publisher, open)?.transpose()?;
+        if opened.is_none() {
+            self.waiting.insert(lane);
+        }
+        Ok(opened.is_some())
+    }
+
+    /// Passes a key to `apply`, or requests it and returns `None`.
+    #[inline]
+    pub(super) fn with_key<R>(
+        &mut self,
+        now: Now,
+        wanted: Wanted,
+        publisher: NodeId,
+        apply: impl FnOnce(&Subkey, &PeriodKey) -> R,
+    ) -> Result<Option<R>, UnopenedReason> {
         if let Some(at) = wanted.published_at.filter(|_| self.needs_range(wanted)) {
-            if let Some((period, subkey)) = self.archive.find(&wanted.id, fact.publisher()) {
+            if let Some((period, subkey)) = self.archive.find(&wanted.id, publisher) {
                 let valid = check_keys(
                     KeySelector::One(wanted.id),
                     core::slice::from_ref(period),
                     at,
                 );
                 valid.or(Err(UnopenedReason::PeriodExpired))?;
-                return fact.open(subkey, period.key(), profile).map(|()| true);
+                return Ok(Some(apply(subkey, period.key())));
             }
             // The range that is on its way may have this key too.
             if self.keyring.under_way() > 0 {
-                self.waiting.insert(lane);
-                return Ok(false);
+                return Ok(None);
             }
         }
-        match self.keyring.find(now, wanted, &fact.publisher()) {
-            KeyLookup::Held { subkey, period } => fact.open(subkey, period, profile).map(|()| true),
+        match self.keyring.find(now, wanted, &publisher) {
+            KeyLookup::Held { subkey, period } => Ok(Some(apply(subkey, period))),
             KeyLookup::Unopened(reason @ UnopenedReason::UnknownPeriod) => {
-                let cause = self.keyring.unasked_because(wanted, &fact.publisher());
+                let cause = self.keyring.unasked_because(wanted, &publisher);
                 Err(cause.unwrap_or(reason))
             }
             KeyLookup::Unopened(reason) => Err(reason),
-            KeyLookup::Waiting => {
-                self.waiting.insert(lane);
-                Ok(false)
-            }
+            KeyLookup::Waiting => Ok(None),
         }
     }
 
@@ -164,7 +178,17 @@ impl JoinedGroup {
     #[inline]
     pub(super) fn wanted(&self, now: Now, fact: &Delivery) -> Option<Wanted> {
         let id = fact.sealed_under().unwrap_or_default();
-        let published_at = fact.historic().then(|| fact.published_at());
+        self.wanted_by_id(now, id, fact.historic().then(|| fact.published_at()))
+    }
+
+    /// Like [`wanted`](Self::wanted). Only a fact of history has `published_at`.
+    #[inline]
+    pub(super) fn wanted_by_id(
+        &self,
+        now: Now,
+        id: [u8; 8],
+        published_at: Option<WallMs>,
+    ) -> Option<Wanted> {
         let Some(at) = published_at.filter(|_| self.group.pulls && self.keyring.policy().is_some())
         else {
             return Some(Wanted { id, published_at });
