@@ -76,14 +76,7 @@ fn run(command: Command) -> Result<Exit, Failure> {
 
 /// Runs an asynchronous subcommand. A thread that is blocked on input does not delay the exit.
 fn block_on(command: impl Future<Output = Result<Exit, Failure>>) -> Result<Exit, Failure> {
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| {
-            Failure::usage(format!(
-                "cannot start the runtime: {error}. check the limits on threads and open files"
-            ))
-        })?;
+    let runtime = startup::runtime::start()?;
     let outcome = runtime.block_on(async {
         Shutdown::install();
         command.await

@@ -6,5 +6,6 @@ pub(crate) mod failure;
 pub(crate) mod logs;
 pub(crate) mod node;
 pub(crate) mod outbox;
+pub(crate) mod runtime;
 pub(crate) mod sealing;
 pub(crate) mod station;

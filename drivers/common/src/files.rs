@@ -28,6 +28,8 @@ pub(crate) mod removed_file;
 #[cfg(feature = "files")]
 mod sources;
 pub(crate) mod state_file;
+#[cfg(all(feature = "files", feature = "json"))]
+pub(crate) mod subkeys;
 
 #[cfg(feature = "files")]
 #[doc(hidden)]

@@ -2,6 +2,8 @@
 //!
 //! This module serves the drivers of this project. It is not part of the public interface.
 
+#[cfg(all(feature = "files", feature = "json"))]
+pub mod audit;
 pub(crate) mod calls;
 pub(crate) mod distributor;
 pub(crate) mod error;

@@ -12,20 +12,23 @@ pub(crate) const FORM: &str = "tidings-signed-v1";
 /// The fields of a fact that its signature does not cover. Each is `true` or `false`.
 pub(crate) const UNSIGNED_FLAGS: [&str; 2] = ["late", "historic"];
 
-/// Appends a fact as one line.
+/// Appends a fact as one line. It has the field `name` if the fact has a [name](Delivery::name).
 pub fn write_fact(out: &mut Vec<u8>, fact: &Delivery) {
     let mut object = Object::new(out);
-    put_fact(&mut object, fact);
+    put_fact(&mut object, fact, fact.name());
     object.end();
 }
 
-/// Like [`write_fact`], and adds the realm and the signed bytes, as `tidings sub --json --signed`
-/// does. A [`Verifier`](crate::Verifier) can check such lines later.
+/// Like [`write_fact`], and adds the realm and the signed bytes. A [`Verifier`](crate::Verifier)
+/// can check such lines later.
+///
+/// The line has no `name`, because its publisher has not signed that. A
+/// [`SignedWriter`](crate::SignedWriter) adds the terms that prove the names.
 pub fn write_signed_fact(out: &mut Vec<u8>, fact: &Delivery) {
     let mut object = Object::new(out);
     match fact.is_conflicting() {
         true => put_conflicting(&mut object, fact),
-        false => put_fact(&mut object, fact),
+        false => put_fact(&mut object, fact, None),
     }
     object.put_hex("realm", fact.realm().as_bytes());
     object.put("form", FORM);
@@ -49,7 +52,7 @@ fn put_conflicting(object: &mut Object<'_>, fact: &Delivery) {
     put_notice(object, &notice, &[]);
 }
 
-fn put_fact(object: &mut Object<'_>, fact: &Delivery) {
+fn put_fact(object: &mut Object<'_>, fact: &Delivery, name: Option<&str>) {
     let fields = SignedFields {
         topic: fact.topic(),
         publisher: fact.publisher(),
@@ -60,6 +63,9 @@ fn put_fact(object: &mut Object<'_>, fact: &Delivery) {
         payload: fact.payload(),
     };
     fields.put_origin(object);
+    if let Some(name) = name {
+        object.put("name", name);
+    }
     object.put("late", fact.late());
     if fact.historic() {
         object.put("historic", true);

@@ -10,6 +10,7 @@ mod invitation;
 mod notice;
 mod object;
 mod payload;
+mod term;
 mod verify;
 
 pub use fact::{write_fact, write_signed_fact};
@@ -20,6 +21,7 @@ pub use notice::station_name;
 pub use notice::write_notice;
 #[doc(hidden)]
 pub use payload::write_payload;
-#[doc(hidden)]
-pub use verify::Signatures;
+pub use term::SignedWriter;
 pub use verify::{GroupKeys, Report, SequenceRange, Verifier, VerifyError};
+#[doc(hidden)]
+pub use verify::{Lookups, Signatures};

@@ -1,11 +1,13 @@
-//! Checks saved lines: their signatures, their printed fields and their sequence numbers.
+//! Checks saved lines: their signatures, their printed fields, their numbers and their terms.
 
 mod digest;
 mod error;
 mod line;
+mod lookups;
 mod opener;
 mod sequences;
 mod signatures;
+mod terms;
 #[cfg(test)]
 mod tests;
 
@@ -13,25 +15,29 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{BufRead, Read};
 
-use tidings::NodeId;
+use tidings::record::Record;
 use tidings::wire::Publication;
+use tidings::{KeyId, NodeId, RealmId};
 
 use self::digest::Digest;
 pub use self::error::VerifyError;
 use self::line::Line;
+pub use self::lookups::Lookups;
+use self::lookups::Offline;
 pub use self::opener::GroupKeys;
 use self::opener::Opener;
 pub use self::sequences::SequenceRange;
 use self::sequences::{Arrival, Sequences};
 pub use self::signatures::Signatures;
+use self::terms::Terms;
 use crate::fact::SignedFields;
 use crate::object::Object;
 
 /// The longest line. The largest frame takes 160 MiB if JSON escapes each byte of its payload.
 const MAX_LINE_BYTES: u64 = 192 << 20;
 
-/// Checks the lines of [`write_signed_fact`](crate::write_signed_fact), without a network or a
-/// clock. `tidings verify` runs the same check.
+/// Checks the lines of a [`SignedWriter`](crate::SignedWriter), without a network or a clock.
+/// `tidings verify` runs the same check.
 ///
 /// Each signature must be valid, each printed field must equal the signed one, and no sequence
 /// number may be missing. Notices are unsigned and excuse no hole. Expiry is not judged.
@@ -39,9 +45,9 @@ const MAX_LINE_BYTES: u64 = 192 << 20;
 /// A number may have only one publication, and its *twins*: those with the same payload whose
 /// lifetimes do not overlap with its own.
 ///
-/// Memory grows with the number of [ranges](Report::ranges) and of late facts, not with the number
-/// of lines. Beyond 1 MiB, the hashes that recognise a repeated line go to a temporary file. It
-/// takes 80 bytes per fact.
+/// Memory grows with the number of [ranges](Report::ranges), of publishers and of late facts, not
+/// with the number of lines. Beyond 1 MiB, the hashes that recognise a repeated line go to a
+/// temporary file. It takes 80 bytes per fact, and [`invited`](Self::invited) adds 24.
 ///
 /// ```no_run
 /// # use std::{fs::File, io::BufReader};
@@ -60,6 +66,7 @@ pub struct Verifier {
     signatures: Signatures,
     opener: Opener,
     sequences: Sequences,
+    terms: Terms,
     report: Report,
 }
 
@@ -76,10 +83,14 @@ pub struct Report {
     /// Anycast facts and facts without an epoch. They belong to no range, so neither a missing nor
     /// a repeated one is noticed.
     pub unsequenced: u64,
-    /// The notices. Nothing vouches for them.
+    /// The notices, without the lines of terms. Nothing vouches for them.
     pub notices: u64,
     /// The ranges without a hole. The file proves nothing about facts outside them.
     pub ranges: Vec<SequenceRange>,
+    /// The newest [term](Record::term) of each publisher, if a [trusted](Verifier::trust) key has
+    /// signed one. It has the publisher's name, and knows nothing after its
+    /// [date](Record::issued_at).
+    pub terms: Vec<Record>,
 }
 
 impl Verifier {
@@ -94,6 +105,23 @@ impl Verifier {
         self
     }
 
+    /// Trusts the terms that `key` has signed for `realm`, in place of an earlier key.
+    /// [`Report::terms`] then names the publishers.
+    pub fn trust(mut self, realm: RealmId, key: KeyId) -> Self {
+        self.terms.realm_keys.insert(realm, key);
+        self
+    }
+
+    /// Accepts only facts whose publisher was a member at their date, according to a
+    /// [trusted](Self::trust) term in the file. Any other term is an error.
+    ///
+    /// The terms of a node count together, wherever they stand. A revocation or a theft in a newer
+    /// one therefore also judges earlier lines. The expiry of a term is not judged.
+    pub fn invited(mut self) -> Self {
+        self.terms.are_required = true;
+        self
+    }
+
     /// Sets the keys that open sealed facts, usually a driver's `StaticResolver`. A sealed fact
     /// fails without its key, because its printed payload cannot be compared.
     pub fn keys(mut self, keys: impl GroupKeys + 'static) -> Self {
@@ -104,9 +132,20 @@ impl Verifier {
     /// Reads `input` to its end. Empty lines, CRLF and byte order marks are accepted.
     ///
     /// # Errors
-    /// Returns the first invalid line. If all lines are valid, it returns the first line that
-    /// follows a hole. A file without facts is also an error.
-    pub fn verify(mut self, mut input: impl BufRead) -> Result<Report, VerifyError> {
+    /// Returns the first invalid line. If all lines are valid, it returns the first fact that the
+    /// terms refuse, or else the first line that follows a hole. A file without facts is also an
+    /// error.
+    pub fn verify(self, input: impl BufRead) -> Result<Report, VerifyError> {
+        self.verify_with(input, &mut Offline)
+    }
+
+    /// Like [`verify`](Self::verify), with further keys and terms from `lookups`.
+    #[doc(hidden)]
+    pub fn verify_with<L: Lookups>(
+        mut self,
+        mut input: impl BufRead,
+        lookups: &mut L,
+    ) -> Result<Report, L::Error> {
         let mut text = Vec::new();
         for number in 1.. {
             text.clear();
@@ -115,20 +154,26 @@ impl Verifier {
                 Ok(0) => break,
                 Ok(length) if length as u64 > MAX_LINE_BYTES => {
                     let why = "it is longer than 192 MiB. check that it is the right file";
-                    return Err(VerifyError::at(number, why));
+                    return Err(VerifyError::at(number, why).into());
                 }
-                Ok(_) => self.check_line(number, &text)?,
-                Err(error) => return Err(VerifyError::Read(error)),
+                Ok(_) => self.check_line(number, &text, lookups)?,
+                Err(error) => return Err(VerifyError::Read(error).into()),
             }
         }
         if self.report.facts == 0 {
-            return Err(VerifyError::NoFacts);
+            return Err(VerifyError::NoFacts.into());
         }
+        self.report.terms = self.terms.finish(lookups)?;
         self.report.ranges = self.sequences.finish()?;
         Ok(self.report)
     }
 
-    fn check_line(&mut self, number: u64, text: &[u8]) -> Result<(), VerifyError> {
+    fn check_line<L: Lookups>(
+        &mut self,
+        number: u64,
+        text: &[u8],
+        lookups: &mut L,
+    ) -> Result<(), L::Error> {
         let invalid = |why: String| VerifyError::at(number, why);
         // Joined files can have a byte order mark on any line.
         let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
@@ -138,7 +183,10 @@ impl Verifier {
         let mut line = Line::parse(text).map_err(invalid)?;
         let is_conflicting = line.is_conflicting();
         if !is_conflicting && line.is_notice().map_err(invalid)? {
-            self.report.notices += 1;
+            match line.take_term().map_err(invalid)? {
+                Some(signed) => self.terms.add_line(&line, &signed).map_err(invalid)?,
+                None => self.report.notices += 1,
+            }
             return Ok(());
         }
         let signed = line.take_signed().map_err(invalid)?;
@@ -146,7 +194,8 @@ impl Verifier {
         let (publication, hash) = self.signatures.check(&signed).map_err(invalid)?;
         self.check_publisher(publication.publisher)
             .map_err(invalid)?;
-        let payload = self.opener.payload(&publication).map_err(invalid)?;
+        self.terms.add_fact(number, &publication)?;
+        let payload = self.opener.payload(number, &publication, lookups)?;
         if !is_conflicting {
             compare(&line, &publication, payload).map_err(invalid)?;
         }
@@ -158,7 +207,7 @@ impl Verifier {
         // Otherwise such a line could fill a hole with a fact that no program sees.
         if is_conflicting {
             let why = "it reports a conflict, but no earlier line has the other publication. export the whole history, and verify that";
-            return Err(VerifyError::at(number, why));
+            return Err(VerifyError::at(number, why).into());
         }
         if arrival == Arrival::Repeated {
             report.repeated += 1;

@@ -1,175 +1,160 @@
 //! `tidings verify`: checks a file of signed facts, and prints the ranges that it proves.
 
-use std::fs::File;
-use std::io::{self, BufReader, Read};
+mod input;
+mod report;
+
+use std::io::BufReader;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use bytesize::ByteSize;
 use clap::Args;
-use tidings::{NodeId, RealmId};
-use tidings_common::files::load_group_keys;
-use tidings_common::json::{Report, SequenceRange, Verifier, VerifyError};
-use tidings_tokio::StaticResolver;
+use tidings::{KeyId, RealmId, Sources};
+use tidings_common::NodeSettings;
+use tidings_common::formats::parse::counted;
+use tidings_common::json::VerifyError;
+use tidings_common::node::audit::{Audit, AuditError, Options, Passed};
+use tidings_tokio::{Node, NodeError, StaticResolver};
 
-use super::subscribe::args::{Source, parse_source};
-use crate::terminal::blocking::Blocking;
+use self::input::{Input, Progress};
+use super::subscribe::args::{Source, parse_source, sources};
+use crate::settings::node_args::NodeArgs;
+use crate::startup::{node, runtime, sealing};
 use crate::terminal::exit::{Exit, Failure, print};
-use crate::terminal::format::{count, printable, stderr_is_terminal};
-use crate::terminal::stderr::{log, progress};
-use crate::values::parse;
-
-const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+use crate::terminal::format::count;
+use crate::terminal::stderr::log;
+use crate::values::{parse, realm};
 
 #[derive(Debug, Args)]
 pub(crate) struct VerifyArgs {
     /// The output of sub --json --signed, or - for standard input
     #[arg(value_parser = parse::path_flag())]
     file: PathBuf,
-    /// The publishers to accept: open, or node:ID (repeatable) [default: open]
+    /// The publishers to accept: open, invited (members at the date of each fact), or node:ID
+    /// (repeatable) [default: open]
     #[arg(long, value_name = "SOURCE", value_parser = parse_source)]
     from: Vec<Source>,
-    /// Group keys from tidings group keygen, to check sealed facts
+    /// A realm and its key, whose terms name the publishers and decide --from invited; repeatable
+    #[arg(long, value_name = "REALM=KEYID", value_parser = realm::parse_trust)]
+    trust: Vec<(RealmId, KeyId)>,
+    /// A member's node.toml, to get the keys of sealed facts from the distributor, and the current
+    /// terms from the stations
+    #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
+    config: Option<PathBuf>,
+    /// Keys from tidings group keygen or --save-keys, to check sealed facts
     #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
     keys: Option<PathBuf>,
+    /// After a pass, add the keys that opened the facts to this file, for a later check with --keys
+    #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
+    save_keys: Option<PathBuf>,
+    /// With --config, how long to wait for a station or a distributor [default: 5s for the first
+    /// station, 20s later]
+    #[arg(long, value_name = "TIME", requires = "config", value_parser = parse::duration)]
+    wait: Option<Duration>,
 }
 
 /// Runs `tidings verify`.
 pub(crate) fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
-    let mut verifier = Verifier::new();
-    if let Some(publishers) = publishers(&args.from)? {
-        verifier = verifier.publishers(publishers);
-    }
-    if let Some(file) = &args.keys {
-        let secrets = load_group_keys(file)?.into_iter();
-        verifier = verifier.keys(secrets.fold(StaticResolver::new(), StaticResolver::group));
-    }
-    let verified = Input::open(args)
-        .map_err(VerifyError::Read)
-        .and_then(|input| verifier.verify(BufReader::with_capacity(1 << 16, input)));
-    let report = verified.map_err(|error| {
-        let exit = match error {
-            VerifyError::Read(_) | VerifyError::TemporaryFile(_) => Exit::Usage,
-            _ => Exit::Lost,
-        };
-        Failure::new(
-            exit,
-            format!("cannot verify {}: {error}", args.file.display()),
-        )
+    let sources = accepted(&args.from)?;
+    let mut node = NodeArgs {
+        config: args.config.clone(),
+        trust: args.trust.clone(),
+        wait: args.wait,
+        ..NodeArgs::default()
+    };
+    node.apply_config()?;
+    let audit = Audit::new(Options {
+        sources: sources.clone(),
+        trust: node.trust.clone(),
+        config: args.config.as_ref().map(|_| node.file.clone()),
+        keys: args.keys.clone(),
+        save_keys: args.save_keys.clone(),
+        wait: args.wait,
     })?;
+    let input = Input::open(&args.file);
+    let input = input.map_err(|error| failure(args, VerifyError::Read(error).into()))?;
+    let settings = audit.settings()?;
+    let check = |node: Option<&Node>| {
+        let mut progress = Progress::new();
+        let mut show = |terms: Option<(usize, usize)>| {
+            if let Some((done, all)) = terms {
+                let (done, all) = (count(done as u64), count(all as u64));
+                progress.show_if_due(format_args!("fetched {done} of {all} terms"));
+            }
+            Ok(())
+        };
+        let passed = audit.run(BufReader::with_capacity(1 << 16, input), node, &mut show);
+        passed.map_err(|error| failure(args, error))
+    };
+    let passed = match settings {
+        Some(settings) => with_node(settings, &node, check)?,
+        None => check(None)?,
+    };
     // This message also replaces the progress row.
-    log(match args.from[..] {
-        [] | [Source::Open] => {
+    log(match sources {
+        Sources::Open if node.trust.is_empty() => {
             "any publisher was accepted. compare the ids below, or name them with --from node:ID"
+        }
+        Sources::Open => "any publisher was accepted. --from invited accepts only members",
+        Sources::Invited => {
+            "each fact is from a member at its date. a term shows no revocation or theft after its own date"
         }
         _ => "each fact is from a listed publisher",
     });
-    print(&describe(&report))
+    log_lookups(args, &passed);
+    print(&report::describe(&passed.report))
 }
 
-/// The listed publishers, or `None` if anybody is accepted.
-fn publishers(from: &[Source]) -> Result<Option<Vec<NodeId>>, Failure> {
-    if matches!(from, [] | [Source::Open]) {
-        return Ok(None);
-    }
-    let nodes = from.iter().map(|source| match source {
-        Source::Node(id) => Ok(Some(*id)),
+fn accepted(from: &[Source]) -> Result<Sources, Failure> {
+    match sources(from) {
+        _ if from.is_empty() => Ok(Sources::Open),
+        Ok(known @ (Sources::Invited | Sources::Nodes(_) | Sources::Open)) => Ok(known),
         _ => Err(Failure::usage(
-            "cannot verify: --from takes open alone, or node:ID. list each member as node:ID",
+            "cannot verify: --from takes open or invited alone, or node:ID. use invited for the members, or list each as node:ID",
         )),
+    }
+}
+
+/// Runs `check` on this thread, while other threads run a connected node.
+fn with_node<T>(
+    settings: NodeSettings,
+    args: &NodeArgs,
+    check: impl FnOnce(Option<&Node>) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let runtime = runtime::start()?;
+    let result = runtime.block_on(async {
+        let node = node::start_with(settings, StaticResolver::new())?;
+        node::connected(&node, args).await?;
+        let result = check(Some(&node));
+        node.close().await;
+        result
     });
-    nodes.collect()
+    // The lookup of a host name may still be running.
+    runtime.shutdown_background();
+    result
 }
 
-fn describe(report: &Report) -> String {
-    let mut text: String = report.ranges.iter().map(describe_range).collect();
-    text += &format!(
-        "verified {}, late {}, repeated {}, unsigned notices {}\n",
-        count(report.facts),
-        count(report.late),
-        count(report.repeated),
-        count(report.notices),
-    );
-    if report.unsequenced > 0 {
-        text += &format!(
-            "facts in no range, because they are anycast or have no epoch: {}\n",
-            count(report.unsequenced)
-        );
-    }
-    let lacking = report.ranges.iter().filter(|range| range.lacks_start);
-    text.extend(lacking.map(describe_lacking_start));
-    text + "each range above is complete. the file proves nothing about earlier or later numbers, or about other epochs, topics and publishers\n"
-}
-
-fn describe_range(range: &SequenceRange) -> String {
-    let (sequence, first, last) = (sequence(range), range.first, range.last);
-    format!("{sequence}: numbers {first} to {last}\n")
-}
-
-fn describe_lacking_start(range: &SequenceRange) -> String {
-    let numbers = match range.first - 1 {
-        1 => "number 1".to_owned(),
-        last => format!("numbers 1 to {last}"),
+fn failure(args: &VerifyArgs, error: AuditError) -> Failure {
+    let exit = match &error {
+        AuditError::Verify(VerifyError::Read(_) | VerifyError::TemporaryFile(_)) => Exit::Usage,
+        AuditError::Verify(_) => Exit::Lost,
+        AuditError::Node(NodeError::File(error)) => return error.clone().into(),
+        AuditError::Node(NodeError::Unreachable(_)) => Exit::NoStation,
+        AuditError::Node(error) => return sealing::no_keys(error),
+        AuditError::Key(..) | AuditError::Term(_) => Exit::Refused,
     };
-    format!(
-        "warning: the file lacks {numbers} of {}, although that run began after the file's first fact. that is a loss, unless the export began with --last\n",
-        sequence(range)
-    )
+    let file = args.file.display();
+    Failure::new(exit, format!("cannot verify {file}: {error}"))
 }
 
-fn sequence(range: &SequenceRange) -> String {
-    let (publisher, epoch) = (range.publisher, range.epoch);
-    let realm = match RealmId::of_topic(&range.topic) == Some(range.realm) {
-        true => String::new(),
-        false => format!(" in realm {}", range.realm),
-    };
-    let topic = printable(&range.topic);
-    format!("{topic}{realm} from {publisher}, epoch {epoch}")
-}
-
-/// The file to check. On a terminal, it shows how much has been read.
-struct Input {
-    reader: Box<dyn Read>,
-    /// The file's length, or 0 if it is unknown.
-    length: u64,
-    done: u64,
-    next_progress: Option<Instant>,
-}
-
-impl Input {
-    fn open(args: &VerifyArgs) -> io::Result<Self> {
-        let (reader, length): (Box<dyn Read>, _) = match args.file.as_os_str() == "-" {
-            true => (Box::new(Blocking(io::stdin())), 0),
-            false => {
-                let file = File::open(&args.file)?;
-                let length = file.metadata()?.len();
-                (Box::new(file), length)
-            }
-        };
-        Ok(Self {
-            reader,
-            length,
-            done: 0,
-            next_progress: stderr_is_terminal().then(|| Instant::now() + PROGRESS_INTERVAL),
-        })
+fn log_lookups(args: &VerifyArgs, passed: &Passed) {
+    if passed.unconfirmed > 0 {
+        log(format_args!(
+            "warning: the stations have no term for {}, so only the file's terms count there. that is normal once the realm's history of a former member has expired",
+            counted(passed.unconfirmed as u64, "publisher")
+        ));
     }
-}
-
-impl Read for Input {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let length = self.reader.read(buffer)?;
-        self.done += length as u64;
-        if self.next_progress.is_some_and(|due| Instant::now() >= due) {
-            self.next_progress = Some(Instant::now() + PROGRESS_INTERVAL);
-            match self.length {
-                0 => progress(format_args!("read {}", ByteSize(self.done))),
-                all => progress(format_args!(
-                    "read {} of {}",
-                    ByteSize(self.done),
-                    ByteSize(all)
-                )),
-            }
-        }
-        Ok(length)
+    if let Some(file) = &args.save_keys {
+        let (keys, file) = (counted(passed.saved as u64, "key"), file.display());
+        log(format_args!("saved {keys} in {file}, for --keys"));
     }
 }

@@ -60,7 +60,10 @@ pub(crate) fn log_sink() -> Log {
     })
 }
 
-fn start_with(settings: NodeSettings, resolver: StaticResolver) -> Result<Node, Failure> {
+pub(crate) fn start_with(
+    settings: NodeSettings,
+    resolver: StaticResolver,
+) -> Result<Node, Failure> {
     let builder = NodeBuilder::from(settings.log_with(log_sink())).resolver(resolver);
     // Only a distributor gives that diagnostic a reason.
     let builder = builder.on_report(|report| {

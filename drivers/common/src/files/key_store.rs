@@ -9,7 +9,7 @@ use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
 use crate::formats::FileError;
-use crate::formats::secret::{hex, read_secret, write_new};
+use crate::formats::secret::{hex, read_secret, replace};
 use crate::{StateFile, StateFileLock};
 
 const NAME: &str = "periods.keys";
@@ -60,16 +60,7 @@ impl KeyStore {
     pub(crate) fn save(&self, snapshot: &[u8]) -> Result<(), FileError> {
         let (digits, digest) = (hex(snapshot), hex(&Sha256::digest(snapshot)));
         let line = Zeroizing::new([HEAD, " ", &digits, &digest, "\n"].concat());
-        let temporary = self.temporary();
-        fs::remove_file(&temporary).ok();
-        write_new(&temporary, "periods", &line)?;
-        let replace = || {
-            fs::rename(&temporary, &self.path)?;
-            #[cfg(unix)]
-            fs::File::open(self.path.with_file_name("."))?.sync_all()?;
-            Ok(())
-        };
-        replace().map_err(|error: crate::StateFileError| unusable(&self.path, error))
+        replace(&self.path, &self.temporary(), "periods", &line)
     }
 
     /// The error for a file whose content cannot be used.

@@ -235,7 +235,7 @@ impl NodeConfig {
     }
 
     /// The group whose keys come from a distributor, and its grants.
-    fn granted_group(&self) -> Result<Option<(Group, GrantSource)>, FileError> {
+    pub(crate) fn granted_group(&self) -> Result<Option<(Group, GrantSource)>, FileError> {
         let Some(((realm, prefix), grants)) = self.named_group().zip(self.grants()) else {
             return Ok(None);
         };
@@ -254,7 +254,7 @@ impl NodeConfig {
         )))
     }
 
-    fn named_group(&self) -> Option<(RealmId, &str)> {
+    pub(crate) fn named_group(&self) -> Option<(RealmId, &str)> {
         let prefix = self.group.as_deref()?;
         let realm = RealmId::of_name(realm::name(self.realm.as_deref(), prefix));
         Some((realm, prefix))

@@ -1,4 +1,4 @@
-//! Files that hold a secret. Only their owner may read them, and they are never overwritten.
+//! Files that hold a secret. Only their owner may read them, and no key is overwritten by mistake.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -29,6 +29,26 @@ pub(crate) fn write_new(file: &Path, kind: &str, text: &str) -> Result<(), FileE
                 "cannot write {kind} file {shown}: {error}. remove it and try again"
             ))
         })
+}
+
+/// Like [`write_new`], but replaces `file` atomically by way of `temporary`, in the same folder.
+pub(crate) fn replace(
+    file: &Path,
+    temporary: &Path,
+    kind: &str,
+    text: &str,
+) -> Result<(), FileError> {
+    std::fs::remove_file(temporary).ok();
+    write_new(temporary, kind, text)?;
+    let rename = || {
+        std::fs::rename(temporary, file)?;
+        #[cfg(unix)]
+        std::fs::File::open(file.with_file_name("."))?.sync_all()?;
+        Ok(())
+    };
+    rename().map_err(|error: crate::StateFileError| {
+        FileError::new(format!("cannot use {}: {error}", file.display()))
+    })
 }
 
 /// Reads a secret file after checking its permissions. Errors name the `kind` of file and the

@@ -98,8 +98,7 @@ impl SharedKeys {
 
     /// Whether a topic or filter is under the group's prefix.
     pub fn covers(&self, name: &str) -> bool {
-        let rest = name.strip_prefix(self.prefix.as_str());
-        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        covers(&self.prefix, name)
     }
 
     /// Derives the requested key periods at the given time.
@@ -183,6 +182,12 @@ impl fmt::Debug for SharedKeys {
             .field("policy", &self.policy)
             .finish_non_exhaustive()
     }
+}
+
+/// Whether a topic or filter lies at or below `prefix`.
+pub(crate) fn covers(prefix: &str, name: &str) -> bool {
+    let rest = name.strip_prefix(prefix);
+    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// Overwrites the stack used by key derivation. Hash states do not wipe themselves, and moving a

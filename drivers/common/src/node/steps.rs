@@ -37,7 +37,7 @@ pub use self::read::{AsyncNode, BlockingNode, Read, Since, Starting};
 pub use self::reading::Reading;
 pub use self::sending::{enqueue, flush, keys, outcome, publication, store, submit, uses_outbox};
 pub use self::target::{Target, connect, first_link};
-pub use self::wait::{DrainLimit, LASTING, log_unanswered};
+pub use self::wait::{DrainLimit, LASTING, log_unanswered, unreachable};
 use crate::files::{FileError, GrantSource};
 use crate::requests::NodeHandle;
 use crate::{ClientRef, EpochFile, NodeError, StartError, secrets};

@@ -10,6 +10,7 @@ use std::io::Write;
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
 use crate::fact::{FORM, UNSIGNED_FLAGS};
+use crate::term;
 
 /// More fields than any fact or notice has.
 const MAX_FIELDS: usize = 64;
@@ -58,6 +59,15 @@ impl Line {
         self.get("notice").and_then(text) == Some(b"conflict") && self.get("signed").is_some()
     }
 
+    /// If the line carries a term, removes the field `term` and returns its bytes.
+    pub(super) fn take_term(&mut self) -> Result<Option<Vec<u8>>, String> {
+        if self.get("notice").and_then(text) != Some(term::NOTICE.as_bytes()) {
+            return Ok(None);
+        }
+        let signed = self.take("term").ok_or("its \"term\" is missing")?;
+        unhex("term", &signed).map(Some)
+    }
+
     /// Whether the line is a notice.
     pub(super) fn is_notice(&self) -> Result<bool, String> {
         if self.get("notice").is_none() {
@@ -78,8 +88,7 @@ impl Line {
                 "its \"form\" is not {FORM}. if a later release wrote the file, verify it with that"
             ));
         }
-        let bytes = text(&signed).and_then(|digits| base16ct::mixed::decode_vec(digits).ok());
-        bytes.ok_or_else(|| "its field \"signed\" is not hex".into())
+        unhex("signed", &signed)
     }
 
     /// Removes the unsigned flags, and returns whether the fact is marked late.
@@ -127,6 +136,11 @@ impl Line {
         let index = self.0.iter().position(|(key, _)| key == name)?;
         Some(self.0.remove(index).1)
     }
+}
+
+fn unhex(name: &str, value: &[u8]) -> Result<Vec<u8>, String> {
+    let bytes = text(value).and_then(|digits| base16ct::mixed::decode_vec(digits).ok());
+    bytes.ok_or_else(|| format!("its field {name:?} is not hex"))
 }
 
 /// The content of a reduced text.

@@ -8,6 +8,9 @@ use tidings::keyring::KeyPeriod;
 use tidings::wire::{Body, Publication};
 use tidings::{RealmId, WallMs};
 
+use super::error::VerifyError;
+use super::lookups::Lookups;
+
 /// The most cached keys. At this number the cache starts again.
 const MAX_KEYS: usize = 4096;
 
@@ -41,47 +44,59 @@ impl Opener {
         }
     }
 
-    /// The payload of a verified publication.
-    pub(super) fn payload<'a>(
+    /// The payload of the verified publication on `line`.
+    pub(super) fn payload<'a, L: Lookups>(
         &'a mut self,
+        line: u64,
         publication: &Publication<'a>,
-    ) -> Result<&'a [u8], String> {
+        lookups: &mut L,
+    ) -> Result<&'a [u8], L::Error> {
         let (realm, topic, keys) = (publication.realm, publication.topic, self.keys.as_ref());
         let sealed = match publication.body {
             Body::Sealed(sealed) => sealed,
             Body::Payload(payload)
-                if !keys.is_some_and(|keys| keys.requires_seal(realm, topic)) =>
+                if !keys.is_some_and(|keys| keys.requires_seal(realm, topic))
+                    && !lookups.requires_seal(realm, topic)? =>
             {
                 return Ok(payload);
             }
-            _ => return Err("it is not sealed, although its group requires that".into()),
+            _ => {
+                let why = "it is not sealed, although its group requires that";
+                return Err(VerifyError::at(line, why).into());
+            }
         };
-        let keys = keys.ok_or("it is sealed. give the keys of its group, with --keys FILE")?;
         if self.periods.len() == MAX_KEYS {
             self.periods.clear();
         }
-        let period = match self
-            .periods
-            .entry((realm, topic.to_owned(), *sealed.key_id))
-        {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(slot) => slot.insert(
-                keys.period(realm, topic, *sealed.key_id, publication.published_at)
-                    .ok_or("it is sealed with another key. give the keys of its group and time")?,
-            ),
+        let id = *sealed.key_id;
+        let period = match self.periods.entry((realm, topic.to_owned(), id)) {
+            Entry::Occupied(known) => Some(&*known.into_mut()),
+            Entry::Vacant(slot) => keys
+                .and_then(|keys| keys.period(realm, topic, id, publication.published_at))
+                .map(|period| &*slot.insert(period)),
         };
-        let (subkey, room) = (
-            Subkey::derive(period.key(), &publication.publisher),
-            &mut self.plaintext,
-        );
+        let subkey = match period {
+            Some(period) => Subkey::derive(period.key(), &publication.publisher),
+            None => lookups.subkey(line, publication)?.ok_or_else(|| {
+                let why = match keys {
+                    Some(_) => "it is sealed with another key. give the keys of its group and time",
+                    None => "it is sealed. give the keys of its group, with --keys FILE, or with --config FILE if a distributor has them",
+                };
+                VerifyError::at(line, why)
+            })?,
+        };
+        let room = &mut self.plaintext;
         room.resize(sealed.ct.len(), 0);
-        let length = match publication.unseal(&subkey, room).map(<[u8]>::len) {
-            Err(OpenError::OtherScheme) => publication
+        let length = match (publication.unseal(&subkey, room).map(<[u8]>::len), period) {
+            (Err(OpenError::OtherScheme), Some(period)) => publication
                 .unseal_otherwise(period.key(), room)
                 .map(<[u8]>::len),
-            opened => opened,
+            (opened, _) => opened,
         };
-        let length = length.map_err(|error| format!("its payload cannot be decrypted: {error}"))?;
+        let length = length.map_err(|error| {
+            VerifyError::at(line, format!("its payload cannot be decrypted: {error}"))
+        })?;
+        lookups.opened(publication, subkey)?;
         Ok(&room[..length])
     }
 }

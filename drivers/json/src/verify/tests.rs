@@ -4,12 +4,17 @@ use tidings::{RealmId, WallMs};
 
 use super::*;
 
-fn key(seed: u8) -> SecretKey {
+pub(super) fn key(seed: u8) -> SecretKey {
     SecretKey::from_seed([seed; 32])
 }
 
 /// A line whose publication expired long ago. `change` may alter it before it is signed.
-fn line_with(seed: u8, seq: u64, text: &str, change: impl FnOnce(&mut Draft<'_>)) -> String {
+pub(super) fn line_with(
+    seed: u8,
+    seq: u64,
+    text: &str,
+    change: impl FnOnce(&mut Draft<'_>),
+) -> String {
     let payload = to_payload(&(text, 1.5)).unwrap();
     let mut draft = Draft {
         realm: RealmId::of_name("demo"),

@@ -7,7 +7,11 @@ use tidings::wire::cbor::CborFault;
 pub(super) type Row = [&'static str; 3];
 
 /// Each set with its heading.
-const SETS: [(&str, &[Row]); 6] = [
+const SETS: [(&str, &[Row]); 7] = [
+    (
+        "what a signed export has besides facts and notices",
+        EXPORTS,
+    ),
     ("what a station logs about its mesh", MESH),
     ("what a station logs about its input and storage", STATION),
     ("why a connection was not established", CONNECTIONS),
@@ -35,6 +39,12 @@ pub(crate) fn mesh_advice(reason: &str) -> Option<&'static str> {
     let found = MESH.iter().find(|[text, ..]| *text == reason);
     found.map(|[.., advice]| *advice)
 }
+
+const EXPORTS: &[Row] = &[[
+    "term",
+    "the realm key's record of a publisher's name and of when it was a member; it is no loss",
+    "keep the line, because tidings verify --from invited needs it",
+]];
 
 const MESH: &[Row] = &[
     [

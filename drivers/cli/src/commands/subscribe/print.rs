@@ -10,7 +10,7 @@ use tidings::code::UnopenedReason;
 use tidings::{Delivery, Notice, SequenceId, WallMs};
 use tidings_common::json;
 
-use super::args::SubArgs;
+use super::args::{Source, SubArgs};
 use super::template::Template;
 use crate::commands::explain;
 use crate::terminal::format::{self, clock, count};
@@ -21,7 +21,8 @@ use crate::values::payload;
 #[derive(Debug)]
 pub(crate) struct Printer {
     json: bool,
-    signed: bool,
+    /// Present with `--signed`.
+    signed: Option<json::SignedWriter>,
     raw: bool,
     terminal: bool,
     template: Template,
@@ -36,15 +37,17 @@ pub(crate) struct Printer {
 
 impl Printer {
     pub(crate) fn new(args: &SubArgs, terminal: bool) -> Self {
+        let with_topic = terminal && args.filter.contains('*');
+        let with_name = terminal && matches!(args.from[..], [Source::Invited]);
         Self {
             json: args.json,
-            signed: args.signed,
+            signed: args.signed.then(json::SignedWriter::new),
             raw: args.raw,
             terminal,
             template: args
                 .format
                 .clone()
-                .unwrap_or_else(|| Template::plain(terminal && args.filter.contains('*'))),
+                .unwrap_or_else(|| Template::plain(with_name, with_topic)),
             stations: args.node.stations.clone(),
             interrupted: None,
             advised: BTreeSet::new(),
@@ -52,12 +55,12 @@ impl Printer {
         }
     }
 
-    /// Appends a fact.
-    pub(crate) fn fact(&self, out: &mut Vec<u8>, fact: &Delivery) {
+    /// Appends a fact. With `--signed`, a line with its publisher's term may come first.
+    pub(crate) fn fact(&mut self, out: &mut Vec<u8>, fact: &Delivery) {
         if self.raw {
             payload::write_raw(out, fact.payload());
-        } else if self.signed {
-            json::write_signed_fact(out, fact);
+        } else if let Some(writer) = &mut self.signed {
+            writer.write_fact(out, fact);
         } else if self.json {
             json::write_fact(out, fact);
         } else {
@@ -248,10 +251,10 @@ mod tests {
     fn printer() -> Printer {
         Printer {
             json: false,
-            signed: false,
+            signed: None,
             raw: false,
             terminal: false,
-            template: Template::plain(false),
+            template: Template::plain(false, false),
             stations: Vec::new(),
             interrupted: None,
             advised: BTreeSet::new(),

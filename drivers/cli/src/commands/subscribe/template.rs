@@ -8,7 +8,7 @@ use crate::terminal::format;
 use crate::values::payload;
 
 const FIELDS: &str =
-    "the fields are {topic}, {time}, {publisher}, {epoch}, {seq}, {late} and {payload}";
+    "the fields are {topic}, {time}, {publisher}, {name}, {epoch}, {seq}, {late} and {payload}";
 
 /// Literal text and fields of a fact, such as `{time} {topic} {payload}`.
 #[derive(Clone, Debug)]
@@ -20,6 +20,9 @@ enum Part {
     Topic,
     Time,
     Publisher,
+    Name,
+    /// The name and the start of the id, because names can be reused.
+    Author,
     Epoch,
     Seq,
     Late,
@@ -35,6 +38,7 @@ const TOKENS: &[(&str, Part)] = &[
     ("{topic}", Part::Topic),
     ("{time}", Part::Time),
     ("{publisher}", Part::Publisher),
+    ("{name}", Part::Name),
     ("{epoch}", Part::Epoch),
     ("{seq}", Part::Seq),
     ("{number}", Part::Seq),
@@ -43,12 +47,17 @@ const TOKENS: &[(&str, Part)] = &[
 ];
 
 impl Template {
-    /// The default template: the payload, optionally preceded by the topic.
-    pub(crate) fn plain(with_topic: bool) -> Self {
-        Self(match with_topic {
-            true => vec![Part::Topic, Part::Literal(' '), Part::Payload],
-            false => vec![Part::Payload],
-        })
+    /// The default template: the payload, optionally preceded by the author and the topic.
+    pub(crate) fn plain(with_author: bool, with_topic: bool) -> Self {
+        let mut parts = Vec::new();
+        if with_author {
+            parts.extend([Part::Author, Part::Literal(':'), Part::Literal(' ')]);
+        }
+        if with_topic {
+            parts.extend([Part::Topic, Part::Literal(' ')]);
+        }
+        parts.push(Part::Payload);
+        Self(parts)
     }
 
     pub(crate) fn parse(mut text: &str) -> Result<Self, String> {
@@ -77,7 +86,8 @@ impl Template {
     /// Appends the line for `fact`. For a `terminal`, control characters in the fact are escaped.
     /// A line that names its publisher escapes line ends, so that no fact can forge another's line.
     pub(crate) fn write(&self, out: &mut Vec<u8>, fact: &Delivery, terminal: bool) {
-        let names_publisher = self.0.iter().any(|part| matches!(part, Part::Publisher));
+        let is_naming = |part: &Part| matches!(part, Part::Publisher | Part::Name | Part::Author);
+        let names_publisher = self.0.iter().any(is_naming);
         let escape = if terminal {
             format::printable
         } else {
@@ -103,6 +113,14 @@ impl Part {
             Self::Topic => write!(out, "{}", fact.topic()),
             Self::Time => write!(out, "{}", format::utc(fact.published_at().as_millis())),
             Self::Publisher => write!(out, "{}", fact.publisher()),
+            Self::Name => write!(out, "{}", fact.name().unwrap_or("-")),
+            Self::Author => {
+                let id = fact.publisher().to_string();
+                match fact.name() {
+                    Some(name) => write!(out, "{name} ({id:.8}…)"),
+                    None => write!(out, "{id:.8}…"),
+                }
+            }
             Self::Epoch => match fact.epoch() {
                 Some(epoch) => write!(out, "{epoch}"),
                 None => write!(out, "-"),

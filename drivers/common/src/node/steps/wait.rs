@@ -66,7 +66,7 @@ pub(super) fn patience(node: &impl Driver) -> Duration {
 }
 
 /// Explains why the node has no link. Returns `None` if it has one.
-pub(super) fn unreachable(node: &impl Driver) -> Option<NodeError> {
+pub fn unreachable(node: &impl Driver) -> Option<NodeError> {
     let status = node.poll_client(|client, _| (links_up(client) == 0).then(|| client.status()))?;
     Some(NodeError::unreachable(&status, node.tls_faults()))
 }

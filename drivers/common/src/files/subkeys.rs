@@ -1,0 +1,278 @@
+//! The file of `tidings verify --save-keys`: the subkeys that open the facts of an export.
+//!
+//! A subkey opens what one publisher has sealed in one key period. The file is text:
+//!
+//! ```text
+//! tidings-subkeys-v1
+//! group REALM POLICY "PREFIX"
+//! key KEYID PUBLISHER SUBKEY
+//! sha256 DIGEST
+//! ```
+//!
+//! Each `key` belongs to the `group` above it. The prefix is a JSON string, and the other values
+//! but the policy are hex. The digest covers the lines before it, as they were written. Spaces
+//! between words, empty lines and comments that start with `#` do not count.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::Read;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use sha2::{Digest, Sha256};
+use tidings::code::SealPolicy;
+use tidings::crypto::Subkey;
+use tidings::{NodeId, RealmId};
+use zeroize::Zeroizing;
+
+use crate::StateFile;
+use crate::formats::FileError;
+use crate::formats::secret::{hex, read_secret, replace, unhex};
+use crate::node::shared_keys::covers;
+
+/// The first line, without its version.
+const HEAD: &str = "tidings-subkeys-v";
+const COMMENT: &str =
+    "# Anyone with this file can read what these publishers sealed in these periods.";
+const MAX_KEYS: usize = 1 << 20;
+/// The length of a key's line.
+const KEY_BYTES: usize = 151;
+const MAX_BYTES: u64 = 256 << 20;
+/// How long to wait for another run that is saving to the same file.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The id of a key period, and a publisher.
+pub(crate) type SubkeyId = ([u8; 8], NodeId);
+
+/// Groups by their realm and prefix, each with its seal policy and any number of subkeys.
+#[derive(Debug, Default)]
+pub(crate) struct Subkeys {
+    groups: BTreeMap<(RealmId, String), Group>,
+    count: usize,
+}
+
+#[derive(Debug)]
+struct Group {
+    policy: SealPolicy,
+    keys: BTreeMap<SubkeyId, Subkey>,
+}
+
+impl Subkeys {
+    /// Adds a group. One that is already there keeps its policy.
+    pub(crate) fn add_group(&mut self, realm: RealmId, prefix: &str, policy: SealPolicy) {
+        let (group, keys) = (self.groups.entry((realm, prefix.into())), BTreeMap::new());
+        group.or_insert(Group { policy, keys });
+    }
+
+    /// Adds the groups of `other` without their keys.
+    pub(crate) fn add_groups_of(&mut self, other: &Self) {
+        for ((realm, prefix), group) in &other.groups {
+            self.add_group(*realm, prefix, group.policy);
+        }
+    }
+
+    /// The policy of the group with the longest prefix that covers a topic.
+    pub(crate) fn policy(&self, realm: RealmId, topic: &str) -> Option<SealPolicy> {
+        Some(self.covering(realm, topic).next()?.1.policy)
+    }
+
+    pub(crate) fn get(&self, realm: RealmId, topic: &str, id: &SubkeyId) -> Option<&Subkey> {
+        let mut groups = self.covering(realm, topic);
+        groups.find_map(|(_, group)| group.keys.get(id))
+    }
+
+    /// The groups that cover a topic, from the longest prefix to the shortest.
+    fn covering(
+        &self,
+        realm: RealmId,
+        topic: &str,
+    ) -> impl Iterator<Item = (&(RealmId, String), &Group)> {
+        let groups = self.groups.iter().rev();
+        groups.filter(move |((own, prefix), _)| *own == realm && covers(prefix, topic))
+    }
+
+    /// Adds a key to the group with the longest prefix that covers a topic.
+    pub(crate) fn insert(
+        &mut self,
+        (realm, topic): (RealmId, &str),
+        id: SubkeyId,
+        subkey: Subkey,
+    ) -> Result<(), &'static str> {
+        let name = self
+            .covering(realm, topic)
+            .next()
+            .map(|(name, _)| name.clone());
+        let group = name.and_then(|name| self.groups.get_mut(&name));
+        let keys = &mut group.ok_or("a key belongs to no group")?.keys;
+        match keys.get(&id) {
+            Some(held) if held.bytes() == subkey.bytes() => Ok(()),
+            Some(_) => Err("two keys have the same id. save each export's keys in its own file"),
+            None if self.count == MAX_KEYS => {
+                Err("they are over a million. verify the export in parts, with a file for each")
+            }
+            None => {
+                keys.insert(id, subkey);
+                self.count += 1;
+                Ok(())
+            }
+        }
+    }
+
+    /// The number of keys.
+    pub(crate) fn len(&self) -> usize {
+        self.count
+    }
+
+    /// Whether a file begins like one of these. [`load`](Self::load) checks the rest.
+    pub(crate) fn is_in(file: &Path) -> bool {
+        let mut start = Zeroizing::new(Vec::with_capacity(512));
+        // Opening a FIFO would block until it has a writer.
+        file.is_file()
+            && File::open(file).is_ok_and(|file| file.take(256).read_to_end(&mut start).is_ok())
+            && start.windows(HEAD.len()).any(|it| it == HEAD.as_bytes())
+    }
+
+    pub(crate) fn load(file: &Path) -> Result<Self, FileError> {
+        let text = read_secret(file, "keys", "verify --save-keys", MAX_BYTES)?;
+        Self::parse(&text).map_err(|why| {
+            FileError::new(format!("cannot use keys file {}: {why}", file.display()))
+        })
+    }
+
+    /// No error quotes the text.
+    fn parse(text: &str) -> Result<Self, String> {
+        const RESTORE: &str = "restore the file, or save the keys again in a new one";
+        let lines = text.lines().map(str::trim).zip(1u64..);
+        let mut lines = lines.filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
+        match lines.next().and_then(|(line, _)| line.strip_prefix(HEAD)) {
+            Some("1") => {}
+            Some(version) if version.parse::<u16>().is_ok() => {
+                return Err("a later release wrote it. verify with that".into());
+            }
+            _ => return Err(format!("its first line is damaged. {RESTORE}")),
+        }
+        let (mut keys, mut group) = (Self::default(), None);
+        while let Some((line, number)) = lines.next() {
+            if let Some(("sha256", digest)) = first_word(line) {
+                return match lines.next() {
+                    Some((_, number)) => Err(format!(
+                        "line {number} follows the checksum. files of keys cannot be joined; name one file in several runs of --save-keys"
+                    )),
+                    None if hex(&Sha256::digest(&*keys.body())).eq_ignore_ascii_case(digest) => {
+                        Ok(keys)
+                    }
+                    None => Err(format!("its checksum is wrong. {RESTORE}")),
+                };
+            }
+            let read = keys.read_line(line, &mut group);
+            read.ok_or_else(|| format!("line {number} is damaged. {RESTORE}"))?;
+        }
+        Err(format!("its end is missing. {RESTORE}"))
+    }
+
+    /// `group` is that of the last line with one.
+    fn read_line(&mut self, line: &str, group: &mut Option<(RealmId, String)>) -> Option<()> {
+        let (kind, rest) = first_word(line)?;
+        let (first, rest) = first_word(rest)?;
+        let (second, third) = first_word(rest)?;
+        match kind {
+            "group" => {
+                let (realm, prefix) = (RealmId::new(*unhex(first)?), serde_json::from_str(third));
+                let (realm, prefix) = group.insert((realm, prefix.ok()?));
+                self.add_group(*realm, prefix, SealPolicy::from_text(second)?);
+                Some(())
+            }
+            "key" => {
+                let id = u64::from_str_radix(first, 16).ok()?.to_be_bytes();
+                let id = (id, NodeId::new(*unhex(second)?));
+                let (realm, prefix) = group.as_ref()?;
+                let subkey = Subkey::from_bytes(&*unhex(third)?);
+                self.insert((*realm, prefix), id, subkey).ok()
+            }
+            _ => None,
+        }
+    }
+
+    /// The lines that the checksum covers.
+    fn body(&self) -> Zeroizing<String> {
+        let heads = self.groups.iter().map(|((realm, prefix), group)| {
+            let prefix = serde_json::Value::from(prefix.as_str());
+            format!("group {realm} {} {prefix}\n", group.policy.text())
+        });
+        let heads = Vec::from_iter(heads);
+        // A text that grows would leave copies behind.
+        let length = heads.iter().map(String::len).sum::<usize>() + self.count * KEY_BYTES;
+        let mut text = Zeroizing::new(String::with_capacity(length + HEAD.len() + 2));
+        text.extend([HEAD, "1\n"]);
+        for (head, group) in heads.iter().zip(self.groups.values()) {
+            text.push_str(head);
+            for ((id, publisher), subkey) in &group.keys {
+                let [id, publisher, subkey] =
+                    [id, &publisher.as_bytes()[..], subkey.bytes()].map(hex);
+                text.extend(["key ", &id, " ", &publisher, " ", &subkey, "\n"]);
+            }
+        }
+        text
+    }
+
+    fn text(&self) -> Zeroizing<String> {
+        let body = self.body();
+        let digest = hex(&Sha256::digest(&*body));
+        Zeroizing::new([COMMENT, "\n", &body, "sha256 ", &digest, "\n"].concat())
+    }
+
+    /// Checks that [`save`](Self::save) could write to `file`.
+    pub(crate) fn check_destination(file: &Path) -> Result<(), FileError> {
+        with_destination(file, |_, _| Ok(()))
+    }
+
+    /// Adds these keys to those in `file`, which may be missing. Those may be the last copies that
+    /// open another export. Of two policies for a group, the stricter one stays.
+    pub(crate) fn save(self, file: &Path) -> Result<(), FileError> {
+        with_destination(file, |path, mut all| {
+            for ((realm, prefix), Group { policy, keys }) in self.groups {
+                all.add_group(realm, &prefix, policy);
+                for (id, subkey) in keys {
+                    let added = all.insert((realm, &prefix), id, subkey);
+                    added.map_err(|why| unsaved(file, why))?;
+                }
+                let group = all.groups.entry((realm, prefix));
+                group.and_modify(|group| group.policy = group.policy.max(policy));
+            }
+            let temporary = path.with_added_extension("tidings-new");
+            let saved = replace(&path, &temporary, "keys", &all.text());
+            saved.inspect_err(|_| drop(fs::remove_file(&temporary)))
+        })
+    }
+}
+
+/// Locks `file`, and passes on the path behind its links and the keys that it has.
+fn with_destination(
+    file: &Path,
+    write: impl FnOnce(PathBuf, Subkeys) -> Result<(), FileError>,
+) -> Result<(), FileError> {
+    crate::secrets::check(&file.to_string_lossy()).map_err(FileError::new)?;
+    // An empty file, as from `mktemp`, holds nothing that could be lost.
+    let is_used = || fs::metadata(file).is_ok_and(|found| found.len() > 0);
+    if is_used() && !Subkeys::is_in(file) {
+        let why = "it exists, and is no file of saved keys. choose another name";
+        return Err(unsaved(file, why));
+    }
+    let lock = StateFile::new(file).and_then(|file| file.lock(LOCK_TIMEOUT));
+    let _lock = lock.map_err(|error| unsaved(file, error))?;
+    let held = is_used().then(|| Subkeys::load(file)).transpose()?;
+    let path = fs::canonicalize(file).unwrap_or_else(|_| file.to_owned());
+    write(path, held.unwrap_or_default())
+}
+
+pub(crate) fn unsaved(file: &Path, why: impl std::fmt::Display) -> FileError {
+    FileError::new(format!("cannot save the keys in {}: {why}", file.display()))
+}
+
+fn first_word(text: &str) -> Option<(&str, &str)> {
+    let (word, rest) = text.split_once(char::is_whitespace)?;
+    Some((word, rest.trim_start()))
+}

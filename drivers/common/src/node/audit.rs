@@ -1,0 +1,282 @@
+//! The whole check of a signed export, as `tidings verify` and the language packages run it.
+//!
+//! A [`Verifier`] judges the lines. This module gives it keys from files and from a distributor,
+//! and the current terms from the stations. Its calls block.
+
+mod remote;
+
+use std::fmt;
+use std::io::{self, BufRead};
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tidings::code::SealPolicy;
+use tidings::crypto::{SEAL_SCHEME, Subkey};
+use tidings::record::{Record, RecordError, RecordKey};
+use tidings::wire::Publication;
+use tidings::{KeyId, RealmId, Sources};
+use tidings_json::{Lookups, Report, Verifier, VerifyError};
+
+use self::remote::{PulledGroup, Remote};
+use super::Driver;
+use crate::files::subkeys::{Subkeys, unsaved};
+use crate::files::{FileError, NodeConfig, load_group_keys};
+use crate::{NodeError, NodeSettings, StaticResolver};
+
+/// What to check an export against.
+#[derive(Debug)]
+pub struct Options {
+    /// `Open`, `Nodes` or `Invited`. Any other source accepts nobody.
+    pub sources: Sources,
+    /// These realm keys replace those of `config`.
+    pub trust: Vec<(RealmId, KeyId)>,
+    /// The member that asks the stations and the distributor.
+    pub config: Option<NodeConfig>,
+    /// A file of group keys or of saved keys. It replaces that of `config`.
+    pub keys: Option<PathBuf>,
+    /// The file to which a pass adds the subkeys that it has used.
+    pub save_keys: Option<PathBuf>,
+    /// How long to wait for a station or a key, if not for 20 s.
+    pub wait: Option<Duration>,
+}
+
+/// What a pass has found.
+#[derive(Debug)]
+pub struct Passed {
+    pub report: Report,
+    /// The publishers whose term the stations lack, so that only the file's term has judged them.
+    pub unconfirmed: usize,
+    /// The number of subkeys that were saved.
+    pub saved: usize,
+}
+
+/// Why an export has not passed. Only `Verify` can mean that the file is wrong.
+#[derive(Debug)]
+#[expect(clippy::exhaustive_enums, reason = "a caller must handle every case")]
+pub enum AuditError {
+    Verify(VerifyError),
+    /// A file cannot be used, no station is connected, or the group's first keys are missing.
+    Node(NodeError),
+    /// The distributor has not given the key for this line.
+    Key(u64, tidings::code::UnopenedReason),
+    /// A station is connected, but the lookup of a term has failed.
+    Term(RecordError),
+}
+
+/// Called at least every few milliseconds during a wait. While terms are fetched, it gets how many
+/// are done, and their total. Its error ends the check as a [`VerifyError::Read`].
+pub type Watcher<'a> = &'a mut dyn FnMut(Option<(usize, usize)>) -> io::Result<()>;
+
+/// A check whose files have been read.
+#[derive(Debug)]
+pub struct Audit {
+    verifier: Verifier,
+    config: Option<NodeConfig>,
+    group: Option<PulledGroup>,
+    keys: Keys,
+    wait: Option<Duration>,
+}
+
+#[derive(Debug, Default)]
+struct Keys {
+    /// The subkeys of a file of saved keys.
+    loaded: Subkeys,
+    /// Every group whose policy is known, with the subkeys to save.
+    used: Subkeys,
+    destination: Option<PathBuf>,
+}
+
+impl Audit {
+    /// # Errors
+    /// A file cannot be used, or `invited` has no realm key.
+    pub fn new(options: Options) -> Result<Self, FileError> {
+        let is_online = options.config.is_some();
+        let mut config = options.config.unwrap_or_default();
+        config.trust.extend(options.trust);
+        let mut verifier = match options.sources {
+            Sources::Open => Verifier::new(),
+            Sources::Nodes(nodes) => Verifier::new().publishers(nodes),
+            Sources::Invited if config.trust.is_empty() => {
+                return Err(FileError::new(
+                    "cannot verify: the source invited needs the realm's key. add --trust REALM=KEYID, or --config FILE with node.trust",
+                ));
+            }
+            Sources::Invited => Verifier::new().invited(),
+            _ => Verifier::new().publishers([]),
+        };
+        for (realm, key) in &config.trust {
+            verifier = verifier.trust(*realm, *key);
+        }
+        let (group, mut keys) = (PulledGroup::of(&config)?, Keys::default());
+        if let Some(file) = options.keys.or_else(|| config.keys.clone()) {
+            verifier = verifier.keys(keys.load(&file)?);
+        } else if let (Some(prefix), None) = (&config.group, &group) {
+            return Err(FileError::new(format!(
+                "cannot use group {prefix:?}: its keys are missing. add node.grant or node.keys"
+            )));
+        }
+        if let Some(file) = &options.save_keys {
+            Subkeys::check_destination(file)?;
+        }
+        keys.destination = options.save_keys;
+        (config.group, config.keys, config.sources) = (None, None, None);
+        Ok(Self {
+            verifier,
+            config: is_online.then_some(config),
+            group,
+            keys,
+            wait: options.wait,
+        })
+    }
+
+    /// The settings of the node that [`run`](Self::run) needs, if it needs one.
+    ///
+    /// # Errors
+    /// The node's key or an address cannot be used.
+    pub fn settings(&self) -> Result<Option<NodeSettings>, FileError> {
+        self.config.as_ref().map(NodeConfig::subscriber).transpose()
+    }
+
+    /// Checks `input`, and then saves the keys. The node must run on other threads.
+    ///
+    /// # Errors
+    /// [`AuditError`]. No keys are saved then.
+    pub fn run(
+        self,
+        input: impl BufRead,
+        node: Option<&impl Driver>,
+        watcher: Watcher<'_>,
+    ) -> Result<Passed, AuditError> {
+        let remote = node.map(|node| Remote::new(node, self.group, self.wait, watcher));
+        let mut run = Run {
+            keys: self.keys,
+            remote,
+            unconfirmed: 0,
+        };
+        let report = self.verifier.verify_with(input, &mut run)?;
+        let (unconfirmed, saved) = (run.unconfirmed, run.keys.used.len());
+        if let Some(file) = &run.keys.destination {
+            run.keys.used.save(file)?;
+        }
+        Ok(Passed {
+            report,
+            unconfirmed,
+            saved,
+        })
+    }
+}
+
+impl Keys {
+    /// Reads either kind of file. Returns the secrets of a group keys file.
+    fn load(&mut self, file: &std::path::Path) -> Result<StaticResolver, FileError> {
+        let mut secrets = StaticResolver::new();
+        if Subkeys::is_in(file) {
+            self.loaded = Subkeys::load(file)?;
+            self.used.add_groups_of(&self.loaded);
+            return Ok(secrets);
+        }
+        for keys in load_group_keys(file)? {
+            (self.used).add_group(keys.realm(), keys.prefix(), keys.policy);
+            secrets = secrets.group(keys);
+        }
+        Ok(secrets)
+    }
+}
+
+/// The sources of one run.
+struct Run<'a, N> {
+    keys: Keys,
+    remote: Option<Remote<'a, N>>,
+    unconfirmed: usize,
+}
+
+impl<N: Driver> Run<'_, N> {
+    /// Joins the distributor's group at the first fact that needs it, which brings its policy.
+    fn join(&mut self, realm: RealmId, topic: &str) -> Result<(), AuditError> {
+        if let Some(remote) = &mut self.remote
+            && let Some((prefix, policy)) = remote.join(realm, topic)?
+        {
+            self.keys.used.add_group(realm, &prefix, policy);
+        }
+        Ok(())
+    }
+}
+
+impl<N: Driver> Lookups for Run<'_, N> {
+    type Error = AuditError;
+
+    fn subkey(&mut self, line: u64, fact: &Publication<'_>) -> Result<Option<Subkey>, AuditError> {
+        let Some((sealed, _)) = fact.sealed() else {
+            return Ok(None);
+        };
+        let id = (*sealed.key_id, fact.publisher);
+        if let Some(saved) = self.keys.loaded.get(fact.realm, fact.topic, &id) {
+            return Ok(Some(Subkey::from_bytes(saved.bytes())));
+        }
+        self.join(fact.realm, fact.topic)?;
+        let remote = self.remote.as_mut();
+        remote.map_or(Ok(None), |remote| remote.subkey(line, id.0, fact))
+    }
+
+    fn opened(&mut self, fact: &Publication<'_>, subkey: Subkey) -> Result<(), AuditError> {
+        let (Some(file), Some((sealed, _))) = (&self.keys.destination, fact.sealed()) else {
+            return Ok(());
+        };
+        let id = (*sealed.key_id, fact.publisher);
+        let added = match sealed.scheme == SEAL_SCHEME {
+            true => self.keys.used.insert((fact.realm, fact.topic), id, subkey),
+            false => Err("a fact is sealed with AES-GCM. keep the group's keys file instead"),
+        };
+        Ok(added.map_err(|why| unsaved(file, why))?)
+    }
+
+    fn requires_seal(&mut self, realm: RealmId, topic: &str) -> Result<bool, AuditError> {
+        self.join(realm, topic)?;
+        Ok(self.keys.used.policy(realm, topic) == Some(SealPolicy::Required))
+    }
+
+    fn terms(&mut self, keys: &[RecordKey]) -> Result<Vec<Record>, AuditError> {
+        let Some(remote) = &mut self.remote else {
+            return Ok(Vec::new());
+        };
+        let terms = remote.terms(keys)?;
+        self.unconfirmed = keys.len().saturating_sub(terms.len());
+        Ok(terms)
+    }
+}
+
+impl fmt::Display for AuditError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Verify(error) => error.fmt(f),
+            Self::Node(error) => error.fmt(f),
+            Self::Key(line, reason) => {
+                let code = reason.explain();
+                let (why, advice) = (code.means, code.advice);
+                write!(f, "no key for line {line}: {why} ({reason}). {advice}")
+            }
+            Self::Term(RecordError::Unanswered) => f.write_str(
+                "no station gave the publishers' current terms. stations give them only to members, so check that this node still is one, and try again",
+            ),
+            Self::Term(error) => write!(f, "the publishers' current terms are unknown: {error}"),
+        }
+    }
+}
+
+impl From<VerifyError> for AuditError {
+    fn from(error: VerifyError) -> Self {
+        Self::Verify(error)
+    }
+}
+
+impl From<NodeError> for AuditError {
+    fn from(error: NodeError) -> Self {
+        Self::Node(error)
+    }
+}
+
+impl From<FileError> for AuditError {
+    fn from(error: FileError) -> Self {
+        Self::Node(error.into())
+    }
+}

@@ -1,0 +1,206 @@
+//! Collects the publishers' terms, and judges the date of each fact by them.
+//!
+//! A later line or a lookup can bring a newer term, so the verdicts come at the end. Until then,
+//! the dates lie in a file, and memory holds one entry for each publisher.
+
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
+
+use tempfile::SpooledTempFile;
+use tidings::code::SourceRefusal;
+use tidings::crypto::Profile;
+use tidings::record::{Record, RecordKey, Subject, TermDraft};
+use tidings::wire::Publication;
+use tidings::{KeyId, NodeId, RealmId, WallMs};
+
+use super::error::VerifyError;
+use super::line::Line;
+use super::lookups::Lookups;
+use crate::object::Object;
+use crate::term::put_printed;
+
+/// The dates stay in memory up to this size.
+const SPOOL_BYTES: usize = 1 << 20;
+/// The most publishers of trusted realms in one file.
+const MAX_PUBLISHERS: usize = 1 << 20;
+
+const NO_TERM: &str = "has no term. export with sub --from invited, or fetch the terms with --config FILE. in a realm without terms, list the publishers with --from node:ID";
+
+pub(super) struct Terms {
+    pub(super) realm_keys: BTreeMap<RealmId, KeyId>,
+    /// Whether each fact needs a term that covers its date.
+    pub(super) are_required: bool,
+    publishers: Vec<Publisher>,
+    places: BTreeMap<(RealmId, NodeId), usize>,
+    /// The line, the date and the publisher's place for each fact, as three big-endian numbers.
+    dates: BufWriter<SpooledTempFile>,
+    dated: u64,
+}
+
+struct Publisher {
+    node: NodeId,
+    /// The key of its term at the stations.
+    key: RecordKey,
+    has_facts: bool,
+    /// The term that supersedes the others, and what all of them say together.
+    terms: Option<(Record, TermDraft)>,
+}
+
+impl Default for Terms {
+    fn default() -> Self {
+        Self {
+            realm_keys: BTreeMap::new(),
+            are_required: false,
+            publishers: Vec::new(),
+            places: BTreeMap::new(),
+            dates: BufWriter::new(SpooledTempFile::new(SPOOL_BYTES)),
+            dated: 0,
+        }
+    }
+}
+
+impl Terms {
+    /// Checks the line of a term, whose field `term` held the `signed` bytes.
+    pub(super) fn add_line(&mut self, line: &Line, signed: &[u8]) -> Result<(), String> {
+        let record = Record::verify(Profile::ED25519, signed)
+            .map_err(|fault| format!("its signed bytes are no valid term ({fault})"))?;
+        let node = record.term().ok_or("its signed bytes are no term")?.node;
+        let mut expected = Vec::new();
+        let mut object = Object::new(&mut expected);
+        put_printed(&mut object, &record);
+        object.end();
+        line.compare(&Line::parse(&expected)?)?;
+        if self.realm_keys.get(&record.realm()) == Some(&record.signer()) {
+            if let Some(place) = self.place(record.realm(), node)? {
+                self.publishers[place].add(record);
+            }
+        } else if self.are_required {
+            // Otherwise anybody could give a publisher another name in a file that passes.
+            return Err("its term is not signed by a trusted realm key. check --trust".into());
+        }
+        Ok(())
+    }
+
+    /// Records the verified publication on `line`.
+    pub(super) fn add_fact(
+        &mut self,
+        line: u64,
+        publication: &Publication<'_>,
+    ) -> Result<(), VerifyError> {
+        let place = self.place(publication.realm, publication.publisher);
+        let Some(place) = place.map_err(|why| VerifyError::at(line, why))? else {
+            let why = "no key is trusted for its realm. add --trust REALM=KEYID";
+            return match self.are_required {
+                true => Err(VerifyError::at(line, why)),
+                false => Ok(()),
+            };
+        };
+        self.publishers[place].has_facts = true;
+        if self.are_required {
+            let entry = [line, publication.published_at.as_millis(), place as u64];
+            let written = (self.dates).write_all(entry.map(u64::to_be_bytes).as_flattened());
+            written.map_err(VerifyError::TemporaryFile)?;
+            self.dated += 1;
+        }
+        Ok(())
+    }
+
+    /// Finds or adds a publisher. Returns `None` if its realm has no trusted key.
+    fn place(&mut self, realm: RealmId, node: NodeId) -> Result<Option<usize>, String> {
+        let Some(realm_key) = self.realm_keys.get(&realm) else {
+            return Ok(None);
+        };
+        let slot = match self.places.entry((realm, node)) {
+            Entry::Occupied(known) => return Ok(Some(*known.get())),
+            Entry::Vacant(slot) => slot,
+        };
+        let place = self.publishers.len();
+        if place == MAX_PUBLISHERS {
+            return Err("the file has over a million publishers. verify it in parts".into());
+        }
+        self.publishers.push(Publisher {
+            node,
+            key: Subject::Term(node).key(realm, *realm_key),
+            has_facts: false,
+            terms: None,
+        });
+        Ok(Some(*slot.insert(place)))
+    }
+
+    /// Judges every fact, if terms are required. Returns the newest term of each fact's publisher.
+    pub(super) fn finish<L: Lookups>(mut self, lookups: &mut L) -> Result<Vec<Record>, L::Error> {
+        if self.are_required {
+            let active = self.publishers.iter().filter(|known| known.has_facts);
+            for record in lookups.terms(&Vec::from_iter(active.map(|known| known.key)))? {
+                let node = record.term().map(|term| term.node);
+                if let Some(place) = node.and_then(|node| self.places.get(&(record.realm(), node)))
+                    && self.publishers[*place].key == record.key()
+                {
+                    self.publishers[*place].add(record);
+                }
+            }
+            self.judge().map_err(VerifyError::TemporaryFile)??;
+        }
+        let active = self.publishers.into_iter().filter(|known| known.has_facts);
+        Ok(active.filter_map(|known| Some(known.terms?.0)).collect())
+    }
+
+    /// Finds the first line that its publisher's terms refuse.
+    fn judge(&mut self) -> io::Result<Result<(), VerifyError>> {
+        self.dates.rewind()?;
+        let mut dates = BufReader::new(self.dates.get_mut());
+        for _ in 0..self.dated {
+            let mut entry = [[0; size_of::<u64>()]; 3];
+            dates.read_exact(entry.as_flattened_mut())?;
+            let [line, date, place] = entry.map(u64::from_be_bytes);
+            let publisher = self.publishers.get(place as usize);
+            let publisher = publisher.ok_or(io::ErrorKind::InvalidData)?;
+            if let Err(why) = publisher.check(WallMs::new(date)) {
+                return Ok(Err(VerifyError::at(line, why)));
+            }
+        }
+        Ok(Ok(()))
+    }
+}
+
+impl Publisher {
+    /// Merges as an issuer does, so a newer term's revocation or theft holds for all facts. An
+    /// older term still vouches for a membership that its issuer has forgotten since.
+    fn add(&mut self, record: Record) {
+        let Some(draft) = TermDraft::of(&record) else {
+            return;
+        };
+        match &mut self.terms {
+            Some((newest, merged)) => {
+                merged.merge(&draft);
+                if record.supersedes(newest) {
+                    *newest = record;
+                }
+            }
+            None => self.terms = Some((record, draft)),
+        }
+    }
+
+    fn check(&self, date: WallMs) -> Result<(), String> {
+        let node = self.node;
+        let Some((_, TermDraft { term, .. })) = &self.terms else {
+            return Err(format!("its publisher {node} {NO_TERM}"));
+        };
+        term.check(date).map_err(|reason| {
+            let who = term.name.as_ref();
+            let who = who.map_or_else(|| node.to_string(), |name| format!("{name} ({node})"));
+            match reason {
+                SourceRefusal::Stolen => {
+                    format!(
+                        "the key of its publisher {who} may have been stolen by then ({reason})"
+                    )
+                }
+                _ => format!("its publisher {who} was no member at its date ({reason})"),
+            }
+        })
+    }
+}
