@@ -198,7 +198,9 @@ fn parse_spans(value: &mut Strict<'_>) -> Option<Vec<Range<WallMs>>> {
     let ends = value.items().filter(|ends| ends % 2 == 0)?;
     let mut end = || value.uint().map(WallMs::new);
     // The record's length bounds this loop, because it stops at the first missing number.
-    (0..ends / 2).map(|_| Some(end()?..end()?)).collect()
+    let spans: Option<Vec<_>> = (0..ends / 2).map(|_| Some(end()?..end()?)).collect();
+    // A station's store charges for the spans, but not for spare capacity.
+    Some(spans?.into_boxed_slice().into())
 }
 
 fn parse_subject(type_name: &str, org: Option<&str>, node: Option<NodeId>) -> Option<Subject> {

@@ -72,13 +72,17 @@ impl TermDraft {
     /// member record.
     ///
     /// A new membership opens a span, a renewal extends it, and a tombstone closes it. The call
-    /// ignores an outdated record, one about another subject, and the admission of a stolen key.
+    /// ignores an outdated tombstone, a record about another subject, and the admission of a stolen
+    /// key. It takes an outdated member record for a renewal, which only a lasting term accepts.
     pub fn reflect(&mut self, record: &Record, lasting: bool) {
         if record.statement().subject() != Subject::Member(self.term.node) {
             return;
         }
         // A renewal moves the record's date, but its version keeps the time of the change.
         let changed_at = record.issued_at().min(WallMs::new(record.version()));
+        // A new span must not absorb a final end, because a merge with an old copy would cut there.
+        let earliest = self.final_ends().last().map(|end| end.saturating_add(1));
+        let start = changed_at.max(earliest.unwrap_or(changed_at));
         let (term, end) = (&mut self.term, record.expires_at());
         if record.is_tombstone() {
             if record.version() >= self.version {
@@ -91,7 +95,7 @@ impl TermDraft {
                 .for_each(|span| span.end = span.end.max(end));
         } else if term.stolen_at.is_none() {
             (term.lasting, self.version) = (lasting, record.version());
-            term.spans.push(changed_at..end);
+            term.spans.push(start..end);
             self.end_at(end);
         }
     }
@@ -141,14 +145,17 @@ impl TermDraft {
             true => their_change,
             false => WallMs::new(u64::MAX),
         };
+        // A full term may have closed pauses that an older copy still has.
+        let heeds_ends = self.version <= other.version || self.term.spans.len() < MAX_SPANS;
+        let cut = move |span: Range<WallMs>| {
+            let end = (other.final_ends()).find(|end| heeds_ends && span.contains(end));
+            span.start..end.unwrap_or(span.end).min(limit)
+        };
         self.term.spans.iter().flat_map(move |span| {
-            let cut = other.final_ends().find(|end| span.contains(end));
-            let before = span.start..cut.unwrap_or(span.end).min(limit);
-            // This term's latest change may have admitted the node again after that end.
-            let is_readmitted =
-                cut.is_some_and(|cut| cut < own_change && self.version != other.version);
-            let after = is_readmitted.then(|| own_change..span.end.min(limit));
-            core::iter::once(before).chain(after)
+            // This term's latest change may have admitted the node again after such an end.
+            let is_readmitted = self.version != other.version && span.contains(&own_change);
+            let after = is_readmitted.then(|| cut(own_change..span.end));
+            core::iter::once(cut(span.clone())).chain(after)
         })
     }
 

@@ -70,13 +70,13 @@ impl<'a> Strict<'a> {
         Some(())
     }
 
-    /// Reads a nested map. `read` must consume all of its entries.
     /// Reads the head of an array, and returns the number of its items.
     #[cfg(feature = "alloc")]
     pub(crate) fn items(&mut self) -> Option<u64> {
         self.head(super::major::ARRAY)
     }
 
+    /// Reads a nested map. `read` must consume all of its entries.
     #[inline]
     pub(crate) fn map<T>(&mut self, read: impl FnOnce(&mut Fields<'a>) -> Option<T>) -> Option<T> {
         let mut fields = Fields::new(self.rest)?;
