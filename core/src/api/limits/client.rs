@@ -134,6 +134,9 @@ pub(crate) const DISCARDED_SPANS: usize = 1024;
 /// Facts whose digests one subscription keeps, so that it can tell a conflict from a twin.
 pub(crate) const DIGESTS: usize = 4096;
 
+/// The most memory for a cached term, which stands encoded, decoded and updated.
+const TERM_BYTES: usize = 512 + 3 * crate::record::MAX_RECORD;
+
 impl ClientLimits {
     /// The window that applies to small batch-signed publications.
     pub(crate) fn extended_window(&self) -> usize {
@@ -210,6 +213,8 @@ impl ClientLimits {
             (self.open_publishers, 1024 + 512 + 2 * TOPIC),
             (self.counters, 2 * TOPIC + 512),
             (self.sources.slots(), 512),
+            // The terms of `invited`, which may outlast as many verdicts again.
+            (self.sources.slots().saturating_mul(2), TERM_BYTES),
             (self.facts_per_share(), 512),
             // The lookup rate limits of each realm.
             (self.subscriptions, 512),

@@ -115,7 +115,8 @@ impl Chain<'_> {
         };
         let valid = |evidence: &Evidence| evidence.valid(self.now, SourceRefusal::NotFound);
         match valid(term) {
-            Ok(_) if member.incomplete && member.records.is_empty() => Err(RecordError::Unanswered),
+            // The missing station may have a newer membership.
+            Ok(_) if valid(member) == Err(RecordError::Unanswered) => Err(RecordError::Unanswered),
             Ok(term) => Ok(term
                 .into_iter()
                 .chain(member.records.values().cloned())

@@ -80,7 +80,8 @@ impl Table {
         }
     }
 
-    /// Inserts a record, or replaces the one that it supersedes. A replacement always has room.
+    /// Inserts a record, or replaces the one that it supersedes. A replacement needs room only
+    /// for its growth.
     pub(super) fn insert(
         &mut self,
         now: Now,
@@ -90,7 +91,9 @@ impl Table {
         let slot = record.slot();
         match self.get(&slot) {
             Some(held) if !record.supersedes(held) => return Err(RecordRefusal::Superseded),
-            None if !self.has_room(&record, priority) => return Err(RecordRefusal::StoreFull),
+            held if !self.has_room(&record, held, priority) => {
+                return Err(RecordRefusal::StoreFull);
+            }
             _ => self.remove(&slot),
         }
         self.last_serial += 1;
@@ -114,15 +117,18 @@ impl Table {
         Ok(())
     }
 
-    fn has_room(&self, record: &Record, priority: Priority) -> bool {
-        // Former members must leave room for present ones.
-        let (limit, term_limit) = match priority {
-            Priority::Acknowledged => (usize::MAX, usize::MAX),
-            _ => (self.max_bytes / 16 * priority as usize, self.max_bytes / 2),
+    fn has_room(&self, record: &Record, held: Option<&Record>, priority: Priority) -> bool {
+        let limit = match priority {
+            Priority::Acknowledged => usize::MAX,
+            _ => self.max_bytes / 16 * priority as usize,
         };
-        self.bytes + cost(record) <= limit
-            && (record.term().is_none() || self.term_bytes + cost(record) <= term_limit)
-            && self.under(&record.key()).count() < MAX_PER_KEY
+        let growth = cost(record).saturating_sub(held.map_or(0, cost));
+        // Former members must leave room for present ones.
+        let fits_terms = record.term().is_none() || self.term_bytes + growth <= limit / 2;
+        growth == 0
+            || self.bytes + growth <= limit
+                && fits_terms
+                && self.under(&record.key()).count() < MAX_PER_KEY
     }
 
     pub(super) fn is_nearly_full(&self) -> bool {

@@ -4,6 +4,7 @@ mod admission;
 mod permissions;
 mod resolver;
 mod store;
+mod terms;
 
 use tidings::code::{RecordRefusal, SourceRefusal};
 use tidings::record::{Found, Query, Record, RecordDraft, RecordError, Statement, key_id};
