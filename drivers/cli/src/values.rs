@@ -5,3 +5,4 @@ pub(crate) mod names;
 pub(crate) mod parse;
 pub(crate) mod payload;
 pub(crate) mod realm;
+pub(crate) mod time;

@@ -17,6 +17,7 @@ use unicode_normalization::char::is_combining_mark;
 
 use self::addresses::Addresses;
 use self::member::Member;
+use super::membership::StolenArg;
 use super::up::folder::Folder;
 use crate::settings::config::Config;
 use crate::terminal::exit::{Exit, Failure};
@@ -27,6 +28,7 @@ use crate::values::parse;
 const START_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Args)]
+#[command(mut_arg("stolen", |arg| arg.requires("revoke").conflicts_with_all(["id", "host", "life", "json", "list", "renew"])))]
 pub(crate) struct InviteArgs {
     /// The folder of tidings up
     #[arg(value_parser = parse::path_flag())]
@@ -56,6 +58,8 @@ pub(crate) struct InviteArgs {
     /// Remove the member; its node id can stand for the name
     #[arg(long, conflicts_with_all = ["id", "host", "life", "json"])]
     revoke: bool,
+    #[command(flatten)]
+    stolen: StolenArg,
 }
 
 /// Runs `tidings invite`.
@@ -71,7 +75,7 @@ pub(crate) async fn run(args: InviteArgs) -> Result<Exit, Failure> {
     // A revocation must also work on a full disk, where no lock file can be created.
     let lock = member.lock();
     if args.revoke {
-        return member.revoke().await;
+        return member.revoke(args.stolen.since()).await;
     }
     let _lock = lock?;
     if args.renew {

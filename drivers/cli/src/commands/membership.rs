@@ -2,12 +2,17 @@
 //! grants.
 
 mod args;
+mod confirmed;
 mod inspect;
 mod issue;
 mod issuer;
 mod lapses;
+mod list;
 mod renew;
 mod stations;
+mod term_change;
+mod term_renewal;
+mod terms;
 
 use std::time::Duration;
 
@@ -16,11 +21,13 @@ use tidings::record::{Statement, Subject};
 use tidings::{NodeId, WallMs};
 
 use self::args::GrantArgs;
-pub(crate) use self::args::{DeliveryArgs, OrgCommand, RealmCommand, RecordCommand};
+pub(crate) use self::args::{DeliveryArgs, OrgCommand, RealmCommand, RecordCommand, StolenArg};
 pub(crate) use self::issue::{extend, run as send, save};
-pub(crate) use self::issuer::{Issued, Issuer};
+pub(crate) use self::issuer::Issuer;
 pub(crate) use self::lapses::{Grants, Lapses};
+pub(crate) use self::list::Issued;
 pub(crate) use self::renew::Renewal;
+pub(crate) use self::terms::{TermNotes, Terms, member};
 use crate::files::signedfile;
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
@@ -40,8 +47,19 @@ pub(crate) async fn realm(command: RealmCommand) -> Result<Exit, Failure> {
         RealmCommand::Revoke {
             file,
             who,
+            stolen,
             delivery,
         } => {
+            let stolen_at = stolen.since();
+            if stolen_at.is_some() && who.iter().any(|subject| subject.org().is_some()) {
+                return Err(Failure::usage(
+                    "cannot use --stolen with an organisation. name only members, or omit it",
+                ));
+            }
+            let delivery = delivery.noting(TermNotes {
+                name: None,
+                stolen_at,
+            });
             let tombstones = who.into_iter().map(Statement::Tombstone).collect();
             issue::run(&Issuer::open_realm(&file)?, tombstones, None, delivery).await
         }
@@ -96,9 +114,15 @@ pub(crate) async fn org(command: OrgCommand) -> Result<Exit, Failure> {
 pub(crate) async fn record(command: RecordCommand) -> Result<Exit, Failure> {
     match command {
         RecordCommand::Find(args) => inspect::find(args).await,
-        RecordCommand::List { file, grants, json } => match grants {
-            true => inspect::list_grants(&Issuer::open(&file)?, json),
-            false => inspect::list(&Issuer::open(&file)?, json),
+        RecordCommand::List {
+            file,
+            grants,
+            terms,
+            json,
+        } => match (grants, terms) {
+            (true, _) => inspect::list_grants(&Issuer::open(&file)?, json),
+            (_, true) => inspect::list_terms(&Issuer::open_realm(&file)?, json),
+            _ => inspect::list(&Issuer::open(&file)?, json),
         },
         RecordCommand::Put { file, stations } => issue::put(&file, stations).await,
         RecordCommand::Renew(args) => renew::run(args).await,

@@ -1,9 +1,10 @@
 //! `tidings up`: runs the station, the renewal and the distributor of one folder.
 
 pub(super) mod folder;
-pub(super) mod member_log;
+mod member_log;
 mod setup;
 mod station_file;
+mod terms;
 
 use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -15,12 +16,12 @@ use tidings::distributor::DistributorConfig;
 use tidings::record::Record;
 use tidings::{RecordWrites, topic};
 use tidings_common::{ListenAddress, RecordStore};
-use tidings_tokio::StationServer;
+use tidings_tokio::{StationHandle, StationServer};
 
 use self::folder::{Folder, Realm};
 use self::member_log::MemberLog;
 use super::distributor::Service;
-use super::membership::{Grants, Issuer, Lapses, Renewal};
+use super::membership::{Grants, Lapses, Renewal, Terms};
 use super::monitor::RenewalMetrics;
 use super::station::{RunningStation, StationArgs};
 use crate::settings::config::Config;
@@ -55,6 +56,10 @@ pub(crate) struct UpArgs {
     /// in a new folder, otherwise an hour or the time of the last run]
     #[arg(long, value_name = "TIME", value_parser = KeepKeys::parse)]
     keep_keys: Option<KeepKeys>,
+    /// From now on, issue terms in a folder of an earlier release, so that --from invited accepts
+    /// the earlier facts of former members and shows names; new folders have terms
+    #[arg(long)]
+    terms: bool,
     #[command(flatten)]
     station: StationArgs,
 }
@@ -71,6 +76,9 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     }
     let (realm, _lock) = setup::prepare(&folder, args.group.as_deref())?;
     let saved = Config::load_or_default(Some(&config))?.station;
+    if args.terms {
+        Terms::enable(&realm.issuer, &folder.names())?;
+    }
     keep_ports(&mut flags, &saved);
     flags.private_realm = Some(realm::name(None, &realm.group).to_owned());
     let metrics = flags.renewal.insert(RenewalMetrics::default()).clone();
@@ -79,7 +87,7 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
         warn_if_records_are_lost(&folder, data);
         stored = store_revocations(&realm, data)?;
     }
-    let members = MemberLog::new(folder.clone(), flags.names.clone(), stored);
+    let members = MemberLog::new(&folder, &realm.issuer, flags.names.clone(), stored);
 
     let Some(station) = RunningStation::start(flags.clone()).await? else {
         return Ok(Exit::Done);
@@ -105,10 +113,10 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
         false => Grants::EndingInFolder,
     };
     let lapses = Lapses::new(Some(RENEW_EVERY), grants, flags.names, metrics);
-    let mut result = Ok(());
+    let (mut result, handle) = (Ok(()), server.handle());
     let services = async {
         tokio::select! {
-            ended = run_services(&folder, &realm, &listen, (config, log_age), lapses) => result = ended,
+            ended = run_services(&folder, &realm, (&handle, &listen), (config, log_age), lapses) => result = ended,
             () = members.follow() => {}
         }
     };
@@ -145,7 +153,7 @@ fn distributor_config(
 async fn run_services(
     folder: &Folder,
     realm: &Realm,
-    listen: &str,
+    (station, listen): (&StationHandle, &str),
     (config, log_age): (DistributorConfig, Option<Duration>),
     lapses: Lapses,
 ) -> Result<(), Failure> {
@@ -158,13 +166,15 @@ async fn run_services(
         };
         args.apply_config().map(|()| args)
     };
-    let issuers = vec![
-        Issuer::open(&folder.realm_key())?,
-        Issuer::open(&folder.org_key())?,
-    ];
+    let issuers = vec![&realm.issuer, &realm.org_issuer];
+    let follow_station = || {
+        terms::adopt(realm, station).unwrap_or_else(log);
+        terms::horizon(realm, station, log_age)
+    };
+    terms::warn_if_file_is_lost(folder, realm, station);
     let mut renewal = Renewal::start(issuers, node(None)?, lapses)?;
     // The distributor needs its delegation at the station.
-    Shutdown::cancels(renewal.round()).await;
+    Shutdown::cancels(renewal.round(follow_station())).await;
     let (node, data) = (node(Some(folder.distributor_key()))?, folder.data());
     let mut distributor = Service::start(config, &node, None, Some(&data))?;
     if let Some((facts, keys)) = log_age.zip(distributor.keeps_keys_for())
@@ -182,8 +192,11 @@ async fn run_services(
     // The services keep running if standard output is closed.
     let greet = || drop(greeting.take().map(|text| print(&text)));
     // After a sleep of a month, the services' own records are too old for a renewal.
-    let endorse = || setup::endorse_services(folder, realm).unwrap_or_else(log);
-    Shutdown::cancels(async { tokio::join!(renewal.repeat(endorse), distributor.watch(greet)) })
+    let prepare = || {
+        setup::endorse_services(folder, realm).unwrap_or_else(log);
+        follow_station()
+    };
+    Shutdown::cancels(async { tokio::join!(renewal.repeat(prepare), distributor.watch(greet)) })
         .await;
     tokio::join!(renewal.close(), distributor.close());
     Ok(())

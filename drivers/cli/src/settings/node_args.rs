@@ -14,7 +14,7 @@ use crate::terminal::exit::Failure;
 use crate::values::{parse, realm};
 
 /// Options of every subcommand that runs a node.
-#[derive(Debug, Default, Args)]
+#[derive(Clone, Debug, Default, Args)]
 pub(crate) struct NodeArgs {
     /// Read settings from the [node] table of this file; flags take precedence
     #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]

@@ -6,9 +6,8 @@ use serde_json::json;
 use tidings::WallMs;
 use tidings::grant::Grant;
 
-use crate::commands::membership::Issued;
+use crate::commands::membership::{Issued, member};
 use crate::commands::up::folder::{Folder, Realm};
-use crate::commands::up::member_log::member;
 use crate::files::keyfile;
 use crate::settings::config::Config;
 use crate::terminal::exit::{Exit, Failure, print};

@@ -14,7 +14,7 @@ use unicode_normalization::UnicodeNormalization;
 
 use super::addresses::Addresses;
 use super::grant_file;
-use crate::commands::membership::{self, DeliveryArgs, Issued};
+use crate::commands::membership::{self, DeliveryArgs, Issued, TermNotes, Terms};
 use crate::commands::up::folder::{Folder, Realm, read_id, unwritable, write};
 use crate::files::keyfile;
 use crate::terminal::exit::{Exit, Failure, print};
@@ -92,7 +92,8 @@ impl Member {
         if is_taken(id)? {
             return Err(self.refuse("invite", "that node is already a member. check the --id"));
         }
-        Ok(())
+        let known = Terms::of(&self.realm.issuer).zip(id);
+        known.map_or(Ok(()), |(terms, node)| terms.check_admissible(node))
     }
 
     pub(super) async fn print_invitation(
@@ -165,9 +166,10 @@ impl Member {
             None => "it holds a secret key, so hand it over in private".to_owned(),
         };
         let (program, group) = (format::program(), &self.realm.group);
+        let source = Terms::of(&self.realm.issuer).map_or("members", |_| "invited");
         print(&format!(
             "wrote {name}/. {next}. then, in two terminals:\n\n  \
-             {program} sub {group}/news --config {name}/{CONFIG} --from members\n\n  \
+             {program} sub {group}/news --config {name}/{CONFIG} --from {source}\n\n  \
              {program} pub {group}/news --config {name}/{CONFIG} -m hello\n\n"
         ))
         .map(|_| exit)
@@ -204,7 +206,7 @@ impl Member {
         .map(|_| exit)
     }
 
-    pub(super) async fn revoke(&self) -> Result<Exit, Failure> {
+    pub(super) async fn revoke(&self, stolen_at: Option<WallMs>) -> Result<Exit, Failure> {
         let node = self.known_id("revoke")?;
         // An older copy of the folder could renew a member once the station has forgotten it.
         let listed = self.membership(node);
@@ -214,10 +216,16 @@ impl Member {
             &self.realm.issuer,
             vec![tombstone],
             None,
-            delivery.lasting(!is_guest),
+            delivery.lasting(!is_guest).noting(TermNotes {
+                name: None,
+                stolen_at,
+            }),
         )
         .await;
-        let is_listed = matches!(self.membership(node), Ok(None));
+        let is_refused = sent
+            .as_ref()
+            .is_err_and(|failure| failure.exit == Exit::Usage);
+        let is_listed = !is_refused && matches!(self.membership(node), Ok(None));
         if is_listed {
             let (program, folder) = (format::program(), &self.folder);
             log(format_args!(
@@ -235,9 +243,14 @@ impl Member {
 
     async fn admit(&self, node: NodeId, life: Option<Duration>) -> Result<Exit, Failure> {
         let (issuer, member) = (&self.realm.issuer, Statement::Member { node });
-        match membership::send(issuer, vec![member.clone()], life, self.delivery()).await {
+        let notes = TermNotes {
+            name: self.id_file.is_some().then(|| self.name.clone()),
+            stolen_at: None,
+        };
+        let delivery = self.delivery().noting(notes.clone());
+        match membership::send(issuer, vec![member.clone()], life, delivery).await {
             Err(failure) if failure.exit == Exit::NoStation => {
-                membership::save(issuer, member, life)?;
+                membership::save(issuer, member, life, notes)?;
                 Ok(self.postpone("the admission"))
             }
             other => other,

@@ -6,10 +6,13 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use tidings::record::{Statement, Subject};
-use tidings::{KeyId, NodeId, RealmId, topic};
+use tidings::{KeyId, NodeId, RealmId, Start, WallMs, topic};
 
+use super::terms::TermNotes;
 use crate::settings::node_args::NodeArgs;
 use crate::terminal::exit::Failure;
+use crate::terminal::format;
+use crate::values::time::parse_since;
 use crate::values::{parse, realm};
 
 #[derive(Debug, Subcommand)]
@@ -53,6 +56,8 @@ pub(crate) enum RealmCommand {
         /// A node id, or org:NAME
         #[arg(required = true, value_parser = parse_subject)]
         who: Vec<Subject>,
+        #[command(flatten)]
+        stolen: StolenArg,
         #[command(flatten)]
         delivery: DeliveryArgs,
     },
@@ -132,6 +137,9 @@ pub(crate) enum RecordCommand {
         /// List the grants instead, with the latest for each node and scope
         #[arg(long)]
         grants: bool,
+        /// List the terms instead: when each node was a member, and under which name
+        #[arg(long, conflicts_with = "grants")]
+        terms: bool,
         /// Print one JSON object per record
         #[arg(long)]
         json: bool,
@@ -206,8 +214,30 @@ pub(crate) struct RenewArgs {
     /// Do not warn of the grants that a distributor with --extend-grants extends
     #[arg(long)]
     pub(super) extend_grants: bool,
+    /// From now on, issue terms with each realm's key, so that --from invited accepts the earlier
+    /// facts of former members; creates FILE.terms
+    #[arg(long)]
+    pub(super) terms: bool,
     #[command(flatten)]
     pub(super) stations: StationsArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct StolenArg {
+    /// The key was stolen: never admit it again, and refuse its facts from WHEN on, an age such as
+    /// 2h or a time such as 2026-12-01T08:00:00Z [default: all its facts]
+    #[arg(long, value_name = "WHEN", num_args = 0..=1, require_equals = true, default_missing_value = "start", value_parser = |text: &str| parse_since(text, format::now()))]
+    stolen: Option<Start>,
+}
+
+impl StolenArg {
+    /// The time of the theft, if there was one.
+    pub(crate) fn since(&self) -> Option<WallMs> {
+        self.stolen.map(|start| match start {
+            Start::Time(time) => time,
+            _ => WallMs::new(0),
+        })
+    }
 }
 
 #[derive(Debug, Args)]
@@ -223,6 +253,8 @@ pub(crate) struct DeliveryArgs {
     /// Whether the renewal repeats tombstones too.
     #[arg(skip)]
     pub(super) renews_tombstones: bool,
+    #[arg(skip)]
+    pub(super) notes: TermNotes,
 }
 
 impl DeliveryArgs {
@@ -238,7 +270,13 @@ impl DeliveryArgs {
             to,
             is_quiet,
             renews_tombstones: false,
+            notes: TermNotes::default(),
         }
+    }
+
+    /// Adds a name or a theft to the terms of the records.
+    pub(crate) fn noting(self, notes: TermNotes) -> Self {
+        Self { notes, ..self }
     }
 
     /// Keeps the stations from ever forgetting a tombstone.

@@ -1,5 +1,6 @@
 //! Describes records and grants, as text or as JSON.
 
+use std::ops::Range;
 use std::path::Path;
 
 use serde_json::{Value, json};
@@ -7,11 +8,13 @@ use tidings::WallMs;
 use tidings::code::RecordRefusal;
 use tidings::crypto::Profile;
 use tidings::grant::{Capability, Grant};
-use tidings::record::{Query, Record, RecordError, Statement, Subject};
+use tidings::record::{Query, Record, RecordError, Statement, Subject, Term};
 
 use super::args::FindArgs;
-use super::issuer::{Issued, Issuer};
+use super::issuer::Issuer;
+use super::list::{Issued, Listed};
 use super::stations::Stations;
+use super::terms::Terms;
 use crate::files::signedfile;
 use crate::startup::node;
 use crate::terminal::exit::{Exit, Failure, print};
@@ -73,6 +76,15 @@ pub(super) fn list(issuer: &Issuer, as_json: bool) -> Result<Exit, Failure> {
     print_rows(rows, as_json)
 }
 
+/// Runs `tidings record list --terms`.
+pub(super) fn list_terms(issuer: &Issuer, as_json: bool) -> Result<Exit, Failure> {
+    let terms = Terms::of(issuer).map(Terms::all).transpose()?;
+    let terms = terms.into_iter().flat_map(Listed::into_values);
+    let mut rows: Vec<Row> = terms.map(|term| record_row(&term.record)).collect();
+    rows.sort_by(|a, b| a.0.cmp(&b.0));
+    print_rows(rows, as_json)
+}
+
 /// Runs `tidings record list --grants`. The grant that ends first comes first.
 pub(super) fn list_grants(issuer: &Issuer, as_json: bool) -> Result<Exit, Failure> {
     let grants = issuer.grants()?;
@@ -120,6 +132,7 @@ pub(super) fn name(subject: &Subject) -> String {
         Subject::Member(node) => format!("member {node}"),
         Subject::Directory(org) => format!("organisation {org}"),
         Subject::Delegation(org, node) => format!("delegate {node} of {org}"),
+        Subject::Term(node) => format!("term of {node}"),
         _ => format!("a distributor of {}", subject.org().unwrap_or_default()),
     }
 }
@@ -165,9 +178,25 @@ fn record_row(record: &Record) -> Row {
             json["node"] = record.signer_node().to_string().into();
             what = format!("distributor {} of {org}", record.signer_node());
         }
+        Statement::Term(term) => {
+            let ends = |span: &Range<WallMs>| [span.start, span.end].map(WallMs::as_millis);
+            json["name"] = json!(term.name);
+            json["lasting"] = term.lasting.into();
+            json["spans"] = json!(Vec::from_iter(term.spans.iter().map(ends)));
+            json["stolen_at"] = json!(term.stolen_at.map(WallMs::as_millis));
+            what += &format!(" ({})", term_text(term));
+        }
         _ => {}
     }
     (format!("{what}: {when}"), json)
+}
+
+fn term_text(term: &Term) -> String {
+    let spans = term.spans.iter();
+    let spans =
+        spans.map(|span| format!("{} {}", dated("from", span.start), dated("to", span.end)));
+    let theft = term.stolen_at.map(|at| dated("stolen since", at));
+    Vec::from_iter(term.name.iter().cloned().chain(spans).chain(theft)).join(", ")
 }
 
 fn grant_row(bytes: &[u8]) -> Result<Row, tidings::grant::GrantError> {

@@ -5,12 +5,15 @@ use std::path::Path;
 use std::time::Duration;
 
 use tidings::WallMs;
-use tidings::record::{Record, RecordDraft, Statement, key_id};
+use tidings::record::{Record, RecordDraft, Statement};
 
 use super::args::{DeliveryArgs, StationsArgs};
 use super::inspect;
-use super::issuer::{Issued, Issuer};
+use super::issuer::Issuer;
+use super::list::Issued;
 use super::stations::{Answers, Stations};
+use super::term_change::TermChange;
+use super::terms::TermNotes;
 use crate::files::signedfile;
 use crate::startup::node;
 use crate::terminal::exit::{Exit, Failure, print};
@@ -24,24 +27,28 @@ pub(crate) async fn run(
     life: Option<Duration>,
     delivery: DeliveryArgs,
 ) -> Result<Exit, Failure> {
-    let node_args = delivery.to.load()?;
-    let mut all = sign_all(issuer, statements, life)?;
+    let node_args = Stations::for_issuer(issuer, delivery.to.load()?);
+    let renews_tombstones = delivery.renews_tombstones || delivery.notes.stolen_at.is_some();
+    let mut terms = TermChange::new(issuer, &statements, delivery.notes)?;
+    let mut all = sign_all(issuer, statements, life, &terms)?;
     for issued in &mut all {
-        issued.renew |= delivery.renews_tombstones;
+        issued.renew |= renews_tombstones;
     }
     // A revocation stops the renewals even if no station answers. It goes out even if the list
     // cannot be written. Other records go out only after a write has proved that it can.
     let revokes = all.iter().all(|issued| issued.record.is_tombstone());
-    let saved = issuer.remember(if revokes || delivery.offline {
-        &all
-    } else {
-        &[]
-    });
+    let saves_first = revokes || delivery.offline;
+    let saved = match saves_first {
+        true => issuer.remember(&all),
+        false => issuer.records.check(),
+    };
     let saved = if revokes { saved } else { Ok(saved?) };
+    let saved_terms = terms.save(if saves_first { &all } else { &[] });
     if delivery.offline {
-        let line = |issued: &Issued| signedfile::line(signedfile::RECORD, issued.record.as_bytes());
-        let exit = print(&all.iter().map(line).collect::<String>())?;
-        return Ok(exit.max(check_saved(saved)));
+        let records = all.iter().map(|issued| &issued.record).chain(&saved_terms);
+        let line = |record: &Record| signedfile::line(signedfile::RECORD, record.as_bytes());
+        let exit = print(&records.map(line).collect::<String>())?;
+        return Ok(exit.max(check_saved(saved)).max(terms.finish()));
     }
     let stations = Stations::connect(node_args).await.inspect_err(|_| {
         if revokes && saved.is_ok() {
@@ -49,7 +56,17 @@ pub(crate) async fn run(
         } else if revokes {
             log("the revocation is neither saved nor in effect. repeat the command");
         }
-    })?;
+    });
+    let stations = match stations {
+        Ok(stations) => stations,
+        Err(failure) => {
+            terms.finish();
+            return Err(failure);
+        }
+    };
+    if !revokes {
+        terms.check_admissions(&stations).await?;
+    }
 
     let mut answers = stations
         .put_all(all.iter().map(|issued| &issued.record))
@@ -58,7 +75,8 @@ pub(crate) async fn run(
     for (issued, answers) in all.iter_mut().zip(&mut answers) {
         // Another host with this key, whose clock is ahead, may have used a greater version.
         if let Some(held) = stations.successor(&issued.record, answers).await {
-            issued.record = sign(issuer, issued.record.statement().clone(), life, Some(&held))?;
+            let statement = issued.record.statement().clone();
+            issued.record = sign(issuer, statement, life, Some(held.version()))?;
             *answers = stations.put(&issued.record).await;
         }
         if answers.is_applied() {
@@ -66,9 +84,10 @@ pub(crate) async fn run(
         }
     }
     let saved = saved.and_then(|()| issuer.remember(&applied));
+    let of_terms = terms.send(&stations, &applied).await;
     let records = all.iter().map(|issued| &issued.record);
     let exit = finish(&stations, records, &answers, delivery.is_quiet).await?;
-    Ok(exit.max(check_saved(saved)))
+    Ok(exit.max(check_saved(saved)).max(of_terms))
 }
 
 /// Extends a listed record, and returns the exit code.
@@ -87,8 +106,10 @@ pub(crate) async fn extend(
         Ok::<_, Failure>(record)
     };
     let life = |record: &Record| record.expires_at().since(record.issued_at());
+    let terms = TermChange::new(issuer, &[listed.statement().clone()], delivery.notes)?;
     let mut record = extend(listed)?;
-    let stations = Stations::connect(delivery.to.load()?).await?;
+    let stations = Stations::connect(Stations::for_issuer(issuer, delivery.to.load()?)).await?;
+    terms.check_admissions(&stations).await?;
     let mut answers = stations.put(&record).await;
     match stations.successor(&record, &answers).await {
         Some(newer) if newer.is_tombstone() || life(&newer) < life(&record) => {
@@ -102,13 +123,17 @@ pub(crate) async fn extend(
         }
         None => {}
     }
-    finish(
+    let of_terms = terms
+        .send(&stations, &[Issued::new(record.clone(), true)])
+        .await;
+    let exit = finish(
         &stations,
         [&record].into_iter(),
         &[answers],
         delivery.is_quiet,
     )
-    .await
+    .await?;
+    Ok(exit.max(of_terms))
 }
 
 /// Lists a statement, and leaves it to the renewal to send it.
@@ -116,8 +141,16 @@ pub(crate) fn save(
     issuer: &Issuer,
     statement: Statement,
     life: Option<Duration>,
+    notes: TermNotes,
 ) -> Result<(), Failure> {
-    issuer.remember(&sign_all(issuer, vec![statement], life)?)
+    let statements = vec![statement];
+    let mut terms = TermChange::new(issuer, &statements, notes)?;
+    let all = sign_all(issuer, statements, life, &terms)?;
+    issuer.remember(&all)?;
+    // Failing that, the renewal derives the term from the record.
+    terms.save(&all);
+    terms.finish();
+    Ok(())
 }
 
 /// Logs that issued records are missing from the key's list, and returns the exit code.
@@ -149,17 +182,24 @@ fn sign_all(
     issuer: &Issuer,
     statements: Vec<Statement>,
     life: Option<Duration>,
+    terms: &TermChange<'_>,
 ) -> Result<Vec<Issued>, Failure> {
-    let listed = issuer.issued()?;
+    let subjects = Vec::from_iter(statements.iter().map(Statement::subject));
+    let listed = issuer.records.read(|list| list.about(&subjects))?;
     let (mut seen, mut all) = (BTreeSet::new(), Vec::new());
     for statement in statements {
         let subject = statement.subject();
-        let key = subject.key(issuer.realm(), key_id(&issuer.key));
+        let key = issuer.key_of(&subject);
         if !seen.insert(key) {
             continue;
         }
-        let previous = listed.get(&key).map(|issued| &issued.record);
-        let record = sign(issuer, statement, life, previous)?;
+        let previous = listed.get(&key).map(|issued| issued.record.version());
+        let record = sign(
+            issuer,
+            statement,
+            life,
+            previous.max(terms.version(&subject)),
+        )?;
         if record.is_tombstone() && previous.is_none() {
             let name = inspect::name(&subject);
             log(format_args!(
@@ -172,17 +212,16 @@ fn sign_all(
     Ok(all)
 }
 
-fn sign(
+/// Signs a statement with a version above `previous`.
+pub(super) fn sign(
     issuer: &Issuer,
     statement: Statement,
     life: Option<Duration>,
-    previous: Option<&Record>,
+    previous: Option<u64>,
 ) -> Result<Record, Failure> {
     let subject = statement.subject();
     let mut draft = RecordDraft::new(issuer.realm(), statement, WallMs::new(format::now()));
-    draft.version = draft
-        .version
-        .max(previous.map_or(0, |record| record.version() + 1));
+    draft.version = draft.version.max(previous.map_or(0, |version| version + 1));
     if let Some(life) = life {
         let longest = Duration::from_millis(subject.max_life_ms());
         if life.as_secs() == 0 || life > longest {

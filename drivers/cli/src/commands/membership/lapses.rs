@@ -10,7 +10,8 @@ use tidings::{NodeId, WallMs};
 use tracing::Level;
 
 use super::inspect;
-use super::issuer::{Issued, Issuer};
+use super::issuer::Issuer;
+use super::list::Issued;
 use crate::commands::monitor::RenewalMetrics;
 use crate::files::signedfile::is_ending;
 use crate::terminal::format;
@@ -30,7 +31,7 @@ pub(crate) enum Grants {
 pub(crate) struct Lapses {
     pub(super) every: Option<Duration>,
     grants: Grants,
-    names: Names,
+    pub(super) names: Names,
     /// The warnings of the last check. Each is logged only when it is new.
     logged: BTreeSet<String>,
     metrics: RenewalMetrics,
@@ -56,7 +57,7 @@ impl Lapses {
 
     /// Reads the lists. If one cannot be read, the last result stays, and the round reports why.
     /// Otherwise returns whether a record is too old for a renewal.
-    pub(super) fn check(&mut self, issuers: &[Issuer]) -> Option<bool> {
+    pub(super) fn check(&mut self, issuers: &[&Issuer]) -> Option<bool> {
         let (mut records, mut grants) = (Vec::new(), Vec::new());
         for issuer in issuers {
             records.extend(issuer.issued().ok()?.into_values());
@@ -133,11 +134,13 @@ impl Lapses {
 }
 
 /// A record is renewed after a third of its life, so a round must fall into the other two thirds.
-fn long_interval(every: Duration, issuers: &[Issuer], records: &[Issued]) -> Option<String> {
+fn long_interval(every: Duration, issuers: &[&Issuer], records: &[Issued]) -> Option<String> {
     let renewable = records.iter().filter(|issued| issued.renew);
     let listed = renewable.map(|issued| issued.record.statement().subject());
     // A delegation that is issued after this round could lapse before the next.
-    let orgs = issuers.iter().filter_map(|issuer| issuer.org.clone());
+    let orgs = issuers
+        .iter()
+        .filter_map(|issuer| issuer.org().map(str::to_owned));
     let future = orgs.map(|org| Subject::Delegation(org, NodeId::new([0; 32])));
     let shortest = listed.chain(future).min_by_key(Subject::max_life_ms)?;
     let life = Duration::from_millis(shortest.max_life_ms());

@@ -1,17 +1,23 @@
 //! `tidings record renew`: extends short-lived records, and restores any that a station has lost.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tidings::WallMs;
 use tidings::code::RecordRefusal;
 use tidings::record::Record;
 use tokio::time::{Instant, sleep_until};
 
 use super::args::RenewArgs;
+use super::confirmed::Confirmed;
 use super::inspect;
-use super::issuer::{Issued, Issuer};
+use super::issuer::Issuer;
 use super::lapses::{Grants, Lapses};
+use super::list::Issued;
 use super::stations::Stations;
+use super::term_renewal::TermRenewal;
+use super::terms::{Terms, is_due};
 use crate::commands::monitor::{Monitor, RenewalMetrics};
 use crate::settings::node_args::NodeArgs;
 use crate::startup::node;
@@ -25,6 +31,8 @@ use crate::values::names::Names;
 const TICK: Duration = Duration::from_millis(500);
 /// A greater step of the wall clock starts a round, in milliseconds.
 const JUMP_MS: u64 = 10_000;
+/// The horizon of a renewal that does not know how long facts are kept.
+const FOR_EVER: WallMs = WallMs::new(0);
 
 pub(super) async fn run(args: RenewArgs) -> Result<Exit, Failure> {
     let issuers = args.files.iter().map(|file| Issuer::open(file));
@@ -35,13 +43,16 @@ pub(super) async fn run(args: RenewArgs) -> Result<Exit, Failure> {
     };
     let metrics = RenewalMetrics::default();
     let lapses = Lapses::new(args.every, grants, Names::default(), metrics.clone());
-    let mut renewal = Renewal::start(issuers, args.stations.load()?, lapses)?;
+    let mut renewal = Renewal::start(issuers.iter().collect(), args.stations.load()?, lapses)?;
+    for issuer in issuers.iter().filter(|_| args.terms) {
+        Terms::enable(issuer, &BTreeMap::new())?;
+    }
     if let Some(address) = args.metrics {
         Monitor::bind(address)?.start(metrics);
     }
     let rounds = Shutdown::cancels(async {
-        let exit = renewal.round().await;
-        renewal.repeat(|| {}).await;
+        let exit = renewal.round(FOR_EVER).await;
+        renewal.repeat(|| FOR_EVER).await;
         exit
     });
     let on_signal = if args.every.is_some() {
@@ -55,8 +66,10 @@ pub(super) async fn run(args: RenewArgs) -> Result<Exit, Failure> {
 }
 
 /// The renewal of some keys' records, with its node.
-pub(crate) struct Renewal {
-    issuers: Vec<Issuer>,
+pub(crate) struct Renewal<'a> {
+    issuers: Vec<&'a Issuer>,
+    /// For each issuer, what the stations have of its records and of its terms.
+    progress: Vec<(Confirmed, TermRenewal)>,
     stations: Stations,
     lapses: Lapses,
     /// Both clocks at the start of the last round.
@@ -65,15 +78,16 @@ pub(crate) struct Renewal {
     verbose: bool,
 }
 
-impl Renewal {
+impl<'a> Renewal<'a> {
     pub(crate) fn start(
-        mut issuers: Vec<Issuer>,
+        mut issuers: Vec<&'a Issuer>,
         node: NodeArgs,
         lapses: Lapses,
     ) -> Result<Self, Failure> {
         // A station needs an organisation's directory before its delegations.
-        issuers.sort_by_key(|issuer| issuer.org.is_some());
+        issuers.sort_by_key(|issuer| issuer.org().is_some());
         Ok(Self {
+            progress: issuers.iter().map(|_| Default::default()).collect(),
             issuers,
             stations: Stations::start(node)?,
             lapses,
@@ -82,23 +96,23 @@ impl Renewal {
         })
     }
 
-    /// Runs `prepare` and a round after each interval. Without an interval, it returns at once.
+    /// Runs `prepare`, which returns the horizon, and a round after each interval. Without an
+    /// interval, it returns at once.
     ///
     /// A sleep of the host or a jump of its clock ends an interval, since records may have lapsed.
-    pub(crate) async fn repeat(&mut self, mut prepare: impl FnMut()) {
+    pub(crate) async fn repeat(&mut self, mut prepare: impl FnMut() -> WallMs) {
         while let Some(every) = self.lapses.every {
             let (due, (started, wall)) = (Instant::now() + every, self.last_round);
             let expected = || wall + started.elapsed().as_millis() as u64;
             while Instant::now() < due && format::now().abs_diff(expected()) <= JUMP_MS {
                 sleep_until(due.min(Instant::now() + TICK)).await;
             }
-            prepare();
-            self.round().await;
+            self.round(prepare()).await;
         }
     }
 
-    /// Serves each issuer once, and logs every failure.
-    pub(crate) async fn round(&mut self) -> Exit {
+    /// Serves each issuer once, and logs every failure. Terms that end before `horizon` lapse.
+    pub(crate) async fn round(&mut self, horizon: WallMs) -> Exit {
         self.last_round = (Instant::now(), format::now());
         let has_lapsed = self.lapses.check(&self.issuers) == Some(true);
         let report = |failure: Failure| {
@@ -108,8 +122,13 @@ impl Renewal {
         let mut exit = Exit::Done;
         match self.stations.reconnect().await {
             Ok(()) => {
-                for issuer in &self.issuers {
-                    let renewed = renew(issuer, &self.stations, self.verbose).await;
+                for (issuer, (confirmed, _)) in self.issuers.iter().zip(&mut self.progress) {
+                    let renewed = renew(issuer, &self.stations, confirmed, self.verbose).await;
+                    exit = exit.max(renewed.unwrap_or_else(report));
+                }
+                let (node, names) = (&self.stations.args, &self.lapses.names);
+                for (issuer, (_, terms)) in self.issuers.iter().zip(&mut self.progress) {
+                    let renewed = terms.round(issuer, node, names, horizon).await;
                     exit = exit.max(renewed.unwrap_or_else(report));
                 }
             }
@@ -124,26 +143,34 @@ impl Renewal {
     }
 
     pub(crate) async fn close(self) {
-        node::close(&self.stations.node).await;
+        let terms = self.progress.into_iter().map(|(_, terms)| terms.close());
+        tokio::join!(node::close(&self.stations.node), join_all(terms));
     }
 }
 
 /// Signs a renewable record again if it has passed a third of its life, or lies in the future.
 fn refresh(issuer: &Issuer, record: &Record, now: WallMs) -> Result<Option<Record>, Failure> {
+    if !is_due(record, now) {
+        return Ok(None);
+    }
     let mut draft = record.renewal(now);
     if record.check_time(now) == Err(RecordRefusal::NotYetValid) {
         // A clock was ahead, and at the same version the later date would win. A tombstone for this
         // record has at least the next version, and wins a tie.
         draft.version += 1;
-    } else if now.since(record.issued_at()) < record.expires_at().since(record.issued_at()) / 3 {
-        return Ok(None);
     }
     issuer.sign(&draft).map(Some)
 }
 
-async fn renew(issuer: &Issuer, stations: &Stations, verbose: bool) -> Result<Exit, Failure> {
+async fn renew(
+    issuer: &Issuer,
+    stations: &Stations,
+    confirmed: &mut Confirmed,
+    verbose: bool,
+) -> Result<Exit, Failure> {
     let now = WallMs::new(format::now());
-    let (mut exit, mut current) = (Exit::Done, Vec::new());
+    let (mut exit, mut current, mut unchanged) = (Exit::Done, Vec::new(), 0);
+    confirmed.begin_round(stations);
     for mut issued in issuer.issued()?.into_values() {
         if issued.renew
             && !issued.is_too_old()
@@ -151,15 +178,17 @@ async fn renew(issuer: &Issuer, stations: &Stations, verbose: bool) -> Result<Ex
         {
             issued.record = record;
         }
-        if now < issued.record.expires_at() {
-            current.push(issued);
+        match now < issued.record.expires_at() {
+            true if confirmed.contains(&issued.record) => unchanged += 1,
+            true => current.push(issued),
+            false => {}
         }
     }
 
     let answers = stations
         .put_all(current.iter().map(|issued| &issued.record))
         .await;
-    let (mut changes, mut renewed, mut unchanged) = (Vec::new(), 0, 0);
+    let (mut changes, mut renewed) = (Vec::new(), 0);
     for (issued, answers) in current.into_iter().zip(&answers) {
         if let Some(record) = stations.successor(&issued.record, answers).await {
             log(format_args!(
@@ -173,6 +202,9 @@ async fn renew(issuer: &Issuer, stations: &Stations, verbose: bool) -> Result<Ex
         }
         let name = inspect::name(&issued.record.statement().subject());
         exit = exit.max(stations.check(&name, answers));
+        if stations.failures(answers).next().is_none() {
+            confirmed.insert(issued.record.clone());
+        }
         if answers.is_applied() && issued.record.issued_at() == now {
             renewed += 1;
             changes.push(issued);

@@ -5,6 +5,7 @@ use tidings::code::RecordRefusal;
 use tidings::record::{Query, Record, RecordError};
 use tidings_tokio::{Node, StaticResolver};
 
+use super::issuer::Issuer;
 use crate::settings::node_args::NodeArgs;
 use crate::startup::node;
 use crate::terminal::exit::{Exit, Failure};
@@ -13,18 +14,18 @@ use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::{log, progress};
 
 /// The number of records in flight.
-const WINDOW: usize = 64;
+pub(super) const WINDOW: usize = 64;
 
 pub(super) struct Stations {
     pub(super) node: Node,
-    args: NodeArgs,
+    pub(super) args: NodeArgs,
 }
 
 /// The answer of each configured station to one record.
 pub(super) struct Answers(Vec<Result<(), RecordError>>);
 
 impl Answers {
-    fn stored(&self) -> usize {
+    pub(super) fn stored(&self) -> usize {
         self.0.iter().filter(|answer| answer.is_ok()).count()
     }
 
@@ -43,6 +44,14 @@ impl Answers {
 }
 
 impl Stations {
+    /// Makes a node use the issuer's key if that has terms. Stations give a term to its signer.
+    pub(super) fn for_issuer(issuer: &Issuer, mut args: NodeArgs) -> NodeArgs {
+        if issuer.has_terms() {
+            args.key = Some(issuer.key_file.clone());
+        }
+        args
+    }
+
     pub(super) fn start(args: NodeArgs) -> Result<Self, Failure> {
         let node = node::start(&args, false, StaticResolver::new())?;
         Ok(Self { node, args })
@@ -123,25 +132,29 @@ impl Stations {
     }
 
     /// Logs the failures of the record named `what`, and returns the exit code.
-    ///
-    /// An unreachable station is no failure if another one stored the record.
     pub(super) fn check(&self, what: &str, answers: &Answers) -> Exit {
         let mut exit = if answers.stored() > 0 {
             Exit::Done
         } else {
             Exit::NoStation
         };
-        for (address, answer) in self.args.stations.iter().zip(&answers.0) {
-            let error = match answer {
-                Ok(()) => continue,
-                Err(RecordError::NoStation) if answers.stored() > 0 => continue,
-                Err(error) => error,
-            };
+        for (address, error) in self.failures(answers) {
             log(format_args!("cannot store {what} at {address}: {error}"));
             if let RecordError::Refused(_) = error {
                 exit = Exit::Refused;
             }
         }
         exit
+    }
+
+    /// The stations that have not stored a record. An unreachable one does not count if another
+    /// has.
+    pub(super) fn failures<'a>(
+        &'a self,
+        answers: &'a Answers,
+    ) -> impl Iterator<Item = (&'a str, RecordError)> {
+        let all = self.args.stations.iter().zip(&answers.0);
+        let failed = all.filter_map(|(address, answer)| Some((address.as_str(), answer.err()?)));
+        failed.filter(|(_, error)| *error != RecordError::NoStation || answers.stored() == 0)
     }
 }

@@ -5,12 +5,12 @@ use std::fs;
 use std::time::Duration;
 
 use serde_json::json;
-use tidings::record::{Record, Subject};
+use tidings::record::Record;
 use tidings::{NodeId, WallMs};
 use tracing::Level;
 
 use super::folder::Folder;
-use crate::commands::membership::Issuer;
+use crate::commands::membership::{Issuer, member};
 use crate::files::keyfile;
 use crate::terminal::format;
 use crate::terminal::stderr::log_event;
@@ -18,22 +18,29 @@ use crate::values::names::Names;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-pub(super) struct MemberLog {
-    folder: Folder,
+pub(super) struct MemberLog<'a> {
+    folder: &'a Folder,
+    issuer: &'a Issuer,
     names: Names,
     /// The last known record of each node.
     known: BTreeMap<NodeId, Record>,
 }
 
-impl MemberLog {
+impl<'a> MemberLog<'a> {
     /// `stored` has the station's records, so what changed during a stop counts as new.
-    pub(super) fn new(folder: Folder, names: Names, stored: Vec<Record>) -> Self {
+    pub(super) fn new(
+        folder: &'a Folder,
+        issuer: &'a Issuer,
+        names: Names,
+        stored: Vec<Record>,
+    ) -> Self {
         names.replace(folder.names());
         let known = stored
             .into_iter()
             .filter_map(|record| Some((member(&record)?, record)));
         Self {
             folder,
+            issuer,
             names,
             known: known.collect(),
         }
@@ -48,7 +55,7 @@ impl MemberLog {
             let list = fs::metadata(key.with_added_extension("records")).ok();
             let stamp = list.map(|list| (list.len(), list.modified().ok()));
             if stamp != seen
-                && let Ok(listed) = Issuer::open(&key).and_then(|issuer| issuer.issued())
+                && let Ok(listed) = self.issuer.issued()
             {
                 seen = stamp;
                 self.names.replace(self.folder.names());
@@ -91,13 +98,5 @@ impl MemberLog {
         let fields = json!({ "code": code, "node": node.to_string(), "name": name });
         let who = self.names.show(node);
         log_event(Level::INFO, format_args!("{verb} {who}{detail}"), fields);
-    }
-}
-
-/// The node whose membership a record grants or withdraws.
-pub(crate) fn member(record: &Record) -> Option<NodeId> {
-    match record.statement().subject() {
-        Subject::Member(node) => Some(node),
-        _ => None,
     }
 }

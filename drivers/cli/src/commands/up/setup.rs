@@ -1,5 +1,6 @@
 //! Creates what a folder lacks. A run that is killed at any point leaves the rest to the next.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
@@ -8,7 +9,7 @@ use tidings_common::{StateFile, StateFileError, StateFileLock};
 
 use super::folder::{Folder, Realm, unwritable, write};
 use super::station_file;
-use crate::commands::membership::{self, Issuer};
+use crate::commands::membership::{self, Issuer, TermNotes, Terms};
 use crate::files::keyfile;
 use crate::files::tomlfile::quoted;
 use crate::terminal::exit::Failure;
@@ -112,6 +113,7 @@ fn create_keys(folder: &Folder, group: &str) -> Result<Realm, Failure> {
         issuer: issuer(&folder.realm_key(), None)?,
         org_issuer: issuer(&folder.org_key(), org)?,
     };
+    Terms::enable(&realm.issuer, &BTreeMap::new())?;
     create_key(&folder.station_key())?;
     create_key(&folder.distributor_key())?;
     write_operator(folder, &realm, &[])?;
@@ -152,7 +154,7 @@ pub(super) fn endorse_services(folder: &Folder, realm: &Realm) -> Result<(), Fai
         // A revocation by the operator stands.
         let listed = issuer.listed(&statement.subject())?;
         if listed.is_none_or(|listed| listed.is_too_old()) {
-            membership::save(issuer, statement, None)?;
+            membership::save(issuer, statement, None, TermNotes::default())?;
         }
     }
     Ok(())

@@ -1,0 +1,85 @@
+//! Parses times in the past.
+
+use std::time::UNIX_EPOCH;
+
+use tidings::{Start, WallMs};
+
+use super::parse;
+
+/// Parses `start`, an age or a time. `now` is in Unix milliseconds.
+pub(crate) fn parse_since(text: &str, now: u64) -> Result<Start, String> {
+    let text = text.trim().to_ascii_uppercase();
+    if text == "START" {
+        return Ok(Start::Oldest);
+    }
+    let age = parse::long_duration(&text).map(|age| {
+        // A start at 0 would not report what the retention has removed.
+        now.saturating_sub(age.as_millis().try_into().unwrap_or(u64::MAX))
+            .max(1)
+    });
+    match age.ok().or_else(|| parse_time(&text)) {
+        Some(time) if time <= now => Ok(Start::Time(WallMs::new(time))),
+        Some(_) => Err("that is in the future. a time without an offset is in UTC".into()),
+        None => {
+            Err("write start, an age such as 2h, or a time such as 2026-12-01T08:00:00Z".into())
+        }
+    }
+}
+
+/// An RFC 3339 time or date in Unix milliseconds. `humantime` reads no offsets, so this applies
+/// them.
+fn parse_time(text: &str) -> Option<u64> {
+    let millis = |utc: &str| {
+        let time = humantime::parse_rfc3339_weak(utc).ok()?;
+        u64::try_from(time.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()
+    };
+    let (date, time) = text.split_once(['T', ' ']).unwrap_or((text, "00:00:00"));
+    let (local, offset) = time.split_once(['+', '-']).unwrap_or((time, "00:00"));
+    let local = millis(&format!("{date}T{local}"))?;
+    let offset = millis(&format!("1970-01-01T{offset}:00"))?;
+    match time.contains('-') {
+        true => local.checked_add(offset),
+        false => Some(local.saturating_sub(offset)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// 2026-11-30T12:00:00Z.
+    const NOON: u64 = 1_796_040_000_000;
+
+    #[test]
+    fn since_takes_ages_dates_and_times_with_offsets() {
+        assert_eq!(parse_since("Start", NOON), Ok(Start::Oldest));
+        for (text, minutes_ago) in [
+            ("2h", 120),
+            ("90 min", 90),
+            ("2y", 1_051_920),
+            ("2026-11-30", 720),
+            ("2026-11-30T11:00:00Z", 60),
+            ("2026-11-30t11:00:00.000z", 60),
+            ("2026-11-30 11:00:00", 60),
+            ("2026-11-30T12:00:00+05:30", 330),
+            ("2026-11-30T03:00:00-08:00", 60),
+        ] {
+            let time = WallMs::new(NOON - minutes_ago * 60_000);
+            assert_eq!(parse_since(text, NOON), Ok(Start::Time(time)), "{text}");
+        }
+    }
+
+    #[test]
+    fn since_refuses_the_future_and_malformed_times() {
+        for text in [
+            "",
+            "é",
+            "-2h",
+            "2026-02-30",
+            "2026-11-30T12:00:01Z",
+            "2026-11-30T01:00:00+1",
+        ] {
+            assert!(parse_since(text, NOON).is_err(), "{text}");
+        }
+    }
+}
