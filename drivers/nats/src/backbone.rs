@@ -21,6 +21,7 @@ use crate::others::Others;
 use crate::records::Records;
 use crate::requests::Requests;
 use crate::stream::{LONG_PAUSE, Stream, Warnings};
+use crate::terms::TermStream;
 use crate::{BackboneError, Credentials, Health};
 
 /// How long a starting station waits until it has read the stored records.
@@ -243,10 +244,16 @@ impl Backbone {
             max_entry = max_entry.min(max_message);
             logs.insert(*realm, stream);
         }
+        let terms = Stream::new(&api, layout.terms());
         let streams = [
             open(layout.short_records()).await?.0,
             open(layout.long_records()).await?.0,
+            terms.clone(),
         ];
+        // After a failure, the running station looks again before it answers lookups.
+        if terms.exists().await.unwrap_or(false) {
+            open(layout.terms()).await?;
+        }
 
         let station = station.configure(|config| {
             let ages = ages.iter();
@@ -262,15 +269,12 @@ impl Backbone {
         station.with(|station, _| station.set_records_available(false));
 
         let mut tasks = JoinSet::new();
-        let (current, mut changes) = watch::channel([false; 3]);
+        let (current, mut changes) = watch::channel([false; 4]);
         let records = Records {
             station: station.clone(),
             streams,
-            others: Others {
-                station: station.clone(),
-                link: Arc::clone(&link),
-                subject: layout.records_subject().into(),
-            },
+            terms: TermStream::new(terms),
+            others: Others::new(station.clone(), Arc::clone(&link), &layout),
             current,
         };
         tasks.spawn(records.run());

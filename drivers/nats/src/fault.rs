@@ -93,7 +93,9 @@ fn sort(error: &jetstream::Error) -> (Kind, &'static str) {
         ErrorCode::STREAM_MAX_STREAM_BYTES_EXCEEDED => "lower keep_bytes",
         ErrorCode::STREAM_REPLICAS_NOT_SUPPORTED => "set replicas to 1",
         ErrorCode::NO_LIMITS => "set replicas to a number for which the account has limits",
-        ErrorCode::MAXIMUM_STREAMS_LIMIT => "raise max_streams to one for each realm and two more",
+        ErrorCode::MAXIMUM_STREAMS_LIMIT => {
+            "raise max_streams to one for each realm and two more, or three more with terms"
+        }
         ErrorCode::MAXIMUM_CONSUMERS_LIMIT => "raise max_consumers to two for each station",
         ErrorCode::STREAM_SUBJECT_OVERLAP => {
             "take the subject out of the other stream, or choose another backbone name"

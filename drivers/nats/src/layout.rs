@@ -88,6 +88,11 @@ impl Layout {
         self.stream("records.long", LONG_RECORD_AGE, "")
     }
 
+    /// Terms have their own stream, because releases up to 0.1.3 would refuse them.
+    pub(crate) fn terms(&self) -> Wanted {
+        self.stream("records.terms", LONG_RECORD_AGE, "")
+    }
+
     fn stream(&self, path: &str, max_age: Duration, suffix: &str) -> Wanted {
         let subject = format!("tidings.{}.{path}", self.name);
         let default_replicas = if self.is_clustered { 3 } else { 1 };
@@ -107,10 +112,10 @@ impl Layout {
         }
     }
 
-    /// The subject on which stations reach each other about records. It lies among those of
+    /// The subject on which stations reach each other about `matter`. It lies among those of
     /// anycast, so that it needs no further permission.
-    pub(crate) fn records_subject(&self) -> String {
-        format!("tidings.{}.one.records", self.name)
+    pub(crate) fn stations_subject(&self, matter: &str) -> String {
+        format!("tidings.{}.one.{matter}", self.name)
     }
 
     /// The subject of an anycast topic or filter. NATS matches these as a station matches topics.

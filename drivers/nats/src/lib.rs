@@ -39,6 +39,7 @@ mod records;
 mod requests;
 mod setup;
 mod stream;
+mod terms;
 
 pub use backbone::Backbone;
 pub use error::BackboneError;

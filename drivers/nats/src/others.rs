@@ -6,14 +6,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_nats::{Message, Subject};
+use async_nats::Subject;
 use bytes::Bytes;
 use futures_util::StreamExt;
 use sha2::{Digest, Sha256};
 use tidings::code::RecordRefusal;
+use tidings::record::Record;
 use tidings_tokio::StationHandle;
 use tokio::time::{Instant, sleep_until, timeout};
 
+use crate::layout::Layout;
 use crate::link::Link;
 
 /// A question is over when no answer has come for this long.
@@ -22,12 +24,28 @@ const SILENCE: Duration = Duration::from_millis(500);
 const MAX_ANSWER_TIME: Duration = Duration::from_secs(20);
 
 pub(crate) struct Others {
-    pub(crate) station: StationHandle,
-    pub(crate) link: Arc<Link>,
-    pub(crate) subject: Subject,
+    station: StationHandle,
+    link: Arc<Link>,
+    records: Subject,
+    /// Releases up to 0.1.3 do not listen here. An empty message says that the stream exists.
+    terms: Subject,
+    /// Matches both subjects, so that they take one of the account's subscriptions.
+    both: Subject,
 }
 
 impl Others {
+    pub(crate) fn new(station: StationHandle, link: Arc<Link>, layout: &Layout) -> Self {
+        let [records, terms, both] =
+            ["records", "terms", "*"].map(|matter| layout.stations_subject(matter).into());
+        Self {
+            station,
+            link,
+            records,
+            terms,
+            both,
+        }
+    }
+
     /// Takes the tombstones of all stations that are connected to NATS at some time within `wait`.
     pub(crate) async fn ask(&self, wait: Duration) -> Result<(), async_nats::Error> {
         let (client, end) = (&self.link.client, Instant::now() + wait);
@@ -35,7 +53,7 @@ impl Others {
         let mut answers = client.subscribe(inbox.clone()).await?;
         loop {
             let (asked_at, question) = (Instant::now(), digest(&self.tombstones()));
-            let sent = client.publish_with_reply(self.subject.clone(), inbox.clone(), question);
+            let sent = client.publish_with_reply(self.records.clone(), inbox.clone(), question);
             sent.await?;
             let read = async {
                 // A status says that no other station listens.
@@ -54,26 +72,44 @@ impl Others {
     }
 
     /// Answers the questions of starting stations, and takes the announced records.
-    pub(crate) async fn serve(&self) -> Result<(), async_nats::Error> {
-        let mut messages = self.link.client.subscribe(self.subject.clone()).await?;
-        while let Some(Message { reply, payload, .. }) = messages.next().await {
-            let Some(reply) = reply else {
-                restore(&self.station, &payload, None);
-                continue;
-            };
-            let tombstones = self.tombstones();
-            if payload != digest(&tombstones) {
-                for tombstone in tombstones {
-                    self.send(reply.clone(), tombstone).await;
-                }
+    ///
+    /// Calls `on_terms` whenever another station may have created the stream of the terms.
+    pub(crate) async fn serve(&self, on_terms: impl Fn()) -> Result<(), async_nats::Error> {
+        let mut messages = self.link.client.subscribe(self.both.clone()).await?;
+        on_terms();
+        while let Some(message) = messages.next().await {
+            let is_of_terms = message.subject == self.terms;
+            match message.reply {
+                // Later releases may add subjects.
+                _ if !is_of_terms && message.subject != self.records => {}
+                None if is_of_terms && message.payload.is_empty() => on_terms(),
+                None => restore(&self.station, &message.payload, None),
+                Some(reply) if !is_of_terms => self.answer(reply, &message.payload).await,
+                Some(_) => {}
             }
         }
         Ok(())
     }
 
+    async fn answer(&self, reply: Subject, question: &Bytes) {
+        let tombstones = self.tombstones();
+        if *question != digest(&tombstones) {
+            for tombstone in tombstones {
+                self.send(reply.clone(), tombstone).await;
+            }
+        }
+    }
+
     /// Passes a record to the stations that are connected now.
-    pub(crate) async fn announce(&self, record: Bytes) {
-        self.send(self.subject.clone(), record).await;
+    pub(crate) async fn announce(&self, record: &Record) {
+        let subject = record.term().map_or(&self.records, |_| &self.terms);
+        let bytes = Bytes::copy_from_slice(record.as_bytes());
+        self.send(subject.clone(), bytes).await;
+    }
+
+    /// Tells the stations that are connected now that the stream of the terms exists.
+    pub(crate) async fn announce_term_stream(&self) {
+        self.send(self.terms.clone(), Bytes::new()).await;
     }
 
     async fn send(&self, subject: Subject, record: Bytes) {

@@ -1,4 +1,4 @@
-//! Shares membership records through two streams.
+//! Shares membership records through three streams.
 //!
 //! Stations only append, and each merges what it reads by the records' own precedence. A station
 //! that is out of date therefore cannot overwrite a tombstone.
@@ -24,6 +24,7 @@ use crate::fault::{Attempt, Fault};
 use crate::layout::SHORT_RECORD_AGE;
 use crate::others::{Others, restore};
 use crate::stream::Stream;
+use crate::terms::{Failed, TermStream, is_term};
 
 /// The interval at which the state of a stream is compared with what the station has read.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -36,16 +37,19 @@ const MAX_STALENESS: Duration = Duration::from_secs(20);
 const GRACE: Duration = Duration::from_secs(3);
 /// The index of the stream with the memberships and the tombstones.
 const LONG: usize = 1;
+/// The index of the stream with the terms, which may not exist.
+const TERMS: usize = 2;
 /// The index that stands for the other stations, after those of the streams.
-const OTHERS: usize = 2;
+const OTHERS: usize = 3;
 
 pub(crate) struct Records {
     pub(crate) station: StationHandle,
-    /// The streams of the short-lived and of the long-lived records.
-    pub(crate) streams: [Stream; 2],
+    /// The streams of the short-lived records, of the long-lived ones, and of the terms.
+    pub(crate) streams: [Stream; 3],
+    pub(crate) terms: TermStream,
     pub(crate) others: Others,
     /// Whether the station is up to date with each stream, and with the other stations.
-    pub(crate) current: watch::Sender<[bool; 3]>,
+    pub(crate) current: watch::Sender<[bool; 4]>,
 }
 
 /// What the station knows about one stream from earlier readings.
@@ -62,23 +66,38 @@ impl Records {
             self.write(),
             self.follow(0),
             self.follow(LONG),
+            self.follow(TERMS),
             self.consult()
         );
     }
 
     async fn write(&self) {
-        while let Some(writes) = self.station.next(Station::poll_record_writes).await {
+        let mut failed = Failed::default();
+        while let Some(mut writes) = self.station.next(Station::poll_record_writes).await {
+            let left_out = failed.take_from(&mut writes);
+            let has_streams =
+                !writes.put.iter().any(is_term) || self.terms.exists() || self.terms.create().await;
+            if !has_streams {
+                failed.insert(&writes.put);
+            }
             let appends = writes.put.iter().map(async |record| {
-                let bytes = Bytes::copy_from_slice(record.as_bytes());
-                let is_stored = self.append(stream_of(record), bytes.clone()).await;
+                let (index, bytes) = (stream_of(record), Bytes::copy_from_slice(record.as_bytes()));
+                let is_stored = (has_streams || index != TERMS) && self.append(index, bytes).await;
                 if !is_stored {
-                    self.others.announce(bytes).await;
+                    self.others.announce(record).await;
                 }
                 is_stored
             });
             let stored = !join_all(appends).await.contains(&false);
-            self.station
-                .with(|station, now| station.handle_records_written(now, stored));
+            self.station.with(|station, now| {
+                station.handle_records_written(now, stored);
+                // Otherwise, the first reading of the stream finds that they are missing.
+                if self.terms.exists() {
+                    station.handle_records_lost(&left_out, 0);
+                } else if !stored {
+                    failed.insert(&left_out);
+                }
+            });
         }
     }
 
@@ -95,7 +114,7 @@ impl Records {
             let wait = if has_members { GRACE } else { Duration::ZERO };
             self.others.ask(wait).await?;
             self.set_current(OTHERS, true);
-            self.others.serve().await
+            self.others.serve(|| self.terms.doubt()).await
         };
         if let Err(error) = consulted.await {
             tracing::error!(%error, "cannot reach the other stations; restart this one");
@@ -117,13 +136,34 @@ impl Records {
             holes: None,
         };
         loop {
-            if let Err(fault) = self.follow_once(&mut progress).await {
+            let followed = match index {
+                TERMS => self.follow_terms(&mut progress).await,
+                _ => self.follow_once(&mut progress).await,
+            };
+            if let Err(fault) = followed {
                 self.streams[index].pause_after("follow", &fault).await;
             }
             if progress.current_at.elapsed() > MAX_STALENESS {
                 self.set_current(index, false);
             }
         }
+    }
+
+    /// Follows the stream of the terms, or waits until it may exist.
+    async fn follow_terms(&self, progress: &mut Progress) -> Attempt<()> {
+        if self.terms.look().await? {
+            self.others.announce_term_stream().await;
+            return self.follow_once(progress).await;
+        }
+        self.streams[TERMS].succeeded("follow");
+        self.set_current(TERMS, true);
+        let holds_terms = || {
+            self.station
+                .with(|station, _| station.stored_records().any(is_term))
+        };
+        self.terms.wait(holds_terms).await;
+        progress.current_at = Instant::now();
+        Ok(())
     }
 
     /// Reads the whole stream, and then follows it until it is in doubt.
@@ -146,6 +186,10 @@ impl Records {
             self.append(index, Bytes::new()).await;
         }
         stream.succeeded("follow");
+        if index == LONG {
+            // This reading may follow a time without a connection, and thus without announcements.
+            self.terms.doubt();
+        }
         self.read_on(progress, &mut consumer, state, read).await?;
         consumer.close().await;
         Ok(())
@@ -257,6 +301,9 @@ impl Records {
 
 /// The index of the stream that stores a record.
 fn stream_of(record: &Record) -> usize {
+    if is_term(record) {
+        return TERMS;
+    }
     let retention = record.retain_until().since(record.issued_at());
     usize::from(Duration::from_millis(retention.unsigned_abs()) > SHORT_RECORD_AGE)
 }

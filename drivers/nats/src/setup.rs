@@ -22,7 +22,7 @@ pub(crate) async fn get_or_create(api: &Api, wanted: &Wanted) -> Attempt<Info> {
     }
 }
 
-async fn get(api: &Api, wanted: &Wanted) -> Attempt<Option<Info>> {
+pub(crate) async fn get(api: &Api, wanted: &Wanted) -> Attempt<Option<Info>> {
     let subject = format!("STREAM.INFO.{}", wanted.config.name);
     match api.request(subject, &Value::Null).await {
         Err(fault) if fault.code == Some(ErrorCode::STREAM_NOT_FOUND) => Ok(None),

@@ -56,6 +56,16 @@ pub(crate) struct Stream {
 }
 
 impl Stream {
+    /// Names a stream without asking JetStream.
+    pub(crate) fn new(api: &Api, wanted: Wanted) -> Self {
+        Self {
+            api: api.clone(),
+            name: wanted.config.name.as_str().into(),
+            wanted: Arc::new(wanted),
+            warnings: Arc::default(),
+        }
+    }
+
     /// Finds or creates a stream. With `waits`, only a lasting fault ends the attempts.
     ///
     /// Also returns the longest message that NATS accepts for the stream, in bytes, and the
@@ -65,12 +75,7 @@ impl Stream {
         wanted: Wanted,
         waits: bool,
     ) -> Result<(Self, usize, Duration), BackboneError> {
-        let stream = Self {
-            api: api.clone(),
-            name: wanted.config.name.as_str().into(),
-            wanted: Arc::new(wanted),
-            warnings: Arc::default(),
-        };
+        let stream = Self::new(api, wanted);
         let (name, started) = (stream.name().to_owned(), Instant::now());
         let is_clustered = api.link.client.server_info().cluster.is_some();
         loop {
@@ -140,6 +145,10 @@ impl Stream {
 
     pub(crate) async fn check_alone(&self) -> Attempt<()> {
         setup::check_alone(&self.api, &self.wanted).await
+    }
+
+    pub(crate) async fn exists(&self) -> Attempt<bool> {
+        Ok(setup::get(&self.api, &self.wanted).await?.is_some())
     }
 
     /// A deleted stream is created again.

@@ -2,7 +2,6 @@
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
-use std::process::Output;
 
 use async_nats::jetstream::stream::Stream;
 use bytes::Bytes;
@@ -13,64 +12,15 @@ use tidings::record::{Record, RecordError};
 use crate::backbone::limits::{with_account, with_small_store};
 use crate::backbone::nats::{LONG_RECORDS, Nats, shell};
 use crate::backbone::nodes::connect;
+use crate::backbone::realm::{Realm, run_in, try_in};
 use crate::backbone::watched::Watched;
-use crate::common::{Running, folder, publish, stderr, stdout, tidings, wait_until};
+use crate::common::{Running, folder, publish, stderr, tidings, wait_until};
 
 /// The numbers of Bob's messages in the stream. Alice's membership is the first.
 const MEMBERSHIP: u64 = 2;
 const TOMBSTONE: u64 = 3;
 
-/// A realm with the members Alice and Bob, and a station that stays up.
-struct Realm {
-    nats: Nats,
-    folder: PathBuf,
-    flags: [String; 2],
-    witness: Watched,
-}
-
-fn try_in(folder: &Path, line: &str) -> Output {
-    let words: Vec<_> = line.split_whitespace().collect();
-    tidings(&words).current_dir(folder).output().unwrap()
-}
-
-fn run_in(folder: &Path, line: &str) -> String {
-    let output = try_in(folder, line);
-    assert!(output.status.success(), "{line}: {}", stderr(&output));
-    stdout(&output).trim().into()
-}
-
 impl Realm {
-    fn start() -> Option<Self> {
-        Self::on(Nats::start(""))
-    }
-
-    fn on(nats: Option<Nats>) -> Option<Self> {
-        let (nats, folder) = (nats?, folder("realm"));
-        let trust = run_in(&folder, "realm create demo realm.key");
-        let flags = [format!("--trust={trust}"), "--admit=members".into()];
-        let realm = Self {
-            witness: Watched::start(&nats.url(), &[&flags[0], &flags[1]]),
-            nats,
-            folder,
-            flags,
-        };
-        for name in ["alice", "bob"] {
-            run_in(&realm.folder, &format!("keygen {name}"));
-            realm.issue("admit", name);
-        }
-        Some(realm)
-    }
-
-    fn issue(&self, verb: &str, name: &str) {
-        run_in(&self.folder, &self.issuing(verb, name));
-    }
-
-    fn issuing(&self, verb: &str, name: &str) -> String {
-        let id = run_in(&self.folder, &format!("id {name}"));
-        let at = &self.witness.address;
-        format!("realm {verb} realm.key {id} --station {at}")
-    }
-
     async fn stream(&self) -> Stream {
         let jetstream = self.nats.jetstream().await;
         jetstream.get_stream(LONG_RECORDS).await.unwrap()
@@ -79,14 +29,6 @@ impl Realm {
     async fn message(&self, sequence: u64) -> Bytes {
         let message = self.stream().await.get_raw_message(sequence).await;
         message.unwrap().payload
-    }
-
-    fn station(&self) -> Watched {
-        Watched::start(&self.nats.url(), &[&self.flags[0], &self.flags[1]])
-    }
-
-    fn key(&self, name: &str) -> String {
-        format!("--key={}", self.folder.join(name).display())
     }
 
     #[track_caller]
