@@ -71,7 +71,7 @@ impl Monitor {
         if !self.address.ip().is_loopback() {
             tracing::warn!(
                 target: "tidings",
-                "anyone who can reach {} can read topic names and node ids. restrict that port",
+                "anyone who can reach {} can read topic names, and the ids and names of nodes. restrict that port",
                 self.address
             );
         }

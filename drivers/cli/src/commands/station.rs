@@ -96,6 +96,7 @@ impl RunningStation {
                 records: records.clone(),
                 backbone,
                 limits: settings.limits.clone(),
+                names: args.names.clone(),
             };
             monitor.start((observed, args.renewal.clone()));
         }

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 
 use serde_json::Value;
 
-use crate::common::numbers;
+use crate::common::{numbers, wait_until};
 use crate::daily_use::mesh::silent_peer;
 use crate::daily_use::site::{Process, Site, is_available};
 
@@ -49,6 +49,29 @@ pub(crate) fn request(address: &str, line: &str) -> (u16, String) {
     stream.read_to_string(&mut response).unwrap();
     let (head, body) = response.split_once("\r\n\r\n").unwrap();
     (head[9..12].parse().unwrap(), body.to_owned())
+}
+
+#[test]
+fn status_and_top_name_the_members_of_up_and_the_metrics_do_not() {
+    let site = Site::new();
+    let up = "up team --group demo/acme --listen tcp://127.0.0.1:0 --metrics 127.0.0.1:0";
+    let up = site.start(up).awaits("invite team");
+    let http = between(&up.err(), "http://", "/metrics");
+    site.start("invite team alice").exits(0);
+    let id = site.start("id alice/node.key").exits(0).out();
+    let reader = site.start("sub demo/acme/a --config alice/node.toml --from open");
+    let _reader = reader.awaits("carried by");
+
+    let named = || {
+        let status: Value = serde_json::from_str(&request(&http, "GET /status").1).unwrap();
+        let links = status["links"].as_array().unwrap().iter();
+        let named = links.filter(|link| link["name"] == "alice");
+        Vec::from_iter(named.map(|link| link["id"].clone()))
+    };
+    wait_until(|| named() == [id.trim()]);
+    let top = site.start(&format!("top {http}")).exits(0).out();
+    assert!(top.contains(&format!("node {id:.16} alice\n")), "{top}");
+    assert!(!request(&http, "GET /metrics").1.contains("alice"));
 }
 
 #[test]

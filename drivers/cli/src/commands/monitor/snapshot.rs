@@ -12,6 +12,7 @@ use tidings_common::RecordStoreHealth;
 use tidings_tokio::{LimitReached, StationServer};
 
 use crate::terminal::format;
+use crate::values::names::Names;
 
 /// The most links, and the most topics, that a snapshot lists.
 const MAX_ROWS: usize = 1000;
@@ -27,6 +28,7 @@ pub(crate) struct Observed {
     pub(crate) records: Option<RecordStoreHealth>,
     pub(crate) backbone: crate::startup::backbone::Health,
     pub(crate) limits: StationLimits,
+    pub(crate) names: Names,
 }
 
 impl Observed {
@@ -109,10 +111,13 @@ pub(crate) struct Kept {
     pub(crate) evicted: u64,
 }
 
-#[derive(Debug, Deserialize, Serialize)]
+#[derive(Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Link {
     /// `None` during the handshake.
     pub(crate) id: Option<String>,
+    /// The name under which the folder of `tidings up` has invited the node. It is personal, so it
+    /// must not reach `/metrics`.
+    pub(crate) name: Option<String>,
     pub(crate) role: Option<String>,
     pub(crate) age_ms: u64,
     pub(crate) round_trip_ms: Option<u64>,
@@ -145,6 +150,7 @@ impl Snapshot {
         status
             .links
             .sort_by_key(|link| Reverse((link.unanswered, link.subscriptions)));
+        let links = status.links.iter().take(MAX_ROWS);
         let mut topics = topics(station);
         topics.sort_by_key(|topic| Reverse((topic.lag, topic.published)));
         Self {
@@ -170,7 +176,7 @@ impl Snapshot {
             peer_ring_bytes: observed.limits.peer_ring_bytes as u64,
             kept: status.kept.iter().map(Kept::from).collect(),
             links_omitted: status.links.len().saturating_sub(MAX_ROWS),
-            links: status.links.iter().take(MAX_ROWS).map(Link::from).collect(),
+            links: links.map(|link| Link::of(link, &observed.names)).collect(),
             topics_omitted: topics.len().saturating_sub(MAX_ROWS),
             topics: topics.into_iter().take(MAX_ROWS).collect(),
         }
@@ -261,10 +267,11 @@ impl From<&KeptRealm> for Kept {
     }
 }
 
-impl From<&StationLink> for Link {
-    fn from(link: &StationLink) -> Self {
+impl Link {
+    fn of(link: &StationLink, names: &Names) -> Self {
         Self {
             id: link.peer.map(|id| id.to_string()),
+            name: link.peer.and_then(|id| names.get(id)),
             role: link.role.map(|role| role.to_string()),
             age_ms: format::now().saturating_sub(link.since.as_millis()),
             round_trip_ms: link.round_trip.map(|time| time.as_millis() as u64),

@@ -66,7 +66,7 @@ pub(crate) struct StationArgs {
     /// The realm of `tidings up`, which no accident may open.
     #[arg(skip)]
     pub(crate) private_realm: Option<String>,
-    /// The members of that realm, for the log.
+    /// The members of that realm, for the log and for `/status`.
     #[arg(skip)]
     pub(crate) names: Names,
     /// The metrics of that realm's renewal.

@@ -166,18 +166,20 @@ impl View {
 
     fn links(&self) -> Section {
         let rows = self.now.links.iter().map(|link| {
-            let name = match (&link.role, &link.id) {
+            let mut who = match (&link.role, &link.id) {
                 (Some(_), Some(id)) if link.not_admitted => format!("not admitted: {id:.16}"),
                 (Some(role), Some(id)) => format!("{role} {id:.16}"),
                 _ => "in handshake".to_owned(),
             };
+            // The id comes first, so that a long name cannot push it off the screen.
+            who.extend(link.name.iter().flat_map(|name| [" ", name.as_str()]));
             let round_trip = link.round_trip_ms.map_or_else(|| "-".into(), millis);
             [
                 millis(link.age_ms),
                 round_trip,
                 count(link.subscriptions),
                 count(link.unanswered),
-                name,
+                who,
             ]
         });
         let header = ["age", "round trip", "filters", "unanswered", "id"];
@@ -276,7 +278,7 @@ mod tests {
     use ratatui::backend::TestBackend;
 
     use super::*;
-    use crate::commands::monitor::snapshot::Topic;
+    use crate::commands::monitor::snapshot::{Link, Topic};
 
     fn snapshot(uptime_ms: u64, published: u64) -> Snapshot {
         let name = "demo/\x1b[2J".to_owned();
@@ -287,6 +289,12 @@ mod tests {
                 name,
                 published,
                 ..Topic::default()
+            }],
+            links: vec![Link {
+                id: Some("4d3e".into()),
+                name: Some("al\x1b[2Jice".into()),
+                role: Some("node".into()),
+                ..Link::default()
             }],
             ..Snapshot::default()
         }
@@ -312,6 +320,7 @@ mod tests {
     fn names_are_escaped_on_screens_of_any_size() {
         let view = View::new(snapshot(0, 0));
         assert!(screen(&view, 80, 24).contains("demo/\\u{1b}[2J"));
+        assert!(screen(&view, 80, 24).contains("node 4d3e al\\u{1b}[2Jice"));
         for size in [0, 1, 5, 300] {
             assert!(!screen(&view, size, size).contains('\x1b'));
         }
