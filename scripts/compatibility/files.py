@@ -3,7 +3,6 @@
 `wire.py` covers group keys and plain positions, because its scenes need them anyway.
 """
 
-import json
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -12,8 +11,9 @@ from typing import Any
 import epochs
 import history
 import positions
+import terms
 from releases import CURRENT, FIRST, FOURTH, THIRD, Release
-from scene import EXIT_REFUSED, LINES, Check, Failure, Scene
+from scene import EXIT_REFUSED, LINES, Check, Failure, Scene, objects
 
 
 def checks(release: Release) -> Iterator[Check]:
@@ -32,6 +32,7 @@ def checks(release: Release) -> Iterator[Check]:
             yield f"`latest` in a {name} list of records", partial(check_latest, one, other)
         yield from epochs.checks(release)
         yield from positions.checks(release)
+        yield from terms.file_checks(release)
 
 
 def check_node_files(released: Path) -> None:
@@ -177,10 +178,6 @@ class Realm:
 
 def describe(scene: Scene, binary: Path, subcommands: list[str]) -> list[dict[str, Any]]:
     return objects("".join(scene.run(binary, f"record {each} --json") for each in subcommands))
-
-
-def objects(lines: str) -> list[dict[str, Any]]:
-    return [json.loads(line) for line in lines.splitlines()]
 
 
 def expect_same(released: list[dict[str, Any]], current: list[dict[str, Any]]) -> None:

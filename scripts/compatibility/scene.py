@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 TIMEOUT = 60
 EXIT_REFUSED = 4
@@ -184,3 +185,7 @@ class Scene(ExitStack):
         nats = self.start(Path(server), "--jetstream --store_dir nats --addr 127.0.0.1 --port -1")
         host = nats.wait_for(r"client connections on (\S+)\n")[1]
         return f"--backbone nats://{host} --backbone-realm demo"
+
+
+def objects(lines: str) -> list[dict[str, Any]]:
+    return [json.loads(line) for line in lines.splitlines()]

@@ -6,6 +6,7 @@ from functools import partial
 from pathlib import Path
 
 import history
+import terms
 from releases import CURRENT, FIRST, THIRD, Release
 from scene import EXIT_REFUSED, LINES, Check, Scene, Station
 
@@ -28,6 +29,8 @@ def checks(release: Release) -> Iterator[Check]:
         for scheme in SCHEMES:
             yield f"a mesh of {stations}, {scheme}", partial(check_mesh, old, a, b, scheme)
         yield f"a backbone with {stations}", partial(check_backbone, old, a, b)
+    if release != FIRST:
+        yield from terms.wire_checks(release)
     if release.is_at_least(THIRD):
         yield from history.wire_checks(release)
 
