@@ -12,6 +12,7 @@ extern "C" {
         payload: JsValue,
         cbor: &[u8],
         publisher: &JsValue,
+        name: &JsValue,
         epoch: Option<f64>,
         seq: f64,
         published_at: f64,

@@ -24,6 +24,7 @@ pub struct Reader {
     reading: Reading,
     topic: LastText<String>,
     publisher: LastText<NodeId>,
+    name: LastText<String>,
 }
 
 /// A value of the last fact, and its string. Most facts repeat it, and a new string is costly.
@@ -77,6 +78,7 @@ impl Reader {
             reading,
             topic: LastText::new(),
             publisher: LastText::new(),
+            name: LastText::new(),
         };
         Ok(Step::new(async move {
             until(reader.reading.accepted(&reader.node, None)).await?;
@@ -136,11 +138,13 @@ impl Reader {
     fn fact(&mut self, fact: &Delivery) -> Result<JsValue, Failure> {
         let Value(payload) = fact.decode().map_err(NodeError::Payload)?;
         let flags = [fact.late(), fact.historic(), fact.sealed(), fact.anycast()];
+        let name = fact.name().map(|name| self.name.of(name));
         Ok(new_fact(
             self.topic.of(fact.topic()),
             payload,
             fact.payload(),
             self.publisher.of(&fact.publisher()),
+            name.unwrap_or(&JsValue::UNDEFINED),
             fact.epoch().map(|epoch| epoch as f64),
             fact.seq() as f64,
             fact.published_at().as_millis() as f64,
@@ -163,7 +167,9 @@ impl Drop for Reader {
 
 fn sources(value: &JsValue) -> Result<Sources, Failure> {
     let invalid = || {
-        Failure::invalid(r#"sources must be "open", "members", "org:NAME" or an array of node ids"#)
+        Failure::invalid(
+            r#"sources must be "open", "invited", "members", "org:NAME" or an array of node ids"#,
+        )
     };
     if let Some(ids) = value.dyn_ref::<Array>() {
         let id = |id: JsValue| {

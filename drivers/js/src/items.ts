@@ -28,6 +28,11 @@ export interface Fact {
   readonly cbor: Cbor;
   /** The id of the node that signed it. */
   readonly publisher: string;
+  /**
+   * The name under which the publisher was invited, if the reader has `sources: "invited"`. Several
+   * nodes may have had one name, so identify a node by {@link publisher}.
+   */
+  readonly name: string | undefined;
   /** The start of the publisher's sequence, in Unix microseconds. */
   readonly epoch: number | undefined;
   /** Its number within that epoch and this topic, from 1. */

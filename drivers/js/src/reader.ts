@@ -10,8 +10,11 @@ import { PositionSaver } from "./position.js";
 import { Entry, type Store } from "./store.js";
 import type { Abortable } from "./types.js";
 
-/** Anybody whom the station admits, the realm's members, an organisation, or these node ids. */
-export type Sources = "open" | "members" | `org:${string}` | readonly string[];
+/**
+ * Anybody whom the station admits, the realm's members at the date of each fact, its present
+ * members, an organisation, or these node ids.
+ */
+export type Sources = "open" | "invited" | "members" | `org:${string}` | readonly string[];
 
 export interface ReadOptions {
   /** Whose publications to accept. */

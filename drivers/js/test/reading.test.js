@@ -44,6 +44,38 @@ describe("reading", { concurrency: 4 }, () => {
     assert.ok(hasRun);
   });
 
+  it("the source invited gives a former member's facts with its name, unless its key was stolen", async (t) => {
+    const team = await realm(t);
+    const ids = {};
+    for (const name of ["alice", "zoë", "mallory"]) {
+      const member = await opened(t, await team.invite(name));
+      await member.send("demo/acme/a", `from ${name}`);
+      ids[name] = member.id;
+      await member.close();
+    }
+    await team.revoke("alice");
+    await team.command(["invite", "team", "mallory", "--revoke", "--stolen"]);
+    const node = await opened(t, await team.invite("reader"));
+    const read = async (sources) => {
+      const signal = AbortSignal.timeout(PATIENCE);
+      const options = { sources, since: "start", untilNow: true, signal };
+      const [facts, refused] = [[], []];
+      for await (const item of await node.read("demo/acme/a", options)) {
+        if (item.notice === undefined) facts.push([item.payload, item.publisher, item.name]);
+        else if (item.notice === "source_refused") refused.push(item.publisher);
+      }
+      return { facts: facts.sort(), refused: refused.sort() };
+    };
+    assert.deepEqual(await read("invited"), {
+      facts: ["alice", "zoë"].map((name) => [`from ${name}`, ids[name], name]),
+      refused: [ids.mallory],
+    });
+    assert.deepEqual(await read("members"), {
+      facts: [["from zoë", ids.zoë, undefined]],
+      refused: [ids.alice, ids.mallory].sort(),
+    });
+  });
+
   it("a refused publisher is named once and is no loss, and a foreign wildcard gets a hint", async (t) => {
     const node = await opened(t, await (await realm(t)).invite());
     const { mock } = t.mock.method(console, "warn", () => {});
@@ -145,6 +177,7 @@ describe("reading", { concurrency: 4 }, () => {
       { sources: [] },
       { sources: ["12"] },
       { sources: "members" },
+      { sources: "invited" },
       { ...OPEN, until_now: true },
       { ...OPEN, since: 5 },
       { ...OPEN, since: "start", last: true },

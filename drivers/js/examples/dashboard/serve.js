@@ -42,7 +42,7 @@ const origin = `http://127.0.0.1:${port}`;
 
 const realm = await Realm.start(origin);
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit());
-await publishReadings(() => realm.invite());
+await publishReadings((name) => realm.invite(name));
 
 /**
  * Admits the page with this id. A real site must check the user's login first.

@@ -9,16 +9,18 @@ import { opened } from "../support/stations.js";
 
 const MARKUP = "<img src=x onerror=alert(1)>";
 
-it("the dashboard shows last values, publishers, text as text, an outage and a gap", async (t) => {
+it("the dashboard shows last values, named publishers, text as text, an outage and a gap", async (t) => {
   const options = { cwd: PACKAGE, killSignal: "SIGTERM" };
   const server = start(t, process.execPath, ["examples/dashboard/serve.js", "0"], options);
   const browser = await launch();
   defer(t, () => browser.close());
   const [, folder, pid] = await server.expect(/runs in (\S+)\. .* kill -9 (\d+)/);
   const [, url] = await server.expect(/open (\S+)/);
-  const member = await opened(t, await run(TIDINGS, ["invite", folder, "--json"]));
+  const member = await opened(t, await run(TIDINGS, ["invite", folder, "alice", "--json"]));
   await member.send("demo/acme/<b>note", "older");
   await member.send("demo/acme/<b>note", MARKUP);
+  await member.close();
+  await run(TIDINGS, ["invite", folder, "alice", "--revoke"]);
 
   const page = await (await profile(t, browser)).newPage();
   await page.goto(url);
@@ -28,6 +30,7 @@ it("the dashboard shows last values, publishers, text as text, an outage and a g
   await page.locator('.line[d*="L"]').nth(5).waitFor({ state: "attached" });
   assert.equal(await page.locator("#publishers tr").count(), 3);
   const row = page.locator(`tr[title="${member.id}"] td`);
+  assert.equal(await row.nth(0).textContent(), `\u2068alice\u2069 (${member.id.slice(0, 8)})`);
   assert.equal(await row.nth(1).textContent(), "1");
   assert.deepEqual(await page.locator(".badge").allTextContents(), ["No loss reported", "Link up"]);
   assert.equal((await fetch(`${url}invitation`, { method: "POST", body: member.id })).status, 403);

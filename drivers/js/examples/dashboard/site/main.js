@@ -13,7 +13,7 @@ async function invite(id) {
 
 try {
   const node = await open(invite, { onLinks: showLinks });
-  for await (const item of await node.read("demo/acme/**", { sources: "members", last: true })) {
+  for await (const item of await node.read("demo/acme/**", { sources: "invited", last: true })) {
     if (item.notice === undefined) showFact(item);
     else showNotice(item);
   }

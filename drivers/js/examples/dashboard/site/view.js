@@ -1,4 +1,5 @@
-// The page's elements. Topics and payloads come from other nodes, so they go only into textContent.
+// The page's elements. Others choose the topics, payloads and names, so those go only into
+// textContent.
 
 import { Series, SPAN_MS } from "./series.js";
 
@@ -38,8 +39,17 @@ export function showFact(fact) {
   find("output", topic.card).textContent = String(value).slice(0, MAX_TEXT);
   find(".unit", topic.card).textContent = unit.slice(0, MAX_TEXT);
   const seal = fact.sealed ? "sealed" : "not sealed";
-  find(".source", topic.card).textContent =
-    `${fact.publisher.slice(0, 8)} · ${seal} · #${fact.seq}`;
+  find(".source", topic.card).textContent = `${who(fact)} · ${seal} · #${fact.seq}`;
+}
+
+/**
+ * Several nodes may have had one name, so the id always follows it. The isolate keeps a name in a
+ * right-to-left script from reordering the id.
+ * @param {import("tidings").Fact} fact
+ */
+function who({ name, publisher }) {
+  const id = publisher.slice(0, 8);
+  return name === undefined ? id : `\u2068${name}\u2069 (${id})`;
 }
 
 /** @param {import("tidings").Notice} notice */
@@ -109,7 +119,8 @@ function addTopic(name) {
  * Returns the publisher's colour.
  * @param {import("tidings").Fact} fact
  */
-function countPublisher({ publisher, publishedAt }) {
+function countPublisher(fact) {
+  const { publisher, publishedAt } = fact;
   let known = publishers.get(publisher);
   if (!known && publishers.size >= MAX_PUBLISHERS) {
     showFailure(`Only ${MAX_PUBLISHERS} publishers are listed.`);
@@ -123,7 +134,7 @@ function countPublisher({ publisher, publishedAt }) {
     find("#publishers").append(known.row);
   }
   known.count += 1;
-  const texts = [`${publisher.slice(0, 16)}…`, String(known.count), clock(publishedAt)];
+  const texts = [who(fact), String(known.count), clock(publishedAt)];
   known.row.replaceChildren(...texts.map((text) => element("td", text)));
   return known.row.dataset.colour;
 }
