@@ -167,10 +167,18 @@ class K:
     records_bytes = 4096
     records_org_max = 255
     records_member_ms = 30 * 86_400_000
+    records_term_ms = 30 * 86_400_000
     records_directory_ms = 6 * 3_600_000
     records_delegation_ms = 1_800_000
     records_advertisement_ms = 300_000
     records_tombstone_ms = 31 * 86_400_000
+
+    # Section 12.4: terms.
+    terms_bit = 4096
+    terms_spans = 128
+    terms_name_max = 128
+    terms_skew_ms = 300_000
+    terms_pause_ms = 1
 
     # Section 13.3: grants.
     grants_bytes = 4096

@@ -32,6 +32,7 @@ import gen_seal_limits
 import gen_sequences
 import gen_sources
 import gen_station
+import gen_terms
 import gen_topics
 import worked
 
@@ -49,6 +50,7 @@ FAMILIES = (
     gen_calls.family,
     gen_key_history.family,
     gen_permissions.family,
+    gen_terms.family,
     gen_topics.topics,
     gen_extensions.family,
     gen_frames.links,

@@ -28,6 +28,7 @@ import model_seal_limits
 import model_sequences
 import model_sources
 import model_station
+import model_terms
 import model_wire as wire
 from constants import K
 from model_cbor import Refused, walk
@@ -192,6 +193,7 @@ FAMILIES = {
     "calls": model_calls.family,
     "key_history": model_key_history.family,
     "permissions": model_permissions.family,
+    "terms": model_terms.family,
     "topics": topics,
     "frames": read_frames,
     "links": links,

@@ -1,6 +1,8 @@
 """Records: WIRE.md section 12."""
 
 import hashlib
+import re
+from typing import Any
 
 from constants import K
 from model_cbor import Refused
@@ -21,11 +23,33 @@ from model_wire import is_uint, key_id, node_id, verify_object
 COMMON_KEYS = {"alg", "type", "realm", "version", "issued_at"}
 KEYS = {
     "member": {"node"},
+    "term": {"node", "spans"},
     "directory": {"org", "org_key"},
     "delegation": {"org", "node", "role"},
     "advertisement": {"org", "directory", "delegation"},
 }
+OPTIONAL_KEYS = {"term": {"name", "lasting", "stolen_at"}}
+BEYOND_ASCII = "[^\x00-\xa9\xad\u061c\u2000-\u206f\ufeff]"
+NAME = re.compile(f"([A-Za-z0-9]|{BEYOND_ASCII})([-_.@A-Za-z0-9]|{BEYOND_ASCII})*")
+
+
+def is_name(value: Any) -> bool:
+    if type(value) is not str:
+        return False
+    return NAME.fullmatch(value) is not None and len(value.encode()) <= K.terms_name_max
+
+
+def are_spans(value: Any) -> bool:
+    if type(value) is not list or not all(is_uint(end) for end in value):
+        return False
+    return len(value) in range(0, 2 * K.terms_spans + 1, 2) and value == sorted(set(value))
+
+
 VALUES: dict[str, Check] = {
+    "name": is_name,
+    "spans": are_spans,
+    "lasting": lambda value: type(value) is int and value == 1,
+    "stolen_at": is_uint,
     "alg": of_type(str),
     "org": lambda value: is_segment(value) and len(value.encode()) <= K.records_org_max,
     "node": sized(32),
@@ -60,7 +84,10 @@ def read(data: bytes) -> tuple[Json, bytes]:
         require(set(fields) == COMMON_KEYS | subject | {"withdraws"})
         fields["expires_at"] = fields["issued_at"] + life
     else:
-        require(set(fields) == COMMON_KEYS | KEYS[fields["type"]] | {"expires_at"})
+        required = set(fields) - OPTIONAL_KEYS.get(fields["type"], set())
+        require(required == COMMON_KEYS | KEYS[fields["type"]] | {"expires_at"})
+    if "stolen_at" in fields:
+        require("lasting" not in fields and max(fields["spans"], default=0) <= fields["stolen_at"])
     require(fields["issued_at"] < fields["expires_at"], "window_reversed")
     require(fields["expires_at"] - fields["issued_at"] <= life, "window_too_long")
     return fields, value["key"]

@@ -70,6 +70,7 @@ families![
     ("sequences", traces::sequences::run),
     ("sources", traces::sources::run),
     ("station", traces::station::run),
+    ("terms", traces::terms::run),
     ("topics", wire::topics::run),
 ];
 

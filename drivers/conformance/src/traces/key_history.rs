@@ -6,17 +6,12 @@ use tidings::crypto::Profile;
 use tidings::distributor::Pull;
 use tidings::grant::Grant;
 use tidings::keyring::KeySelector;
-use tidings::wire::capability::{BATCH, CALLS, CREDIT, HISTORY};
-use tidings::wire::{
-    Event, Frame, Position, Publication, Published, ResumeOutcome, Subscribed, Via,
-};
-use tidings::{
-    Batches, Client, ClientConfig, Duration, Group, Instant, Item, Notice, Now, RunId, Sources,
-    Start, Subscribe, WallMs, code::OutcomeCode,
-};
+use tidings::wire::Publication;
+use tidings::wire::capability::CALLS;
+use tidings::{Duration, Group, Instant, Item, Notice, Now, Sources, Start, Subscribe, WallMs};
 
-use crate::entry::{Fields, Result, hex, key, refused, unknown};
-use crate::peer::{self, Peer, advance};
+use super::party::Party;
+use crate::entry::{Fields, Result, hex, refused, unknown};
 
 /// More rounds than a call needs. Each takes a microsecond.
 const ROUNDS: usize = 16;
@@ -42,8 +37,8 @@ fn read_fact(entry: &Value, now: Now) -> Result<Value> {
     let (prefix, object) = (entry.text("prefix")?, entry.bytes("hex")?);
     let Publication { realm, topic, .. } = Publication::parse(&object, Profile::ED25519)?;
     let mut rig = Rig {
-        member: Party::connect(2, now)?,
-        distributor: Party::connect(4, now)?,
+        member: Party::connect(2, now, CALLS, |config| config)?,
+        distributor: Party::connect(4, now, CALLS, |config| config)?,
         services: Vec::new(),
         pulls: Vec::new(),
         now,
@@ -132,76 +127,5 @@ impl Rig {
             }
         }
         Ok(())
-    }
-}
-
-/// A client, and the station's end of its link.
-struct Party {
-    client: Client,
-    link: Peer,
-    /// The id and the topic of each subscription.
-    subscriptions: Vec<(u64, String)>,
-}
-
-impl Party {
-    fn connect(seed: u8, now: Now) -> Result<Self> {
-        let config = ClientConfig::new(key(seed)).batches(Batches::Accept);
-        let mut client = peer::client(config, 1, [seed; 32], now)?;
-        let link = Peer::answer(&mut client, now, 0, BATCH | CALLS | CREDIT | HISTORY, None)?;
-        Ok(Self {
-            client,
-            link,
-            subscriptions: Vec::new(),
-        })
-    }
-
-    /// Accepts all requests of the client, and returns its publications.
-    fn exchange(&mut self, now: Now) -> Result<Vec<Vec<u8>>> {
-        advance(&mut self.client, now)?;
-        let mut publications = Vec::new();
-        for body in self.link.receive(&mut self.client, now)? {
-            let answer = match Frame::decode_with(&body, CREDIT)? {
-                Frame::Subscribe(request) => self.accept(request.id, request.filter),
-                Frame::SubscribePaced(paced) => {
-                    self.accept(paced.subscribe.id, paced.subscribe.filter)
-                }
-                Frame::Publish(publish) => {
-                    publications.push(publish.publication.to_vec());
-                    Frame::Published(Published {
-                        id: publish.id,
-                        limit: None,
-                        reason: None,
-                        outcome: OutcomeCode::Routed,
-                        subscribers: 1,
-                    })
-                }
-                _ => continue,
-            };
-            self.link.send(&mut self.client, now, &answer)?;
-        }
-        Ok(publications)
-    }
-
-    fn accept(&mut self, id: u64, topic: &str) -> Frame<'static> {
-        self.subscriptions.push((id, topic.to_owned()));
-        let run = RunId::new([1; 8]);
-        Frame::Subscribed(Subscribed {
-            id,
-            resume: ResumeOutcome::None,
-            position: Position { run, offset: 0 },
-        })
-    }
-
-    fn deliver(&mut self, now: Now, publication: &[u8]) -> Result<()> {
-        let parsed = Publication::parse(publication, Profile::ED25519)?;
-        let mut subscriptions = self.subscriptions.iter();
-        let found = subscriptions.find(|(_, topic)| topic == parsed.topic);
-        let event = Frame::Event(Event {
-            id: found.ok_or("nobody has subscribed to a publication")?.0,
-            via: Via::Direct,
-            offset: u64::from(!parsed.one),
-            publication,
-        });
-        self.link.send(&mut self.client, now, &event)
     }
 }

@@ -3,28 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use tidings::crypto::Profile;
-use tidings::record::Record;
 use tidings::wire::Frame;
 use tidings::{AccessRules, Admission, Instant, NodeId, Now, Station, StationConfig, WallMs};
 
 use crate::entry::{Fields, Result, key, refused, unknown, without_nulls};
 use crate::peer::{self, Peer, framed};
+use crate::wire::records;
 
 pub(crate) fn run(entry: &Value) -> Result<Value> {
-    let now = Now::new(Instant::ORIGIN, WallMs::new(entry.int("now")?));
-    let node = key(entry.int("seed")?);
-    let mut config = StationConfig::new(key(3)).rules(rules(entry.list("rules")?)?);
-    for record in entry.list("records")? {
-        let bytes = base16ct::mixed::decode_vec(record.as_str().ok_or("a record must be hex")?)?;
-        config = config.stored_records([Record::verify(Profile::ED25519, &bytes)?]);
-    }
-    if entry.flag("gateway")? {
-        config = config.gateway(node.node_id());
-    }
-    let mut station = peer::station_at(config, 0, now)?;
-    let mut link = Peer::node(&mut station, now, &node, entry.int("capabilities")?)?;
-    link.send_bytes(&mut station, now, &framed(&entry.bytes("hex")?))?;
+    let (mut station, link, now) = send_request(entry)?;
     let answer = next_answer(&mut station, &link, now)?.ok_or("the station does not answer")?;
     let answer = answer.map_err(refused)?;
     let mut withdrawn = None;
@@ -35,6 +22,21 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
     Ok(without_nulls(
         json!({ "answer": answer, "withdrawn": withdrawn }),
     ))
+}
+
+/// Starts the entry's station, and sends it the frame in `hex`.
+pub(super) fn send_request(entry: &Value) -> Result<(Station, Peer, Now)> {
+    let now = Now::new(Instant::ORIGIN, WallMs::new(entry.int("now")?));
+    let node = key(entry.int("seed")?);
+    let mut config = StationConfig::new(key(3)).rules(rules(entry.list("rules")?)?);
+    config = config.stored_records(records::listed(entry)?);
+    if entry.flag("gateway")? {
+        config = config.gateway(node.node_id());
+    }
+    let mut station = peer::station_at(config, 0, now)?;
+    let mut link = Peer::node(&mut station, now, &node, entry.int("capabilities")?)?;
+    link.send_bytes(&mut station, now, &framed(&entry.bytes("hex")?))?;
+    Ok((station, link, now))
 }
 
 /// The type of the frame that accepts a request, or the reason of the refusal.

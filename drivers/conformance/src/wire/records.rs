@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use tidings::WallMs;
 use tidings::crypto::Profile;
-use tidings::record::{Record, Statement};
+use tidings::record::{Record, Statement, Term};
 
 use crate::entry::{Fields, Result, ensure, hex, key_of, refused, unknown, without_nulls};
 
@@ -30,7 +30,16 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
     }
 }
 
-fn verify(bytes: &[u8]) -> Result<Record> {
+/// The entry's `records`.
+pub(crate) fn listed(entry: &Value) -> Result<Vec<Record>> {
+    let read = |record: &Value| {
+        let bytes = base16ct::mixed::decode_vec(record.as_str().ok_or("a record must be hex")?)?;
+        Ok(Record::verify(Profile::ED25519, &bytes)?)
+    };
+    entry.list("records")?.iter().map(read).collect()
+}
+
+pub(crate) fn verify(bytes: &[u8]) -> Result<Record> {
     Record::verify(Profile::ED25519, bytes).map_err(|reason| refused(reason.text()))
 }
 
@@ -61,6 +70,7 @@ fn fields(record: &Record) -> Result<Value> {
             out["directory"] = hex(directory.as_bytes()).into();
             out["delegation"] = hex(delegation.as_bytes()).into();
         }
+        Statement::Term(term) => add_term(&mut out, term),
         Statement::Tombstone(_) => {
             out["type"] = "tombstone".into();
             out["withdraws"] = subject.type_name().into();
@@ -68,4 +78,14 @@ fn fields(record: &Record) -> Result<Value> {
         other => return unknown("statement", other),
     }
     Ok(out)
+}
+
+/// Adds the keys that only a term has.
+pub(crate) fn add_term(out: &mut Value, term: &Term) {
+    let ends = term.spans.iter().flat_map(|span| [span.start, span.end]);
+    out["spans"] = ends.map(WallMs::as_millis).collect();
+    out["name"] = term.name.as_deref().into();
+    out["lasting"] = term.lasting.then_some(1).into();
+    out["stolen_at"] = term.stolen_at.map(WallMs::as_millis).into();
+    *out = without_nulls(out.take());
 }
