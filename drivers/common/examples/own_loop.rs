@@ -20,7 +20,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut node = node.unwrap_or_default();
     node.stations = vec![format!("tcp://{address}")];
     let (mut client, clock) = node.client()?;
-    let sources = node.group.map_or(Sources::Open, |_| Sources::Members);
+    let sources = node.group.map_or(Sources::Open, |_| Sources::Invited);
     let open = |path| CheckpointFile::open(path, realm, topic);
     let mut file = paths.first().map(open).transpose()?;
     let request = Subscribe::new(realm, topic, sources).reading();

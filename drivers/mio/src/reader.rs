@@ -19,7 +19,7 @@ impl Node {
     /// ```no_run
     /// # use tidings_mio::*;
     /// # fn f(node: Node) -> Result<(), NodeError> {
-    /// let orders = node.read("demo/acme/orders", Sources::Members);
+    /// let orders = node.read("demo/acme/orders", Sources::Invited);
     /// let mut orders = orders.resume("positions").start()?;
     /// while let Some(fact) = orders.next_fact()? {
     ///     println!("{:?}", fact.decode::<String>());

@@ -21,7 +21,7 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
         })?;
 
     let node = Node::open(std::env::args().nth(1).ok_or("name a node.toml")?).await?;
-    let orders = node.read("demo/acme/orders", Sources::Members);
+    let orders = node.read("demo/acme/orders", Sources::Invited);
     let orders = orders.since(Start::Oldest).resume_from(position.as_deref());
     let mut orders = orders.await?;
     let (realm, within) = (RealmId::of_name("demo"), Duration::from_secs(60));

@@ -117,7 +117,7 @@ group_periods = 96                     # key periods held per group
 group_pulls = 256                      # key periods requested by id, per group
 group_publishers = 1024                # cached publisher subkeys per group
 
-[node.limits.sources]                  # lookups of publishers, for --from members and org:NAME
+[node.limits.sources]                  # lookups of publishers, for --from invited, members and org:NAME
 max_publishers = 4096                  # publishers admitted or being looked up
 #held_per_key = 64                     # facts waiting for one lookup; default: 64, or 32768 with trust
 #lookups_per_window = 64               # per realm, half for known publishers; default: 64, or 4096 with trust

@@ -4,6 +4,7 @@ mod accidents;
 mod invitations;
 mod secrets;
 mod sources;
+mod terms;
 mod unattended;
 mod websocket;
 

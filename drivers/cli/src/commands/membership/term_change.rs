@@ -1,5 +1,7 @@
 //! The terms that one admission or revocation changes.
 
+use std::collections::BTreeMap;
+
 use tidings::NodeId;
 use tidings::record::{Record, Statement, Subject, TermDraft};
 
@@ -14,7 +16,7 @@ use crate::terminal::stderr::log;
 pub(super) struct TermChange<'a> {
     terms: Option<Terms<'a>>,
     /// The terms before the change, of the nodes that it concerns.
-    before: Vec<TermDraft>,
+    before: BTreeMap<NodeId, TermDraft>,
     notes: TermNotes,
     /// Why the terms of a revocation could not be read or saved. The revocation goes on.
     failure: Option<Failure>,
@@ -51,7 +53,10 @@ impl<'a> TermChange<'a> {
         }
         Ok(Self {
             terms,
-            before,
+            before: before
+                .into_iter()
+                .map(|draft| (draft.term.node, draft))
+                .collect(),
             notes,
             failure,
         })
@@ -62,11 +67,7 @@ impl<'a> TermChange<'a> {
         let Subject::Member(node) = subject else {
             return None;
         };
-        Some(self.draft(*node)?.version)
-    }
-
-    fn draft(&self, node: NodeId) -> Option<&TermDraft> {
-        self.before.iter().find(|draft| draft.term.node == node)
+        Some(self.before.get(node)?.version)
     }
 
     /// Fails if the stations know a key to be stolen. The renewal makes up for a failed lookup.
@@ -74,8 +75,8 @@ impl<'a> TermChange<'a> {
         let Some(terms) = self.terms else {
             return Ok(());
         };
-        for draft in &self.before {
-            let held = terms.held(stations, draft.term.node).await.ok().flatten();
+        for node in self.before.keys() {
+            let held = terms.held(stations, *node).await.ok().flatten();
             held.iter()
                 .filter_map(TermDraft::of)
                 .try_for_each(|held| refuse_stolen(&held))?;
@@ -86,7 +87,7 @@ impl<'a> TermChange<'a> {
     /// The terms that reflect these records.
     fn after(&self, issued: &[Issued]) -> Vec<TermDraft> {
         let change = |issued: &Issued| {
-            let mut draft = self.draft(member(&issued.record)?)?.clone();
+            let mut draft = self.before.get(&member(&issued.record)?)?.clone();
             draft.reflect(&issued.record, issued.renew);
             terms::name(&mut draft, self.notes.name.clone());
             self.notes
