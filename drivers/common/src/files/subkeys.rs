@@ -67,6 +67,13 @@ impl Subkeys {
         group.or_insert(Group { policy, keys });
     }
 
+    /// Like [`add_group`](Self::add_group), but the stricter of two policies stays.
+    pub(crate) fn add_or_tighten(&mut self, realm: RealmId, prefix: &str, policy: SealPolicy) {
+        self.add_group(realm, prefix, policy);
+        let group = self.groups.entry((realm, prefix.into()));
+        group.and_modify(|group| group.policy = group.policy.max(policy));
+    }
+
     /// Adds the groups of `other` without their keys.
     pub(crate) fn add_groups_of(&mut self, other: &Self) {
         for ((realm, prefix), group) in &other.groups {
@@ -145,7 +152,8 @@ impl Subkeys {
     /// No error quotes the text.
     fn parse(text: &str) -> Result<Self, String> {
         const RESTORE: &str = "restore the file, or save the keys again in a new one";
-        let lines = text.lines().map(str::trim).zip(1u64..);
+        let lines = text.lines().flat_map(|line| line.split('\r'));
+        let lines = lines.map(str::trim).zip(1u64..);
         let mut lines = lines.filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
         match lines.next().and_then(|(line, _)| line.strip_prefix(HEAD)) {
             Some("1") => {}
@@ -234,13 +242,11 @@ impl Subkeys {
     pub(crate) fn save(self, file: &Path) -> Result<(), FileError> {
         with_destination(file, |path, mut all| {
             for ((realm, prefix), Group { policy, keys }) in self.groups {
-                all.add_group(realm, &prefix, policy);
+                all.add_or_tighten(realm, &prefix, policy);
                 for (id, subkey) in keys {
                     let added = all.insert((realm, &prefix), id, subkey);
                     added.map_err(|why| unsaved(file, why))?;
                 }
-                let group = all.groups.entry((realm, prefix));
-                group.and_modify(|group| group.policy = group.policy.max(policy));
             }
             let temporary = path.with_added_extension("tidings-new");
             let saved = replace(&path, &temporary, "keys", &all.text());

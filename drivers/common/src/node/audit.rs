@@ -7,10 +7,10 @@ mod remote;
 
 use std::fmt;
 use std::io::{self, BufRead};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tidings::code::SealPolicy;
+use tidings::code::{SealPolicy, UnopenedReason};
 use tidings::crypto::{SEAL_SCHEME, Subkey};
 use tidings::record::{Record, RecordError, RecordKey};
 use tidings::wire::Publication;
@@ -58,7 +58,7 @@ pub enum AuditError {
     /// A file cannot be used, no station is connected, or the group's first keys are missing.
     Node(NodeError),
     /// The distributor has not given the key for this line.
-    Key(u64, tidings::code::UnopenedReason),
+    Key(u64, UnopenedReason),
     /// A station is connected, but the lookup of a term has failed.
     Term(RecordError),
 }
@@ -168,7 +168,7 @@ impl Audit {
 
 impl Keys {
     /// Reads either kind of file. Returns the secrets of a group keys file.
-    fn load(&mut self, file: &std::path::Path) -> Result<StaticResolver, FileError> {
+    fn load(&mut self, file: &Path) -> Result<StaticResolver, FileError> {
         let mut secrets = StaticResolver::new();
         if Subkeys::is_in(file) {
             self.loaded = Subkeys::load(file)?;
@@ -196,7 +196,7 @@ impl<N: Driver> Run<'_, N> {
         if let Some(remote) = &mut self.remote
             && let Some((prefix, policy)) = remote.join(realm, topic)?
         {
-            self.keys.used.add_group(realm, &prefix, policy);
+            self.keys.used.add_or_tighten(realm, &prefix, policy);
         }
         Ok(())
     }

@@ -17,8 +17,8 @@ use crate::values::parse;
 pub(crate) struct SubArgs {
     /// A topic or a quoted filter: * matches one segment, a final ** matches one or more
     pub(crate) filter: String,
-    /// The publishers to accept: open, invited (members at the date of each fact, with their names),
-    /// members (those of today), org:NAME, or node:ID (repeatable)
+    /// The publishers to accept: open, invited (members at the date of each fact, with their
+    /// names), members (those of today), org:NAME, or node:ID (repeatable)
     #[arg(long, value_name = "SOURCE", required = true, value_parser = parse_source)]
     pub(crate) from: Vec<Source>,
     /// How one publisher's facts are ordered
@@ -36,8 +36,8 @@ pub(crate) struct SubArgs {
     /// Print one JSON object per fact or notice
     #[arg(long, conflicts_with = "raw")]
     pub(crate) json: bool,
-    /// With --json, add the signed bytes of each fact, and with --from invited the publishers' terms,
-    /// for tidings verify
+    /// With --json, add the signed bytes of each fact, and with --from invited the publishers'
+    /// terms, for tidings verify
     #[arg(long, requires = "json", conflicts_with_all = ["raw", "format"])]
     pub(crate) signed: bool,
     /// Print text and byte strings exactly as published, without separators

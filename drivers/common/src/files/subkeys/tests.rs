@@ -45,7 +45,9 @@ fn a_second_save_keeps_the_earlier_keys_and_the_stricter_policy() {
 fn damage_is_refused_without_quoting_a_key() {
     let text = group("demo/acme", SealPolicy::Required, 1, 0xab).text();
     let spaced = text.replace(' ', " \t").replace('\n', " \r\n\r\n");
-    assert_eq!(Subkeys::parse(&spaced).unwrap().text(), text);
+    for same in [spaced, text.replace('\n', "\r")] {
+        assert_eq!(Subkeys::parse(&same).unwrap().text(), text);
+    }
     for (damaged, why) in [
         (text.replacen("abab", "abac", 1), "checksum is wrong"),
         (text.replace("required", "off"), "checksum is wrong"),
