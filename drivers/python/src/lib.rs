@@ -18,6 +18,7 @@ mod payload;
 mod reader;
 mod station;
 mod step;
+mod verify;
 mod wakers;
 
 use pyo3::prelude::*;
@@ -31,12 +32,13 @@ mod native {
         arguments::seconds,
         calls::{Request, Service},
         fact::Fact,
-        files::{create_group_keys, create_key, node_id, verify},
+        files::{create_group_keys, create_key, node_id},
         logs::take_logs,
         node::{Accepted, Node, after_fork, before_fork, open},
         reader::Reader,
         station::Station,
         step::Step,
+        verify::verify,
         wakers::{SocketWaker, park},
     };
 

@@ -33,7 +33,7 @@ from ._errors import (
 from ._native import VERSION as _VERSION
 from ._native import Accepted, Fact, Request, create_group_keys, create_key, node_id
 from ._notice import Notice
-from ._verify import Range, Report, verify
+from ._verify import Range, Report, Term, verify
 
 __version__ = _VERSION
 
@@ -59,6 +59,7 @@ __all__ = [
     "Report",
     "Request",
     "Service",
+    "Term",
     "TimedOut",
     "Unreachable",
     "VerifyError",

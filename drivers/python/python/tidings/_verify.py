@@ -1,9 +1,12 @@
 """The check of a signed export."""
 
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
 
 from . import _native
-from ._types import Path, Sources
+from ._notice import utc
+from ._types import Duration, Path, Sources
 
 
 @dataclass(frozen=True)
@@ -21,6 +24,18 @@ class Range:
 
 
 @dataclass(frozen=True)
+class Term:
+    """What a trusted realm key has signed about a publisher."""
+
+    publisher: str
+    name: str | None
+    """The name under which it was invited. Other nodes may have had the same name."""
+    issued_at: datetime
+    """The term shows no revocation or theft after this time."""
+    stolen_at: datetime | None = None
+
+
+@dataclass(frozen=True)
 class Report:
     """What a valid export holds. It proves nothing about facts outside its `ranges`."""
 
@@ -31,16 +46,40 @@ class Report:
     """Facts in no range, because they are anycast or have no epoch."""
     notices: int
     ranges: list[Range]
+    terms: list[Term] = field(default_factory=list)
+    """The newest term of each publisher that has one."""
+    unconfirmed: int = 0
+    """With `config`, the publishers whose term only the file has, and no station."""
 
 
-def verify(file: Path, *, sources: Sources, group_keys: Path | None = None) -> Report:
+def verify(
+    file: Path,
+    *,
+    sources: Sources,
+    group_keys: Path | None = None,
+    trust: Mapping[str, str] | None = None,
+    config: Path | None = None,
+    save_keys: Path | None = None,
+    timeout: Duration | None = None,
+) -> Report:
     """Checks the output of `tidings sub --json --signed`, as `tidings verify` does.
 
-    `sources` lists the ids of the accepted publishers. With "open", anybody can sign a file that
-    passes. Sealed facts need `group_keys`.
+    `sources` lists the ids of the accepted publishers. "invited" accepts those that were members
+    at the date of each fact. It needs `config`, or `trust`, which maps a realm's name to the id of
+    its key. With "open", anybody can sign a file that passes.
 
-    Raises `VerifyError` for a bad signature, a changed field, a missing number or a conflict.
+    `config` names a member's node.toml. The call then gets keys from the distributor and current
+    terms from the stations, and waits up to `timeout` for each, by default 20 s. Otherwise sealed
+    facts need `group_keys`: a group keys file, or the `save_keys` of an earlier pass.
+
+    Raises `VerifyError` for a bad signature, a changed field, a missing number, a conflict or a
+    publisher that is not accepted. `Unreachable` and `Refused` say nothing about the file.
     """
-    fields = _native.verify(file, sources, group_keys)
+    realms = list(dict(trust or {}).items())
+    fields = _native.verify(file, sources, group_keys, realms, config, save_keys, timeout)
     ranges = [Range(*each) for each in fields.pop("ranges")]
-    return Report(**fields, ranges=ranges)
+    terms = [
+        Term(publisher, name, utc(issued), None if stolen is None else utc(stolen))
+        for publisher, name, issued, stolen in fields.pop("terms")
+    ]
+    return Report(**fields, ranges=ranges, terms=terms)

@@ -1,0 +1,137 @@
+//! The check of a signed export. `tidings_common::node::audit` has the steps.
+
+use std::fs::File;
+use std::io::{self, BufReader, Read};
+use std::path::{Path, PathBuf};
+
+use pyo3::prelude::*;
+use tidings::Sources;
+use tidings_common::formats::parse;
+use tidings_common::node::audit::{Audit, AuditError, Options, Passed};
+use tidings_common::secrets;
+use tidings_mio::files::NodeConfig;
+use tidings_mio::{Node, json};
+
+use crate::arguments;
+use crate::errors::{Failure, FileError, InvalidArgument, Refused, VerifyError};
+
+/// The fields of `_verify.Report`.
+#[derive(IntoPyObject)]
+pub(crate) struct Report {
+    facts: u64,
+    late: u64,
+    repeated: u64,
+    unsequenced: u64,
+    notices: u64,
+    ranges: Vec<(String, String, u64, u64, u64, bool)>,
+    terms: Vec<(String, Option<String>, u64, Option<u64>)>,
+    unconfirmed: usize,
+}
+
+#[pyfunction]
+pub(crate) fn verify(
+    file: PathBuf,
+    sources: &Bound<'_, PyAny>,
+    group_keys: Option<PathBuf>,
+    trust: Vec<(String, String)>,
+    config: Option<PathBuf>,
+    save_keys: Option<PathBuf>,
+    timeout: Option<&Bound<'_, PyAny>>,
+) -> Result<Report, Failure> {
+    let py = sources.py();
+    let sources = accepted(sources, config.is_some() || !trust.is_empty())?;
+    let trust = trust.iter().map(|(realm, key)| {
+        let key = parse::key_id(key).map_err(InvalidArgument::new_err)?;
+        Ok((arguments::realm(realm)?, key))
+    });
+    let trust = trust.collect::<PyResult<_>>()?;
+    let wait = timeout.map(|value| arguments::duration("timeout", value));
+    let wait = wait.transpose()?;
+    let passed = py.detach(|| {
+        let config = config.map(NodeConfig::load).transpose()?;
+        let audit = Audit::new(Options {
+            sources,
+            trust,
+            config,
+            keys: group_keys,
+            save_keys,
+            wait,
+        })?;
+        let input = Interruptible(File::open(&file).map_err(json::VerifyError::Read)?);
+        let node = audit.settings()?.map(Node::start).transpose();
+        let node = node.map_err(|error| AuditError::Node(error.into()))?;
+        let input = BufReader::with_capacity(1 << 16, input);
+        audit.run(input, node.as_ref(), &mut |_| check_signals())
+    });
+    passed.map(report).map_err(|error| failure(&file, error))
+}
+
+fn accepted(sources: &Bound<'_, PyAny>, has_trust: bool) -> PyResult<Sources> {
+    let text = match arguments::sources(sources)? {
+        Sources::Invited if !has_trust => "'invited' needs the realm's key; pass trust or config",
+        known @ (Sources::Invited | Sources::Nodes(_) | Sources::Open) => return Ok(known),
+        _ => {
+            "a file does not say who is a member now; pass 'invited', 'open' or a list of node ids"
+        }
+    };
+    Err(InvalidArgument::new_err(text))
+}
+
+fn report(passed: Passed) -> Report {
+    let report = passed.report;
+    let ranges = report.ranges.into_iter().map(|it| {
+        let node = it.publisher.to_string();
+        (it.topic, node, it.epoch, it.first, it.last, it.lacks_start)
+    });
+    let terms = report.terms.iter().filter_map(|record| {
+        let (term, date) = (record.term()?, record.issued_at().as_millis());
+        let stolen_at = term.stolen_at.map(|at| at.as_millis());
+        Some((term.node.to_string(), term.name.clone(), date, stolen_at))
+    });
+    Report {
+        facts: report.facts,
+        late: report.late,
+        repeated: report.repeated,
+        unsequenced: report.unsequenced,
+        notices: report.notices,
+        ranges: ranges.collect(),
+        terms: terms.collect(),
+        unconfirmed: passed.unconfirmed,
+    }
+}
+
+fn failure(file: &Path, error: AuditError) -> Failure {
+    let error = match error {
+        AuditError::Verify(json::VerifyError::Read(error)) => match error.downcast::<PyErr>() {
+            Ok(raised) => return raised.into(),
+            Err(error) => json::VerifyError::Read(error).into(),
+        },
+        other => other,
+    };
+    let text = secrets::hide(&format!("cannot verify {}: {error}", file.display()));
+    Failure::from(match error {
+        AuditError::Node(error) => return error.into(),
+        AuditError::Key(..) | AuditError::Term(_) => Refused::new_err(text),
+        AuditError::Verify(error) => match error {
+            json::VerifyError::Line { line, .. } => VerifyError::new_err((text, line)),
+            json::VerifyError::NoFacts => VerifyError::new_err((text, None::<u64>)),
+            _ => FileError::new_err(text),
+        },
+    })
+}
+
+/// Runs Python's signal handlers, so that Ctrl-C ends a long check. The error wraps theirs.
+fn check_signals() -> io::Result<()> {
+    let checked = Python::try_attach(|py| py.check_signals());
+    let checked = checked.ok_or_else(|| io::Error::other("interrupted"))?;
+    checked.map_err(io::Error::other)
+}
+
+struct Interruptible(File);
+
+impl Read for Interruptible {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        check_signals()?;
+        self.0.read(buffer)
+    }
+}
