@@ -12,6 +12,9 @@
 //! `signed-v1/` holds the first format of `sub --json --signed`: single and batch signatures, a
 //! sealed fact, an anycast and a notice. `NODE` published the facts.
 //!
+//! `audit-v1/` holds the first export with terms, and the first file of `verify --save-keys`. In a
+//! realm of `up`, `alice` published two sealed facts and `bob` one. He was then revoked.
+//!
 //! `log-v1/` holds the first format of a kept realm. `NODE` published 1, 2 and 3 on `demo/a`, and
 //! then x on `demo/b`.
 //!
@@ -247,6 +250,24 @@ fn an_issuers_list_and_a_file_of_signed_objects_keep_their_contents() {
     assert_eq!(objects[0]["node"], NODE);
     assert_eq!(objects[1]["prefix"], "demo/acme");
     assert_eq!(objects[1]["signer"], REALM_KEY);
+}
+
+#[test]
+fn an_export_with_terms_passes_with_its_saved_keys() {
+    const TRUST: &str = "demo=4a8b92adf613b6b85cbf6230ce1b8da0574370bab65775b945b017a5a7548f6e";
+    let files = Files::of("audit-v1");
+    let (facts, keys) = (files.path("facts.jsonl"), files.path("saved.keys"));
+    let flags = ["--keys", &keys, "--from", "invited", "--trust", TRUST];
+    let output = run(&[&["verify", &facts], &flags[..]].concat());
+    let report = stdout(&output);
+    assert!(output.status.success(), "{}", stderr(&output));
+    for part in [
+        "from alice (41900eca",
+        "bedf03): term of 2026-12-29T06:18:53.475Z\n",
+        "verified 3, late 0, repeated 0, unsigned notices 1",
+    ] {
+        assert!(report.contains(part), "{report}");
+    }
 }
 
 #[test]

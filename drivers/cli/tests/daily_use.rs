@@ -2,6 +2,7 @@
 #![cfg(target_os = "linux")]
 
 mod alerts;
+mod audits;
 mod clocks;
 mod data;
 mod distributor;

@@ -16,10 +16,12 @@ struct Parties<'a> {
     offline: &'a str,
     direct: &'a str,
     reader: &'a str,
+    verifier: &'a str,
 }
 
 impl Parties<'_> {
-    /// Checks a running reader, a resumed one and a replay, with the clock `later` at the return.
+    /// Checks a running reader, a resumed one, a replay and `verify`. The clock is `later` at the
+    /// return.
     fn get_each_fact_once(&self, later: &str) {
         let site = self.site;
         let publish = |flags: &str| site.start(&format!("pub demo/acme/pump {flags}"));
@@ -49,6 +51,14 @@ impl Parties<'_> {
         assert_eq!(running.out(), numbers(0, 201));
         assert_eq!(resume(), numbers(101, 201));
         assert_eq!(self.read("--until-now").exits(0).out(), numbers(0, 201));
+
+        site.write(
+            "export",
+            self.read("--until-now --json --signed").exits(0).out(),
+        );
+        let verify = site.start(&format!("verify export {}", self.verifier));
+        let report = verify.exits(0).out();
+        assert!(report.contains("verified 201, late 0"), "{report}");
     }
 
     fn read(&self, flags: &str) -> Process {
@@ -66,6 +76,7 @@ fn in_a_realm_of_up(later: &str) {
         offline: "--config pump/offline.toml",
         direct: "--config pump/node.toml",
         reader: "--config desk/node.toml --from members",
+        verifier: "--config desk/node.toml --from invited",
     };
     parties.get_each_fact_once(later);
 }
@@ -80,7 +91,7 @@ fn a_restart_after_three_days_sends_twins() {
     in_a_realm_of_up("+3d");
 }
 
-/// The publisher dies at the first station, and returns at the second. `verify` needs a keys file.
+/// The publisher dies at the first station, and returns at the second.
 fn at_two_stations(site: &Site, [first, second]: [&str; 2]) {
     site.keygen("pump.key");
     site.start("group keygen demo/acme group.keys").exits(0);
@@ -95,14 +106,9 @@ fn at_two_stations(site: &Site, [first, second]: [&str; 2]) {
         offline: &at(&closed_port.local_addr().unwrap()),
         direct: &at(&endpoint(second)),
         reader: &format!("--from open --keys group.keys --station {second}"),
+        verifier: "--keys group.keys",
     };
     parties.get_each_fact_once("+3d");
-    site.write(
-        "export",
-        parties.read("--until-now --json --signed").exits(0).out(),
-    );
-    let report = site.start("verify export --keys group.keys").exits(0).out();
-    assert!(report.contains("verified 201, late 0"), "{report}");
 }
 
 fn station(site: &Site, flags: &str) -> (Process, String) {
