@@ -13,7 +13,7 @@ import history
 import positions
 import terms
 from releases import CURRENT, FIRST, FOURTH, THIRD, Release
-from scene import EXIT_REFUSED, LINES, Check, Failure, Scene, objects
+from scene import EXIT_REFUSED, LINES, Check, Failure, Scene, objects, shifted_clock
 
 
 def checks(release: Release) -> Iterator[Check]:
@@ -81,7 +81,7 @@ def check_latest(writer: Path, reader: Path) -> None:
         at = scene.station(reader, trust).flag
         admit = f"realm admit realm.key {node} --offline"
         scene.run(writer, admit)
-        scene.start(writer, admit, under=["faketime", "-f", "-40d"]).output()
+        scene.start(writer, admit, under=shifted_clock("-40d")).output()
         written = scene.read("realm.key.records")
 
         scene.write("realm.key.records", written.replace('"latest"', '"ignored"'))

@@ -1,6 +1,7 @@
 """Runs released and current commands as processes."""
 
 import json
+import platform
 import re
 import shutil
 import socket
@@ -189,3 +190,15 @@ class Scene(ExitStack):
 
 def objects(lines: str) -> list[dict[str, Any]]:
     return [json.loads(line) for line in lines.splitlines()]
+
+
+def shifted_clock(offset: str) -> list[str]:
+    """Returns the command that starts a program with its wall clock shifted, as by `-1h`.
+
+    The command `faketime` passes no signal on. It also fails if a killed process with the same id
+    has left its semaphore behind.
+    """
+    library = Path(f"/usr/lib/{platform.machine()}-linux-gnu/faketime/libfaketimeMT.so.1")
+    if not library.exists():
+        raise Failure("libfaketime is missing: install faketime, for example with apt-get")
+    return ["env", f"LD_PRELOAD={library}", f"FAKETIME={offset}", "FAKETIME_DONT_FAKE_MONOTONIC=1"]

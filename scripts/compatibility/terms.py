@@ -9,7 +9,17 @@ from typing import Any
 
 from history import EXPORT, KEEP, UP, member
 from releases import CURRENT, Release
-from scene import EXIT_REFUSED, TIMEOUT, Check, Failure, Process, Scene, Station, objects
+from scene import (
+    EXIT_REFUSED,
+    TIMEOUT,
+    Check,
+    Failure,
+    Process,
+    Scene,
+    Station,
+    objects,
+    shifted_clock,
+)
 
 # What a station logs about a record from a link, and about one from NATS.
 REFUSAL = "record_refused|refused a record"
@@ -32,9 +42,7 @@ def check_opting_in(released: Path) -> None:
     """The facts from before `--terms` outlast their publisher's revocation, and get its name."""
     with Scene() as scene:
         # The facts must be older than the five minutes by which a span may be missed.
-        # `faketime` would not pass a signal on, so it only names its library.
-        library = scene.run(Path("faketime"), "-m -f +0 printenv LD_PRELOAD").strip()
-        earlier = ["env", f"LD_PRELOAD={library}", "FAKETIME=-1h", "FAKETIME_DONT_FAKE_MONOTONIC=1"]
+        earlier = shifted_clock("-1h")
         up = scene.start(released, f"{UP} --keep demo=1d", under=earlier)
         up.wait_for("is ready")
         for line in ("invite team alice", "invite team bob", f"pub {member('alice')} -m early"):
