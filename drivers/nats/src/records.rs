@@ -91,7 +91,7 @@ impl Records {
             let stored = !join_all(appends).await.contains(&false);
             self.station.with(|station, now| {
                 station.handle_records_written(now, stored);
-                // Otherwise, the first reading of the stream finds that they are missing.
+                // While the stream is missing, its first reading will find the left-out terms.
                 if self.terms.exists() {
                     station.handle_records_lost(&left_out, 0);
                 } else if !stored {
