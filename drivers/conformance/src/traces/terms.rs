@@ -1,4 +1,4 @@
-//! `terms`: their format, a whole station's answer, a whole reader's verdict, and an issuer's rules.
+//! `terms`: their format, a whole station's answer, a whole reader's verdict, and issuing.
 
 use serde_json::{Value, json};
 use tidings::crypto::Profile;

@@ -285,7 +285,9 @@ fn readers_of_one_node_each_get_their_own_verdict_and_only_invited_gets_names() 
         Sources::Members,
         Sources::Invited,
     ];
-    let readers = sources.map(|sources| realm.subscribe(node, from(sources)));
+    // Without credit, the readers share one subscription at the station.
+    let requests = sources.map(|sources| Subscribe::new(super::realm(), TOPIC, sources));
+    let readers = requests.map(|request| realm.subscribe(node, request));
     // The first fact waits for the lookups, and the second finds their verdicts.
     for seq in [1, 2] {
         realm.say(&alice, 0);
@@ -296,7 +298,7 @@ fn readers_of_one_node_each_get_their_own_verdict_and_only_invited_gets_names() 
     realm.revoke(&mut alice);
     realm.mesh.run(4 * MINUTE);
     realm.say(&alice, 0);
-    let expected = ["- 3", "alice 3", "withdrawn", "alice 3"];
+    let expected = ["- 3", "alice 3", "", "alice 3"];
     assert_eq!(readers.map(|reader| realm.read(reader).concat()), expected);
 }
 
