@@ -2,6 +2,7 @@
 //!
 //! Implement [`Signer`] to keep the secret key outside the process.
 
+mod derived;
 mod keys;
 #[cfg(feature = "alloc")]
 mod multi_hash;

@@ -3,11 +3,15 @@
 //! The distributor runs inside a [`Client`](crate::Client), so every driver can host one. See
 //! [`Client::start_distributor`](crate::Client::start_distributor). It checks a member's grant and
 //! looks up its membership on every pull. Any failure refuses the pull.
+//!
+//! It draws each key at random, unless it has a [`DistributorSecret`] to derive the keys from.
 
 mod authority;
 mod config;
+mod derived;
 mod keys;
 mod pull;
+mod secret;
 mod storage;
 
 use alloc::collections::BTreeMap;
@@ -19,9 +23,11 @@ use zeroize::Zeroizing;
 
 use self::authority::Authority;
 pub use self::config::{DistributorConfig, Restriction};
+use self::derived::{Access, DerivedKeys};
 use self::keys::GroupKeys;
 pub use self::pull::Pull;
 pub(crate) use self::pull::{Procedure, RANGE_PERIODS, org_of};
+pub use self::secret::DistributorSecret;
 pub use self::storage::KeySnapshot;
 use self::storage::{Secret, Storage};
 use crate::base::settled_clock::EXPIRY_HELD;
@@ -48,10 +54,15 @@ const KEYS_EVICTED: &str = "kept_keys";
 pub struct DistributorStatus {
     /// Whether members can find and call the distributor.
     pub ready: Result<(), NotReady>,
-    /// The number of groups.
+    /// The number of groups that have random keys.
     pub groups: usize,
-    /// The number of keys in memory.
+    /// The number of random keys in memory.
     pub keys: usize,
+    /// The number of secrets. See [`DistributorConfig::secrets`].
+    pub secrets: usize,
+    /// Whether the clock fell back by a third of a rotation after it had served a derived key.
+    /// Members may then hold keys of the future. A new first secret ends that.
+    pub clock_fell_back: bool,
     /// How long a key stays after its period. See [`DistributorConfig::keep_keys`].
     pub keep_keys: Duration,
     /// The number of removed nodes.
@@ -96,6 +107,8 @@ pub(crate) struct AuthorizedPull {
     procedure: Procedure,
     which: KeySelector,
     prefix: String,
+    /// Whether the caller may have the derived keys of a restricted group.
+    has_realm_grant: bool,
     /// The outcome to count if the pull succeeds.
     outcome: &'static str,
 }
@@ -107,6 +120,7 @@ pub(crate) struct Distributor {
     profile: Profile,
     realm_key: KeyId,
     keys: GroupKeys,
+    derived: DerivedKeys,
     are_keys_held: bool,
     /// `None` if the keys exist only in memory.
     storage: Option<Storage>,
@@ -117,11 +131,13 @@ pub(crate) struct Distributor {
 impl Distributor {
     pub(crate) fn new(
         now: Now,
-        config: DistributorConfig,
+        mut config: DistributorConfig,
         profile: Profile,
         realm_key: KeyId,
     ) -> Result<Self, ConfigError> {
         config.check()?;
+        let mut derived = DerivedKeys::new(now, config.realm);
+        derived.set_secrets(core::mem::take(&mut config.secrets))?;
         let restricted = config.restricted.keys();
         let mut keys = GroupKeys::new(now, config.rotation.as_millis() as u64, config.max_groups);
         keys.keep_for(config.keep_keys.unwrap_or_default());
@@ -130,6 +146,7 @@ impl Distributor {
             profile,
             realm_key,
             keys,
+            derived,
             are_keys_held: false,
             storage: None,
             pulls: BTreeMap::new(),
@@ -145,13 +162,27 @@ impl Distributor {
         self.storage = Some(Storage::default());
         let owns = |prefix: &str| self.config.owns(prefix);
         let restore = |bytes| self.keys.restore(now, bytes, self.config.realm, owns);
-        stored.map_or(Some(()), restore).ok_or(ConfigError {
+        let notes = stored.map_or(Some(None), restore).ok_or(ConfigError {
             setting: "stored",
             must: "a whole snapshot of this realm and organisation",
         })?;
+        if let Some(notes) = notes {
+            self.derived.restore(now, notes);
+        }
         // Only a stated time shortens that of the snapshot.
         if let Some(time) = self.config.keep_keys {
             self.keys.keep_for(time);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn set_secrets(
+        &mut self,
+        now: Now,
+        secrets: Vec<DistributorSecret>,
+    ) -> Result<(), ConfigError> {
+        if self.derived.set_secrets(secrets)? {
+            self.authority.announce_change(now.mono);
         }
         Ok(())
     }
@@ -163,11 +194,13 @@ impl Distributor {
 
     /// Returns the keys if they have changed since the last stored snapshot.
     pub(crate) fn unstored_keys(&self, service: ServiceId) -> Option<KeySnapshot> {
-        let revision = self.keys.revision();
+        // The second term grows only once there is a secret, and so after the last random key.
+        let revision = self.keys.revision() + self.derived.revision();
+        let notes = self.derived.notes().map(|notes| (&*self.config.org, notes));
         (!self.storage.as_ref()?.has(revision)).then(|| KeySnapshot {
             service,
             revision,
-            bytes: self.keys.encode(self.config.realm),
+            bytes: self.keys.encode(self.config.realm, notes),
         })
     }
 
@@ -187,7 +220,7 @@ impl Distributor {
         let Some(pull) = Pull::decode(body).filter(|pull| self.config.owns(pull.prefix)) else {
             return Err(self.count("", UNKNOWN_GROUP));
         };
-        let outcome = self
+        let (outcome, has_realm_grant) = self
             .check_access(now, caller, &pull)
             .map_err(|reason| self.count(pull.prefix, reason.text()))?;
         let (which, prefix) = (pull.which, pull.prefix.into());
@@ -196,17 +229,19 @@ impl Distributor {
             procedure,
             which,
             prefix,
+            has_realm_grant,
             outcome,
         };
         Ok((Query::Member(self.config.realm, caller), pull))
     }
 
+    /// Returns the outcome to count, and whether the caller has shown the realm's grant.
     fn check_access(
         &self,
         now: Now,
         caller: NodeId,
         pull: &Pull<'_>,
-    ) -> Result<&'static str, UnopenedReason> {
+    ) -> Result<(&'static str, bool), UnopenedReason> {
         let org_key = self
             .authority
             .org_key(now)
@@ -227,10 +262,13 @@ impl Distributor {
         };
         let (org, prefix) = (&*self.config.org, pull.prefix);
         let has_org_grant = || holds(org_key, Capability::GroupKeys { org });
+        let has_realm_grant = || holds(self.realm_key, Capability::Subscribe { prefix });
+        // An ordinary group may have been restricted in the period that a pull names.
+        let names_derived = pull.which != KeySelector::Current && self.derived.secrets() > 0;
         match self.config.restriction(prefix) {
-            None if has_org_grant() => Ok("admitted"),
-            Some(_) if holds(self.realm_key, Capability::Subscribe { prefix }) => Ok("admitted"),
-            Some((_, Restriction::Counting)) if has_org_grant() => Ok("would_refuse"),
+            None if has_org_grant() => Ok(("admitted", names_derived && has_realm_grant())),
+            Some(_) if has_realm_grant() => Ok(("admitted", true)),
+            Some((_, Restriction::Counting)) if has_org_grant() => Ok(("would_refuse", false)),
             _ => Err(UnopenedReason::NotAuthorized),
         }
     }
@@ -247,19 +285,12 @@ impl Distributor {
     ) -> Result<Option<Secret>, &'static str> {
         use UnopenedReason::{MembershipUnknown, NoDistributor, NotAMember};
         let prefix = &pull.prefix;
-        let periods = match (membership, pull.which) {
+        let periods = match membership {
             // Checked this late so that a removal also stops the pulls in progress.
             _ if self.config.removed.contains(&pull.caller) => Err(NotAMember),
-            (Err(RecordError::Denied(_)), _) => Err(NotAMember),
-            (Err(_), _) => Err(MembershipUnknown),
-            (Ok(()), KeySelector::Current) => self
-                .keys
-                .current(now, prefix, pull.caller, entropy)
-                .ok_or(NoDistributor),
-            (Ok(()), KeySelector::One(id)) => match pull.procedure {
-                Procedure::Keys => self.keys.by_id(now, prefix, id).map(|key| [key].into()),
-                Procedure::History => self.keys.range(now, prefix, id),
-            },
+            Err(RecordError::Denied(_)) => Err(NotAMember),
+            Err(_) => Err(MembershipUnknown),
+            Ok(()) => self.periods(now, pull, entropy),
         };
         let periods = periods.map_err(|reason| self.count(prefix, reason.text()))?;
         let answer = self.encode_answer(prefix, &periods);
@@ -274,6 +305,38 @@ impl Distributor {
         };
         self.count(prefix, pull.outcome);
         Ok(answer)
+    }
+
+    /// With a secret, no further random key is drawn. The earlier ones still open.
+    fn periods(
+        &mut self,
+        now: Now,
+        pull: &AuthorizedPull,
+        entropy: &mut Entropy,
+    ) -> Result<Vec<KeyPeriod>, UnopenedReason> {
+        let prefix = &*pull.prefix;
+        let restriction = self.config.restriction(prefix);
+        let access = Access {
+            prefix,
+            is_restricted: matches!(restriction, Some((_, Restriction::Refusing))),
+            has_realm_grant: pull.has_realm_grant,
+        };
+        let KeySelector::One(id) = pull.which else {
+            let derived = self.derived.current(now, access);
+            let periods = derived.or_else(|| self.keys.current(now, prefix, pull.caller, entropy));
+            return periods.ok_or(UnopenedReason::NoDistributor);
+        };
+        let random = match pull.procedure {
+            Procedure::Keys => self.keys.by_id(now, prefix, id).map(|key| [key].into()),
+            Procedure::History => self.keys.range(now, prefix, id),
+        };
+        match random {
+            Err(UnopenedReason::UnknownPeriod) => {
+                let (request, keep_ms) = ((pull.procedure, id), self.keys.keep_ms());
+                self.derived.by_id(now, access, request, keep_ms)
+            }
+            known => known,
+        }
     }
 
     fn encode_answer(&self, prefix: &str, periods: &[KeyPeriod]) -> Secret {
@@ -311,6 +374,7 @@ impl Distributor {
         node: NodeId,
     ) -> Option<(Query, Option<(DiagnosticCode, &'static str)>)> {
         self.authority.handle_timeout(now.mono).then_some(())?;
+        self.derived.handle_timeout(now);
         let has_evicted = self.keys.sweep(now);
         let were_held = core::mem::replace(&mut self.are_keys_held, self.keys.are_held(now));
         let warning = match self.are_keys_held && !were_held {
@@ -321,11 +385,13 @@ impl Distributor {
         Some((Query::Delegate(realm, org, node), warning))
     }
 
-    pub(crate) fn status(&self) -> DistributorStatus {
+    pub(crate) fn status(&self, now: Now) -> DistributorStatus {
         DistributorStatus {
             ready: self.authority.ready.clone(),
             groups: self.keys.len(),
             keys: self.keys.keys(),
+            secrets: self.derived.secrets(),
+            clock_fell_back: self.derived.has_clock_fallen_back(now),
             keep_keys: self.keys.kept_for(),
             removed: self.config.removed.len(),
             pulls: self.pulls.clone(),

@@ -439,6 +439,19 @@ impl Groups {
         self.expire(now, id)
     }
 
+    /// Lets publishers check their distributors, because a backup may have replaced the host.
+    pub(super) fn handle_new_link(&mut self, now: Now, actions: &mut Actions) {
+        for id in self.ids() {
+            if let Some(joined) = self.joined.get_mut(id)
+                && joined.is_publishing()
+            {
+                let is_pinned = joined.group.distributor.is_some();
+                joined.watch.check_at_once(soon(now), is_pinned);
+                self.refresh(now, id, actions);
+            }
+        }
+    }
+
     /// Expires a group's keys and requests by whichever clock is ahead.
     fn expire(&mut self, now: Now, id: GroupId) -> Option<KeyUpdate> {
         self.cancel_requests(|request| request.deadline <= now.mono);

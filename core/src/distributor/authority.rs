@@ -65,6 +65,12 @@ impl Authority {
         self.renew_at = self.renew_at.map(|at| at.min(now));
     }
 
+    /// Advertises a new version, so that members pull again.
+    pub(super) fn announce_change(&mut self, now: Instant) {
+        self.version = self.version.map(|version| version + 1);
+        self.renew_soon(now);
+    }
+
     /// Takes a version above that of `node` among the held advertisements. A clock that was ahead
     /// has left such a one, and no later time would supersede it for long.
     pub(crate) fn outrank(&mut self, now: Instant, node: NodeId, held: &[Record]) {

@@ -5,11 +5,13 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::pull::org_of;
+use super::secret::{DistributorSecret, rotation_ms};
 use crate::code::SealPolicy;
-use crate::keyring::{MAX_ROTATION_MS, MIN_ROTATION_MS};
 use crate::topic::is_under;
 use crate::{ConfigError, Duration, NodeId, RealmId, topic};
 
+/// The most groups with random keys, whether they are in use or not.
+pub(super) const MAX_GROUPS: usize = 1 << 16;
 /// The most bytes of restricted prefixes in one answer, which is half the body of a reply.
 const MAX_LISTED_BYTES: usize = 32 << 10;
 
@@ -36,6 +38,7 @@ pub struct DistributorConfig {
     pub(super) extends_grants: bool,
     pub(super) restricted: BTreeMap<String, Restriction>,
     pub(crate) removed: BTreeSet<NodeId>,
+    pub(super) secrets: Vec<DistributorSecret>,
 }
 
 impl DistributorConfig {
@@ -51,10 +54,22 @@ impl DistributorConfig {
             extends_grants: false,
             restricted: BTreeMap::new(),
             removed: BTreeSet::new(),
+            secrets: Vec::new(),
         }
     }
 
-    /// Sets the length of a key period, from 1 minute to 24 hours. Default: 15 minutes.
+    /// Derives the keys from these secrets, instead of drawing them at random. Distributors with
+    /// the same secrets and restrictions agree on every key. Default: none.
+    ///
+    /// The first secret seals, and all of them open, as do the random keys in a store.
+    #[must_use]
+    pub fn secrets(mut self, secrets: Vec<DistributorSecret>) -> Self {
+        self.secrets = secrets;
+        self
+    }
+
+    /// Sets the length of a period with a random key, from 1 minute to 24 hours. Default: 15
+    /// minutes. Each secret has a rotation of its own.
     #[must_use]
     pub fn rotation(mut self, rotation: Duration) -> Self {
         self.rotation = rotation;
@@ -69,9 +84,10 @@ impl DistributorConfig {
         self
     }
 
-    /// Sets the maximum number of groups, from 1 to 65,536. Default: 1024.
+    /// Sets the maximum number of groups in use, from 1 to 65,536. Default: 1024.
     ///
-    /// The first pull for a prefix creates its group. One member may create a quarter of them.
+    /// The first pull for a prefix creates its group. One member may create a quarter of them. A
+    /// group is in use until 70 minutes after its last period. Derived keys need no such limit.
     #[must_use]
     pub fn max_groups(mut self, groups: usize) -> Self {
         self.max_groups = groups;
@@ -135,12 +151,11 @@ impl DistributorConfig {
     }
 
     pub(super) fn check(&self) -> Result<(), ConfigError> {
-        let rotations = u128::from(MIN_ROTATION_MS)..=u128::from(MAX_ROTATION_MS);
         let (setting, must) = if !topic::is_topic_segment(&self.org) || self.org.len() > 255 {
             ("org", "one topic segment of at most 255 bytes")
-        } else if !rotations.contains(&self.rotation.as_millis()) {
-            ("rotation", "1 minute to 24 hours")
-        } else if !(1..=1 << 16).contains(&self.max_groups) {
+        } else if let Err(error) = rotation_ms(self.rotation) {
+            return Err(error);
+        } else if !(1..=MAX_GROUPS).contains(&self.max_groups) {
             ("max_groups", "1 to 65536")
         } else if !self.restricted.keys().all(|prefix| self.owns(prefix)) {
             (

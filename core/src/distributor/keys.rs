@@ -1,4 +1,4 @@
-//! The key periods of a distributor's groups. Keys are random.
+//! The random keys of a distributor's groups.
 
 mod snapshot;
 
@@ -9,6 +9,7 @@ use alloc::vec::Vec;
 
 use zeroize::Zeroizing;
 
+use super::config::MAX_GROUPS;
 use super::pull::RANGE_PERIODS;
 use crate::base::settled_clock::SettledClock;
 use crate::call::draw;
@@ -61,6 +62,12 @@ struct Group {
 }
 
 impl Group {
+    /// Whether its newest key still opens live facts. Other groups only keep keys for history.
+    fn is_in_use(&self, now: Now) -> bool {
+        let newest = self.periods.back();
+        newest.is_some_and(|period| period.overdue(now, OPENS_MS) <= 0)
+    }
+
     /// Creates the periods that are due, and returns how many of the newest ones to hand out.
     fn rotate(
         &mut self,
@@ -143,13 +150,18 @@ impl GroupKeys {
         }
     }
 
+    /// How long a key stays after its period, in milliseconds.
+    pub(super) fn keep_ms(&self) -> u64 {
+        self.keep_ms
+    }
+
     /// How long a key stays, if that is longer than it opens live facts.
     pub(super) fn history_ms(&self) -> Option<u64> {
         (self.keep_ms > OPENS_MS).then_some(self.keep_ms)
     }
 
     /// Returns the current period, and in its last third also the next one. Returns `None` if the
-    /// group is new and there is no room for it.
+    /// group is not in use and there is no room for it.
     pub(super) fn current(
         &mut self,
         now: Now,
@@ -157,7 +169,7 @@ impl GroupKeys {
         member: NodeId,
         entropy: &mut Entropy,
     ) -> Option<Vec<KeyPeriod>> {
-        if !self.groups.contains_key(prefix) && !self.has_room_for(member) {
+        if !self.has_room_for(now, prefix, member) {
             return None;
         }
         let group = self.groups.entry(prefix.into()).or_insert_with(|| Group {
@@ -171,9 +183,20 @@ impl GroupKeys {
         Some(keys)
     }
 
-    fn has_room_for(&self, member: NodeId) -> bool {
-        let created = self.groups.values().filter(|group| group.creator == member);
-        self.len() < self.max_groups && created.count() < self.max_groups.div_ceil(4)
+    /// A group that returns to use needs room only within its creator's share, so that the groups
+    /// of others cannot lock it out.
+    fn has_room_for(&self, now: Now, prefix: &str, member: NodeId) -> bool {
+        let in_use = || self.groups.values().filter(|group| group.is_in_use(now));
+        let has_share = |creator| {
+            let created = in_use().filter(|group| group.creator == creator);
+            created.count() < self.max_groups.div_ceil(4)
+        };
+        match self.groups.get(prefix) {
+            Some(group) => group.is_in_use(now) || has_share(group.creator),
+            None => {
+                self.len() < MAX_GROUPS && in_use().count() < self.max_groups && has_share(member)
+            }
+        }
     }
 
     pub(super) fn by_id(
@@ -312,7 +335,7 @@ mod tests {
         let (id, realm) = (*current[0].key().id(), RealmId::of_name("demo"));
         let mut restarted = GroupKeys::new(at(1, 40), 15 * MINUTE, 4);
         restarted
-            .restore(at(1, 40), &keys.encode(realm), realm, |_| true)
+            .restore(at(1, 40), &keys.encode(realm, None), realm, |_| true)
             .unwrap();
         for mut keys in [keys, restarted] {
             keys.sweep(at(2, 40));

@@ -4,6 +4,7 @@
 
 use core::fmt;
 
+use crate::RealmId;
 use crate::base::time::WallMs;
 use crate::crypto::PeriodKey;
 use crate::wire::SKEW_MS;
@@ -53,6 +54,24 @@ impl KeyPeriod {
             publish_until,
             accept_until: publish_until.saturating_add(ACCEPT_MS),
         }
+    }
+
+    /// Derives the period `number` of a group key file, from a label and the file's secret.
+    #[doc(hidden)]
+    pub fn derive(
+        secret: (&str, &[u8; 32]),
+        group: (RealmId, &str),
+        rotation_ms: u64,
+        number: u64,
+    ) -> Self {
+        let key = PeriodKey::derive(secret, group, rotation_ms, number);
+        let start = WallMs::new(number.saturating_mul(rotation_ms));
+        Self::new(
+            *key.id(),
+            *key.secret(),
+            start,
+            start.saturating_add(rotation_ms),
+        )
     }
 
     /// Returns the period's key.

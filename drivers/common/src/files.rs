@@ -7,6 +7,7 @@
 //! | Sources | `--sources` | [`SourcesFile::load`] | [`SourcesFile::save`] |
 //! | Positions | `--resume` | [`CheckpointFile::open`] | [`CheckpointFile::save`] |
 //! | A distributor's keys | `--data` | [`KeyStore::open`] | |
+//! | A distributor's secret | `--derive-keys` | [`SecretFile::load`] | [`SecretFile::create`] |
 //! | Configuration | `--config` | [`NodeConfig::load`] | |
 //!
 //! All of these calls block until the disk has answered.
@@ -26,6 +27,8 @@ mod key_store;
 mod node;
 pub(crate) mod removed_file;
 #[cfg(feature = "files")]
+mod secret_file;
+#[cfg(feature = "files")]
 mod sources;
 pub(crate) mod state_file;
 #[cfg(all(feature = "files", feature = "json"))]
@@ -40,6 +43,7 @@ pub use self::{
     key::{create_key, create_key_without_epochs, epoch_file, key_text, load_key},
     key_store::KeyStore,
     node::NodeConfig,
+    secret_file::SecretFile,
     sources::SourcesFile,
 };
 #[cfg(all(doc, feature = "files"))]

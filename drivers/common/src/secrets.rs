@@ -47,6 +47,8 @@ fn file_in(text: &str) -> Option<&'static str> {
         Some("a group keys file")
     } else if has("tidings-periods-v", has_key) {
         Some("a distributor's keys file")
+    } else if has("tidings-secret-v", has_key) {
+        Some("a distributor's secret file")
     } else if has("tidings-subkeys-v", has_key) {
         Some("a file of saved keys")
     } else if text.contains("PRIVATE KEY-----") || text.contains("NKEY SEED-----") {
@@ -115,6 +117,7 @@ mod tests {
             ("group keys", format!("[[group]]\r\nsecret = \"{key}\"\r\n")),
             ("group keys", format!("secret='{key}'")),
             ("distributor", format!("tidings-periods-v2\n7 {key}\n")),
+            ("secret file", format!("tidings-secret-v1 15m start {key}")),
             ("saved keys", format!("tidings-subkeys-v1\nkey {key}\n")),
             ("credentials", format!("-----BEGIN PRIVATE KEY-----\n{key}")),
         ] {

@@ -241,6 +241,7 @@ impl Client {
                 .sender
                 .add_link(link, (peer.max_frame as usize).saturating_sub(MAX_HEAD));
             self.distribution.renew_soon(self.now.mono);
+            self.groups.handle_new_link(self.now, &mut self.actions);
             self.start_pulls();
             self.update_calls();
         }

@@ -2,6 +2,7 @@
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
 
 use zeroize::Zeroizing;
 
@@ -12,7 +13,8 @@ use crate::client::groups::KeyPull;
 use crate::code::{PublishRefusal, RecordRefusal, SubscribeRefusal, UnopenedReason};
 use crate::crypto::PeriodKey;
 use crate::distributor::{
-    Distributor, DistributorConfig, DistributorStatus, KeySnapshot, NotReady, Procedure,
+    Distributor, DistributorConfig, DistributorSecret, DistributorStatus, KeySnapshot, NotReady,
+    Procedure,
 };
 use crate::record::{Found, Query, RecordError, Stored};
 use crate::wire::Publication;
@@ -39,7 +41,7 @@ impl Client {
     /// `stored` is the last snapshot of an earlier run.
     ///
     /// The driver must store what [`unstored_keys`](Self::unstored_keys) returns. No member gets a
-    /// key before that.
+    /// random key before that. Derived keys do not wait, as their snapshots only record the clock.
     ///
     /// # Errors
     /// As for `start_distributor`, or `stored` is no snapshot of this realm and organisation.
@@ -124,10 +126,28 @@ impl Client {
         Some(&mut self.distribution.distributor()?.config.removed)
     }
 
+    /// Replaces the secrets of [`DistributorConfig::secrets`]. If they differ, members pull again
+    /// within a minute or two.
+    ///
+    /// # Errors
+    /// No distributor runs, there are too many secrets, or the last one would be removed.
+    pub fn set_distributor_secrets(
+        &mut self,
+        now: Now,
+        secrets: Vec<DistributorSecret>,
+    ) -> Result<(), ConfigError> {
+        let now = self.advance_clock(now);
+        let distributor = self.distribution.distributor().ok_or(ConfigError {
+            setting: "distributor",
+            must: "running",
+        })?;
+        distributor.set_secrets(now, secrets)
+    }
+
     /// A snapshot of the distributor, if there is one.
     pub fn distributor_status(&self) -> Option<DistributorStatus> {
         let (service, distributor) = self.distribution.hosted.as_ref()?;
-        let mut status = distributor.status();
+        let mut status = distributor.status(self.now);
         status.ready = match self.service_ready(*service) {
             None => Err(NotReady::Starting),
             Some(ready) => ready.map_err(NotReady::Calls).and(status.ready),

@@ -229,6 +229,11 @@ impl JoinedGroup {
         Some(keys)
     }
 
+    /// Whether this node seals with keys that it has pulled.
+    pub(super) fn is_publishing(&self) -> bool {
+        self.group.pulls && self.has_sealed && !self.keyring.is_empty()
+    }
+
     /// Checks for a restart of the distributor, if that is due.
     pub(super) fn check_distributor(&mut self, now: Now) {
         match (self.watch.handle_timeout(now.mono), self.group.distributor) {

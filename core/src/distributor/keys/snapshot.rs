@@ -6,6 +6,14 @@
 //! ```
 //!
 //! Only a distributor that keeps keys for history writes the second form.
+//!
+//! A distributor with a secret adds its notes about the clock. They have the shape of a last group
+//! without periods, which releases up to 0.1.3 accept and then drop. Each field has 8 bytes, and
+//! numbers are big-endian.
+//!
+//! ```text
+//! notes = ["_clock/" ‖ org, settled ‖ fingerprint ‖ served_at ‖ has_fallen_back, []]
+//! ```
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -14,6 +22,7 @@ use zeroize::Zeroizing;
 
 use super::{FOREVER_MS, Group, GroupKeys, Period};
 use crate::base::settled_clock::SettledClock;
+use crate::distributor::derived::ClockNotes;
 use crate::keyring::{MAX_ROTATION_MS, MIN_ROTATION_MS, OPENS_MS};
 use crate::wire::NUMBER_LIMIT;
 use crate::wire::cbor::{Reader, Writer};
@@ -21,13 +30,21 @@ use crate::{NodeId, Now, RealmId, WallMs};
 
 /// Holds a period, or the fixed part of a group or of the snapshot.
 const ITEM_BYTES: usize = 64;
+/// No member can join a group under this prefix.
+const NOTES_PREFIX: &str = "_clock/";
 
 impl GroupKeys {
-    /// Encodes the keys that have not been wiped.
-    pub(in crate::distributor) fn encode(&self, realm: RealmId) -> Zeroizing<Vec<u8>> {
-        let prefixes: usize = self.groups.keys().map(|prefix| prefix.len()).sum();
+    /// Encodes the keys that have not been wiped, and the notes of an organisation's distributor.
+    pub(in crate::distributor) fn encode(
+        &self,
+        realm: RealmId,
+        notes: Option<(&str, ClockNotes)>,
+    ) -> Zeroizing<Vec<u8>> {
+        let notes = notes.map(|(org, notes)| ([NOTES_PREFIX, org].concat(), notes));
+        let prefixes = self.groups.keys().chain(notes.iter().map(|(name, _)| name));
+        let prefixes: usize = prefixes.map(|prefix| prefix.len()).sum();
         // A growing buffer would leave copies of the keys behind.
-        let capacity = prefixes + ITEM_BYTES * (1 + self.len() + self.keys());
+        let capacity = prefixes + ITEM_BYTES * (2 + self.len() + self.keys());
         let mut bytes = Zeroizing::new(Vec::with_capacity(capacity));
         let w = &mut Writer::new(&mut *bytes);
         match self.history_ms() {
@@ -38,7 +55,7 @@ impl GroupKeys {
                 .bytes(realm.as_bytes())
                 .unsigned(keep_ms),
         };
-        w.array(self.len());
+        w.array(self.len() + usize::from(notes.is_some()));
         for (prefix, group) in &self.groups {
             let periods = group.periods.iter();
             let live = periods.filter_map(|period| Some((period, period.secret.as_deref()?)));
@@ -50,17 +67,28 @@ impl GroupKeys {
                 w.unsigned(period.end.as_millis());
             }
         }
+        if let Some((prefix, notes)) = notes {
+            let fields = [
+                notes.settled.as_millis().to_be_bytes(),
+                notes.secret,
+                notes.served_at.as_millis().to_be_bytes(),
+                u64::from(notes.has_fallen_back).to_be_bytes(),
+            ];
+            w.array(3).text(&prefix).bytes(fields.as_flattened());
+            w.array(0);
+        }
         bytes
     }
 
-    /// Takes over a snapshot. Fails unless it is of this realm, and `owns` all prefixes.
+    /// Takes over a snapshot, and returns its notes about the clock. Fails unless it is of this
+    /// realm, and `owns` the prefixes of all groups.
     pub(in crate::distributor) fn restore(
         &mut self,
         now: Now,
         bytes: &[u8],
         realm: RealmId,
         owns: impl Fn(&str) -> bool,
-    ) -> Option<()> {
+    ) -> Option<Option<ClockNotes>> {
         let r = &mut Reader::new(bytes);
         let form = (r.array()?, r.unsigned()?);
         (r.bytes()? == realm.as_bytes()).then_some(())?;
@@ -69,12 +97,16 @@ impl GroupKeys {
             (4, 2) => r.unsigned()?.clamp(OPENS_MS, FOREVER_MS),
             _ => return None,
         };
-        let groups = r.array()?;
+        let (entries, mut notes) = (r.array()?, None);
         while !r.is_done() {
             r.array().filter(|items| *items == 3)?;
-            let prefix = r.text().filter(|prefix| owns(prefix))?;
-            let creator = NodeId::new(r.bytes()?.try_into().ok()?);
+            let (prefix, creator) = (r.text()?, NodeId::new(r.bytes()?.try_into().ok()?));
             let count = r.array().filter(|count| *count < bytes.len() as u64)?;
+            if prefix.starts_with(NOTES_PREFIX) && count == 0 && r.is_done() {
+                notes = Some(clock_notes(creator.as_bytes())?);
+                break;
+            }
+            owns(prefix).then_some(())?;
             let periods = (0..count).map(|_| period(now, r)).collect::<Option<_>>()?;
             self.groups
                 .insert(prefix.into(), Group { creator, periods });
@@ -82,8 +114,20 @@ impl GroupKeys {
         // A newer period may have been created under a wrong clock.
         let known = self.periods().map(|period| period.start).min();
         self.clock = SettledClock::new(now, known.unwrap_or(now.wall));
-        (self.len() as u64 == groups).then_some(())
+        (self.len() as u64 + u64::from(notes.is_some()) == entries).then_some(notes)
     }
+}
+
+fn clock_notes(bytes: &[u8]) -> Option<ClockNotes> {
+    let ([settled, secret, served_at, has_fallen_back], _) = bytes.as_chunks() else {
+        return None;
+    };
+    Some(ClockNotes {
+        settled: WallMs::new(u64::from_be_bytes(*settled)),
+        secret: *secret,
+        served_at: WallMs::new(u64::from_be_bytes(*served_at)),
+        has_fallen_back: *has_fallen_back != [0; 8],
+    })
 }
 
 fn period(now: Now, r: &mut Reader<'_>) -> Option<Period> {

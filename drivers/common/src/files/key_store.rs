@@ -32,7 +32,7 @@ impl KeyStore {
     /// # Errors
     /// The folder is not writable, or another distributor uses it.
     pub fn open(folder: impl AsRef<Path>) -> Result<Self, FileError> {
-        let path = folder.as_ref().join(NAME);
+        let path = Self::path_in(folder.as_ref());
         let lock = || {
             fs::create_dir_all(folder)?;
             StateFile::new(&path)?.try_lock()
@@ -46,14 +46,24 @@ impl KeyStore {
         Ok(store)
     }
 
+    /// The path of the file in a folder.
+    #[doc(hidden)]
+    pub fn path_in(folder: &Path) -> PathBuf {
+        folder.join(NAME)
+    }
+
+    /// Verifies the checksum of the file in a folder. It takes no lock, and changes nothing.
+    #[doc(hidden)]
+    pub fn check(folder: &Path) -> Result<(), FileError> {
+        read(&Self::path_in(folder)).map(drop)
+    }
+
     /// Reads the last snapshot, if there is one.
     pub(crate) fn load(&self) -> Result<Option<Zeroizing<Vec<u8>>>, FileError> {
-        if matches!(self.path.try_exists(), Ok(false)) {
-            return Ok(None);
+        match self.path.try_exists() {
+            Ok(false) => Ok(None),
+            _ => read(&self.path).map(Some),
         }
-        let text = read_secret(&self.path, "periods", "distributor run --data", MAX_BYTES)?;
-        let snapshot = decode(&text).map(Some);
-        snapshot.ok_or_else(|| self.refuse("it is damaged, or from a newer release"))
     }
 
     /// Replaces the snapshot, and waits until it is on disk.
@@ -65,13 +75,22 @@ impl KeyStore {
 
     /// The error for a file whose content cannot be used.
     pub(crate) fn refuse(&self, why: &str) -> FileError {
-        let next = "move it away to start with new keys; facts under the old ones then stay sealed";
-        unusable(&self.path, format_args!("{why}. {next}"))
+        refuse(&self.path, why)
     }
 
     fn temporary(&self) -> PathBuf {
         self.path.with_added_extension("new")
     }
+}
+
+fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, FileError> {
+    let text = read_secret(path, "periods", "distributor run --data", MAX_BYTES)?;
+    decode(&text).ok_or_else(|| refuse(path, "it is damaged, or from a newer release"))
+}
+
+fn refuse(path: &Path, why: &str) -> FileError {
+    let next = "move it away to start with new keys; facts under the old ones then stay sealed";
+    unusable(path, format_args!("{why}. {next}"))
 }
 
 fn decode(text: &str) -> Option<Zeroizing<Vec<u8>>> {

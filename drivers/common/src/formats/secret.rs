@@ -77,7 +77,7 @@ pub fn read_secret(
     {
         use std::os::unix::fs::MetadataExt;
         let mode = metadata.mode() & 0o777;
-        if !is_private(mode, metadata.uid(), rustix::process::geteuid().as_raw()) {
+        if !is_private_file(&metadata) {
             return Err(refuse(format!(
                 "others may read or write it (mode {mode:04o}). run chmod 600 {shown}; for a mounted secret, set the mount's mode to 0400, or to 0440 with root as the owner"
             )));
@@ -87,6 +87,23 @@ pub fn read_secret(
         std::io::ErrorKind::InvalidData => refuse(format!("not a tidings {kind} file: {error}")),
         _ => refuse(textfile::describe(&error)),
     })
+}
+
+/// Whether [`read_secret`] accepts the permissions of a file.
+#[cfg(unix)]
+pub fn is_private_file(file: &std::fs::Metadata) -> bool {
+    use std::os::unix::fs::MetadataExt;
+    is_private(
+        file.mode() & 0o777,
+        file.uid(),
+        rustix::process::geteuid().as_raw(),
+    )
+}
+
+/// Whether [`read_secret`] accepts the permissions of a file.
+#[cfg(not(unix))]
+pub fn is_private_file(_: &std::fs::Metadata) -> bool {
+    true
 }
 
 /// Whether a secret is private enough for `user`. Group read access is allowed on a file that root

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::io::ErrorKind;
 
-use tidings::distributor::{DistributorConfig, DistributorStatus};
+use tidings::distributor::{DistributorConfig, DistributorSecret, DistributorStatus};
 use tidings::{Client, ConfigError, NodeId, Now};
 
 use crate::files::removed_file::HEADER;
@@ -15,7 +15,7 @@ use crate::{ClientRef, RemovedFile, StateFileError};
 
 /// A key distributor that runs on a node. Dropping the handle stops it and wipes its keys.
 ///
-/// Every method except `status` blocks on the file of removed nodes.
+/// Every method except `status` and `set_secrets` blocks on the file of removed nodes.
 #[derive(Debug)]
 #[must_use = "dropping the handle stops the distributor"]
 pub struct Distributor {
@@ -64,6 +64,16 @@ impl Distributor {
     /// The distributor's readiness and counts. `None` after the node has closed.
     pub fn status(&self) -> Option<DistributorStatus> {
         self.client.with(|client, _| client.distributor_status())
+    }
+
+    /// Replaces the secrets that the keys are derived from, as after a rekey.
+    ///
+    /// # Errors
+    /// See [`Client::set_distributor_secrets`].
+    pub fn set_secrets(&mut self, secrets: Vec<DistributorSecret>) -> Result<(), DistributorError> {
+        self.client
+            .with(|client, now| client.set_distributor_secrets(now, secrets))
+            .map_err(DistributorError::Config)
     }
 
     /// Refuses all further pulls of a node, and records that in the file.

@@ -8,8 +8,6 @@
 
 use std::fmt;
 
-use hkdf::Hkdf;
-use sha2::Sha384;
 use tidings::code::{SealPolicy, UnopenedReason};
 use tidings::keyring::{ACCEPT_MS, KeyPeriod, KeySelector, MAX_ROTATION_MS, MIN_ROTATION_MS};
 use tidings::topic;
@@ -18,7 +16,7 @@ use tidings::{KeyPeriods, RealmId, WallMs};
 use zeroize::{Zeroize, Zeroizing};
 
 /// The HKDF salt.
-const LABEL: &[u8] = b"TIDINGS-SHARED-KEYS-V1";
+const LABEL: &str = "TIDINGS-SHARED-KEYS-V1";
 
 /// A group's secret and parameters. All of them enter the key derivation and must be equal at every
 /// member. The secret is wiped on drop and never printed.
@@ -125,7 +123,7 @@ impl SharedKeys {
                 let oldest = wall.saturating_sub(ACCEPT_MS + SKEW_MS + self.rotation_ms);
                 let newest = wall.saturating_add(SKEW_MS + self.rotation_ms / 3);
                 let mut some = self.number(oldest)..=self.number(newest);
-                let found = some.find(|n| self.derive(*n).0 == id);
+                let found = some.find(|n| *self.period(*n).key().id() == id);
                 vec![self.period(found.ok_or(UnopenedReason::UnknownPeriod)?)]
             }
             _ => return Err(UnopenedReason::UnknownPeriod),
@@ -142,36 +140,8 @@ impl SharedKeys {
     }
 
     fn period(&self, number: u64) -> KeyPeriod {
-        let (id, secret) = self.derive(number);
-        let from = number.saturating_mul(self.rotation_ms);
-        let until = from.saturating_add(self.rotation_ms);
-        KeyPeriod::new(id, *secret, WallMs::new(from), WallMs::new(until))
-    }
-
-    /// A period's id and key.
-    fn derive(&self, number: u64) -> ([u8; 8], Zeroizing<[u8; 32]>) {
-        let mut out = Zeroizing::new([0; 40]);
-        self.expand(number, &mut out);
-        let (mut id, mut key) = ([0; 8], Zeroizing::new([0; 32]));
-        id.copy_from_slice(&out[..8]);
-        key.copy_from_slice(&out[8..]);
-        (id, key)
-    }
-
-    /// HKDF-SHA-384 over the group's parameters and the period's number.
-    fn expand(&self, number: u64, out: &mut [u8; 40]) {
-        let (mut prk, hkdf) = Hkdf::<Sha384>::extract(Some(LABEL), &*self.secret);
-        let prefix_len = self.prefix.len() as u64;
-        let info = [
-            self.realm.as_bytes(),
-            &prefix_len.to_be_bytes()[..],
-            self.prefix.as_bytes(),
-            &self.rotation_ms.to_be_bytes(),
-            &number.to_be_bytes(),
-        ];
-        hkdf.expand_multi_info(&info, out)
-            .expect("40 bytes are less than a block");
-        prk.zeroize();
+        let group = (self.realm, self.prefix.as_str());
+        KeyPeriod::derive((LABEL, &self.secret), group, self.rotation_ms, number)
     }
 }
 

@@ -1,0 +1,299 @@
+//! The file from which a distributor derives its keys, and the marker that says that it must exist.
+//!
+//! Each line is one secret, the newest first. A comment is a line that starts with `#`, and has no
+//! secret.
+//!
+//! ```text
+//! tidings-secret-v1 ROTATION FROM SECRET CHECKSUM
+//! ```
+//!
+//! `FROM` is `start`, or the UTC time from which the line seals. The checksum is the first four
+//! bytes of a SHA-256 over the secret, the rotation and that time. Both times enter it as 8 bytes of
+//! big-endian milliseconds, and `start` as 0. The secret and the checksum are in hex.
+
+use std::fmt::Display;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
+
+use sha2::{Digest, Sha256};
+use tidings::WallMs;
+use tidings::distributor::DistributorSecret;
+use zeroize::Zeroizing;
+
+use crate::formats::secret::{hex, random_seed, read_secret, replace, unhex};
+use crate::formats::{FileError, parse, times};
+use crate::{StateFile, StateFileError, StateFileLock};
+
+const HEAD: &str = "tidings-secret-v1";
+const MAX_BYTES: u64 = 256 << 10;
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
+const MARKER_TEXT: &str = "\
+# This distributor derives its keys. It does not start without the .secret file beside this one.
+";
+
+/// A distributor's secrets on disk, as in `tidings distributor run --derive-keys`.
+///
+/// The file is `KEYFILE.secret`. On Unix it has mode 0600. It yields every past and future key of
+/// the organisation's groups. The marker `KEYFILE.derived` turns its loss into an error.
+#[derive(Clone, Debug)]
+pub struct SecretFile {
+    key_file: PathBuf,
+    path: PathBuf,
+    marker: PathBuf,
+}
+
+impl SecretFile {
+    /// Names the files beside a distributor's key file. They need not exist.
+    pub fn beside(key_file: impl AsRef<Path>) -> Self {
+        let key_file = key_file.as_ref();
+        Self {
+            key_file: key_file.to_owned(),
+            path: key_file.with_added_extension("secret"),
+            marker: key_file.with_added_extension("derived"),
+        }
+    }
+
+    /// The paths of the file and of its marker.
+    pub fn paths(&self) -> [&Path; 2] {
+        [&self.path, &self.marker]
+    }
+
+    /// Reads the secrets for `DistributorConfig::secrets`. There are none if neither file exists.
+    ///
+    /// # Errors
+    /// The file is damaged, or only its marker exists. On Unix, other users must not have access.
+    pub fn load(&self) -> Result<Vec<DistributorSecret>, FileError> {
+        self.read()?
+            .map_or(Ok(Vec::new()), |text| self.parse(&text))
+    }
+
+    /// Creates the file and its marker, unless they exist. Returns whether the secret is new. Its
+    /// keys change every `rotation`, from 1 minute to 24 hours.
+    ///
+    /// # Errors
+    /// As for [`load`](Self::load), or the rotation is invalid, or a file cannot be written. A
+    /// missing secret that has a marker is never replaced.
+    pub fn create(&self, rotation: Duration) -> Result<bool, FileError> {
+        // A folder that has both files may be read-only.
+        if exists(&self.marker) {
+            return self.load().map(|_| false);
+        }
+        let _lock = self.lock()?;
+        let is_new = self.load()?.is_empty();
+        if is_new {
+            self.write(&self.new_line(rotation, WallMs::new(0))?)?;
+        }
+        let marked =
+            StateFile::new(&self.marker).and_then(|file| file.replace(MARKER_TEXT.as_bytes()));
+        marked.map_err(|error| unusable(&self.marker, error))?;
+        Ok(is_new)
+    }
+
+    /// Puts a new secret first. It seals the periods that begin at `from` or later, and at once
+    /// without that. `rotation` defaults to that of the previous first secret.
+    ///
+    /// # Errors
+    /// As for [`create`](Self::create), or there is no file, or it is full.
+    pub fn rekey(&self, rotation: Option<Duration>, from: Option<WallMs>) -> Result<(), FileError> {
+        let _lock = self.lock()?;
+        let none = "no such file. name the key file of a distributor that derives its keys. --derive-keys starts that";
+        let text = self.read()?.ok_or_else(|| unusable(&self.path, none))?;
+        let secrets = self.parse(&text)?;
+        let Some(first) = secrets
+            .first()
+            .filter(|_| secrets.len() < DistributorSecret::MAX)
+        else {
+            let why =
+                "it is full. delete its last lines, once nobody needs the facts that they sealed";
+            return Err(unusable(&self.path, why));
+        };
+        let from = from.unwrap_or(WallMs::new(0));
+        let line = self.new_line(rotation.unwrap_or(first.rotation()), from)?;
+        self.write(&Zeroizing::new([line.as_str(), &text].concat()))
+    }
+
+    /// Returns `None` if the distributor has never had a secret.
+    fn read(&self) -> Result<Option<Zeroizing<String>>, FileError> {
+        match (exists(&self.path), exists(&self.marker)) {
+            (true, _) => read_secret(
+                &self.path,
+                "secret",
+                "distributor run --derive-keys",
+                MAX_BYTES,
+            )
+            .map(Some),
+            (false, true) => Err(self.damaged("it is missing")),
+            (false, false) => Ok(None),
+        }
+    }
+
+    fn parse(&self, text: &str) -> Result<Vec<DistributorSecret>, FileError> {
+        let mut secrets = Vec::new();
+        for (line, number) in text.lines().zip(1..) {
+            // One bad byte must not turn a secret into a comment.
+            let is_comment = line.trim_start().starts_with('#') && !line.contains(&HEAD[1..]);
+            if !is_comment && !line.trim().is_empty() {
+                // The error omits the line, which may hold most of a secret.
+                let why = || format!("line {number} is damaged, or from a newer release");
+                secrets.push(parse_line(line).ok_or_else(|| self.damaged(&why()))?);
+            }
+        }
+        match secrets.len() {
+            0 => Err(self.damaged("it has no secret")),
+            1..=DistributorSecret::MAX => Ok(secrets),
+            _ => Err(self.damaged("it has too many lines")),
+        }
+    }
+
+    fn new_line(&self, rotation: Duration, from: WallMs) -> Result<Zeroizing<String>, FileError> {
+        let secret = random_seed()?;
+        let start = match from.as_millis() {
+            0 => "start".to_owned(),
+            millis => times::utc(millis),
+        };
+        let (digits, sum) = (hex(&*secret), checksum(&secret, rotation, from));
+        let fields = [HEAD, &parse::in_one_unit(rotation), &start, &digits, &sum];
+        let line = Zeroizing::new(fields.join(" "));
+        let why =
+            "the rotation must be 1m to 24h, and the time before the year 10000. correct them";
+        parse_line(&line).ok_or_else(|| unusable(&self.path, why))?;
+        Ok(Zeroizing::new([line.as_str(), "\n"].concat()))
+    }
+
+    fn write(&self, text: &str) -> Result<(), FileError> {
+        // The path may be a link to another volume.
+        let path = std::fs::canonicalize(&self.path).unwrap_or_else(|_| self.path.clone());
+        replace(&path, &path.with_added_extension("new"), "secret", text)?;
+        // Root may do this for a service. Anyone else has no right to, and owns the key anyway.
+        #[cfg(unix)]
+        if let Ok(key) = std::fs::metadata(&self.key_file) {
+            use std::os::unix::fs::{MetadataExt, lchown};
+            lchown(&path, Some(key.uid()), Some(key.gid())).ok();
+        }
+        Ok(())
+    }
+
+    fn lock(&self) -> Result<StateFileLock, FileError> {
+        let lock = StateFile::new(&self.path).and_then(|file| file.lock(LOCK_TIMEOUT));
+        lock.map_err(|error: StateFileError| unusable(&self.path, error))
+    }
+
+    fn damaged(&self, why: &str) -> FileError {
+        let next = format!(
+            "copy it from any backup since the last rekey. if there is none, move it and {} away, and start with --derive-keys; earlier facts then stay sealed",
+            self.marker.display(),
+        );
+        unusable(&self.path, format_args!("{why}. {next}"))
+    }
+}
+
+fn parse_line(line: &str) -> Option<DistributorSecret> {
+    let fields = Vec::from_iter(line.split_whitespace().take(6));
+    let [HEAD, rotation, from, secret, sum] = fields[..] else {
+        return None;
+    };
+    let from = match from {
+        "start" => Duration::ZERO,
+        time => humantime::parse_rfc3339(time)
+            .ok()?
+            .duration_since(UNIX_EPOCH)
+            .ok()?,
+    };
+    let from = WallMs::new(from.as_millis().try_into().ok()?);
+    let (rotation, secret) = (parse::duration(rotation).ok()?, unhex(secret)?);
+    let line = DistributorSecret::new(&secret, rotation)
+        .ok()?
+        .seals_from(from);
+    sum.eq_ignore_ascii_case(&checksum(&secret, rotation, from))
+        .then_some(line)
+}
+
+fn checksum(secret: &[u8; 32], rotation: Duration, from: WallMs) -> Zeroizing<String> {
+    let hash = Sha256::new_with_prefix(secret)
+        .chain_update((rotation.as_millis() as u64).to_be_bytes())
+        .chain_update(from.as_millis().to_be_bytes());
+    hex(&hash.finalize()[..4])
+}
+
+/// A file that cannot be reached counts, as does a broken link, so that its use fails.
+fn exists(path: &Path) -> bool {
+    !path
+        .symlink_metadata()
+        .is_err_and(|error| error.kind() == std::io::ErrorKind::NotFound)
+}
+
+fn unusable(file: &Path, why: impl Display) -> FileError {
+    FileError::new(format!("cannot use {}: {why}", file.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    const ROTATION: Duration = Duration::from_secs(900);
+
+    fn created() -> (tempfile::TempDir, SecretFile) {
+        let folder = tempfile::tempdir().unwrap();
+        let file = SecretFile::beside(folder.path().join("d.key"));
+        assert_eq!(file.load().unwrap(), []);
+        assert!(file.create(ROTATION).unwrap());
+        (folder, file)
+    }
+
+    #[test]
+    fn a_secret_is_never_replaced() {
+        let (_folder, file) = created();
+        let first = file.load().unwrap();
+        // A kill between the two writes leaves no marker.
+        fs::remove_file(&file.marker).unwrap();
+        assert!(!file.create(ROTATION).unwrap());
+        assert_eq!(file.load().unwrap(), first);
+        fs::remove_file(&file.path).unwrap();
+        for error in [file.create(ROTATION).map(drop), file.rekey(None, None)] {
+            assert!(error.unwrap_err().to_string().contains("any backup"));
+        }
+        assert!(!file.path.exists());
+    }
+
+    #[test]
+    fn a_rekey_keeps_the_earlier_lines_and_their_rotation() {
+        let (_folder, file) = created();
+        let (first, hour) = (file.load().unwrap(), 4 * ROTATION);
+        file.rekey(Some(hour), Some(WallMs::new(1_800_000_000_123)))
+            .unwrap();
+        file.rekey(None, None).unwrap();
+        assert!(file.rekey(Some(ROTATION / 30), None).is_err());
+        let all = file.load().unwrap();
+        assert_eq!(all[2..], first);
+        assert_eq!([all[0].rotation(), all[1].rotation()], [hour; 2]);
+        assert_eq!(
+            all[1],
+            all[1].clone().seals_from(WallMs::new(1_800_000_000_123))
+        );
+    }
+
+    #[test]
+    fn no_changed_byte_yields_another_secret_or_shows_one() {
+        let (_folder, file) = created();
+        file.rekey(None, Some(WallMs::new(1_800_000_000_000)))
+            .unwrap();
+        let (text, secrets) = (
+            fs::read_to_string(&file.path).unwrap(),
+            file.load().unwrap(),
+        );
+        for (at, other) in (0..text.len()).flat_map(|at| ["1", "x", " ", "#"].map(|to| (at, to))) {
+            let mut changed = text.clone();
+            changed.replace_range(at..=at, other);
+            match file.parse(&changed) {
+                Ok(read) => assert_eq!(read, secrets, "{other:?} at {at}"),
+                Err(error) => {
+                    let error = error.to_string();
+                    let mut long = text.split(' ').filter(|field| field.len() == 64);
+                    assert!(!long.any(|secret| error.contains(&secret[..16])), "{error}");
+                }
+            }
+        }
+    }
+}
