@@ -294,7 +294,9 @@ impl Client {
         let call = pull.targets.pop_front().and_then(|target| {
             let procedure = pull.procedure.name(pull.org());
             let call = Call::new(pull.realm, target, procedure, pull.body.clone());
-            let timeout = pull.deadline.saturating_since(self.now.mono);
+            // A target that has frozen must leave time for the next ones.
+            let share = if pull.targets.is_empty() { 1 } else { 2 };
+            let timeout = pull.deadline.saturating_since(self.now.mono) / share;
             self.start_call(call.timeout(timeout)).ok()
         });
         match call {
@@ -313,7 +315,11 @@ impl Client {
                     .read_answer(self.now, &pull, &Zeroizing::new(answer));
                 self.answer_keyring(&pull, keys.ok_or(UnopenedReason::NoDistributor));
             }
-            Err(CallError::NoResponder) => self.call_distributor(pull),
+            Err(
+                CallError::NoResponder
+                | CallError::TimedOut
+                | CallError::PublishRefused(PublishRefusal::QueueFull),
+            ) => self.call_distributor(pull),
             Err(error) => self.answer_keyring(&pull, Err(unopened_reason(&error))),
         }
         Some(())
