@@ -1,4 +1,6 @@
-//! `tidings distributor`: runs a key distributor, and edits its removed set.
+//! `tidings distributor`: runs a key distributor, and edits its removed set and its secret.
+
+mod secret;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -6,12 +8,17 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use tidings::distributor::{DistributorConfig, DistributorStatus, NotReady, Restriction};
+use tidings::keyring::ACCEPT_MS;
 use tidings::record::RecordError;
+use tidings::wire::SKEW_MS;
 use tidings::{NodeId, RealmId};
-use tidings_common::files::KeyStore;
+use tidings_common::files::{KeyStore, SecretFile};
 use tidings_tokio::{Distributor, DistributorError, Node, RemovedFile, StaticResolver};
 use tokio::time::Instant;
 
+use self::secret::RekeyArgs;
+pub(crate) use self::secret::{derive_keys, secret_files};
+use super::up::folder::Folder;
 use crate::files::keyfile;
 use crate::settings::keep;
 use crate::settings::node_args::NodeArgs;
@@ -23,8 +30,11 @@ use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
 use crate::values::{parse, realm};
 
-/// How often the command reads the removed file and the distributor's status.
+const DEFAULT_ROTATION: Duration = Duration::from_secs(15 * 60);
+/// How often the command reads the removed file, the secret and the distributor's status.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a key stays for live facts alone.
+const LIVE_KEYS: Duration = Duration::from_millis(ACCEPT_MS + SKEW_MS);
 /// The shortest time between two reports of the counts.
 const COUNTS_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -36,6 +46,8 @@ pub(crate) enum DistributorCommand {
     Remove(RemovalArgs),
     /// Let removed nodes fetch keys again
     Restore(RemovalArgs),
+    /// Derive further keys from a new secret; a running distributor follows within a second
+    Rekey(RekeyArgs),
 }
 
 #[derive(Debug, Args)]
@@ -48,9 +60,13 @@ pub(crate) enum DistributorCommand {
 pub(crate) struct RunArgs {
     /// The organisation, which is the second segment of its groups' prefixes
     org: String,
-    /// The length of a key period, 1m to 24h
-    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = parse::duration)]
-    rotation: Duration,
+    /// The length of a key period, 1m to 24h [default: 15m]
+    #[arg(long, value_name = "TIME", value_parser = parse::duration)]
+    rotation: Option<Duration>,
+    /// From now on, derive the keys from KEYFILE.secret, so that any backup of that file opens all
+    /// history; created if missing
+    #[arg(long)]
+    derive_keys: bool,
     /// Whether members refuse unsealed publications
     #[arg(long, value_enum, ignore_case = true, default_value_t = Policy::Required)]
     policy: Policy,
@@ -61,7 +77,7 @@ pub(crate) struct RunArgs {
     /// Only count the pulls that --refusing would refuse; repeatable
     #[arg(long, value_name = "PREFIX", value_parser = parse::prefix)]
     counting: Vec<String>,
-    /// The most groups; one member may create a quarter of them
+    /// The most groups in use with random keys; one member may create a quarter of them
     #[arg(long, value_name = "N", default_value_t = 1024)]
     max_groups: usize,
     /// The file of removed nodes; created if missing [default: KEYFILE.removed]
@@ -97,6 +113,7 @@ pub(crate) async fn run(command: DistributorCommand) -> Result<Exit, Failure> {
         DistributorCommand::Run(args) => serve(&args).await?,
         DistributorCommand::Remove(args) => edit(&args, true)?,
         DistributorCommand::Restore(args) => edit(&args, false)?,
+        DistributorCommand::Rekey(args) => secret::rekey(&args)?,
     }
     Ok(Exit::Done)
 }
@@ -120,11 +137,15 @@ fn edit(args: &RemovalArgs, removed: bool) -> Result<(), Failure> {
 
 async fn serve(args: &RunArgs) -> Result<(), Failure> {
     let (removed, data) = (args.removed.as_deref(), args.data.as_deref());
-    let mut service = Service::start(args.config()?, &args.node, removed, data)?;
+    let config = args.config()?;
+    if let Some(key) = &args.node.key {
+        args.prepare_secret(key)?;
+    }
+    let mut service = Service::start(config, &args.node, removed, data)?;
     keyfile::log_identity(service.node.id(), true);
     let running = async {
         service.connected(&args.node).await?;
-        service.watch(|| {}).await;
+        service.watch(|_| {}).await;
         Ok::<_, Failure>(())
     };
     Shutdown::cancels(running).await.transpose()?;
@@ -137,9 +158,11 @@ pub(super) struct Service {
     node: Node,
     distributor: Distributor,
     removed: PathBuf,
+    key_file: PathBuf,
 }
 
 impl Service {
+    /// Derives the keys if the key file of `args` has a secret beside it.
     pub(super) fn start(
         config: DistributorConfig,
         args: &NodeArgs,
@@ -152,6 +175,12 @@ impl Service {
             ));
         };
         let removed = removed.map_or_else(|| key.with_added_extension("removed"), Path::to_owned);
+        let secrets = secret::load(&SecretFile::beside(key))?;
+        // The first run stores a snapshot if it keeps history.
+        let lost = data.map(KeyStore::path_in);
+        let lost =
+            lost.filter(|keys| secrets.is_empty() && !keys.exists() && has_run(key, &removed));
+        let config = config.secrets(secrets);
         let store = data.map(KeyStore::open).transpose()?;
         let node = node::start(args, false, StaticResolver::new())?;
         let file = RemovedFile::new(&removed);
@@ -165,10 +194,37 @@ impl Service {
             Some(store) => node.start_distributor_with_store(config, file, store),
             None => node.start_distributor(config, file),
         };
-        Ok(Self {
+        let service = Self {
             distributor: started.map_err(|error| failure(&removed, &error))?,
             node,
             removed,
+            key_file: key.clone(),
+        };
+        if let Some(keys) = lost.filter(|_| service.keeps_keys_for() > Some(LIVE_KEYS)) {
+            log(format_args!(
+                "warning: this distributor has run before, but {} is missing. the sealed history of those runs cannot be opened. stop it and restore that file, if there is a copy",
+                keys.display()
+            ));
+        }
+        Ok(service)
+    }
+
+    /// Why the distributor cannot serve keys, or serves some that members may already have.
+    pub(crate) fn problem(&self) -> Option<String> {
+        match self.distributor.status() {
+            Some(status) if status.ready.is_ok() => self.clock_problem(&status),
+            Some(status) => Some(format!("the distributor is {}", readiness(&status))),
+            None => Some("the distributor has stopped. restart it".to_owned()),
+        }
+    }
+
+    fn clock_problem(&self, status: &DistributorStatus) -> Option<String> {
+        status.clock_fell_back.then(|| {
+            format!(
+                "the distributor's clock fell back, so members may hold keys of the future. check the clock, and then run {} distributor rekey {}",
+                format::program(),
+                self.key_file.display(),
+            )
         })
     }
 
@@ -182,13 +238,15 @@ impl Service {
         node::connected(&self.node, args).await
     }
 
-    /// Applies changes to the removed file, and logs each change of state. Calls `on_ready` after
-    /// each check that finds the distributor ready.
-    pub(super) async fn watch(&mut self, mut on_ready: impl FnMut()) {
-        let [mut removed, mut ready, mut counted] = [const { String::new() }; 3];
+    /// Applies changes to the removed file and the secret, and logs each change of state. Calls
+    /// `on_check` after each check, with the [`problem`](Self::problem) that it found.
+    pub(super) async fn watch(&mut self, mut on_check: impl FnMut(Option<String>)) {
+        let [mut removed, mut secrets, mut clock, mut ready, mut counted] =
+            [const { String::new() }; 5];
         let mut counted_at = Instant::now();
         loop {
             let reloaded = self.distributor.reload();
+            let rekeyed = self.reload_secrets();
             let Some(status) = self.distributor.status() else {
                 return;
             };
@@ -197,16 +255,36 @@ impl Service {
                 Err(failure) => format!("{failure}. the previous list still applies"),
             };
             log_change(&mut removed, line);
+            let line = match (rekeyed, status.secrets) {
+                (Ok(()), 0) => String::new(),
+                (Ok(()), count) => format!(
+                    "keys are derived from {}",
+                    parse::counted(count as u64, "secret")
+                ),
+                (Err(failure), _) => {
+                    format!("warning: {failure}. until a restart, the keys stay as they are")
+                }
+            };
+            log_change(&mut secrets, line);
+            let warning = self
+                .clock_problem(&status)
+                .map(|problem| format!("warning: {problem}"));
+            log_change(&mut clock, warning.unwrap_or_default());
             log_change(&mut ready, readiness(&status));
-            if status.ready.is_ok() {
-                on_ready();
-            }
+            on_check(self.problem());
             if counted_at.elapsed() >= COUNTS_INTERVAL {
                 counted_at = Instant::now();
                 log_change(&mut counted, counts(&status));
             }
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
+    }
+
+    fn reload_secrets(&mut self) -> Result<(), Failure> {
+        let file = SecretFile::beside(&self.key_file);
+        let [path, _] = file.paths();
+        let set = self.distributor.set_secrets(file.load()?);
+        set.map_err(|_| Failure::usage(format!("{} is missing. restore it", path.display())))
     }
 
     /// Logs the counts, and closes the node.
@@ -218,9 +296,36 @@ impl Service {
 }
 
 impl RunArgs {
+    /// Creates the secret on request. An existing one keeps its rotation.
+    fn prepare_secret(&self, key: &Path) -> Result<(), Failure> {
+        let file = SecretFile::beside(key);
+        let [path, _] = file.paths();
+        if self.derive_keys {
+            // A mistyped path must not get a secret.
+            keyfile::load(key)?;
+            if file.create(self.rotation.unwrap_or(DEFAULT_ROTATION))? {
+                log(format_args!(
+                    "created {}. back it up, and keep it private",
+                    path.display()
+                ));
+            }
+        }
+        if let Some((first, wanted)) = file.load()?.first().zip(self.rotation)
+            && first.rotation() != wanted
+        {
+            log(format_args!(
+                "warning: the rotation stays {}, as {} says. change it with {} distributor rekey --rotation",
+                parse::in_one_unit(first.rotation()),
+                path.display(),
+                format::program(),
+            ));
+        }
+        Ok(())
+    }
+
     fn config(&self) -> Result<DistributorConfig, Failure> {
         let mut config = DistributorConfig::new(self.realm()?, &self.org)
-            .rotation(self.rotation)
+            .rotation(self.rotation.unwrap_or(DEFAULT_ROTATION))
             .policy(self.policy.into())
             .max_groups(self.max_groups)
             .extend_grants(self.extend_grants);
@@ -248,6 +353,16 @@ impl RunArgs {
     }
 }
 
+/// Whether a distributor has run before. Its first run creates the removed file, except in a folder
+/// of `up`, which gets its members only afterwards.
+fn has_run(key: &Path, removed: &Path) -> bool {
+    let folder = Folder::new(key.with_file_name("."));
+    match folder.operator_file().exists() {
+        true => std::fs::read_dir(folder.members()).is_ok_and(|mut all| all.next().is_some()),
+        false => removed.exists(),
+    }
+}
+
 fn failure(file: &Path, error: &DistributorError) -> Failure {
     let error = match error {
         DistributorError::Config(error) => error,
@@ -265,11 +380,12 @@ fn failure(file: &Path, error: &DistributorError) -> Failure {
     ))
 }
 
+/// An empty line says that there is nothing to report.
 fn log_change(last: &mut String, line: String) {
-    if *last != line {
+    if *last != line && !line.is_empty() {
         log(&line);
-        *last = line;
     }
+    *last = line;
 }
 
 fn readiness(status: &DistributorStatus) -> String {
@@ -290,11 +406,10 @@ fn counts(status: &DistributorStatus) -> String {
         each.reduce(|all, next| format!("{all}, {next}"))
             .unwrap_or_else(|| "none".to_owned())
     };
-    let mut parts = vec![format!(
-        "groups: {}; pulls: {}",
-        status.groups,
-        outcomes(&status.pulls)
-    )];
+    // Derived keys leave no trace of their groups.
+    let mut parts =
+        Vec::from_iter((status.secrets == 0).then(|| format!("groups: {}", status.groups)));
+    parts.push(format!("pulls: {}", outcomes(&status.pulls)));
     let restricted = status.restricted.iter();
     parts
         .extend(restricted.map(|(prefix, counts)| format!("under {prefix}: {}", outcomes(counts))));

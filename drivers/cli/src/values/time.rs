@@ -26,6 +26,19 @@ pub(crate) fn parse_since(text: &str, now: u64) -> Result<Start, String> {
     }
 }
 
+/// Reads a delay or a time that is not before `now`, in Unix milliseconds.
+pub(crate) fn parse_future(text: &str, now: u64) -> Result<WallMs, String> {
+    let text = text.trim().to_ascii_uppercase();
+    let delay = parse::long_duration(&text).ok();
+    let later =
+        delay.map(|delay| now.saturating_add(delay.as_millis().try_into().unwrap_or(u64::MAX)));
+    match later.or_else(|| parse_time(&text)) {
+        Some(time) if time >= now => Ok(WallMs::new(time)),
+        Some(_) => Err("that is in the past. a time without an offset is in UTC".into()),
+        None => Err("write a delay such as 1h, or a time such as 2026-12-01T08:00:00Z".into()),
+    }
+}
+
 /// An RFC 3339 time or date in Unix milliseconds. `humantime` reads no offsets, so this applies
 /// them.
 fn parse_time(text: &str) -> Option<u64> {
