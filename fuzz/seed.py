@@ -241,7 +241,7 @@ def seal():
 def main():
     into = pathlib.Path(sys.argv[1])
     for target in (cbor, client, frame, keyring, order, positions, publication, seal, sources, station, topic,
-                   seed_extensions.batch, seed_extensions.call, seed_extensions.record):
+                   seed_extensions.batch, seed_extensions.call, seed_extensions.record, seed_extensions.term):
         name = target.__name__
         folder = into / name
         folder.mkdir(parents=True, exist_ok=True)

@@ -37,14 +37,29 @@ def batch() -> Iterator[bytes]:
             yield bytes([receiver, 5, 126]) + b"".join(map(bytes, runs))
 
 
-def record() -> Iterator[bytes]:
-    seeds = {Who(number).key: number for number in range(1, 5)}
-    for entry in entries("records") + entries("grants"):
+def objects(*families: str) -> Iterator[Any]:
+    for entry in (entry for family in families for entry in entries(family)):
         try:
             value, _ = walk(bytes.fromhex(entry["hex"]))
         except Refused:
             continue
+        if "tbs" in value:
+            yield value
+
+
+def record() -> Iterator[bytes]:
+    seeds = {Who(number).key: number for number in range(1, 5)}
+    for value in objects("records", "grants", "terms"):
         yield bytes([seeds.get(value["key"], 0), 3, 0]) + value["tbs"]
+
+
+def term() -> Iterator[bytes]:
+    """The vectors' encodings, and then every kind of change to short and to full terms."""
+    yield from (b"\x00" + value["tbs"] for value in objects("terms"))
+    changes = [(4, 0, 0, 0), (24, 200, 200, 9), (2, 205, 205, 0), (4, 0, 0, 0), (3, 0, 99, 0)]
+    for count in (0, 3, 128):
+        terms = [bytes([flags, 40 + flags, count] + [flags] * count) for flags in (0x05, 0x10)]
+        yield b"".join([b"\x01", *terms, *map(bytes, changes)])
 
 
 def call() -> Iterator[bytes]:

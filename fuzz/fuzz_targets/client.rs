@@ -251,6 +251,8 @@ fn subscribe(harness: &mut Harness<'_>, which: u8, guard: u8, c: u8) {
         group = usize::from(guard / 8 % 4).checked_sub(1);
     }
     let sources = match (&source, from) {
+        // Without a realm key, the driver answers for both, and no publisher has a term.
+        (Some(_), _) if guard % 8 == 2 => Sources::Invited,
         (Some(name), _) if name.is_empty() => Sources::Members,
         (Some(name), _) => Sources::Org(name.clone()),
         (None, Some(one)) => Sources::Nodes(vec![one]),

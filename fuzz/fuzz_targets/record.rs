@@ -51,7 +51,7 @@ fn record(bytes: &[u8], signer: &SecretKey) -> bool {
         return false;
     };
     let longest = match record.statement() {
-        Statement::Member { .. } => 30 * DAY,
+        Statement::Member { .. } | Statement::Term(_) => 30 * DAY,
         Statement::Directory { .. } => 360 * MINUTE,
         Statement::Delegation { .. } => 30 * MINUTE,
         Statement::Advertisement {
@@ -62,7 +62,8 @@ fn record(bytes: &[u8], signer: &SecretKey) -> bool {
             advertisement(&record, org, signer.node_id(), [directory, delegation]);
             5 * MINUTE
         }
-        _ => 31 * DAY,
+        Statement::Tombstone(_) => 31 * DAY,
+        other => panic!("this target does not know {other:?}"),
     };
     assert!((1..=longest).contains(&record.expires_at().since(record.issued_at())));
     assert!(record.check_time(record.issued_at()).is_ok());
