@@ -1,5 +1,6 @@
 //! `tidings data`: backs up and checks a station's folder.
 
+mod keys;
 mod report;
 
 use std::ops::ControlFlow;
@@ -36,7 +37,7 @@ pub(crate) enum DataCommand {
         /// A backup, or the folder of a stopped station
         #[arg(value_parser = parse::path_flag())]
         dir: PathBuf,
-        /// Print one JSON object for each log and each record store
+        /// Print one JSON object for each log, each record store, and each damaged key file or list
         #[arg(long)]
         json: bool,
     },
@@ -68,11 +69,19 @@ pub(crate) async fn backup(dir: &Path, dest: &Path) -> Result<Exit, Failure> {
 pub(crate) fn check(dir: &Path, json: bool) -> Result<Exit, Failure> {
     let stores = data::check(dir, show_progress("checking"))
         .map_err(|error| Failure::usage(format!("cannot check {}: {error}", dir.display())))?;
+    let keys = keys::check(dir, &stores);
     // This also replaces the progress row.
     log(format_args!("checked {}", dir.display()));
     let describe = if json { report::json } else { report::text };
-    print(&stores.iter().map(describe).collect::<String>())?;
-    if !stores.iter().all(StoreReport::is_intact) {
+    let damaged = keys.iter().map(|damage| report::damaged_keys(damage, json));
+    print(
+        &stores
+            .iter()
+            .map(describe)
+            .chain(damaged)
+            .collect::<String>(),
+    )?;
+    if !stores.iter().all(StoreReport::is_intact) || !keys.is_empty() {
         let why = format!(
             "{} is damaged. restore a backup that passes this check",
             dir.display()

@@ -1,4 +1,4 @@
-//! What `tidings data check` prints for one store.
+//! What `tidings data check` prints for one store, or for one damaged file of keys.
 
 use bytesize::ByteSize;
 use serde_json::{Value, json};
@@ -6,6 +6,7 @@ use tidings::WallMs;
 use tidings::store::Extent;
 use tidings_common::data::{DamagedRange, LogReport, StoreReport};
 
+use super::keys::Damage;
 use crate::startup::logs::how_long;
 use crate::terminal::format::{count, printable, printable_json, utc};
 
@@ -22,6 +23,16 @@ pub(super) fn text(store: &StoreReport) -> String {
         lines.push("intact".into());
     }
     Vec::from_iter(lines.iter().map(|line| printable(line))).join("\n  ") + "\n"
+}
+
+pub(super) fn damaged_keys(damage: &Damage, as_json: bool) -> String {
+    let (file, why) = (damage.file.to_string_lossy(), &damage.why);
+    if as_json {
+        let object =
+            json!({"kind": "keys", "file": file, "intact": false, "damage": [{"why": why}]});
+        return printable_json(&object.to_string()) + "\n";
+    }
+    format!("{}\n  damaged: {}\n", printable(&file), printable(why))
 }
 
 fn describe_log(log: &LogReport) -> Vec<String> {
