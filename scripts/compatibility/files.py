@@ -8,6 +8,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import derived_keys
 import epochs
 import history
 import positions
@@ -30,6 +31,7 @@ def checks(release: Release) -> Iterator[Check]:
     if release.is_at_least(FOURTH):
         for name, one, other in release.directions:
             yield f"`latest` in a {name} list of records", partial(check_latest, one, other)
+        yield from derived_keys.checks(release)
         yield from epochs.checks(release)
         yield from positions.checks(release)
         yield from terms.file_checks(release)

@@ -58,7 +58,8 @@ def check_opting_in(released: Path) -> None:
 def check_going_back(released: Path) -> None:
     """The release invites and revokes without terms. The current `up` then brings those in line."""
     with Scene() as scene:
-        up = start_up(scene, CURRENT, UP)
+        # A finite time gives the folder random keys. The release cannot derive any.
+        up = start_up(scene, CURRENT, f"{UP} --keep-keys 7d")
         for line in ("invite team alice", "invite team bob", f"pub {member('alice')} -m current"):
             scene.run(CURRENT, line)
         up.stop()

@@ -27,6 +27,9 @@
 //! `invitation-v1/` holds the first output of `invite --json`, and the key store of its realm. That
 //! store keeps its one key for 30 days.
 //!
+//! `secret-v1/` holds the first secret file of a distributor, after a rekey with `--at`. Its key
+//! store says that the clock has fallen back since. Both were written from their formats alone.
+//!
 //! `writing-v1/` holds the first journal of `sub --resume`, and the output of the run that was
 //! killed while it wrote the line `interrupted`.
 //!
@@ -50,10 +53,10 @@ use crate::common::{
     Running, Station, Subscriber, folder, numbers, run, stderr, stdout, tidings, wait_until,
 };
 use serde_json::Value;
-use tidings::distributor::DistributorConfig;
+use tidings::distributor::{DistributorConfig, DistributorSecret};
 use tidings::wire::Positions;
 use tidings::{Client, ClientConfig, Instant, KeyId, Now, Turn, WallMs};
-use tidings_common::files::{KeyStore, NodeConfig};
+use tidings_common::files::{KeyStore, NodeConfig, SecretFile};
 use tidings_common::{
     CheckpointFile, ClientRef, Distributor, RemovedFile, generate_key, generate_seeds,
 };
@@ -366,6 +369,19 @@ fn distributor(files: &Files, folder: &str, now: Now) -> (Distributor, Arc<Mutex
     )
     .unwrap();
     (distributor, client)
+}
+
+#[test]
+fn a_secret_file_keeps_its_lines_and_its_store_the_fault_of_the_clock() {
+    let files = Files::of("secret-v1");
+    let secret = |byte, seconds| DistributorSecret::new(&[byte; 32], Duration::from_secs(seconds));
+    let (from, first) = (WallMs::new(1_798_761_600_000), secret(0xa1, 900).unwrap());
+    let expected = [secret(0xb2, 3600).unwrap().seals_from(from), first];
+    let secrets = SecretFile::beside(files.path("distributor.key")).load();
+    assert_eq!(secrets.unwrap(), expected);
+    let (mut distributor, _) = distributor(&files, "", Now::new(Instant::ORIGIN, from));
+    distributor.set_secrets(expected.into()).unwrap();
+    assert!(distributor.status().unwrap().clock_fell_back);
 }
 
 #[test]

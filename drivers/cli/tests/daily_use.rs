@@ -5,6 +5,7 @@ mod alerts;
 mod audits;
 mod clocks;
 mod data;
+mod derived_keys;
 mod distributor;
 mod end_to_end;
 mod explain;
