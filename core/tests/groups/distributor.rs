@@ -2,6 +2,7 @@
 
 mod access;
 mod bursts;
+mod derived;
 mod outages;
 mod periods;
 mod restarts;

@@ -381,6 +381,22 @@ fn groups_are_bounded_and_belong_to_the_organisation() {
 }
 
 #[test]
+fn only_groups_in_use_count_towards_the_limit() {
+    let site = &mut site(|config| config.max_groups(1).keep_keys(secs(86_400)));
+    let token = &grant(site, ORG, |_| {});
+    assert_eq!(pull(site, group("plant/acme/a", token)), GRANTED);
+    assert_eq!(pull(site, group(PREFIX, token)), Err(NoDistributor));
+    for _ in 0..4 {
+        site.run_ms(21 * MINUTE);
+        site.delegate(DISTRIBUTOR);
+    }
+    assert_eq!(pull(site, group(PREFIX, token)), GRANTED);
+    // The idle group keeps its key for history, and its return would exceed its creator's share.
+    assert_eq!(status(site).keys, 2);
+    assert_eq!(pull(site, group("plant/acme/a", token)), Err(NoDistributor));
+}
+
+#[test]
 fn an_invalid_setting_is_named() {
     let site = &mut site(|config| config);
     let valid = || DistributorConfig::new(Deployment::realm(), "acme");

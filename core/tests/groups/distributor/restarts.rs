@@ -43,6 +43,27 @@ fn a_publisher_seals_with_the_new_keys_within_a_minute() {
     }
 }
 
+/// The distributor starts two seconds after the links are back, as on a restored host.
+#[test]
+fn a_publisher_checks_its_distributor_after_a_new_link() {
+    for pinned in [false, true] {
+        let site = &mut site(|config| config);
+        let writer = Member::join(site, WRITER);
+        if pinned {
+            pin(site, WRITER);
+        }
+        writer.publish(site).unwrap();
+        site.kill(DISTRIBUTOR);
+        site.net.cut(site.index(WRITER), 0);
+        site.run_ms(2000);
+        restart(site, |config| config);
+        site.run_ms(6000);
+        let reader = Member::join(site, READER);
+        writer.publish(site).unwrap();
+        reader.read_one(site);
+    }
+}
+
 #[test]
 fn watching_a_steady_distributor_costs_it_no_pull() {
     let site = &mut site(|config| config);
