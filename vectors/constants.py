@@ -185,6 +185,11 @@ class K:
     grants_depth = 2
     grants_life_ms = 30 * 86_400_000
 
+    # Section 13.5: derived keys.
+    derived_keys_hash = "sha384"
+    derived_keys_label = "TIDINGS-DERIVED-KEYS-V1"
+    derived_keys_restricted_label = "TIDINGS-RESTRICTED-KEYS-V1"
+
     # Machines: dedup, order, guess, ring, resume, continuity.
     dedup_half = 2
     dedup_quarter = 4

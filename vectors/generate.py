@@ -7,6 +7,7 @@ import gen_calls
 import gen_cbor
 import gen_continuity
 import gen_credit
+import gen_derived_keys
 import gen_extensions
 import gen_flow
 import gen_frames
@@ -49,6 +50,7 @@ FAMILIES = (
     gen_grants.family,
     gen_calls.family,
     gen_key_history.family,
+    gen_derived_keys.family,
     gen_permissions.family,
     gen_terms.family,
     gen_topics.topics,

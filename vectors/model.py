@@ -7,6 +7,7 @@ import ed25519
 import model_batches
 import model_calls
 import model_continuity
+import model_derived_keys
 import model_flow
 import model_grants
 import model_guess
@@ -192,6 +193,7 @@ FAMILIES = {
     "grants": model_grants.family,
     "calls": model_calls.family,
     "key_history": model_key_history.family,
+    "derived_keys": model_derived_keys.family,
     "permissions": model_permissions.family,
     "terms": model_terms.family,
     "topics": topics,

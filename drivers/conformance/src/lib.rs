@@ -39,6 +39,7 @@ families![
     ("codes", wire::codes::run),
     ("continuity", traces::continuity::run),
     ("dedup", traces::dedup::run),
+    ("derived_keys", wire::derived_keys::run),
     ("frames", wire::frames::run),
     ("grants", wire::grants::run),
     ("guess", traces::order::guess),
