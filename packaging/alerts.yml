@@ -66,7 +66,12 @@ groups:
         expr: increase(tidings_faults_total{reason=~"expired|not_yet_valid"}[5m]) > 0
         annotations:
           summary: Publications are out of date. Check the clocks of the station and its publishers.
-      # This one needs a scrape of tidings up or tidings record renew, with --metrics.
+      # These two need a scrape of tidings up or tidings record renew, with --metrics.
+      - alert: TidingsRealmFailing
+        expr: tidings_realm_failing == 1
+        for: 2m
+        annotations:
+          summary: Members will soon get no keys. The log and /healthz name the cause.
       - alert: TidingsGrantsEnding
         expr: tidings_grants_ending > 0
         annotations:

@@ -145,7 +145,7 @@ async fn serve(args: &RunArgs) -> Result<(), Failure> {
     keyfile::log_identity(service.node.id(), true);
     let running = async {
         service.connected(&args.node).await?;
-        service.watch(|_| {}).await;
+        service.watch(false, |_, _| {}).await;
         Ok::<_, Failure>(())
     };
     Shutdown::cancels(running).await.transpose()?;
@@ -239,8 +239,13 @@ impl Service {
     }
 
     /// Applies changes to the removed file and the secret, and logs each change of state. Calls
-    /// `on_check` after each check, with the [`problem`](Self::problem) that it found.
-    pub(super) async fn watch(&mut self, mut on_check: impl FnMut(Option<String>)) {
+    /// `on_check` after each check, with whether the distributor is ready and its
+    /// [`problem`](Self::problem). With `is_quiet`, it does not log an ordinary start.
+    pub(super) async fn watch(
+        &mut self,
+        mut is_quiet: bool,
+        mut on_check: impl FnMut(bool, Option<String>),
+    ) {
         let [mut removed, mut secrets, mut clock, mut ready, mut counted] =
             [const { String::new() }; 5];
         let mut counted_at = Instant::now();
@@ -250,11 +255,19 @@ impl Service {
             let Some(status) = self.distributor.status() else {
                 return;
             };
+            is_quiet &= reloaded.is_ok()
+                && rekeyed.is_ok()
+                && status.removed == 0
+                && matches!(status.ready, Ok(()) | Err(NotReady::Starting));
+            let log_routine = |last: &mut String, line| match is_quiet {
+                true => *last = line,
+                false => log_change(last, line),
+            };
             let line = match reloaded.map_err(|error| failure(&self.removed, &error)) {
                 Ok(()) => format!("removed nodes: {}", status.removed),
                 Err(failure) => format!("{failure}. the previous list still applies"),
             };
-            log_change(&mut removed, line);
+            log_routine(&mut removed, line);
             let line = match (rekeyed, status.secrets) {
                 (Ok(()), 0) => String::new(),
                 (Ok(()), count) => format!(
@@ -265,13 +278,14 @@ impl Service {
                     format!("warning: {failure}. until a restart, the keys stay as they are")
                 }
             };
-            log_change(&mut secrets, line);
+            log_routine(&mut secrets, line);
             let warning = self
                 .clock_problem(&status)
                 .map(|problem| format!("warning: {problem}"));
             log_change(&mut clock, warning.unwrap_or_default());
-            log_change(&mut ready, readiness(&status));
-            on_check(self.problem());
+            log_routine(&mut ready, readiness(&status));
+            is_quiet &= status.ready.is_err();
+            on_check(status.ready.is_ok(), self.problem());
             if counted_at.elapsed() >= COUNTS_INTERVAL {
                 counted_at = Instant::now();
                 log_change(&mut counted, counts(&status));

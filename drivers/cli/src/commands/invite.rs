@@ -2,6 +2,7 @@
 
 mod addresses;
 mod grant_file;
+mod host;
 mod list;
 mod member;
 
@@ -17,7 +18,7 @@ use unicode_normalization::char::is_combining_mark;
 
 use self::addresses::Addresses;
 use self::member::Member;
-use super::membership::StolenArg;
+use super::membership::{DeliveryArgs, StolenArg, restore_all};
 use super::up::folder::Folder;
 use crate::settings::config::Config;
 use crate::terminal::exit::{Exit, Failure};
@@ -34,7 +35,7 @@ pub(crate) struct InviteArgs {
     #[arg(value_parser = parse::path_flag())]
     dir: PathBuf,
     /// The member's name; its files go into a new folder of this name
-    #[arg(value_parser = parse_name, required_unless_present_any = ["list", "json"])]
+    #[arg(value_parser = parse_name, required_unless_present_any = ["list", "json", "all"])]
     name: Option<String>,
     /// Admit this node, whose key stays with its owner [default: create a key]
     #[arg(long, value_name = "NODEID", value_parser = parse::node)]
@@ -43,6 +44,10 @@ pub(crate) struct InviteArgs {
     /// wss://HOST/PATH of a proxy [default: where up listens]
     #[arg(long, value_name = "HOST[:PORT]")]
     host: Option<String>,
+    /// Write the folder of another host of this realm, which members reach at this name; needs an
+    /// up with --backbone
+    #[arg(long, value_name = "HOST[:PORT]", requires = "name", conflicts_with_all = ["id", "life", "json", "list", "renew", "revoke", "all", "stolen"])]
+    station: Option<String>,
     /// End the invitation after this time, at most 30d; it cannot be renewed
     #[arg(long = "for", value_name = "TIME", value_parser = parse_life)]
     life: Option<Duration>,
@@ -55,6 +60,9 @@ pub(crate) struct InviteArgs {
     /// Restore a lapsed membership, and write a new NAME/node.grant
     #[arg(long, conflicts_with_all = ["id", "host", "life", "json", "revoke"])]
     renew: bool,
+    /// With --renew, restore all lapsed members that are not revoked, and write no files
+    #[arg(long, requires = "renew", conflicts_with_all = ["name", "id", "host", "life", "json", "list", "revoke"])]
+    all: bool,
     /// Remove the member; its node id can stand for the name
     #[arg(long, conflicts_with_all = ["id", "host", "life", "json"])]
     revoke: bool,
@@ -70,6 +78,13 @@ pub(crate) async fn run(args: InviteArgs) -> Result<Exit, Failure> {
     if args.list {
         return list::run(&folder, &realm, args.json);
     }
+    if args.all {
+        return restore_all(
+            &realm.issuer,
+            DeliveryArgs::to(folder.operator_file(), false),
+        )
+        .await;
+    }
     let station_file = folder.station_file();
     let member = Member::new(folder, realm, args.name, args.json)?;
     // A revocation must also work on a full disk, where no lock file can be created.
@@ -80,6 +95,10 @@ pub(crate) async fn run(args: InviteArgs) -> Result<Exit, Failure> {
     let _lock = lock?;
     if args.renew {
         return member.renew().await;
+    }
+    if let Some(other) = &args.station {
+        member.check_vacant(None)?;
+        return host::invite(&member, operator.stations, args.host.as_deref(), other).await;
     }
     // Only an invitation in JSON has a place for the WebSocket listener.
     let listener = match args.json {

@@ -1,6 +1,7 @@
 //! `tidings realm`, `tidings org` and `tidings record`: issue, renew and inspect records and
 //! grants.
 
+mod adoption;
 mod args;
 mod confirmed;
 mod inspect;
@@ -9,6 +10,7 @@ mod issuer;
 mod lapses;
 mod list;
 mod renew;
+mod restore;
 mod stations;
 mod term_change;
 mod term_renewal;
@@ -20,6 +22,7 @@ use tidings::grant::{Capability, Grant};
 use tidings::record::{Statement, Subject};
 use tidings::{NodeId, WallMs};
 
+pub(crate) use self::adoption::adopt;
 use self::args::GrantArgs;
 pub(crate) use self::args::{DeliveryArgs, OrgCommand, RealmCommand, RecordCommand, StolenArg};
 pub(crate) use self::issue::{extend, run as send, save};
@@ -27,6 +30,7 @@ pub(crate) use self::issuer::Issuer;
 pub(crate) use self::lapses::{Grants, Lapses};
 pub(crate) use self::list::Issued;
 pub(crate) use self::renew::Renewal;
+pub(crate) use self::restore::restore_all;
 pub(crate) use self::terms::{TermNotes, Terms, member};
 use crate::files::signedfile;
 use crate::terminal::exit::{Exit, Failure, print};

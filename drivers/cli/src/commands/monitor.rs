@@ -141,6 +141,11 @@ impl Pages for (Observed, Option<RenewalMetrics>) {
             ),
             "/status" => (StatusCode::OK, "application/json", snapshot().to_json()),
             "/healthz" if let Some(problem) = observed.backbone.problem() => unavailable(&problem),
+            "/healthz"
+                if let Some(problem) = renewal.as_ref().and_then(RenewalMetrics::problem) =>
+            {
+                unavailable(&problem)
+            }
             "/healthz" => match health(&observed.station.status()) {
                 Ok(()) if !observed.can_store_records() => unavailable("cannot write the records"),
                 Ok(()) => (StatusCode::OK, TEXT, "ok\n".into()),

@@ -2,9 +2,10 @@
 
 pub(super) mod folder;
 mod member_log;
+mod own_station;
+mod services;
 mod setup;
-mod station_file;
-mod terms;
+pub(super) mod station_file;
 
 use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -16,21 +17,20 @@ use tidings::distributor::DistributorConfig;
 use tidings::record::Record;
 use tidings::{RecordWrites, topic};
 use tidings_common::{ListenAddress, RecordStore};
-use tidings_tokio::{StationHandle, StationServer};
+use tidings_tokio::StationServer;
 
 use self::folder::{Folder, Realm};
 use self::member_log::MemberLog;
-use super::distributor::Service;
-use super::membership::{Grants, Lapses, Renewal, Terms};
+use self::own_station::OwnStation;
+use self::services::Services;
+use super::membership::{Grants, Lapses};
 use super::monitor::RenewalMetrics;
 use super::station::{RunningStation, StationArgs};
 use crate::settings::config::Config;
-use crate::settings::keep::{KeepKeys, age_text};
-use crate::settings::node_args::NodeArgs;
+use crate::settings::keep::KeepKeys;
 use crate::settings::station::StationPart;
-use crate::terminal::exit::{Exit, Failure, print};
+use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
-use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
 use crate::values::{parse, realm};
 
@@ -60,13 +60,17 @@ pub(crate) struct UpArgs {
     /// the earlier facts of former members and shows names; new folders have terms
     #[arg(long)]
     terms: bool,
+    /// From now on, derive the group's keys from the secret DIR/distributor.key.secret, so that any
+    /// backup opens all history; new folders do, unless --keep-keys names a time
+    #[arg(long)]
+    derive_keys: bool,
     #[command(flatten)]
     station: StationArgs,
 }
 
 /// Runs `tidings up`.
 pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
-    let (folder, mut flags) = (Folder::new(args.dir), args.station);
+    let (folder, mut flags) = (Folder::new(args.dir.clone()), args.station.clone());
     let config = folder.station_file();
     if flags.config.replace(config.clone()).is_some() {
         return Err(Failure::usage(format!(
@@ -74,11 +78,8 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
             config.display()
         )));
     }
-    let (realm, _lock) = setup::prepare(&folder, args.group.as_deref())?;
+    let (realm, _lock) = setup::prepare(&folder, &args)?;
     let saved = Config::load_or_default(Some(&config))?.station;
-    if args.terms {
-        Terms::enable(&realm.issuer, &folder.names())?;
-    }
     keep_ports(&mut flags, &saved);
     flags.private_realm = Some(realm::name(None, &realm.group).to_owned());
     let metrics = flags.renewal.insert(RenewalMetrics::default()).clone();
@@ -94,6 +95,11 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     };
     let server = station.server();
     let listen = server.address().replace(&format!("{}@", server.id()), "");
+    let (local, has_backbone) = (local_address(server), settings.backbone.is_requested());
+    if has_backbone {
+        warn_of_unserved_log(&folder);
+        station_file::save_backbone(&folder, &settings.backbone, &saved.backbone)?;
+    }
     if ListenAddress::parse(&listen).ok() != listen_address(&saved) {
         station_file::save_listen(&folder, &listen)?;
     }
@@ -105,18 +111,30 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     if let Err(failure) = station_file::save_flags(&folder, &flags, &saved) {
         log(format_args!("warning: {failure}"));
     }
-    setup::save_address(&folder, &realm, &local_address(server))?;
-    let log_age = log_age(&realm, server, &settings);
-    let config = distributor_config(&realm, &settings, args.keep_keys, log_age);
+    setup::save_address(&folder, &realm, &local, has_backbone)?;
+    let (log_age, handle) = (log_age(&realm, server, &settings), server.handle());
     let grants = match settings.extend_grants {
         true => Grants::Extended,
         false => Grants::EndingInFolder,
     };
-    let lapses = Lapses::new(Some(RENEW_EVERY), grants, flags.names, metrics);
-    let (mut result, handle) = (Ok(()), server.handle());
+    let services = Services {
+        folder: &folder,
+        station: OwnStation {
+            realm: &realm,
+            station: &handle,
+        },
+        // A host that is down must not delay the services of another.
+        only_station: has_backbone.then_some(local),
+        log_age,
+        distributor: distributor_config(&realm, &settings, args.keep_keys, log_age),
+        lapses: Lapses::new(Some(RENEW_EVERY), grants, flags.names, metrics.clone()),
+        metrics,
+        greeting: greeting(&folder, &realm, &listen),
+    };
+    let mut result = Ok(());
     let services = async {
         tokio::select! {
-            ended = run_services(&folder, &realm, (&handle, &listen), (config, log_age), lapses) => result = ended,
+            ended = services.run() => result = ended,
             () = members.follow() => {}
         }
     };
@@ -147,59 +165,6 @@ fn distributor_config(
         }
         _ => config,
     }
-}
-
-/// Runs the renewal and the distributor until a signal.
-async fn run_services(
-    folder: &Folder,
-    realm: &Realm,
-    (station, listen): (&StationHandle, &str),
-    (config, log_age): (DistributorConfig, Option<Duration>),
-    lapses: Lapses,
-) -> Result<(), Failure> {
-    let mut greeting = Some(greeting(folder, realm, listen));
-    let node = |key| {
-        let mut args = NodeArgs {
-            config: Some(folder.operator_file()),
-            key,
-            ..NodeArgs::default()
-        };
-        args.apply_config().map(|()| args)
-    };
-    let issuers = vec![&realm.issuer, &realm.org_issuer];
-    let follow_station = || {
-        terms::adopt(realm, station).unwrap_or_else(log);
-        terms::horizon(realm, station, log_age)
-    };
-    terms::warn_if_file_is_lost(folder, realm, station);
-    let mut renewal = Renewal::start(issuers, node(None)?, lapses)?;
-    // The distributor needs its delegation at the station.
-    Shutdown::cancels(renewal.round(follow_station())).await;
-    let (node, data) = (node(Some(folder.distributor_key()))?, folder.data());
-    let mut distributor = Service::start(config, &node, None, Some(&data))?;
-    if let Some((facts, keys)) = log_age.zip(distributor.keeps_keys_for())
-        && facts > keys
-    {
-        log(format_args!(
-            "warning: sealed facts are kept for {}, but their keys only for {}. set keep_keys = \"log\" in {}",
-            age_text(facts),
-            age_text(keys),
-            folder.station_file().display(),
-        ));
-    }
-    // If this fails, the distributor logs why it is not ready, and keeps trying.
-    Shutdown::cancels(distributor.connected(&node)).await;
-    // The services keep running if standard output is closed.
-    let greet = || drop(greeting.take().map(|text| print(&text)));
-    // After a sleep of a month, the services' own records are too old for a renewal.
-    let prepare = || {
-        setup::endorse_services(folder, realm).unwrap_or_else(log);
-        follow_station()
-    };
-    Shutdown::cancels(async { tokio::join!(renewal.repeat(prepare), distributor.watch(greet)) })
-        .await;
-    tokio::join!(renewal.close(), distributor.close());
-    Ok(())
 }
 
 fn greeting(folder: &Folder, realm: &Realm, listen: &str) -> String {
@@ -236,6 +201,17 @@ fn warn_if_records_are_lost(folder: &Folder, data: &Path) {
         log(format_args!(
             "warning: {folder} has members, but {} has no records. if this is a restored copy, later revocations are lost. revoke those members again",
             data.display(),
+        ));
+    }
+}
+
+/// A backbone starts with an empty stream.
+fn warn_of_unserved_log(folder: &Folder) {
+    let data = folder.data();
+    if data.join("records.redb").exists() {
+        log(format_args!(
+            "warning: the history in {} is not served on a backbone. its files stay until you remove them",
+            data.display()
         ));
     }
 }

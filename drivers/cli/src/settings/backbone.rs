@@ -3,8 +3,11 @@
 #[cfg(feature = "backbone")]
 mod nats;
 
+use std::path::PathBuf;
+
 use clap::Args;
 use tidings::RealmId;
+use toml_edit::Value;
 #[cfg(not(feature = "backbone"))]
 use {
     crate::files::tomlfile::{Context, Section},
@@ -45,6 +48,25 @@ impl BackboneSettings {
         }
         self.name = flags.name.or_else(|| self.name.take());
         self.batch_signatures |= flags.batch_signatures;
+    }
+
+    /// The keys of `[station.backbone]` that have flags, apart from `realms`.
+    pub(crate) fn lasting_keys(&self) -> Vec<(&'static str, Value)> {
+        let mut keys = vec![("servers", Value::from_iter(&self.servers))];
+        keys.extend(self.name.as_ref().map(|name| ("name", name.into())));
+        keys.extend(
+            self.batch_signatures
+                .then(|| ("batch_signatures", true.into())),
+        );
+        keys
+    }
+
+    /// The files of the login and of TLS.
+    pub(crate) fn files(&self) -> Vec<PathBuf> {
+        #[cfg(feature = "backbone")]
+        return self.connection.files();
+        #[cfg(not(feature = "backbone"))]
+        Vec::new()
     }
 
     /// Whether the settings ask for a backbone, even incompletely.

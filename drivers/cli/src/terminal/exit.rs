@@ -85,13 +85,15 @@ pub(crate) fn write_failure(error: &io::Error) -> Failure {
 
 /// Writes `text` to standard output.
 pub(crate) fn print(text: &str) -> Result<Exit, Failure> {
+    write_output(text).map_or_else(|error| output_failed(&error), |()| Ok(Exit::Done))
+}
+
+/// Like [`print`], for a text that must not be lost in a closed pipe.
+pub(crate) fn write_output(text: &str) -> io::Result<()> {
     // On a shared terminal, earlier messages come first.
     stderr::flush(stderr::SHORT_WAIT);
     let mut out = Blocking(io::stdout().lock());
-    match out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
-        Ok(()) => Ok(Exit::Done),
-        Err(error) => output_failed(&error),
-    }
+    out.write_all(text.as_bytes()).and_then(|()| out.flush())
 }
 
 /// The message for something that needs a feature which this build lacks.

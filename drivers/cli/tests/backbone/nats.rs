@@ -130,6 +130,10 @@ impl Nats {
         }
     }
 
+    pub(crate) fn signal(&self, signal: &str) {
+        self.process.as_ref().unwrap().signal(signal);
+    }
+
     pub(crate) fn kill(&mut self) {
         self.process = None;
     }

@@ -18,6 +18,7 @@ const FAULTS: &[(&str, &str, &str)] = &[
     ("TidingsStationUnavailable", "up", "0x20"),
     ("TidingsStationUnavailable", "tidings_accepting", "0x20"),
     ("TidingsPeerDisconnected", "tidings_peer_connected", "0x20"),
+    ("TidingsRealmFailing", "tidings_realm_failing", "1x20"),
     ("TidingsGrantsEnding", "tidings_grants_ending", "1x20"),
     ("TidingsPeerBehind", "tidings_peer_backlog{", "40000x20"),
     (

@@ -1,7 +1,9 @@
 //! A realm in one folder: `tidings up` and `tidings invite`.
 
 mod accidents;
+mod hosts;
 mod invitations;
+mod operator;
 mod secrets;
 mod sources;
 mod terms;

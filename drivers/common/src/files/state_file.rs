@@ -84,13 +84,16 @@ impl StateFile {
         Err(StateFileError::NotAFile)
     }
 
-    /// Replaces the content and waits until it is on disk. An existing file keeps its permissions.
+    /// Replaces the content and waits until it is on disk. An existing file keeps its permissions
+    /// and, if this process may set it, its owner.
     ///
     /// # Errors
     /// The file cannot be written, renamed or synced.
     pub fn replace(&self, content: &[u8]) -> Result<(), StateFileError> {
         let mut temporary = self.temporary()?;
         if let Ok(old) = fs::metadata(&self.path) {
+            #[cfg(unix)]
+            copy_owner(&old, temporary.as_file());
             // Some file systems have no permissions to set.
             temporary.as_file().set_permissions(old.permissions()).ok();
         }
@@ -188,6 +191,16 @@ impl StateFile {
             .prefix(".tidings-")
             .make_in(self.folder(), |path| File::create_new(path))
     }
+}
+
+/// Gives `file` the owner and the group of another. Only root can give a file away, and for others
+/// this changes at most the group.
+#[cfg(unix)]
+fn copy_owner(from: &fs::Metadata, file: &File) {
+    use std::os::unix::fs::{MetadataExt, fchown};
+    let group = Some(from.gid());
+    let changed = fchown(file, Some(from.uid()), group);
+    changed.or_else(|_| fchown(file, None, group)).ok();
 }
 
 /// The lock on a [`StateFile`]. Dropping it releases the lock.

@@ -32,7 +32,7 @@ impl Addresses {
         let url = match host.map(str::trim) {
             None => {
                 let is_local = own.sockets.iter().any(|socket| socket.ip().is_loopback());
-                if own.secure && is_local {
+                if own.secure && is_local && stations.len() == 1 {
                     log(
                         "warning: this invitation works only on this host. for another, invite with --host HOST, or change stations in its node.toml",
                     );
@@ -48,7 +48,7 @@ impl Addresses {
                 }
             },
             Some(host) => {
-                let (name, port) = split_host(host)?;
+                let (name, port) = split_host(host, "--host")?;
                 let public = listener.filter(|bound| !bound.ip().is_loopback());
                 match stations[0].split_once('@') {
                     Some((id, endpoint)) if own.secure => {
@@ -95,11 +95,14 @@ fn local_url(bound: SocketAddr) -> String {
 }
 
 /// Returns the name as an address has it, and the port if there is one.
-fn split_host(host: &str) -> Result<(String, Option<&str>), Failure> {
+pub(super) fn split_host<'a>(
+    host: &'a str,
+    flag: &str,
+) -> Result<(String, Option<&'a str>), Failure> {
     if host.contains(['/', '@', ',', ' ']) || host.is_empty() {
-        return Err(refuse(
-            "write only a name or an IP address, and perhaps a port",
-        ));
+        return Err(Failure::usage(format!(
+            "cannot use {flag}: write only a name or an IP address, and perhaps a port"
+        )));
     }
     Ok(match (host.parse::<Ipv6Addr>(), host.rsplit_once(':')) {
         (Ok(ip), _) => (format!("[{ip}]"), None),

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use serde_json::json;
-use tidings::WallMs;
 use tidings::grant::Grant;
+use tidings::{NodeId, WallMs};
 
 use crate::commands::membership::{Issued, member};
 use crate::commands::up::folder::{Folder, Realm};
@@ -26,7 +26,7 @@ pub(super) fn run(folder: &Folder, realm: &Realm, as_json: bool) -> Result<Exit,
         BTreeMap::from_iter(listed.filter_map(|issued| Some((member(&issued.record)?, issued))));
     listed.remove(&keyfile::load(folder.distributor_key())?.node_id());
 
-    let (names, mut rows) = (folder.names(), Vec::new());
+    let (names, mut rows) = (folder.names(&realm.issuer), Vec::new());
     for (node, issued) in &listed {
         let grant_end = grant_ends
             .get(node)
@@ -40,6 +40,20 @@ pub(super) fn run(folder: &Folder, realm: &Realm, as_json: bool) -> Result<Exit,
     // The realm's list drops a guest a month after its invitation.
     let forgotten = names.iter().filter(|(node, _)| !listed.contains_key(node));
     rows.extend(forgotten.map(|(node, name)| (Some(name), *node, "ended", None)));
+    // Terms keep the names of earlier holders, but the list shows who has a name, or last had it.
+    let mut last = BTreeMap::new();
+    let rank = |node: &NodeId, state: &str| {
+        let version = listed.get(node).map(|issued| issued.record.version());
+        (matches!(state, "active" | "lapsed"), version)
+    };
+    for (name, node, state, _) in &rows {
+        let best = last.entry(*name).or_default();
+        *best = rank(node, state).max(*best);
+    }
+    rows.retain(|(name, node, state, _)| {
+        let rank = rank(node, state);
+        rank.0 || last.get(name) == Some(&rank)
+    });
     rows.sort();
 
     let width = names

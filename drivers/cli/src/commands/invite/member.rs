@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::json;
+use tempfile::TempDir;
 use tidings::crypto::SecretKey;
 use tidings::record::{Statement, Subject};
 use tidings::{NodeId, WallMs};
@@ -17,7 +18,7 @@ use super::grant_file;
 use crate::commands::membership::{self, DeliveryArgs, Issued, TermNotes, Terms};
 use crate::commands::up::folder::{Folder, Realm, read_id, unwritable, write};
 use crate::files::keyfile;
-use crate::terminal::exit::{Exit, Failure, print};
+use crate::terminal::exit::{Exit, Failure, print, write_failure, write_output};
 use crate::terminal::format;
 use crate::terminal::stderr::log;
 use crate::values::parse;
@@ -30,9 +31,9 @@ const CONFIG: &str = "node.toml";
 
 /// A name in a folder, which may or may not belong to a node yet.
 pub(super) struct Member {
-    folder: Folder,
-    realm: Realm,
-    name: String,
+    pub(super) folder: Folder,
+    pub(super) realm: Realm,
+    pub(super) name: String,
     /// Stays after a revocation, so that the command can be repeated. `None` without a name.
     id_file: Option<PathBuf>,
     as_json: bool,
@@ -46,7 +47,10 @@ impl Member {
         as_json: bool,
     ) -> Result<Self, Failure> {
         let members = folder.members();
-        fs::create_dir_all(&members).map_err(|error| unwritable(&members, error))?;
+        if !members.is_dir() {
+            fs::create_dir_all(&members).map_err(|error| unwritable(&members, error))?;
+            folder.hand_over(&members);
+        }
         let id_file = |name: &str| members.join(format!("{name}.id"));
         // Keyboards and file systems differ in how they compose accents. An existing name stays.
         let name = name.map(|name| match id_file(&name).exists() {
@@ -119,14 +123,27 @@ impl Member {
         }
         self.save_id(node)?;
         match self.admit(node, life).await? {
-            Exit::Done => print(&(format::printable_json(&invitation.to_string()) + "\n")),
-            refused => Ok(refused),
+            Exit::Done => {}
+            refused => return Ok(refused),
         }
+        // Even a closed pipe is a failure here, because the key exists nowhere else.
+        let written = write_output(&(format::printable_json(&invitation.to_string()) + "\n"));
+        written.map(|()| Exit::Done).map_err(|error| {
+            Failure::usage(format!(
+                "{}. the node is admitted, but its invitation is lost. run {} invite {} --revoke {node}",
+                write_failure(&error),
+                format::program(),
+                self.folder
+            ))
+        })
     }
 
     fn save_id(&self, node: NodeId) -> Result<(), Failure> {
-        let file = self.id_file.as_deref();
-        file.map_or(Ok(()), |file| write(file, &format!("{node}\n")))
+        if let Some(file) = &self.id_file {
+            write(file, &format!("{node}\n"))?;
+            self.folder.hand_over(file);
+        }
+        Ok(())
     }
 
     pub(super) async fn invite(
@@ -135,16 +152,7 @@ impl Member {
         stations: &[String],
         life: Option<Duration>,
     ) -> Result<Exit, Failure> {
-        let (name, home) = (&self.name, Path::new(&self.name));
-        if home.symlink_metadata().is_ok() {
-            return Err(self.refuse(
-                "invite",
-                &format!("./{name} exists, and is never overwritten. move it away"),
-            ));
-        }
-        // The member's folder appears whole or not at all.
-        let draft = tempfile::Builder::new().prefix(".tidings-").tempdir_in(".");
-        let draft = draft.map_err(|error| unwritable(home, error))?;
+        let (name, draft) = (&self.name, self.draft_folder()?);
         let node = match id {
             Some(node) => node,
             None => keyfile::generate(draft.path().join(KEY))?.node_id(),
@@ -156,11 +164,7 @@ impl Member {
         let table = self.realm.node_table(stations);
         let text = format!("{table}key = \"{KEY}\"\ngrant = \"{GRANT}\"\n");
         write(&draft.path().join(CONFIG), &text)?;
-        self.save_id(node)?;
-        fs::rename(draft.path(), home).map_err(|error| unwritable(home, error))?;
-        drop(draft.keep());
-
-        let exit = self.admit(node, life).await?;
+        let exit = self.admit_with_folder(draft, node, life).await?;
         let next = match id {
             Some(_) => format!("its owner adds the key as {KEY} and {KEY}.epoch"),
             None => "it holds a secret key, so hand it over in private".to_owned(),
@@ -173,6 +177,33 @@ impl Member {
              {program} pub {group}/news --config {name}/{CONFIG} -m hello\n\n"
         ))
         .map(|_| exit)
+    }
+
+    /// Creates the member's folder under a temporary name, so that it appears whole or not at all.
+    pub(super) fn draft_folder(&self) -> Result<TempDir, Failure> {
+        let (name, home) = (&self.name, Path::new(&self.name));
+        if home.symlink_metadata().is_ok() {
+            return Err(self.refuse(
+                "invite",
+                &format!("./{name} exists, and is never overwritten. move it away"),
+            ));
+        }
+        let draft = tempfile::Builder::new().prefix(".tidings-").tempdir_in(".");
+        draft.map_err(|error| unwritable(home, error))
+    }
+
+    /// Gives the folder its name, and admits the node.
+    pub(super) async fn admit_with_folder(
+        &self,
+        draft: TempDir,
+        node: NodeId,
+        life: Option<Duration>,
+    ) -> Result<Exit, Failure> {
+        let home = Path::new(&self.name);
+        self.save_id(node)?;
+        fs::rename(draft.path(), home).map_err(|error| unwritable(home, error))?;
+        drop(draft.keep());
+        self.admit(node, life).await
     }
 
     /// Also extends the membership, because its record lapses if `up` is stopped for long.
@@ -280,9 +311,33 @@ impl Member {
         Ok(listed.filter(|issued| !issued.record.is_tombstone()))
     }
 
-    /// The node that last had this name.
+    /// The member that has this name, or else the node that last had it. Another host may have
+    /// given the name, and two hosts may have done so at once.
     fn id(&self) -> Result<Option<NodeId>, Failure> {
-        self.id_file.as_deref().map_or(Ok(None), read_id)
+        let Some(file) = &self.id_file else {
+            return Ok(None);
+        };
+        let mut nodes = Vec::from_iter(read_id(file)?);
+        // A damaged file of terms must not block a revocation.
+        let named = Terms::of(&self.realm.issuer).and_then(|terms| terms.named(&self.name).ok());
+        for node in named.into_iter().flatten() {
+            nodes.retain(|earlier| *earlier != node);
+            nodes.push(node);
+        }
+        if nodes.len() <= 1 {
+            return Ok(nodes.pop());
+        }
+        let (now, mut live) = (WallMs::new(format::now()), Vec::new());
+        for node in &nodes {
+            let lasts = |listed: Issued| listed.renew || now < listed.record.expires_at();
+            live.extend(self.membership(*node)?.is_some_and(lasts).then_some(*node));
+        }
+        if live.len() > 1 {
+            let ids = Vec::from_iter(live.iter().map(NodeId::to_string)).join(", ");
+            let why = format!("several members have this name: {ids}. write an id in its place");
+            return Err(self.refuse("find", &why));
+        }
+        Ok(live.pop().or(nodes.pop()))
     }
 
     /// The node of this name, or the one whose id stands in its place.

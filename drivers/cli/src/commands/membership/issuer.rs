@@ -131,6 +131,10 @@ impl Issuer {
         }
     }
 
+    pub(crate) fn has_signed(&self, record: &Record) -> bool {
+        (record.realm(), record.signer()) == self.trust()
+    }
+
     /// The key of this issuer's records about a subject.
     pub(super) fn key_of(&self, subject: &Subject) -> RecordKey {
         subject.key(self.realm, self.owner.key)

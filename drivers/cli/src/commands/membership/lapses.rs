@@ -34,7 +34,7 @@ pub(crate) struct Lapses {
     pub(super) names: Names,
     /// The warnings of the last check. Each is logged only when it is new.
     logged: BTreeSet<String>,
-    metrics: RenewalMetrics,
+    pub(super) metrics: RenewalMetrics,
 }
 
 impl Lapses {
@@ -124,7 +124,9 @@ impl Lapses {
         let why = match lapsed.len() {
             0 => return None,
             1 => "its record is over 30 days old. issue it again, or revoke it",
-            _ => "their records are over 30 days old. issue them again, or revoke them",
+            _ => {
+                "their records are over 30 days old. issue them again, or revoke them. tidings invite DIR --renew --all restores the members of up"
+            }
         };
         Some(format!(
             "cannot renew {}: {why}",

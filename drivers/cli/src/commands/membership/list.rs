@@ -17,6 +17,7 @@ use std::time::{Duration, SystemTime};
 use serde::{Deserialize, Serialize};
 use tidings::crypto::Profile;
 use tidings::record::{Record, RecordKey, Subject};
+use tidings::wire::cbor::Writer;
 use tidings::{KeyId, RealmId, WallMs};
 use tidings_common::{StateFile, StateFileError};
 
@@ -52,6 +53,24 @@ impl Issued {
             renew,
             latest,
         }
+    }
+
+    /// Whether this takes the place of `old` in a list. One that is adopted from a station may turn
+    /// out to be renewable.
+    pub(super) fn replaces(&self, old: &Self) -> bool {
+        self.record.supersedes(&old.record) || self.record == old.record && self.renew && !old.renew
+    }
+
+    /// Whether this is renewable, and `other` is its renewal by another host.
+    pub(super) fn is_renewed_by(&self, other: &Record) -> bool {
+        let at = self.record.issued_at();
+        self.renew && other.renewal(at) == self.record.renewal(at)
+    }
+
+    /// Whether this is not renewable here, but has the full life of a renewable record.
+    pub(crate) fn may_be_renewed_elsewhere(&self) -> bool {
+        let full = self.record.renewal(self.record.issued_at());
+        !self.renew && !self.record.is_tombstone() && full.expires_at == self.record.expires_at()
     }
 
     /// Whether the record must be issued again, because the stations may have forgotten a tombstone
@@ -243,6 +262,26 @@ impl Contents {
         Ok(found)
     }
 
+    /// Returns the terms that have this name.
+    pub(super) fn named(&self, name: &str) -> Result<Vec<Record>, Failure> {
+        // A short name alone would also occur in many keys and signatures.
+        let mut text = Vec::new();
+        Writer::new(&mut text).text("name").text(name);
+        let text = base16ct::lower::encode_string(&text);
+        let mut found = Vec::new();
+        for (index, entry) in self.file.records.iter().enumerate() {
+            if entry.record.contains(&text) {
+                found.push(self.issued(index)?.record);
+            }
+        }
+        found.retain(|record| {
+            record
+                .term()
+                .is_some_and(|term| term.name.as_deref() == Some(name))
+        });
+        Ok(found)
+    }
+
     /// Adds the records that supersede the listed ones. Returns whether there are any.
     pub(super) fn add(&mut self, changes: &[Issued]) -> Result<bool, Failure> {
         let subjects = changes.iter().map(|new| new.record.statement().subject());
@@ -389,7 +428,7 @@ fn text_in_record(subject: &Subject) -> String {
 fn merge(all: &mut Listed, mut new: Issued) -> bool {
     let key = new.record.key();
     let old = all.get(&key);
-    let is_newer = old.is_none_or(|old| new.record.supersedes(&old.record));
+    let is_newer = old.is_none_or(|old| new.replaces(old));
     if is_newer {
         new.latest = old.map_or(new.latest, |old| old.latest.max(new.latest));
         all.insert(key, new);

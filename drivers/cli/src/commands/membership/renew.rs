@@ -96,6 +96,14 @@ impl<'a> Renewal<'a> {
         })
     }
 
+    /// Keeps the first round from logging that nothing has changed.
+    pub(crate) fn quiet(self) -> Self {
+        Self {
+            verbose: false,
+            ..self
+        }
+    }
+
     /// Runs `prepare`, which returns the horizon, and a round after each interval. Without an
     /// interval, it returns at once.
     ///
@@ -115,8 +123,10 @@ impl<'a> Renewal<'a> {
     pub(crate) async fn round(&mut self, horizon: WallMs) -> Exit {
         self.last_round = (Instant::now(), format::now());
         let has_lapsed = self.lapses.check(&self.issuers) == Some(true);
-        let report = |failure: Failure| {
+        let mut problem = None;
+        let mut report = |failure: Failure| {
             log(&failure);
+            problem.get_or_insert_with(|| format!("the renewal fails: {failure}"));
             failure.exit
         };
         let mut exit = Exit::Done;
@@ -124,16 +134,17 @@ impl<'a> Renewal<'a> {
             Ok(()) => {
                 for (issuer, (confirmed, _)) in self.issuers.iter().zip(&mut self.progress) {
                     let renewed = renew(issuer, &self.stations, confirmed, self.verbose).await;
-                    exit = exit.max(renewed.unwrap_or_else(report));
+                    exit = exit.max(renewed.unwrap_or_else(&mut report));
                 }
                 let (node, names) = (&self.stations.args, &self.lapses.names);
                 for (issuer, (_, terms)) in self.issuers.iter().zip(&mut self.progress) {
                     let renewed = terms.round(issuer, node, names, horizon).await;
-                    exit = exit.max(renewed.unwrap_or_else(report));
+                    exit = exit.max(renewed.unwrap_or_else(&mut report));
                 }
             }
             Err(failure) => exit = report(failure),
         }
+        self.lapses.metrics.renewal.set(problem);
         self.verbose = exit != Exit::Done;
         if has_lapsed {
             exit.max(Exit::Refused)
@@ -195,8 +206,7 @@ async fn renew(
                 "changed elsewhere: {}",
                 inspect::describe(&record)
             ));
-            // Only another host's renewal of the same statement stays renewable here.
-            let renew = issued.renew && record.renewal(now) == issued.record.renewal(now);
+            let renew = issued.is_renewed_by(&record);
             changes.push(Issued::new(record, renew));
             continue;
         }

@@ -101,7 +101,9 @@ fn current(
     });
     let mut all = BTreeMap::from_iter(listed);
     for issued in issuer.issued()?.into_values() {
-        if let Some(node) = member(&issued.record) {
+        // Such a record may be a lasting one from another host, whose term is still on its way.
+        let is_ambiguous = issued.may_be_renewed_elsewhere();
+        if let Some(node) = member(&issued.record).filter(|_| !is_ambiguous) {
             let (_, draft) = all
                 .entry(node)
                 .or_insert_with(|| (None, TermDraft::new(node)));

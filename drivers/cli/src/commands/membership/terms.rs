@@ -72,8 +72,27 @@ impl<'a> Terms<'a> {
     }
 
     /// Reads all terms.
-    pub(super) fn all(self) -> Result<Listed, Failure> {
+    pub(crate) fn all(self) -> Result<Listed, Failure> {
         self.0.terms.read(Contents::all)
+    }
+
+    /// The nodes that have had this name, in the order of their last changes.
+    pub(crate) fn named(self, name: &str) -> Result<Vec<NodeId>, Failure> {
+        let mut terms = self.0.terms.read(|list| list.named(name))?;
+        terms.sort_by_key(Record::version);
+        Ok(terms
+            .iter()
+            .filter_map(|term| Some(term.term()?.node))
+            .collect())
+    }
+
+    /// The name of each node that has one.
+    pub(crate) fn names(self) -> Result<BTreeMap<NodeId, String>, Failure> {
+        let named = |listed: Issued| {
+            let term = listed.record.term()?;
+            Some((term.node, term.name.clone()?))
+        };
+        Ok(self.all()?.into_values().filter_map(named).collect())
     }
 
     /// Returns each node's listed term, which also reflects its listed record. A release without
@@ -110,7 +129,7 @@ impl<'a> Terms<'a> {
     }
 
     /// Lists what a station's own terms add to the listed ones, as after a restore.
-    pub(crate) fn adopt(self, held: Vec<Record>) -> Result<(), Failure> {
+    pub(super) fn adopt(self, held: Vec<Record>) -> Result<(), Failure> {
         let (listed, now) = (self.all()?, WallMs::new(format::now()));
         let is_news = |held: &Record| {
             let own = listed.get(&held.key());

@@ -54,6 +54,7 @@ pub(crate) fn meaning(name: &str) -> Option<&'static str> {
         "peer_rules_differ" => "Whether a connected peer has other access rules than this station",
         "peer_holes" => "Gaps reported to subscribers because a peer's publications may be missing",
         "publications_refused" => "Publications that the station refused, for any reason",
+        "realm_failing" => "1 if the renewal fails, or the distributor of tidings up does",
         "readers_cut_off" => "Subscribers that publishers stopped waiting for",
         "reads_later" => "Long frames that waited for the read budget",
         "received_bytes" => "Bytes read from all links",

@@ -4,8 +4,8 @@
 //! cannot add a series.
 
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use prometheus_client::encoding::prometheus_text;
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
@@ -20,10 +20,36 @@ type Labelled<M> = Family<[(&'static str, String); 1], M>;
 
 pub(super) struct Metrics(Registry);
 
-/// What a renewal reports. Clones share the values.
+/// What a renewal reports, and the distributor beside it. Clones share the values.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RenewalMetrics {
     pub(crate) ending_grants: Arc<AtomicU64>,
+    pub(crate) renewal: Problem,
+    pub(crate) distributor: Problem,
+}
+
+impl RenewalMetrics {
+    /// Why members may soon get no keys.
+    pub(super) fn problem(&self) -> Option<String> {
+        self.renewal.get().or_else(|| self.distributor.get())
+    }
+}
+
+/// Why a service does not work, if it does not.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Problem(Arc<Mutex<Option<String>>>);
+
+impl Problem {
+    pub(crate) fn set(&self, cause: Option<String>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = cause;
+    }
+
+    fn get(&self) -> Option<String> {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
 }
 
 impl Metrics {
@@ -36,6 +62,7 @@ impl Metrics {
                 "grants_ending",
                 renewal.ending_grants.load(Ordering::Relaxed),
             );
+            metrics.gauge("realm_failing", u64::from(renewal.problem().is_some()));
         }
         metrics
     }

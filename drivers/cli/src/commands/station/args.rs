@@ -110,6 +110,10 @@ impl StationArgs {
         settings.admission.override_with(self.admission)?;
         settings.backbone.override_with(self.backbone);
         let has_backbone = settings.backbone.is_requested();
+        if has_backbone && self.private_realm.is_some() {
+            // The folder of `up` names a data folder until it has saved its backbone.
+            settings.admission.data = None;
+        }
         settings.keep.override_with(self.keep, has_backbone)?;
         if let Some((key, why)) = settings.mistaken_rules().first() {
             let flag = key.replace('_', "-");

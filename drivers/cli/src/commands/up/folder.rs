@@ -8,11 +8,16 @@ use tidings::NodeId;
 use tidings_common::files::NodeConfig;
 use tidings_common::{StateFile, StateFileError};
 
-use crate::commands::membership::Issuer;
+use crate::commands::membership::{Issuer, Terms};
 use crate::files::textfile;
 use crate::files::tomlfile::quoted;
 use crate::terminal::exit::Failure;
 use crate::values::parse;
+
+const OPERATOR_HEAD: &str = "\
+# For the --config of tidings realm, org, record and distributor. Invitations copy its keys.
+# tidings up rewrites this file when the station's address changes.
+";
 
 #[derive(Clone, Debug)]
 pub(crate) struct Folder(PathBuf);
@@ -44,20 +49,24 @@ impl Folder {
         self.0.join("station.toml")
     }
 
-    pub(super) fn realm_key(&self) -> PathBuf {
+    pub(crate) fn realm_key(&self) -> PathBuf {
         self.0.join("realm.key")
     }
 
-    pub(super) fn org_key(&self) -> PathBuf {
+    pub(crate) fn org_key(&self) -> PathBuf {
         self.0.join("org.key")
     }
 
-    pub(super) fn station_key(&self) -> PathBuf {
+    pub(crate) fn station_key(&self) -> PathBuf {
         self.0.join("station.key")
     }
 
     pub(crate) fn distributor_key(&self) -> PathBuf {
         self.0.join("distributor.key")
+    }
+
+    pub(crate) fn removed_file(&self) -> PathBuf {
+        self.distributor_key().with_added_extension("removed")
     }
 
     pub(super) fn data(&self) -> PathBuf {
@@ -70,7 +79,10 @@ impl Folder {
     }
 
     /// The name of each invited node. Of several names for one node, the newest counts.
-    pub(crate) fn names(&self) -> BTreeMap<NodeId, String> {
+    ///
+    /// Terms also have the names that other hosts gave, and those that have passed to another node.
+    pub(crate) fn names(&self, issuer: &Issuer) -> BTreeMap<NodeId, String> {
+        let of_terms = Terms::of(issuer).and_then(|terms| terms.names().ok());
         let files = fs::read_dir(self.members()).into_iter().flatten().flatten();
         let mut named = Vec::from_iter(files.filter_map(|file| {
             let name = file.file_name().to_str()?.strip_suffix(".id")?.to_owned();
@@ -81,6 +93,7 @@ impl Folder {
         named
             .into_iter()
             .map(|(_, node, name)| (node, name))
+            .chain(of_terms.into_iter().flatten())
             .collect()
     }
 
@@ -88,6 +101,24 @@ impl Folder {
     pub(crate) fn operator(&self) -> Result<Option<NodeConfig>, Failure> {
         let file = Some(self.operator_file()).filter(|file| file.exists());
         Ok(file.map(NodeConfig::load).transpose()?)
+    }
+
+    /// Replaces the operator's file. This host's station comes first.
+    pub(crate) fn write_operator(&self, realm: &Realm, stations: &[String]) -> Result<(), Failure> {
+        let table = realm.node_table(stations);
+        write(&self.operator_file(), &format!("{OPERATOR_HEAD}{table}"))
+    }
+
+    /// Gives a new file or folder to the owner of this folder, as when root has created it.
+    pub(crate) fn hand_over(&self, path: &Path) {
+        #[cfg(unix)]
+        if let Ok(folder) = fs::metadata(&self.0) {
+            use std::os::unix::fs::{MetadataExt, lchown};
+            // Other users may not, and need not.
+            lchown(path, Some(folder.uid()), Some(folder.gid())).ok();
+        }
+        #[cfg(not(unix))]
+        let _ = (self, path);
     }
 
     /// Opens the keys, and checks that they are the ones which the members trust.
@@ -133,10 +164,16 @@ impl Realm {
 
     /// The start of a configuration file for a node of this realm.
     pub(crate) fn node_table(&self, stations: &[String]) -> String {
-        let stations = Vec::from_iter(stations.iter().map(|address| quoted(address))).join(", ");
+        let stations = stations_line(stations);
         let (trust, group) = (quoted(&self.issuer.public_name()), quoted(&self.group));
-        format!("[node]\nstations = [{stations}]\ntrust = [{trust}]\ngroup = {group}\n")
+        format!("[node]\n{stations}trust = [{trust}]\ngroup = {group}\n")
     }
+}
+
+/// The line of a `[node]` table that lists these stations.
+pub(crate) fn stations_line(stations: &[String]) -> String {
+    let quoted = Vec::from_iter(stations.iter().map(|address| quoted(address)));
+    format!("stations = [{}]\n", quoted.join(", "))
 }
 
 /// Reads a file of [`Folder::members`], if it exists.

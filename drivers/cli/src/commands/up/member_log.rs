@@ -34,7 +34,7 @@ impl<'a> MemberLog<'a> {
         names: Names,
         stored: Vec<Record>,
     ) -> Self {
-        names.replace(folder.names());
+        names.replace(folder.names(issuer));
         let known = stored
             .into_iter()
             .filter_map(|record| Some((member(&record)?, record)));
@@ -52,13 +52,15 @@ impl<'a> MemberLog<'a> {
         let distributor = keyfile::load(self.folder.distributor_key());
         let distributor = distributor.ok().map(|key| key.node_id());
         loop {
-            let list = fs::metadata(key.with_added_extension("records")).ok();
-            let stamp = list.map(|list| (list.len(), list.modified().ok()));
+            let stamp = Some(["records", "terms"].map(|list| {
+                let list = fs::metadata(key.with_added_extension(list)).ok()?;
+                Some((list.len(), list.modified().ok()))
+            }));
             if stamp != seen
                 && let Ok(listed) = self.issuer.issued()
             {
                 seen = stamp;
-                self.names.replace(self.folder.names());
+                self.names.replace(self.folder.names(self.issuer));
                 for issued in listed.into_values() {
                     let node = member(&issued.record).filter(|node| Some(*node) != distributor);
                     if let Some(node) = node {

@@ -2,30 +2,30 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::iter::once;
 use std::path::Path;
+use std::time::Duration;
 
+use tidings::WallMs;
 use tidings::record::Statement;
 use tidings_common::{StateFile, StateFileError, StateFileLock};
+use tidings_tokio::RemovedFile;
 
 use super::folder::{Folder, Realm, unwritable, write};
-use super::station_file;
-use crate::commands::membership::{self, Issuer, TermNotes, Terms};
+use super::{UpArgs, station_file};
+use crate::commands::distributor::derive_keys;
+use crate::commands::membership::{self, Issued, Issuer, TermNotes, Terms};
 use crate::files::keyfile;
 use crate::files::tomlfile::quoted;
+use crate::settings::keep::KeepKeys;
 use crate::terminal::exit::Failure;
+use crate::terminal::format;
 use crate::terminal::stderr::log;
 use crate::values::realm;
 
-const OPERATOR_HEAD: &str = "\
-# For the --config of tidings realm, org, record and distributor. Invitations copy its keys.
-# tidings up rewrites this file when the station's address changes.
-";
-
 /// Locks the folder for this run, and completes it.
-pub(super) fn prepare(
-    folder: &Folder,
-    group: Option<&str>,
-) -> Result<(Realm, StateFileLock), Failure> {
+pub(super) fn prepare(folder: &Folder, args: &UpArgs) -> Result<(Realm, StateFileLock), Failure> {
+    let group = args.group.as_deref();
     if folder.operator()?.is_none() {
         claim(folder, group)?;
     }
@@ -44,7 +44,7 @@ pub(super) fn prepare(
             return Err(refuse(folder, &why));
         }
         (Some(group), _) | (None, Some(group)) if operator.trust.is_empty() => {
-            create_keys(folder, group)?
+            create_keys(folder, group, args.keep_keys)?
         }
         _ => folder.realm(&operator)?,
     };
@@ -55,7 +55,13 @@ pub(super) fn prepare(
             let why = "station.toml is missing. restore it. a new folder has one to start from, without your permissions";
             return Err(refuse(folder, why));
         }
-        station_file::create(folder, &realm)?;
+        station_file::create(folder, &realm, &args.station.keep)?;
+    }
+    if args.terms {
+        Terms::enable(&realm.issuer, &folder.names(&realm.issuer))?;
+    }
+    if args.derive_keys {
+        derive_keys(&folder.distributor_key())?;
     }
     endorse_services(folder, &realm)?;
     Ok((realm, lock))
@@ -97,7 +103,11 @@ fn claim(folder: &Folder, group: Option<&str>) -> Result<(), Failure> {
 }
 
 /// Nobody knows these keys before the operator's file has `trust`.
-fn create_keys(folder: &Folder, group: &str) -> Result<Realm, Failure> {
+fn create_keys(
+    folder: &Folder,
+    group: &str,
+    keep_keys: Option<KeepKeys>,
+) -> Result<Realm, Failure> {
     let operator = folder.operator_file();
     write(&operator, &format!("[node]\ngroup = {}\n", quoted(group)))?;
     let (name, org) = (realm::name(None, group), group.split('/').nth(1));
@@ -116,7 +126,15 @@ fn create_keys(folder: &Folder, group: &str) -> Result<Realm, Failure> {
     Terms::enable(&realm.issuer, &BTreeMap::new())?;
     create_key(&folder.station_key())?;
     create_key(&folder.distributor_key())?;
-    write_operator(folder, &realm, &[])?;
+    // A derived key cannot be erased.
+    if !matches!(keep_keys, Some(KeepKeys::For(time)) if time < Duration::MAX) {
+        derive_keys(&folder.distributor_key())?;
+    }
+    let removed = folder.removed_file();
+    let created = RemovedFile::new(&removed).create();
+    created
+        .map_err(|error| Failure::usage(format!("cannot use {}: {error}", removed.display())))?;
+    folder.write_operator(&realm, &[])?;
     log(format_args!(
         "created realm {name} in {folder}. back that folder up, and keep it private"
     ));
@@ -153,17 +171,35 @@ pub(super) fn endorse_services(folder: &Folder, realm: &Realm) -> Result<(), Fai
     ] {
         // A revocation by the operator stands.
         let listed = issuer.listed(&statement.subject())?;
-        if listed.is_none_or(|listed| listed.is_too_old()) {
+        if listed.is_none_or(|listed| listed.is_too_old() || is_abandoned(&listed)) {
             membership::save(issuer, statement, None, TermNotes::default())?;
         }
     }
     Ok(())
 }
 
+/// Whether a record is about to lapse that another host had issued and renewed.
+fn is_abandoned(listed: &Issued) -> bool {
+    let (record, now) = (&listed.record, WallMs::new(format::now()));
+    let life = record.expires_at().since(record.issued_at());
+    listed.may_be_renewed_elsewhere() && record.expires_at().since(now) < life / 3
+}
+
 /// Puts the station's address into the operator's file, unless it is there.
-pub(super) fn save_address(folder: &Folder, realm: &Realm, address: &str) -> Result<(), Failure> {
+///
+/// On a backbone, that file also lists the other hosts, and may have this host's public name.
+pub(super) fn save_address(
+    folder: &Folder,
+    realm: &Realm,
+    address: &str,
+    has_backbone: bool,
+) -> Result<(), Failure> {
     let stations = folder.operator()?.unwrap_or_default().stations;
-    if stations.iter().any(|known| known == address) {
+    let is_own = |known: &String| known.split('@').next() == address.split('@').next();
+    let has_port = |known: &String| known.rsplit(':').next() == address.rsplit(':').next();
+    let is_current =
+        |known: &String| known == address || has_backbone && is_own(known) && has_port(known);
+    if stations.iter().any(is_current) {
         return Ok(());
     }
     if !stations.is_empty() {
@@ -171,12 +207,11 @@ pub(super) fn save_address(folder: &Folder, realm: &Realm, address: &str) -> Res
             "warning: the station's address is now {address}. change stations in the node.toml of each earlier member"
         ));
     }
-    write_operator(folder, realm, &[address.to_owned()])
-}
-
-fn write_operator(folder: &Folder, realm: &Realm, stations: &[String]) -> Result<(), Failure> {
-    let table = realm.node_table(stations);
-    write(&folder.operator_file(), &format!("{OPERATOR_HEAD}{table}"))
+    let others = stations.into_iter().skip(1).filter(|_| has_backbone);
+    folder.write_operator(
+        realm,
+        &Vec::from_iter(once(address.to_owned()).chain(others)),
+    )
 }
 
 fn refuse(folder: &Folder, why: &str) -> Failure {

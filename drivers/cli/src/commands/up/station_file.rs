@@ -5,15 +5,23 @@ use toml_edit::{Array, DocumentMut, Item, Value, value};
 use super::folder::{Folder, Realm, write};
 use crate::commands::station::StationArgs;
 use crate::files::tomlfile::{self, quoted};
+use crate::settings::backbone::BackboneSettings;
 use crate::settings::config::Config;
+use crate::settings::keep::{KeepSettings, age_text};
 use crate::settings::station::StationPart;
 use crate::settings::websocket::WebSocketSettings;
 use crate::terminal::exit::Failure;
 use crate::terminal::stderr::log;
 use crate::values::realm;
 
-pub(super) fn create(folder: &Folder, realm: &Realm) -> Result<(), Failure> {
+/// How long a new folder keeps its realm, so that a reader can be away for a weekend.
+const KEEP: &str = "7d";
+
+/// `flags` may name another age, which is saved even if it is shorter.
+pub(super) fn create(folder: &Folder, realm: &Realm, flags: &KeepSettings) -> Result<(), Failure> {
     let (group, name) = (&realm.group, realm::name(None, &realm.group));
+    let age = flags.realms().get(name).copied().flatten();
+    let age = age.map_or_else(|| KEEP.into(), age_text);
     let text = format!(
         "# The station of tidings up. You may edit it; tidings config example lists all keys.\n\
          [station]\nkey = \"station.key\"\ndata = \"data\"\ntrust = [{}]\nadmit = [{}, \"none\"]\n\
@@ -22,15 +30,47 @@ pub(super) fn create(folder: &Folder, realm: &Realm) -> Result<(), Failure> {
          keep_keys = \"log\"\nsealed = [{}, {}]\n",
         quoted(&realm.issuer.public_name()),
         quoted(&format!("{name}=members")),
-        quoted(&format!("{name}=1h")),
+        quoted(&format!("{name}={age}")),
         quoted(group),
         quoted(&format!("{group}/**")),
     );
     write(&folder.station_file(), &text)
 }
 
-pub(super) fn save_listen(folder: &Folder, listen: &str) -> Result<(), Failure> {
+pub(crate) fn save_listen(folder: &Folder, listen: &str) -> Result<(), Failure> {
     edit(folder, |station| station["listen"] = value(listen))
+}
+
+/// Saves the backbone, which takes the place of the data folder. Its files stay.
+pub(super) fn save_backbone(
+    folder: &Folder,
+    used: &BackboneSettings,
+    saved: &BackboneSettings,
+) -> Result<(), Failure> {
+    let text = |of: &BackboneSettings| {
+        Vec::from_iter(
+            of.lasting_keys()
+                .iter()
+                .map(|(key, value)| (*key, value.to_string())),
+        )
+    };
+    if text(used) == text(saved) {
+        return Ok(());
+    }
+    edit(folder, |station| {
+        station
+            .as_table_like_mut()
+            .and_then(|table| table.remove("data"));
+        let table = station["backbone"].or_insert(toml_edit::table());
+        for (key, setting) in used.lasting_keys() {
+            table[key] = value(setting);
+        }
+    })?;
+    log(format_args!(
+        "saved the backbone in {} for later runs",
+        folder.station_file().display()
+    ));
+    Ok(())
 }
 
 /// Saves the listener that invitations name, with its origins and its proxies.

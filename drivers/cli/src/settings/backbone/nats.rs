@@ -24,6 +24,21 @@ pub(super) struct Connection {
     client_certificate: Option<(PathBuf, PathBuf)>,
 }
 
+impl Connection {
+    pub(super) fn files(&self) -> Vec<PathBuf> {
+        let login = self.login.iter().map(|login| &login.file);
+        let client = self
+            .client_certificate
+            .iter()
+            .flat_map(|(certificate, key)| [certificate, key]);
+        login
+            .chain(&self.root_certificates)
+            .chain(client)
+            .cloned()
+            .collect()
+    }
+}
+
 /// A login, and the file with its secret.
 #[derive(Clone, Debug)]
 struct Login {

@@ -73,7 +73,7 @@ fn members_stay_members_for_400_days_and_former_ones_stay_out() {
 #[test]
 fn an_existing_folder_keeps_its_30_days_until_the_setting_is_added() {
     let Some(site) = Site::shifted() else { return };
-    let service = up(&site, "");
+    let service = up(&site, "--keep demo=1h");
     invite(&site, &["alice"]);
     service.stops("-TERM", 0);
     make_old(&site);

@@ -1,0 +1,152 @@
+//! `tidings invite --station`: writes the folder of another host of the same realm.
+
+use std::fs;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+
+use tidings_common::{ListenAddress, StationAddress};
+
+use super::addresses::{Addresses, split_host};
+use super::member::Member;
+use crate::commands::distributor::secret_files;
+use crate::commands::membership::Terms;
+use crate::commands::up::folder::{Folder, Realm, stations_line, unwritable};
+use crate::commands::up::station_file;
+use crate::files::keyfile;
+use crate::settings::config::Config;
+use crate::settings::station::StationPart;
+use crate::terminal::exit::{Exit, Failure, print};
+use crate::terminal::format;
+
+/// `stations` are those of the operator's file. `host` is this host's name, and `other` that of the
+/// new one.
+pub(super) async fn invite(
+    member: &Member,
+    stations: Vec<String>,
+    host: Option<&str>,
+    other: &str,
+) -> Result<Exit, Failure> {
+    let (folder, realm) = (&member.folder, &member.realm);
+    let settings = Config::load_or_default(Some(&folder.station_file()))?.station;
+    let own = check(folder, realm, &settings)?;
+    if host.is_none() && stations.len() == 1 && !own.ip().is_loopback() {
+        return Err(refuse(
+            "the new host must know this one. add --host with this host's name",
+        ));
+    }
+    let known = match host {
+        Some(_) => Addresses::new(stations, None, host)?.stations,
+        None => stations,
+    };
+    let (name, port) = split_host(other, "--station")?;
+    let port = port.map_or(Ok(own.port()), str::parse::<u16>).ok();
+    let port = port.filter(|port| *port != 0);
+    let port = port.ok_or_else(|| refuse("a port is a number from 1 to 65535"))?;
+    let endpoint = format!("@{name}:{port}");
+    if known.iter().any(|address| address.ends_with(&endpoint)) {
+        return Err(refuse(format_args!(
+            "a station already has that address. if its host is lost, first remove it from stations in {}",
+            folder.operator_file().display()
+        )));
+    }
+
+    let draft = member.draft_folder()?;
+    let new = Folder::new(draft.path().to_owned());
+    let address = format!(
+        "tls://{}{endpoint}",
+        keyfile::create(&new.station_key())?.node_id()
+    );
+    StationAddress::parse(&address).map_err(refuse)?;
+    let distributor = keyfile::create(&new.distributor_key())?.node_id();
+    for file in shared_files(folder, &settings) {
+        copy(folder, &new, &file)?;
+    }
+    let ip = match own.ip() {
+        ip if ip.is_loopback() || ip.is_unspecified() => ip,
+        _ => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+    };
+    station_file::save_listen(&new, &format!("tls://{}", SocketAddr::new(ip, port)))?;
+    // Each host's own station comes first.
+    new.write_operator(realm, &[std::slice::from_ref(&address), &known].concat())?;
+    let exit = member.admit_with_folder(draft, distributor, None).await?;
+    let all = [known, vec![address]].concat();
+    folder.write_operator(realm, &all)?;
+    // The new host must renew its distributor's membership, even if it never meets this host.
+    let new = Folder::new(member.name.clone().into());
+    for list in lists(folder) {
+        copy(folder, &new, &list)?;
+    }
+    print(&format!(
+        "wrote {new}/. it holds every key of the realm, so hand it over in private. then, on {name}:\n\n  \
+         {} up {new}\n\nput this line into the node.toml of each earlier member:\n\n  {}\n\
+         and add the last of those addresses to stations in the operator.toml of each other host\n",
+        format::program(),
+        stations_line(&all),
+    ))
+    .map(|_| exit)
+}
+
+/// Checks that several hosts can share the realm. Returns where this one listens.
+fn check(folder: &Folder, realm: &Realm, settings: &StationPart) -> Result<SocketAddr, Failure> {
+    let listen = settings.listen.as_deref().map(ListenAddress::parse);
+    let listen = listen.and_then(Result::ok).filter(|listen| listen.secure);
+    let missing = [
+        (listen.is_none(), "--listen tls://0.0.0.0:7400"),
+        (
+            !settings.backbone.is_requested(),
+            "--backbone nats://HOST:PORT",
+        ),
+        (Terms::of(&realm.issuer).is_none(), "--terms"),
+        (
+            secret_files(&folder.distributor_key()).is_empty(),
+            "--derive-keys",
+        ),
+    ];
+    let missing = Vec::from_iter(missing.iter().filter(|(is, _)| *is).map(|(_, flag)| *flag));
+    match listen.filter(|_| missing.is_empty()) {
+        Some(listen) => Ok(listen.socket),
+        None => Err(refuse(format_args!(
+            "this realm cannot have several hosts yet. restart up with {}",
+            missing.join(" ")
+        ))),
+    }
+}
+
+fn lists(folder: &Folder) -> [PathBuf; 3] {
+    [
+        folder.realm_key().with_added_extension("records"),
+        folder.realm_key().with_added_extension("terms"),
+        folder.org_key().with_added_extension("records"),
+    ]
+}
+
+/// The files that every host has a copy of. Those of the backbone's login count if they are inside
+/// the folder.
+fn shared_files(folder: &Folder, settings: &StationPart) -> Vec<PathBuf> {
+    let mut files = vec![folder.realm_key(), folder.org_key(), folder.station_file()];
+    files.extend(lists(folder));
+    files.extend(secret_files(&folder.distributor_key()));
+    files.extend(Some(folder.removed_file()).filter(|file| file.exists()));
+    let login = settings.backbone.files().into_iter();
+    files.extend(login.filter(|file| inside(folder, file).is_some()));
+    files
+}
+
+/// The path of a file relative to the folder, unless it lies elsewhere.
+fn inside<'a>(folder: &Folder, file: &'a Path) -> Option<&'a Path> {
+    let relative = file.strip_prefix(folder.path()).ok()?;
+    (!relative.starts_with("..")).then_some(relative)
+}
+
+/// Copies a file with its permissions, and waits until the copy is on disk.
+fn copy(from: &Folder, to: &Folder, file: &Path) -> Result<(), Failure> {
+    let target = to.path().join(inside(from, file).unwrap_or(file));
+    let copied = fs::create_dir_all(target.parent().unwrap_or(to.path()))
+        .and_then(|()| fs::copy(file, &target))
+        .and_then(|_| fs::File::open(&target)?.sync_all());
+    copied.map_err(|error| unwritable(&target, error))
+}
+
+fn refuse(why: impl std::fmt::Display) -> Failure {
+    Failure::usage(format!("cannot use --station: {why}"))
+}

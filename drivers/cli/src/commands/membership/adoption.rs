@@ -1,0 +1,54 @@
+//! Lists what other hosts with the same key have issued, or what a restored list has lost.
+
+use tidings::WallMs;
+use tidings::record::{Record, Subject};
+
+use super::issuer::Issuer;
+use super::list::{Issued, Listed};
+use super::terms::{Terms, member};
+use crate::terminal::exit::Failure;
+use crate::terminal::format;
+
+/// Adopts those of a station's records that this issuer has signed, if they are newer than the
+/// listed ones.
+///
+/// An issuer without terms adopts only tombstones, because it cannot tell a member from a guest.
+pub(crate) fn adopt(issuer: &Issuer, held: &[Record]) -> Result<(), Failure> {
+    let own = held.iter().filter(|record| issuer.has_signed(record));
+    let (held_terms, held): (Vec<_>, Vec<_>) = own.partition(|record| record.term().is_some());
+    let terms = Terms::of(issuer).map(|terms| {
+        terms.adopt(held_terms.into_iter().cloned().collect())?;
+        terms.all()
+    });
+    // A damaged file of terms must not keep a tombstone out of the list.
+    let (terms, failure) = match terms.transpose() {
+        Ok(terms) => (terms, None),
+        Err(failure) => (None, Some(failure)),
+    };
+    let (listed, now) = (issuer.issued()?, WallMs::new(format::now()));
+    let news = held.into_iter().filter_map(|record| {
+        let own = listed.get(&record.key());
+        let renew = match &terms {
+            _ if record.is_tombstone() => own.is_none_or(|own| own.record != *record || own.renew),
+            _ if record.retain_until() <= now => return None,
+            _ if own.is_some_and(|own| own.is_renewed_by(record)) => true,
+            Some(terms) => is_lasting(issuer, terms, record),
+            None => return None,
+        };
+        let new = Issued::new(record.clone(), renew);
+        own.is_none_or(|own| new.replaces(own)).then_some(new)
+    });
+    let news = Vec::from_iter(news);
+    if !news.is_empty() {
+        issuer.remember(&news)?;
+    }
+    failure.map_or(Ok(()), Err)
+}
+
+/// A guest's record of 30 days looks like a member's, so only its term can say that it lasts.
+fn is_lasting(issuer: &Issuer, terms: &Listed, record: &Record) -> bool {
+    let term = member(record).and_then(|node| terms.get(&issuer.key_of(&Subject::Term(node))));
+    term.is_some_and(|Issued { record: term, .. }| {
+        term.version() == record.version() && term.term().is_some_and(|term| term.lasting)
+    })
+}

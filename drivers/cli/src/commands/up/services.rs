@@ -1,0 +1,93 @@
+//! The renewal and the distributor of `tidings up`.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tidings::distributor::DistributorConfig;
+
+use super::folder::Folder;
+use super::own_station::OwnStation;
+use super::setup;
+use crate::commands::distributor::Service;
+use crate::commands::membership::{Lapses, Renewal};
+use crate::commands::monitor::RenewalMetrics;
+use crate::settings::keep::age_text;
+use crate::settings::node_args::NodeArgs;
+use crate::terminal::exit::{Failure, print};
+use crate::terminal::signals::Shutdown;
+use crate::terminal::stderr::log;
+
+pub(super) struct Services<'a> {
+    pub(super) folder: &'a Folder,
+    pub(super) station: OwnStation<'a>,
+    /// The only station to use. `None` stands for those in the operator's file.
+    pub(super) only_station: Option<String>,
+    /// How long the station keeps the realm's publications.
+    pub(super) log_age: Option<Duration>,
+    pub(super) distributor: DistributorConfig,
+    pub(super) lapses: Lapses,
+    pub(super) metrics: RenewalMetrics,
+    /// What to print once the distributor is ready.
+    pub(super) greeting: String,
+}
+
+impl Services<'_> {
+    /// Runs until a signal.
+    pub(super) async fn run(self) -> Result<(), Failure> {
+        let (folder, station, realm) = (self.folder, self.station, self.station.realm);
+        let (throwaway, node) = (self.node(None)?, self.node(Some(folder.distributor_key()))?);
+        let issuers = vec![&realm.issuer, &realm.org_issuer];
+        let mut renewal = Renewal::start(issuers, throwaway, self.lapses)?.quiet();
+        let prepare = || {
+            // After a sleep of a month, the services' own records are too old for a renewal.
+            let adopted = station.adopt();
+            let endorsed = setup::endorse_services(folder, realm);
+            adopted.and(endorsed).unwrap_or_else(log);
+            station.horizon(self.log_age)
+        };
+        station.warn_if_terms_are_lost(folder);
+        // The distributor needs its delegation at the station.
+        Shutdown::cancels(renewal.round(prepare())).await;
+        let mut distributor = Service::start(self.distributor, &node, None, Some(&folder.data()))?;
+        if let Some((facts, keys)) = self.log_age.zip(distributor.keeps_keys_for())
+            && facts > keys
+        {
+            log(format_args!(
+                "warning: sealed facts are kept for {}, but their keys only for {}. set keep_keys = \"log\" in {}",
+                age_text(facts),
+                age_text(keys),
+                folder.station_file().display(),
+            ));
+        }
+        // If this fails, the distributor logs why it is not ready, and keeps trying.
+        Shutdown::cancels(distributor.connected(&node)).await;
+        let mut greeting = Some(self.greeting);
+        // The services keep running if standard output is closed.
+        let on_check = |is_ready: bool, problem| {
+            self.metrics.distributor.set(problem);
+            if let Some(text) = greeting.take_if(|_| is_ready) {
+                print(&text).ok();
+            }
+        };
+        Shutdown::cancels(async {
+            tokio::join!(
+                renewal.repeat(prepare),
+                distributor.watch(true, on_check),
+                station.follow()
+            )
+        })
+        .await;
+        tokio::join!(renewal.close(), distributor.close());
+        Ok(())
+    }
+
+    fn node(&self, key: Option<PathBuf>) -> Result<NodeArgs, Failure> {
+        let mut args = NodeArgs {
+            config: Some(self.folder.operator_file()),
+            stations: Vec::from_iter(self.only_station.clone()),
+            key,
+            ..NodeArgs::default()
+        };
+        args.apply_config().map(|()| args)
+    }
+}
