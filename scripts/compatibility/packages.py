@@ -21,6 +21,12 @@ PRIVATE_TESTS = [
     "test_the_nodes_thread_wakes_a_waiting_call",
     "test_notice_declares_every_field_of_the_json_form",
 ]
+# These tests expect a refusal that a later release has lifted. The current suite has the rest of
+# each.
+OUTDATED_TESTS = [
+    # It counts a `bytearray` among the invalid payloads.
+    "test_an_invalid_payload_names_its_path_and_uses_no_number",
+]
 SUITE_TIMEOUT = 600
 
 
@@ -36,7 +42,7 @@ def checks(release: Release) -> Iterator[Check]:
 
 
 def check_python_tests(tree: Path) -> None:
-    selection = " and ".join(f"not {name}" for name in PRIVATE_TESTS)
+    selection = " and ".join(f"not {name}" for name in PRIVATE_TESTS + OUTDATED_TESTS)
     tests = tree / "drivers/python/tests"
     run_suite(ROOT, ROOT / "drivers/python/run", "test", "--", tests, "-k", selection)
 

@@ -1,7 +1,5 @@
 //! Calls and services.
 
-use std::sync::Arc;
-
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 use tidings::RealmId;
@@ -27,7 +25,7 @@ pub(crate) fn serve(node: &Owned<Node>, realm: RealmId, procedure: String) -> Py
         let service = OpenService::start(&node, realm, &procedure)?;
         until(&node, steps::service_accepted(&service)).await?;
         Ok(Service {
-            service: Arc::new(Owned::new(service)),
+            service: Owned::new(service),
             node: Owned::new(node),
         })
     })
@@ -36,17 +34,23 @@ pub(crate) fn serve(node: &Owned<Node>, realm: RealmId, procedure: String) -> Py
 #[pyclass(frozen, weakref, module = "tidings._native")]
 pub(crate) struct Service {
     /// Absent once the service is closed.
-    service: Arc<Owned<OpenService<Node>>>,
+    service: Owned<OpenService<Node>>,
     node: Owned<Node>,
 }
 
 #[pymethods]
 impl Service {
     /// The step that waits for a request. Its result is `None` once the service has ended.
-    fn next(&self) -> PyResult<Step> {
-        let service = Arc::clone(&self.service);
-        Step::new(&self.node, |node| async move {
-            Ok(until(&node, || next_request(&service)).await)
+    fn next(this: &Bound<'_, Self>) -> PyResult<Step> {
+        let service = this.clone().unbind();
+        Step::new(&this.get().node, |node| async move {
+            let call = until(&node, || next_call(&service.get().service)).await;
+            Ok(call.map(|call| Request {
+                caller: call.caller().to_string(),
+                body: call.body().to_vec(),
+                call: Owned::new(call),
+                _service: service,
+            }))
         })
     }
 
@@ -56,7 +60,7 @@ impl Service {
 }
 
 /// Returns `None` if the service must wait, and `Some(None)` at its end.
-fn next_request(service: &Owned<OpenService<Node>>) -> Option<Option<Request>> {
+fn next_call(service: &Owned<OpenService<Node>>) -> Option<Option<IncomingCall>> {
     let Some(service) = &*service.lock_for_step() else {
         return Some(None);
     };
@@ -64,12 +68,7 @@ fn next_request(service: &Owned<OpenService<Node>>) -> Option<Option<Request>> {
     let Some(request) = node.poll_client(|client, _| service.poll_request(client)) else {
         return node.is_closed().then_some(None);
     };
-    let call = service.incoming(request);
-    Some(Some(Request {
-        caller: call.caller().to_string(),
-        body: call.body().to_vec(),
-        call: Owned::new(call),
-    }))
+    Some(Some(service.incoming(request)))
 }
 
 /// A call that awaits its reply. Dropping it unanswered fails the call.
@@ -81,6 +80,8 @@ pub(crate) struct Request {
     body: Vec<u8>,
     /// Absent once it is answered.
     call: Owned<IncomingCall>,
+    /// Keeps the node open for the reply, if the program has dropped its other handles.
+    _service: Py<Service>,
 }
 
 #[pymethods]

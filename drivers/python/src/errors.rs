@@ -20,10 +20,11 @@ import_exception!(tidings._errors, OutboxFull);
 import_exception!(tidings._errors, PayloadError);
 import_exception!(tidings._errors, PossibleLoss);
 import_exception!(tidings._errors, Refused);
+import_exception!(tidings._errors, TimedOut);
 import_exception!(tidings._errors, Unreachable);
 import_exception!(tidings._errors, VerifyError);
 
-const CLOSED: &str = "the node is closed; open a new one";
+pub(crate) const CLOSED: &str = "the node is closed; open a new one";
 
 /// An exception that `?` can make from the errors of the driver. Making it runs no Python code.
 pub(crate) struct Failure(PyErr);

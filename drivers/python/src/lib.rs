@@ -5,6 +5,7 @@
 
 #![cfg(feature = "extension")]
 
+mod accepted;
 mod arguments;
 mod calls;
 mod errors;
@@ -13,6 +14,7 @@ mod files;
 mod logs;
 mod node;
 mod notice;
+mod overdue;
 mod owned;
 mod payload;
 mod reader;
@@ -28,12 +30,13 @@ mod native {
 
     #[pymodule_export]
     use crate::{
+        accepted::Accepted,
         arguments::seconds,
         calls::{Request, Service},
         fact::Fact,
         files::{create_group_keys, create_key, node_id, verify},
         logs::take_logs,
-        node::{Accepted, Node, after_fork, before_fork, open},
+        node::{Node, after_fork, before_fork, open},
         reader::Reader,
         station::Station,
         step::Step,
@@ -44,6 +47,7 @@ mod native {
     fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {
         crate::logs::start();
         module.add("VERSION", env!("CARGO_PKG_VERSION"))?;
+        module.add("MAX_ITEMS", tidings::wire::MAX_PAYLOAD_ITEMS)?;
         module.add("FINISH", tidings_common::node::FINISH.as_secs_f64())
     }
 }

@@ -3,17 +3,20 @@
 use std::future::poll_fn;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
 use pyo3::prelude::*;
 use pyo3::types::PyString;
-use tidings::Publish;
 use tidings::call::Call;
-use tidings_common::node::{self as steps, DrainLimit};
+use tidings::{LinkState, LinkStatus, Publish};
+use tidings_common::node::{self as steps, DrainLimit, Driver};
 use tidings_mio::Target;
 
-use crate::errors::Failure;
+use crate::accepted::Accepted;
+use crate::errors::{CLOSED, Closed, Failure};
+use crate::overdue::Awaited;
 use crate::owned::Owned;
 use crate::reader::{Options, Reader};
 use crate::step::{Step, until};
@@ -27,7 +30,10 @@ pub(crate) fn open(
     group_keys: Option<PathBuf>,
     resend_for: Option<&Bound<'_, PyAny>>,
     outbox: Option<PathBuf>,
+    timeout: Option<&Bound<'_, PyAny>>,
 ) -> PyResult<Step> {
+    // Python times the wait, but a bad timeout must not create an outbox.
+    time_limit(timeout)?;
     let py = target.py();
     let target = match target.cast::<PyString>() {
         Ok(text) => Target::from(text.to_str()?),
@@ -47,14 +53,16 @@ pub(crate) fn open(
         }
         Ok::<_, Failure>(tidings_mio::Node::start(settings)?)
     })?;
-    Step::new(&Owned::new(node), |node| async move {
+    let step = Step::new(&Owned::new(node), |node| async move {
         until(&node, steps::connect(&node)?).await?;
         Ok(Node {
             id: node.id().to_string(),
             stations: stations.into(),
             node: Owned::new(node),
+            is_closing: false.into(),
         })
-    })
+    });
+    Ok(step?.awaiting(Awaited::Link))
 }
 
 /// Closes the connections of every outbox. It releases the GIL, because another thread may be
@@ -75,6 +83,7 @@ pub(crate) struct Node {
     #[pyo3(get)]
     id: String,
     stations: Arc<[String]>,
+    is_closing: AtomicBool,
 }
 
 #[pymethods]
@@ -84,44 +93,65 @@ impl Node {
         self.stations.to_vec()
     }
 
-    fn send(
+    /// The state of the link to each station, with the code of its last failure.
+    fn links(&self) -> PyResult<Vec<(&'static str, Option<&'static str>)>> {
+        Ok(match &*self.node.lock()? {
+            Some(node) if !node.is_closed() => node.status().links.iter().map(link).collect(),
+            _ => vec![("down", Some("closed")); self.stations.len()],
+        })
+    }
+
+    fn send<'py>(
         &self,
         topic: &str,
-        value: &Bound<'_, PyAny>,
+        value: &Bound<'py, PyAny>,
         anycast: bool,
-        ttl: Option<&Bound<'_, PyAny>>,
+        ttl: Option<&Bound<'py, PyAny>>,
+        default: Option<&Bound<'py, PyAny>>,
     ) -> PyResult<Step> {
-        let request = request(&self.node.for_step()?, topic, value, anycast, ttl)?;
-        Step::new(&self.node, |node| async move {
-            if steps::uses_outbox(&node, &request) {
-                return Ok(until(&node, steps::store(&node, request)).await?.into());
-            }
+        let node = self.node.for_step()?;
+        let request = self.request(&node, topic, value, anycast, ttl, default)?;
+        if steps::uses_outbox(&node, &request) {
+            let step = Step::new(&self.node, |node| async move {
+                let stored = until(&node, steps::store(&node, request)).await?;
+                Ok(Accepted::from(stored))
+            });
+            return Ok(step?.awaiting(Awaited::Disk));
+        }
+        let is_taken = Arc::new(AtomicBool::new(false));
+        let awaited = Awaited::Outcome(Arc::clone(&is_taken));
+        let step = Step::new(&self.node, |node| async move {
             let pending = until(&node, steps::enqueue(&node, request)).await?;
+            is_taken.store(true, Ordering::Relaxed);
             let mut step = steps::outcome(&node);
             let outcome = poll_fn(|context| {
                 step(pending.poll_outcome(context.waker())).map_or(Poll::Pending, Poll::Ready)
             });
             Ok(Accepted::from(outcome.await?))
-        })
+        });
+        Ok(step?.awaiting(awaited))
     }
 
-    fn submit(
+    fn submit<'py>(
         &self,
         topic: &str,
-        value: &Bound<'_, PyAny>,
+        value: &Bound<'py, PyAny>,
         anycast: bool,
-        ttl: Option<&Bound<'_, PyAny>>,
+        ttl: Option<&Bound<'py, PyAny>>,
+        default: Option<&Bound<'py, PyAny>>,
     ) -> PyResult<Step> {
-        let request = request(&self.node.for_step()?, topic, value, anycast, ttl)?;
-        Step::new(&self.node, |node| async move {
+        let request = self.request(&self.node.for_step()?, topic, value, anycast, ttl, default)?;
+        let step = Step::new(&self.node, |node| async move {
             Ok(until(&node, steps::submit(&node, request)).await?)
-        })
+        });
+        Ok(step?.awaiting(Awaited::Room))
     }
 
     fn flush(&self) -> PyResult<Step> {
-        Step::new(&self.node, |node| async move {
+        let step = Step::new(&self.node, |node| async move {
             Ok(until(&node, steps::flush(&node)).await?)
-        })
+        });
+        Ok(step?.awaiting(Awaited::Flush))
     }
 
     fn drain(&self, timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Step> {
@@ -133,6 +163,7 @@ impl Node {
 
     fn finish(&self, timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Step> {
         let within = time_limit(timeout)?;
+        self.is_closing.store(true, Ordering::Relaxed);
         Step::new(&self.node, |node| async move {
             Ok(until(&node, node.finishing(within)).await?)
         })
@@ -176,57 +207,42 @@ impl Node {
     }
 }
 
+impl Node {
+    fn request<'py>(
+        &self,
+        node: &tidings_mio::Node,
+        topic: &str,
+        value: &Bound<'py, PyAny>,
+        anycast: bool,
+        ttl: Option<&Bound<'py, PyAny>>,
+        default: Option<&Bound<'py, PyAny>>,
+    ) -> PyResult<Publish> {
+        // `close` logs while it flushes. If a log handler published that message, the flush would
+        // not wait for it, and `close` would fail because of it.
+        if self.is_closing.load(Ordering::Relaxed) {
+            let logs = value.py().import("tidings._logs")?;
+            if logs.call_method0("is_logging")?.is_truthy()? {
+                return Err(Closed::new_err(CLOSED));
+            }
+        }
+        let mut request = payload::publication(node, topic, value, default)?;
+        if let Some(ttl) = ttl {
+            request = request.ttl(arguments::duration("ttl", ttl)?);
+        }
+        Ok(if anycast { request.one() } else { request })
+    }
+}
+
+fn link(link: &LinkStatus) -> (&'static str, Option<&'static str>) {
+    let failure = steps::link_failure(link).or_else(|| Some(link.last_end?.text()));
+    match link.state {
+        LinkState::Up => ("up", None),
+        LinkState::Waiting { .. } => ("down", failure),
+        _ => ("connecting", failure),
+    }
+}
+
 fn time_limit(timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Option<Duration>> {
     let limit = timeout.map(|value| arguments::duration("timeout", value));
     limit.transpose()
-}
-
-fn request(
-    node: &tidings_mio::Node,
-    topic: &str,
-    value: &Bound<'_, PyAny>,
-    anycast: bool,
-    ttl: Option<&Bound<'_, PyAny>>,
-) -> PyResult<Publish> {
-    let mut request = payload::publication(node, topic, value)?;
-    if let Some(ttl) = ttl {
-        request = request.ttl(arguments::duration("ttl", ttl)?);
-    }
-    Ok(if anycast { request.one() } else { request })
-}
-
-/// How a station or the outbox has accepted a publication.
-#[pyclass(frozen, get_all, module = "tidings")]
-pub(crate) struct Accepted {
-    /// True if the node's outbox has it. No station has answered then.
-    stored: bool,
-    /// False if nobody had subscribed and the station does not keep the realm.
-    routed: bool,
-    /// The highest number of matching subscriptions at any one station.
-    subscribers: u64,
-}
-
-impl From<tidings::Accepted> for Accepted {
-    fn from(accepted: tidings::Accepted) -> Self {
-        let (routed, subscribers) = match accepted {
-            tidings::Accepted::Routed { subscribers } => (true, subscribers),
-            _ => (false, 0),
-        };
-        Self {
-            stored: accepted == tidings::Accepted::Stored,
-            routed,
-            subscribers,
-        }
-    }
-}
-
-#[pymethods]
-impl Accepted {
-    fn __repr__(&self) -> String {
-        match self.routed {
-            true => format!("<Accepted: routed, subscribers={}>", self.subscribers),
-            false if self.stored => "<Accepted: stored>".to_owned(),
-            false => "<Accepted: no subscriber>".to_owned(),
-        }
-    }
 }

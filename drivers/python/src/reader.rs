@@ -14,6 +14,7 @@ use crate::arguments;
 use crate::errors::{Closed, Failure, InvalidArgument, node_error};
 use crate::fact::Fact;
 use crate::notice::Notice;
+use crate::overdue::Awaited;
 use crate::owned::Owned;
 use crate::step::{Step, until};
 
@@ -98,7 +99,7 @@ impl Reader {
     ) -> PyResult<Step> {
         let is_incomplete = options.until_now.into();
         let read = options.apply(&node.for_step()?, filter)?;
-        Step::new(node, |node| async move {
+        let step = Step::new(node, |node| async move {
             let (mut reader, file) = tidings_mio::Reader::subscribe(read)?;
             until(&node, reader.accepted(file)).await?;
             reader.set_timeout(Duration::ZERO);
@@ -108,7 +109,8 @@ impl Reader {
                 stations,
                 is_incomplete,
             })))
-        })
+        });
+        Ok(step?.awaiting(Awaited::Subscription))
     }
 
     /// The step that waits until `take` has an item or the end.

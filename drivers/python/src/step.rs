@@ -9,6 +9,7 @@ use pyo3::prelude::*;
 use tidings_mio::Node;
 
 use crate::errors::{Closed, Failure};
+use crate::overdue::Awaited;
 use crate::owned::Owned;
 use crate::wakers::{SocketWaker, with_thread_waker};
 
@@ -21,7 +22,10 @@ type Call = Pin<Box<dyn Future<Output = Result<Convert, Failure>> + Send>>;
 ///
 /// It sets no timer. Python also polls it every 100 ms, so that it can check its deadlines.
 #[pyclass(frozen, generic, module = "tidings._native")]
-pub(crate) struct Step(Owned<Call>);
+pub(crate) struct Step {
+    call: Owned<Call>,
+    awaited: Awaited,
+}
 
 impl Step {
     /// `call` must use the node only inside its future.
@@ -35,11 +39,19 @@ impl Step {
             let value = call.await?;
             Ok(Box::new(|py: Python<'_>| value.into_py_any(py)) as Convert)
         });
-        Ok(Self(node.beside(call)))
+        Ok(Self {
+            call: node.beside(call),
+            awaited: Awaited::Item,
+        })
+    }
+
+    /// Chooses the exception of a timeout.
+    pub(crate) fn awaiting(self, awaited: Awaited) -> Self {
+        Self { awaited, ..self }
     }
 
     fn attempt(&self, waker: &Waker) -> PyResult<Option<Convert>> {
-        let mut slot = self.0.lock()?;
+        let mut slot = self.call.lock()?;
         let has_ended = || Closed::new_err("this call has ended; make a new one");
         let call = slot.as_mut().ok_or_else(has_ended)?;
         let Poll::Ready(result) = call.as_mut().poll(&mut Context::from_waker(waker)) else {
@@ -63,9 +75,14 @@ impl Step {
         done?.map(|convert| Ok((convert(py)?,))).transpose()
     }
 
+    /// The exception for a caller that gives the call up after its timeout.
+    fn timed_out<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        self.awaited.timed_out(py)
+    }
+
     /// Releases what the call holds. A traceback may keep this object for a long time.
     fn cancel(&self) {
-        drop(self.0.take());
+        drop(self.call.take());
     }
 }
 

@@ -1,9 +1,11 @@
 """Stations, realms and processes for the tests. `TIDINGS` names the command, if PATH lacks it."""
 
+import itertools
 import os
 import queue
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import textwrap
@@ -11,6 +13,7 @@ import threading
 import time
 
 import pytest
+from hypothesis import HealthCheck, settings
 
 import tidings
 
@@ -18,17 +21,22 @@ COMMAND = os.environ.get("TIDINGS") or shutil.which("tidings")
 # The seconds after which a wait counts as a hang.
 PATIENCE = 90
 
+examples = settings(
+    max_examples=200, deadline=None, database=None, suppress_health_check=list(HealthCheck)
+)
+
 
 class Process:
     """A child whose output, with its standard error, arrives line by line."""
 
-    def __init__(self, arguments):
+    def __init__(self, arguments, **options):
         self.popen = subprocess.Popen(
             arguments,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
+            **options,
         )
         self.output = ""
         self._lines = queue.Queue()
@@ -85,8 +93,8 @@ def in_own_folder(tmp_path, monkeypatch):
 def spawn():
     started = []
 
-    def start(*arguments):
-        started.append(Process(arguments))
+    def start(*arguments, **options):
+        started.append(Process(arguments, **options))
         return started[-1]
 
     yield start
@@ -150,6 +158,43 @@ def station():
 def node(station):
     with tidings.open(station.address) as node:
         yield node
+
+
+@pytest.fixture
+def nowhere():
+    """An address at which no station listens."""
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        yield f"tcp://127.0.0.1:{reserved.getsockname()[1]}"
+
+
+@pytest.fixture
+def key():
+    tidings.create_key("key")
+    return "key"
+
+
+@pytest.fixture
+def exchange(node):
+    """Sends a value, checks that it has the next number, and returns what arrives."""
+    reader, numbers = node.read("live/a", sources="open"), itertools.count(1)
+
+    def send(value, **options):
+        node.send("live/a", value, **options)
+        fact = reader.next_fact(PATIENCE)
+        assert fact.seq == next(numbers)
+        return fact.payload
+
+    return send
+
+
+def typed(value):
+    """Unlike `==`, the result tells 1 from True and 1.0, and 0.0 from -0.0."""
+    if isinstance(value, list | tuple):
+        return [typed(item) for item in value]
+    if isinstance(value, dict):
+        return {key: typed(item) for key, item in value.items()}
+    return repr(value)
 
 
 def history(node, filter="demo/**"):

@@ -21,20 +21,6 @@ import tidings
 ROOT = Path(__file__).parents[3]
 
 
-@pytest.fixture
-def nowhere():
-    """An address at which no station listens."""
-    with socket.socket() as reserved:
-        reserved.bind(("127.0.0.1", 0))
-        yield f"tcp://127.0.0.1:{reserved.getsockname()[1]}"
-
-
-@pytest.fixture
-def key():
-    tidings.create_key("key")
-    return "key"
-
-
 def test_a_later_run_sends_what_was_stored_without_a_station(nowhere, station, node, key, caplog):
     with tidings.open(nowhere, key=key, outbox="box") as offline:
         accepted = offline.send("demo/t", 0)

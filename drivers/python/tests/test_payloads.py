@@ -2,11 +2,10 @@
 
 import collections
 import enum
-import itertools
 
 import pytest
-from conftest import PATIENCE
-from hypothesis import HealthCheck, given, settings
+from conftest import examples, typed
+from hypothesis import given
 from hypothesis import strategies as st
 
 import tidings
@@ -20,35 +19,8 @@ values = st.recursive(
     max_leaves=20,
 )
 invalid_values = st.sampled_from(
-    [2**63, -(2**63) - 1, float("nan"), float("inf"), "\ud800", {1}, bytearray(), 1j, object()]
+    [2**63, -(2**63) - 1, float("nan"), float("inf"), "\ud800", {1}, 1j, object()]
 ) | st.sampled_from([None, True, 1.5, b"", (1,)]).map(lambda key: {key: 0})
-
-examples = settings(
-    max_examples=200, deadline=None, database=None, suppress_health_check=list(HealthCheck)
-)
-
-
-def typed(value):
-    """Unlike `==`, the result tells 1 from True and 1.0, and 0.0 from -0.0."""
-    if isinstance(value, list | tuple):
-        return [typed(item) for item in value]
-    if isinstance(value, dict):
-        return {key: typed(item) for key, item in value.items()}
-    return repr(value)
-
-
-@pytest.fixture
-def exchange(node):
-    """Sends a value, checks that it has the next number, and returns what arrives."""
-    reader, numbers = node.read("live/a", sources="open"), itertools.count(1)
-
-    def send(value):
-        node.send("live/a", value)
-        fact = reader.next_fact(PATIENCE)
-        assert fact.seq == next(numbers)
-        return fact.payload
-
-    return send
 
 
 @examples

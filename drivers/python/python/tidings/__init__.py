@@ -30,6 +30,7 @@ from ._errors import (
     Unreachable,
     VerifyError,
 )
+from ._handles import Link
 from ._native import VERSION as _VERSION
 from ._native import Accepted, Fact, Request, create_group_keys, create_key, node_id
 from ._notice import Notice
@@ -46,6 +47,7 @@ __all__ = [
     "Fact",
     "FileError",
     "InvalidArgument",
+    "Link",
     "Node",
     "NotAccepted",
     "NotDrained",

@@ -4,12 +4,12 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from . import _native
-from ._exit import close_at_exit
-from ._handles import BaseNode, BaseReader, BaseService, finish_time, leaving_block
+from ._handles import BaseNode, BaseReader, BaseService
+from ._lifetime import finish_time, leaving_block
 from ._native import Accepted, Fact, Request
 from ._notice import Notice
 from ._thread_wait import wait
-from ._types import Duration, Path, Position, ReadOptions, Since, Sources
+from ._types import Default, Duration, Path, Position, ReadOptions, Since, Sources
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -22,6 +22,7 @@ def open(
     group_keys: Path | None = None,
     resend_for: Duration | None = None,
     outbox: Path | None = None,
+    timeout: Duration | None = None,
 ) -> "Node":
     """Opens a node, and waits for its first link. Use it in a `with` block.
 
@@ -30,53 +31,72 @@ def open(
     names a file from `create_key`. `group_keys` names a file from `create_group_keys`.
 
     The node resends each publication, and waits for an absent station, for `resend_for`. The
-    default is five minutes. Then `open` raises `Unreachable`.
+    default is five minutes. Then `open` raises `Unreachable`, or after `timeout` `TimedOut`.
 
     `outbox` names a folder, as `node.outbox` does. The disk then accepts each fact, and the node
     delivers it when it can. Such a node needs a lasting key, and `open` waits for no link.
     """
-    close_at_exit()
-    return Node(wait(_native.open(target, key, group_keys, resend_for, outbox)))
+    return Node(wait(_native.open(target, key, group_keys, resend_for, outbox, timeout), timeout))
 
 
 class Node(BaseNode):
-    """A running node, from `open`. It stays open until `close`, or until the program ends."""
+    """A running node, from `open`. Close it, or use it in a `with` block."""
 
     def send(
-        self, topic: str, payload: object, *, anycast: bool = False, ttl: Duration | None = None
+        self,
+        topic: str,
+        payload: object,
+        *,
+        anycast: bool = False,
+        ttl: Duration | None = None,
+        timeout: Duration | None = None,
+        default: Default | None = None,
     ) -> Accepted:
         """Publishes a value, and waits until a station has accepted it.
 
         A payload is None, a bool, a 64-bit signed int, a finite float, a str, bytes, a list or
-        tuple, or a dict with str or int keys. It is sealed if a joined group covers the topic.
-        With `anycast`, only one subscriber gets it. `ttl` is 10 minutes by default, at most 1 hour.
+        tuple, or a dict with str or int keys. Dataclasses, pydantic models, dates, times, decimals,
+        UUIDs, enums, byte buffers and numpy values are converted to those. `default` gets each
+        value of another type, and returns what to send instead or raises `TypeError`.
 
-        Raises `NotAccepted` if a station has refused it, or none has answered in time. After any
-        other `Error`, nothing was sent. An interrupted call may have sent it.
+        It is sealed if a joined group covers the topic. With `anycast`, only one subscriber gets
+        it. `ttl` is 10 minutes by default, at most 1 hour.
+
+        Raises `NotAccepted` if a station has refused it, or none has answered in time. After
+        `timeout` it raises `TimedOut`, whose `may_arrive` says whether it may still be delivered.
+        After any other `Error`, nothing was sent. An interrupted call may have sent it.
 
         With an outbox, it returns once the fact would survive a power cut, or raises `OutboxFull`.
         If only the sync fails, the `FileError` says that the fact is stored. An anycast bypasses
         the outbox.
         """
-        return wait(self._node.send(topic, payload, anycast, ttl))
+        return wait(self._node.send(topic, payload, anycast, ttl, default), timeout)
 
     def submit(
-        self, topic: str, payload: object, *, anycast: bool = False, ttl: Duration | None = None
+        self,
+        topic: str,
+        payload: object,
+        *,
+        anycast: bool = False,
+        ttl: Duration | None = None,
+        timeout: Duration | None = None,
+        default: Default | None = None,
     ) -> None:
         """Like `send`, but waits only for room, so that a stream forms batches.
 
         `flush` and `close` report the outcomes. After an `Error`, this publication was not sent.
         With an outbox, it returns once the fact would survive the death of the process.
         """
-        wait(self._node.submit(topic, payload, anycast, ttl))
+        wait(self._node.submit(topic, payload, anycast, ttl, default), timeout)
 
-    def flush(self) -> None:
+    def flush(self, timeout: Duration | None = None) -> None:
         """Waits for the outcome of everything that was submitted so far.
 
         Raises `NotAccepted` if any was refused or is unknown. Only one flush reports each failure.
+        After `timeout` it raises `TimedOut`, and leaves the failures to the next flush.
         With an outbox, it waits until those facts would survive a power cut.
         """
-        wait(self._node.flush())
+        wait(self._node.flush(), timeout)
 
     def drain(self, timeout: Duration | None = None) -> None:
         """Waits until stations have accepted everything that was stored or submitted so far.
@@ -95,6 +115,7 @@ class Node(BaseNode):
         until_now: bool = False,
         resume: Path | None = None,
         resume_from: Position = ...,
+        timeout: Duration | None = None,
     ) -> "Reader":
         """Returns a reader of the topics that match `filter`, once a station has accepted it.
 
@@ -107,9 +128,12 @@ class Node(BaseNode):
         `resume` names a file that keeps the position of `Reader.commit`. `resume_from` takes the
         result of `Reader.position` instead, or None in the first run. A stored position wins over
         `since` and `last`.
+
+        `timeout` limits the wait for the station's acceptance, and not the reads that follow.
         """
         options = ReadOptions(sources, since, last, until_now, resume, resume_from)
-        return Reader(self._adopt(wait(self._node.read(filter, options))), filter)
+        reader = wait(self._node.read(filter, options), timeout)
+        return Reader(self._lifetime.adopt(reader), filter)
 
     def call(
         self,
@@ -128,7 +152,8 @@ class Node(BaseNode):
 
     def serve(self, realm: str, procedure: str) -> "Service":
         """Offers a procedure, and waits up to 10 seconds until a station passes on its calls."""
-        return Service(self._adopt(wait(self._node.serve(realm, procedure))), procedure)
+        service = wait(self._node.serve(realm, procedure))
+        return Service(self._lifetime.adopt(service), procedure)
 
     def close(self, timeout: Duration | None = None) -> None:
         """Flushes for up to a minute, and closes the node with its readers and services.
@@ -138,7 +163,7 @@ class Node(BaseNode):
 
         Raises `NotAccepted` as `flush` does. Publications that still have no answer are unknown.
         """
-        with self._closing(timeout) as step:
+        with self._lifetime.closing(timeout) as step:
             if step:
                 wait(step)
 

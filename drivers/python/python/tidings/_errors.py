@@ -88,7 +88,15 @@ class Delayed(Error):
 
 
 class TimedOut(Error, TimeoutError):
-    """Nothing has arrived within the timeout. The program may read on."""
+    """The `timeout` of a call has passed. The node stays open, and a reader may read on.
+
+    `may_arrive` says whether the facts of that call may still reach their readers.
+    """
+
+    # `OSError` would take two arguments for an error number and a text.
+    def __init__(self, *args: object, may_arrive: bool = False) -> None:
+        super().__init__(*args)
+        self.may_arrive = may_arrive
 
 
 class Closed(Error):

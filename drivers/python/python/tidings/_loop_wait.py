@@ -2,12 +2,15 @@
 
 import asyncio
 import itertools
+import math
+import time
 from typing import TypeVar
 from weakref import WeakValueDictionary, ref
 
 from ._logs import forward_logs
-from ._native import SocketWaker, Step
+from ._native import SocketWaker, Step, seconds
 from ._thread_wait import SLICE
+from ._types import Duration
 
 T = TypeVar("T")
 
@@ -37,13 +40,15 @@ class _Waiters:
         self._greedy = None if task is None else ref(task)
         return before is not None and before() is task
 
-    def sleep(self) -> asyncio.Future[None]:
-        """Ends when the waker is woken, and after `SLICE` at the latest."""
+    def sleep(self, limit: float) -> asyncio.Future[None]:
+        """Ends when the waker is woken, and after `SLICE` or `limit` seconds at the latest."""
         if not self._is_ticking:
             self._is_ticking = True
             self._loop.call_later(SLICE, self._tick)
         future = self._loop.create_future()
         self._futures.append(future)
+        if limit < SLICE:
+            self._loop.call_later(limit, _wake, future)
         return future
 
     def _woken(self) -> None:
@@ -57,8 +62,12 @@ class _Waiters:
     def _wake_all(self) -> None:
         futures, self._futures = self._futures, []
         for future in futures:
-            if not future.done():
-                future.set_result(None)
+            _wake(future)
+
+
+def _wake(future: asyncio.Future[None]) -> None:
+    if not future.done():
+        future.set_result(None)
 
 
 # By the id of their loop, whose reader keeps them alive until it closes.
@@ -72,9 +81,10 @@ def _waiters() -> _Waiters:
     return found
 
 
-async def wait(step: Step[T]) -> T:
+async def wait(step: Step[T], timeout: Duration | None = None) -> T:
     """Polls `step` until it has a result. No `await` follows that, so a cancellation loses none."""
     try:
+        end = None if timeout is None else time.monotonic() + seconds("timeout", timeout)
         if not next(_calls) % _BUDGET and _waiters().is_greedy():
             await asyncio.sleep(0)
         # Most calls of a stream succeed at once, and finding the loop would cost a system call.
@@ -83,7 +93,9 @@ async def wait(step: Step[T]) -> T:
             return done[0]
         waiters = _waiters()
         while not (done := step.poll(waiters.waker)):
-            await waiters.sleep()
+            if (left := math.inf if end is None else end - time.monotonic()) <= 0:
+                raise step.timed_out()
+            await waiters.sleep(left)
             forward_logs()
         return done[0]
     except BaseException:

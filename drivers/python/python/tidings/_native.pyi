@@ -2,11 +2,13 @@ from datetime import datetime
 from types import GenericAlias
 from typing import Any, Generic, TypeVar, final
 
+from ._errors import TimedOut
 from ._notice import Notice
-from ._types import Duration, Path, ReadOptions, Sources
+from ._types import Default, Duration, LinkState, Path, ReadOptions, Sources
 
 __all__ = [
     "FINISH",
+    "MAX_ITEMS",
     "VERSION",
     "Accepted",
     "Fact",
@@ -33,12 +35,27 @@ _T_co = TypeVar("_T_co", covariant=True)
 
 VERSION: str
 FINISH: float
+MAX_ITEMS: int
 
 @final
 class Fact:
-    """A publication whose signature and publisher were checked."""
+    """A publication whose signature and publisher were checked, if a reader has returned it."""
 
     __match_args__ = ("topic", "payload")
+    def __new__(
+        cls,
+        topic: str,
+        payload: Any,
+        *,
+        publisher: str = ...,
+        epoch: int | None = None,
+        seq: int = 1,
+        published_at: datetime | None = None,
+        late: bool = False,
+        historic: bool = False,
+        sealed: bool = False,
+        anycast: bool = False,
+    ) -> Fact: ...
     @property
     def topic(self) -> str: ...
     @property
@@ -93,6 +110,7 @@ class Step(Generic[_T_co]):
     @classmethod
     def __class_getitem__(cls, key: Any) -> GenericAlias: ...
     def poll(self, socket: SocketWaker | None = None) -> tuple[_T_co] | None: ...
+    def timed_out(self) -> TimedOut: ...
     def cancel(self) -> None: ...
 
 @final
@@ -107,11 +125,22 @@ class Node:
     def id(self) -> str: ...
     @property
     def stations(self) -> list[str]: ...
+    def links(self) -> list[tuple[LinkState, str | None]]: ...
     def send(
-        self, topic: str, value: object, anycast: bool, ttl: Duration | None
+        self,
+        topic: str,
+        value: object,
+        anycast: bool,
+        ttl: Duration | None,
+        default: Default | None,
     ) -> Step[Accepted]: ...
     def submit(
-        self, topic: str, value: object, anycast: bool, ttl: Duration | None
+        self,
+        topic: str,
+        value: object,
+        anycast: bool,
+        ttl: Duration | None,
+        default: Default | None,
     ) -> Step[object]: ...
     def flush(self) -> Step[object]: ...
     def drain(self, timeout: Duration | None) -> Step[object]: ...
@@ -149,6 +178,7 @@ def open(
     group_keys: Path | None,
     resend_for: Duration | None,
     outbox: Path | None,
+    timeout: Duration | None,
 ) -> Step[Node]: ...
 def before_fork() -> None: ...
 def after_fork() -> None: ...

@@ -1,11 +1,12 @@
-"""Waits for a step on the calling thread."""
+"""Waits for a step on the calling thread or greenlet."""
 
 import math
+import sys
 import time
 from typing import TypeVar
 
-from ._errors import TimedOut
-from ._logs import forward_logs
+from ._greenlet_wait import hub_waiters
+from ._logs import forward_logs, handler_deadline
 from ._native import Step, park, seconds
 from ._types import Duration
 
@@ -20,13 +21,18 @@ def wait(step: Step[T], timeout: Duration | None = None) -> T:
     """Polls `step` until it has a result. It sleeps without the GIL."""
     try:
         end = math.inf if timeout is None else time.monotonic() + seconds("timeout", timeout)
+        waker, sleep = None, park
         while True:
             forward_logs()
-            if done := step.poll():
+            if done := step.poll(waker):
                 return done[0]
-            if (left := end - time.monotonic()) <= 0:
-                raise TimedOut("nothing arrived within the timeout; wait again")
-            park(min(left, SLICE))
+            if (left := min(end, handler_deadline()) - time.monotonic()) <= 0:
+                raise step.timed_out()
+            if waker is None and "gevent" in sys.modules and (waiters := hub_waiters()):
+                # The next attempt asks the node to wake the hub, and not the thread.
+                waker, sleep = waiters.waker, waiters.sleep
+            else:
+                sleep(min(left, SLICE))
     except BaseException:
         step.cancel()
         raise

@@ -1,16 +1,18 @@
-"""The types of arguments."""
+"""The types of arguments and fields."""
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from datetime import datetime, timedelta
 from os import PathLike
 from types import EllipsisType
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Any, Literal, NamedTuple, TypeAlias
 
 Path: TypeAlias = str | PathLike[str]
 Duration: TypeAlias = timedelta | float
 Sources: TypeAlias = str | Iterable[str]
 Since: TypeAlias = Literal["start"] | datetime | timedelta
 Position: TypeAlias = bytes | memoryview | EllipsisType | None
+Default: TypeAlias = Callable[[Any], object]
+LinkState: TypeAlias = Literal["connecting", "up", "down"]
 
 
 class ReadOptions(NamedTuple):

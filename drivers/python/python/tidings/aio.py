@@ -6,20 +6,20 @@
         async for fact in reader.facts():
             print(fact.topic, fact.payload)
 
-Use asyncio's own timeouts. A cancelled read loses nothing, a cancelled `submit` has sent nothing,
-and a cancelled `flush` leaves its failures to the next one. A cancelled `send` may have sent.
+A cancelled read loses nothing, a cancelled `submit` has sent nothing, and a cancelled `flush`
+leaves its failures to the next one. A cancelled `send` may have sent, so prefer its `timeout`.
 """
 
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from . import _native
-from ._exit import close_at_exit
-from ._handles import BaseNode, BaseReader, BaseService, Closable, finish_time, leaving_block
+from ._handles import BaseNode, BaseReader, BaseService, Closable
+from ._lifetime import finish_time, leaving_block
 from ._loop_wait import wait
 from ._native import Accepted, Fact, Request, Step
 from ._notice import Notice
-from ._types import Duration, Path, Position, ReadOptions, Since, Sources
+from ._types import Default, Duration, Path, Position, ReadOptions, Since, Sources
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -36,12 +36,13 @@ def open(
     group_keys: Path | None = None,
     resend_for: Duration | None = None,
     outbox: Path | None = None,
+    timeout: Duration | None = None,
 ) -> "_Opening":
     """Like `tidings.open`. Use the result in `async with`, or await it."""
 
     async def start() -> Node:
-        close_at_exit()
-        return Node(await wait(_native.open(target, key, group_keys, resend_for, outbox)))
+        step = _native.open(target, key, group_keys, resend_for, outbox, timeout)
+        return Node(await wait(step, timeout))
 
     return _Opening(start())
 
@@ -73,23 +74,37 @@ class _Opening(Coroutine[Any, Any, "Node"]):
 
 
 class Node(BaseNode):
-    """A running node, from `open`. It stays open until `close`, or until the program ends."""
+    """A running node, from `open`. Close it, or use it in a `with` block."""
 
     async def send(
-        self, topic: str, payload: object, *, anycast: bool = False, ttl: Duration | None = None
+        self,
+        topic: str,
+        payload: object,
+        *,
+        anycast: bool = False,
+        ttl: Duration | None = None,
+        timeout: Duration | None = None,
+        default: Default | None = None,
     ) -> Accepted:
         """Publishes a value, and waits for a station's acceptance. See `tidings.Node.send`."""
-        return await wait(self._node.send(topic, payload, anycast, ttl))
+        return await wait(self._node.send(topic, payload, anycast, ttl, default), timeout)
 
     async def submit(
-        self, topic: str, payload: object, *, anycast: bool = False, ttl: Duration | None = None
+        self,
+        topic: str,
+        payload: object,
+        *,
+        anycast: bool = False,
+        ttl: Duration | None = None,
+        timeout: Duration | None = None,
+        default: Default | None = None,
     ) -> None:
         """Like `send`, but waits only for room. See `tidings.Node.submit`."""
-        await wait(self._node.submit(topic, payload, anycast, ttl))
+        await wait(self._node.submit(topic, payload, anycast, ttl, default), timeout)
 
-    async def flush(self) -> None:
+    async def flush(self, timeout: Duration | None = None) -> None:
         """Waits for the outcome of everything submitted so far. See `tidings.Node.flush`."""
-        await wait(self._node.flush())
+        await wait(self._node.flush(), timeout)
 
     async def drain(self, timeout: Duration | None = None) -> None:
         """Waits until stations have accepted everything so far. See `tidings.Node.drain`."""
@@ -105,10 +120,12 @@ class Node(BaseNode):
         until_now: bool = False,
         resume: Path | None = None,
         resume_from: Position = ...,
+        timeout: Duration | None = None,
     ) -> "Reader":
         """Returns a reader once a station has accepted it. See `tidings.Node.read`."""
         options = ReadOptions(sources, since, last, until_now, resume, resume_from)
-        return Reader(self._adopt(await wait(self._node.read(filter, options))), filter)
+        reader = await wait(self._node.read(filter, options), timeout)
+        return Reader(self._lifetime.adopt(reader), filter)
 
     async def call(
         self,
@@ -124,11 +141,12 @@ class Node(BaseNode):
 
     async def serve(self, realm: str, procedure: str) -> "Service":
         """Offers a procedure. See `tidings.Node.serve`."""
-        return Service(self._adopt(await wait(self._node.serve(realm, procedure))), procedure)
+        service = await wait(self._node.serve(realm, procedure))
+        return Service(self._lifetime.adopt(service), procedure)
 
     async def close(self, timeout: Duration | None = None) -> None:
         """Drains, flushes and closes. See `tidings.Node.close`."""
-        with self._closing(timeout) as step:
+        with self._lifetime.closing(timeout) as step:
             if step:
                 await wait(step)
 
@@ -155,13 +173,13 @@ class Reader(BaseReader, _AsyncClosable):
         """Iterates over `next_fact`. The iterator goes on after an exception or a cancellation."""
         return _Items(self._part.next_fact)
 
-    async def next_fact(self) -> Fact | None:
+    async def next_fact(self, timeout: Duration | None = None) -> Fact | None:
         """Returns the next fact, or None at the end. See `tidings.Reader.next_fact`."""
-        return await wait(self._part.next_fact())
+        return await wait(self._part.next_fact(), timeout)
 
-    async def next(self) -> Fact | Notice | None:
+    async def next(self, timeout: Duration | None = None) -> Fact | Notice | None:
         """Like `next_fact`, but returns every notice. The program must check `Notice.is_loss`."""
-        return await wait(self._part.next())
+        return await wait(self._part.next(), timeout)
 
     def __aiter__(self) -> AsyncIterator[Fact | Notice]:
         return _Items(self._part.next)
@@ -170,9 +188,9 @@ class Reader(BaseReader, _AsyncClosable):
 class Service(BaseService, _AsyncClosable):
     """A procedure that a node serves, from `Node.serve`. `async for` yields the requests."""
 
-    async def next(self) -> Request | None:
+    async def next(self, timeout: Duration | None = None) -> Request | None:
         """Returns the next request, or None once the service is closed."""
-        return await wait(self._part.next())
+        return await wait(self._part.next(), timeout)
 
     def __aiter__(self) -> AsyncIterator[Request]:
         return _Items(self._part.next)

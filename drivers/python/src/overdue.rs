@@ -1,0 +1,66 @@
+//! What the timeout of a call means for its caller.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use pyo3::prelude::*;
+use pyo3::types::IntoPyDict;
+
+use crate::errors::TimedOut;
+
+/// What a step waits for.
+pub(crate) enum Awaited {
+    /// A fact, a notice or a request.
+    Item,
+    /// The first link.
+    Link,
+    /// A station's acceptance of a reader.
+    Subscription,
+    /// Room or keys for a publication.
+    Room,
+    /// First room, and then an outcome. The flag says whether the node has taken the publication.
+    Outcome(Arc<AtomicBool>),
+    /// The write lock of an outbox, and then its sync.
+    Disk,
+    /// The outcomes of earlier submissions.
+    Flush,
+}
+
+impl Awaited {
+    /// The exception for a caller that gives the step up now.
+    pub(crate) fn timed_out<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        let (may_arrive, text) = match self {
+            Self::Item => (false, "nothing arrived within the timeout; wait again"),
+            Self::Link => (
+                false,
+                "no station answered within the timeout; check the address and the station",
+            ),
+            Self::Subscription => (
+                false,
+                "the reader did not start within the timeout; check `node.links`, and read again",
+            ),
+            Self::Outcome(is_taken) if is_taken.load(Ordering::Relaxed) => (
+                true,
+                "no station answered within the timeout, and the fact may still arrive; check \
+                 `node.links`, and send it again only if a copy does no harm",
+            ),
+            Self::Room | Self::Outcome(_) => (
+                false,
+                "the node could not take the fact within the timeout, so it will not arrive; \
+                 check `node.links`, and send it again",
+            ),
+            Self::Disk => (
+                true,
+                "the outbox did not confirm the fact within the timeout, and it may still arrive; \
+                 check the disk, and send it again only if a copy does no harm",
+            ),
+            Self::Flush => (
+                true,
+                "some facts have no outcome after the timeout, and may still arrive; check \
+                 `node.links`, and flush again",
+            ),
+        };
+        let keywords = [("may_arrive", may_arrive)].into_py_dict(py)?;
+        py.get_type::<TimedOut>().call((text,), Some(&keywords))
+    }
+}
