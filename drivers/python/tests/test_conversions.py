@@ -115,6 +115,14 @@ def test_a_numpy_array_arrives_as_lists_that_restore_it(exchange, array):
     assert restored.shape == array.shape or array.size == 0
 
 
+@some_examples
+@given(st.lists(st.tuples(integers, st.integers(0, 2**62)), max_size=3))
+def test_a_numpy_record_arrives_as_a_dict(exchange, rows):
+    records = np.array(rows, [("count", "i8"), ("at", "M8[ns]")]).view(np.recarray)
+    assert [(each["count"], pd.Timestamp(each["at"]).value) for each in exchange(records)] == rows
+    assert all(isinstance(each["at"], str) for each in exchange(records))
+
+
 def test_converted_values_have_the_documented_form(exchange):
     noon = datetime(2026, 1, 2, 12, tzinfo=timezone.utc)
     nanoseconds = np.array(["2026-01-02T12:00:00.000000001"], "M8[ns]")

@@ -86,8 +86,8 @@ def _numpy_scalar(value: Any) -> object:
             return _refuse("its seconds, value / numpy.timedelta64(1, 's')")
         case "c":
             return _refuse(_COMPLEX)
-        case "V":
-            return _refuse("its .item()")
+        case "V" if value.dtype.names:
+            return {name: value[name] for name in value.dtype.names}
         case "f" if value.dtype.char == "g":
             return _refuse("float(value)")
     return value.item()
@@ -97,8 +97,8 @@ def _numpy_array(value: Any) -> object:
     # The encoder has this limit too, but the lists of a huge array could use up the memory first.
     if sum(itertools.accumulate(value.shape, operator.mul)) >= MAX_ITEMS:
         raise Unsendable(f"it has over {MAX_ITEMS} items; send its .tobytes(), or parts of it")
-    if value.dtype.kind in "Mm":
-        # `tolist` would turn nanoseconds into bare integers, and NaT into None.
+    if value.dtype.kind in "MmV":
+        # `tolist` would turn nanoseconds into bare integers, and NaT into None, also in a record.
         return list(value) if value.ndim else value[()]
     return value.tolist()
 
