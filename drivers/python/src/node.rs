@@ -59,7 +59,7 @@ pub(crate) fn open(
             id: node.id().to_string(),
             stations: stations.into(),
             node: Owned::new(node),
-            is_closing: false.into(),
+            is_closing: Arc::default(),
         })
     });
     Ok(step?.awaiting(Awaited::Link))
@@ -83,7 +83,8 @@ pub(crate) struct Node {
     #[pyo3(get)]
     id: String,
     stations: Arc<[String]>,
-    is_closing: AtomicBool,
+    /// Set when `finish` begins to flush.
+    is_closing: Arc<AtomicBool>,
 }
 
 #[pymethods]
@@ -162,9 +163,9 @@ impl Node {
     }
 
     fn finish(&self, timeout: Option<&Bound<'_, PyAny>>) -> PyResult<Step> {
-        let within = time_limit(timeout)?;
-        self.is_closing.store(true, Ordering::Relaxed);
+        let (within, is_closing) = (time_limit(timeout)?, Arc::clone(&self.is_closing));
         Step::new(&self.node, |node| async move {
+            is_closing.store(true, Ordering::Relaxed);
             Ok(until(&node, node.finishing(within)).await?)
         })
     }

@@ -62,8 +62,6 @@ class Lifetime:
     @contextmanager
     def closing(self, timeout: Duration | None) -> Iterator["_native.Step[object] | None"]:
         """Yields the step that flushes and closes. The node is closed however the wait ends."""
-        # Until `finish`, a handler can still publish these messages.
-        forward_logs()
         if not self.is_open:
             yield None
             return
