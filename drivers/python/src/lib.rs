@@ -35,7 +35,7 @@ mod native {
         calls::{Request, Service},
         fact::Fact,
         files::{create_group_keys, create_key, node_id, verify},
-        logs::take_logs,
+        logs::{has_logs, take_logs},
         node::{Node, after_fork, before_fork, open},
         reader::Reader,
         station::Station,

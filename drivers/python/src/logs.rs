@@ -30,6 +30,12 @@ pub(crate) fn start() {
     drop(Queue::lock());
 }
 
+/// Whether messages wait. Every attempt of a call asks, so this is cheaper than taking none.
+#[pyfunction]
+pub(crate) fn has_logs() -> bool {
+    HAS_MESSAGES.load(Ordering::Relaxed)
+}
+
 /// Takes the waiting messages.
 #[pyfunction]
 pub(crate) fn take_logs() -> Vec<Message> {

@@ -1,7 +1,6 @@
 """Passes the package's messages to `logging`, whose handlers may themselves publish."""
 
 import logging
-import math
 import os
 import threading
 import time
@@ -27,8 +26,8 @@ def forward_logs() -> None:
 
     Handlers may raise, so call it before an item is taken. Their own calls forward nothing.
     """
-    if not (_deadlines and is_logging()) and (messages := take_logs()):
-        log(messages)
+    if not is_logging():
+        log(take_logs())
 
 
 def log(messages: Iterable[tuple[int, str, str]]) -> None:
@@ -52,6 +51,8 @@ def is_logging() -> bool:
     return threading.get_ident() in _deadlines
 
 
-def handler_deadline() -> float:
-    """When a call must give up because such a handler has made it."""
-    return _deadlines.get(threading.get_ident(), math.inf) if _deadlines else math.inf
+def handler_limit(end: float | None) -> float | None:
+    """Brings the deadline of a call forward if such a handler has made it."""
+    if not _deadlines or (limit := _deadlines.get(threading.get_ident())) is None:
+        return end
+    return limit if end is None else min(end, limit)

@@ -2,13 +2,12 @@
 
 import asyncio
 import itertools
-import math
 import time
 from typing import TypeVar
 from weakref import WeakValueDictionary, ref
 
 from ._logs import forward_logs
-from ._native import SocketWaker, Step, seconds
+from ._native import SocketWaker, Step, has_logs, seconds
 from ._thread_wait import SLICE
 from ._types import Duration
 
@@ -48,26 +47,23 @@ class _Waiters:
         future = self._loop.create_future()
         self._futures.append(future)
         if limit < SLICE:
-            self._loop.call_later(limit, _wake, future)
+            self._loop.call_later(limit, _wake, [future])
         return future
 
     def _woken(self) -> None:
         self.waker.clear()
-        self._wake_all()
+        _wake(self._futures)
 
     def _tick(self) -> None:
         self._is_ticking = False
-        self._wake_all()
-
-    def _wake_all(self) -> None:
-        futures, self._futures = self._futures, []
-        for future in futures:
-            _wake(future)
+        _wake(self._futures)
 
 
-def _wake(future: asyncio.Future[None]) -> None:
-    if not future.done():
-        future.set_result(None)
+def _wake(futures: list[asyncio.Future[None]]) -> None:
+    for future in futures:
+        if not future.done():
+            future.set_result(None)
+    futures.clear()
 
 
 # By the id of their loop, whose reader keeps them alive until it closes.
@@ -88,15 +84,17 @@ async def wait(step: Step[T], timeout: Duration | None = None) -> T:
         if not next(_calls) % _BUDGET and _waiters().is_greedy():
             await asyncio.sleep(0)
         # Most calls of a stream succeed at once, and finding the loop would cost a system call.
-        forward_logs()
+        if has_logs():
+            forward_logs()
         if done := step.poll():
             return done[0]
         waiters = _waiters()
         while not (done := step.poll(waiters.waker)):
-            if (left := math.inf if end is None else end - time.monotonic()) <= 0:
+            if (left := SLICE if end is None else end - time.monotonic()) <= 0:
                 raise step.timed_out()
             await waiters.sleep(left)
-            forward_logs()
+            if has_logs():
+                forward_logs()
         return done[0]
     except BaseException:
         step.cancel()

@@ -5,10 +5,10 @@
 
 use std::cell::RefCell;
 
-use pyo3::import_exception;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyBool, PyBytes, PyDict, PyFloat, PyInt, PyList, PyString, PyTuple};
+use pyo3::{PyTypeInfo, import_exception};
 use serde::ser::{self, SerializeMap, SerializeSeq};
 use serde::{Serialize, Serializer};
 use tidings::Publish;
@@ -136,29 +136,29 @@ struct Part<'a, 'py> {
 impl Serialize for Part<'_, '_> {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
         let value = self.value;
-        if let Ok(text) = value.cast::<PyString>() {
+        if let Some(text) = cast::<PyString>(value) {
             let why = "it has a lone surrogate; send it as bytes";
             to.serialize_str(text.to_str().map_err(|_| self.refuse(why))?)
-        } else if let Ok(flag) = value.cast::<PyBool>() {
+        } else if let Some(flag) = cast::<PyBool>(value) {
             to.serialize_bool(flag.is_true())
         } else if value.is_instance_of::<PyInt>() {
             let why = "it does not fit in 64 signed bits; send it as str or bytes";
             to.serialize_i64(value.extract().map_err(|_| self.refuse(why))?)
         } else if value.is_none() {
             to.serialize_unit()
-        } else if let Ok(dict) = value.cast::<PyDict>() {
+        } else if let Some(dict) = cast::<PyDict>(value) {
             match self.pass.converts {
                 // A conversion or another thread may change the dict, which its iterator forbids.
                 true => self.entries(to, Vec::from_iter(dict).into_iter()),
                 false => self.entries(to, dict.iter()),
             }
-        } else if let Ok(list) = value.cast::<PyList>() {
+        } else if let Some(list) = cast::<PyList>(value) {
             self.items(to, list.iter())
-        } else if let Ok(number) = value.cast::<PyFloat>() {
+        } else if let Some(number) = cast::<PyFloat>(value) {
             self.float(to, number.value())
-        } else if let Ok(bytes) = value.cast::<PyBytes>() {
+        } else if let Some(bytes) = cast::<PyBytes>(value) {
             to.serialize_bytes(bytes.as_bytes())
-        } else if let Ok(tuple) = value.cast::<PyTuple>() {
+        } else if let Some(tuple) = cast::<PyTuple>(value) {
             self.items(to, tuple.iter())
         } else {
             self.converted(to)
@@ -174,10 +174,12 @@ impl<'py> Part<'_, 'py> {
     ) -> Result<S::Ok, S::Error> {
         let (mut map, pass) = (to.serialize_map(Some(entries.len()))?, self.pass);
         for (key, value) in entries {
-            let converted = (!is_key(&key)).then(|| pass.convert_key(&key)).transpose();
-            let converted = converted.map_err(|cause| self.fail(cause))?;
-            let name = pass.part(converted.as_ref().unwrap_or(&key));
-            let written = map.serialize_entry(&name, &pass.part(&value));
+            let written = if key.is_exact_instance_of::<PyString>() || is_key(&key) {
+                map.serialize_entry(&pass.part(&key), &pass.part(&value))
+            } else {
+                let name = pass.convert_key(&key).map_err(|cause| self.fail(cause))?;
+                map.serialize_entry(&pass.part(&name), &pass.part(&value))
+            };
             written.inspect_err(|_| self.add_to_path(format!("{key:?}")))?;
         }
         map.end()
@@ -248,9 +250,14 @@ impl<'py> Part<'_, 'py> {
     }
 }
 
+/// Most casts fail, and PyO3's own would build an error each time.
+#[inline]
+fn cast<'a, 'py, T: PyTypeInfo>(value: &'a Bound<'py, PyAny>) -> Option<&'a Bound<'py, T>> {
+    value.is_instance_of::<T>().then(|| value.cast().ok())?
+}
+
 fn is_key(value: &Bound<'_, PyAny>) -> bool {
-    value.is_exact_instance_of::<PyString>()
-        || value.is_instance_of::<PyString>()
+    value.is_instance_of::<PyString>()
         || value.is_instance_of::<PyInt>() && !value.is_instance_of::<PyBool>()
 }
 
