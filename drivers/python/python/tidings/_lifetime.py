@@ -25,6 +25,8 @@ from ._types import Duration
 _FINISH_INTERRUPTED = 2.0
 # The seconds that the exit hook leaves a closing thread for its report.
 _REPORT = 2.0
+# The seconds for which a dropped node that has served stays open. No flush waits for a reply.
+_LAST_REPLY = 2.0
 
 _Part = TypeVar("_Part", _native.Reader, _native.Service)
 
@@ -47,6 +49,7 @@ class Lifetime:
     def __init__(self, node: _native.Node, handle: object) -> None:
         self._node = node
         self._handles: set[ref[object]] = {ref(handle, self._forget)}
+        self._has_served = False
         _open.add(self)
         _close_at_exit(os.getpid())
 
@@ -57,6 +60,7 @@ class Lifetime:
     def adopt(self, part: _Part) -> _Part:
         """Makes `part` keep the node open, and close with it."""
         self._handles.add(ref(part, self._forget))
+        self._has_served |= isinstance(part, _native.Service)
         return part
 
     @contextmanager
@@ -94,6 +98,8 @@ class Lifetime:
         warnings.warn(text, ResourceWarning, stacklevel=2)
 
     def _close_dropped(self) -> None:
+        if self._has_served:
+            time.sleep(_LAST_REPLY)
         _dropped.add(self)
         try:
             self.close_or_log(None)
