@@ -17,7 +17,8 @@ use crate::values::parse;
 pub(crate) struct SubArgs {
     /// A topic or a quoted filter: * matches one segment, a final ** matches one or more
     pub(crate) filter: String,
-    /// The publishers to accept: open, members, org:NAME, or node:ID (repeatable)
+    /// The publishers to accept: open, invited (members at the date of each fact, with their
+    /// names), members (those of today), org:NAME, or node:ID (repeatable)
     #[arg(long, value_name = "SOURCE", required = true, value_parser = parse_source)]
     pub(crate) from: Vec<Source>,
     /// How one publisher's facts are ordered
@@ -35,14 +36,15 @@ pub(crate) struct SubArgs {
     /// Print one JSON object per fact or notice
     #[arg(long, conflicts_with = "raw")]
     pub(crate) json: bool,
-    /// With --json, add the signed bytes of each fact, for tidings verify
+    /// With --json, add the signed bytes of each fact, and with --from invited the publishers'
+    /// terms, for tidings verify
     #[arg(long, requires = "json", conflicts_with_all = ["raw", "format"])]
     pub(crate) signed: bool,
     /// Print text and byte strings exactly as published, without separators
     #[arg(long)]
     pub(crate) raw: bool,
-    /// Print each fact with a template of {topic}, {time}, {publisher}, {epoch}, {seq}, {late} and
-    /// {payload}
+    /// Print each fact with a template of {topic}, {time}, {publisher}, {name}, {epoch}, {seq},
+    /// {late} and {payload}
     #[arg(long, value_name = "TEMPLATE", value_parser = Template::parse, conflicts_with_all = ["json", "raw"])]
     pub(crate) format: Option<Template>,
     /// A file that lists members and organisations, for --from members and org:NAME without --trust
@@ -80,6 +82,7 @@ impl From<Order> for tidings::Mode {
 /// One `--from`.
 #[derive(Clone, Debug)]
 pub(crate) enum Source {
+    Invited,
     Members,
     Node(NodeId),
     Open,
@@ -91,14 +94,15 @@ pub(crate) fn parse_source(text: &str) -> Result<Source, String> {
         .split_once(':')
         .map_or((text, None), |(kind, value)| (kind, Some(value)));
     match (kind.trim().to_ascii_lowercase().as_str(), value) {
+        ("invited", None) => Ok(Source::Invited),
         ("members", None) => Ok(Source::Members),
         ("open", None) => Ok(Source::Open),
         ("node", Some(id)) => parse::node_id(id).map(Source::Node),
         ("org", Some(name)) if topic::is_topic_segment(name) => Ok(Source::Org(name.to_owned())),
         ("org", _) => Err("an organisation's name is one segment, such as org:acme".to_owned()),
-        _ => parse::node_id(text)
-            .map(Source::Node)
-            .map_err(|_| "write open, members, org:NAME, or node: and 64 hex digits".to_owned()),
+        _ => parse::node_id(text).map(Source::Node).map_err(|_| {
+            "write open, invited, members, org:NAME, or node: and 64 hex digits".to_owned()
+        }),
     }
 }
 
@@ -113,6 +117,7 @@ pub(crate) fn sources(from: &[Source]) -> Result<Sources, Failure> {
         .collect();
     match (nodes, from) {
         (Some(nodes), _) => Ok(Sources::Nodes(nodes)),
+        (None, [Source::Invited]) => Ok(Sources::Invited),
         (None, [Source::Members]) => Ok(Sources::Members),
         (None, [Source::Open]) => Ok(Sources::Open),
         (None, [Source::Org(name)]) => Ok(Sources::Org(name.clone())),
@@ -122,7 +127,7 @@ pub(crate) fn sources(from: &[Source]) -> Result<Sources, Failure> {
             ))
         }
         (None, _) => Err(Failure::usage(
-            "cannot subscribe: members and org:NAME cannot be combined with other sources. give one --from, or run one tidings sub for each",
+            "cannot subscribe: invited, members and org:NAME cannot be combined with other sources. give one --from, or run one tidings sub for each",
         )),
     }
 }
