@@ -13,6 +13,7 @@ const REPR_CHARS: usize = 80;
 /// The keywords of the constructor. A pickle holds the attributes with these names.
 const KEYWORDS: &[&str] = &[
     "publisher",
+    "name",
     "epoch",
     "seq",
     "published_at",
@@ -42,6 +43,7 @@ struct Fields {
     topic: String,
     payload: Py<PyAny>,
     publisher: String,
+    name: Option<String>,
     epoch: Option<u64>,
     seq: u64,
     published_at: Py<PyAny>,
@@ -62,14 +64,15 @@ impl From<Delivery> for Fact {
 impl Fact {
     #[new]
     #[pyo3(signature = (
-        topic, payload, *, publisher = "0".repeat(64), epoch = None, seq = 1, published_at = None,
-        late = false, historic = false, sealed = false, anycast = false,
+        topic, payload, *, publisher = "0".repeat(64), name = None, epoch = None, seq = 1,
+        published_at = None, late = false, historic = false, sealed = false, anycast = false,
     ))]
     #[expect(clippy::too_many_arguments, reason = "they are Python's keywords")]
     fn new(
         topic: String,
         payload: Bound<'_, PyAny>,
         publisher: String,
+        name: Option<String>,
         epoch: Option<u64>,
         seq: u64,
         published_at: Option<Bound<'_, PyDateTime>>,
@@ -88,6 +91,7 @@ impl Fact {
             topic,
             payload: payload.unbind(),
             publisher,
+            name,
             epoch,
             seq,
             published_at: published_at.unbind(),
@@ -126,6 +130,13 @@ impl Fact {
             |fact| fact.publisher().to_string(),
             |fields| fields.publisher.clone(),
         )
+    }
+
+    /// The name under which its publisher was invited, if the sources are "invited". Several nodes
+    /// may have had one name.
+    #[getter]
+    fn name(&self) -> Option<&str> {
+        self.field(Delivery::name, |fields| fields.name.as_deref())
     }
 
     /// The start of the publisher's sequence, in Unix microseconds.

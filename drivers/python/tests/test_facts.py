@@ -37,6 +37,7 @@ def test_every_attribute_is_a_keyword_and_survives_a_pickle(flag):
     assert sorted(inspect.signature(Fact).parameters) == sorted(NAMES)
     noon = datetime(2026, 1, 2, 12, tzinfo=timezone(timedelta(hours=2)))
     chosen = {"publisher": "ab" * 32, "epoch": 5, "seq": 9, "published_at": noon, flag: True}
+    chosen["name"] = "alice"
     fact = Fact("demo/a", [1], **chosen)
     assert fact.published_at.tzinfo is timezone.utc
     for each in fact, *copies(fact):

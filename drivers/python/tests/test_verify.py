@@ -29,6 +29,15 @@ def trust():
     return dict(re.findall(r"(demo)=([0-9a-f]{64})", Path("bob/node.toml").read_text()))
 
 
+def test_a_revoked_members_facts_keep_its_name(team, alice, command):
+    command("invite team --revoke alice").finish()
+    with tidings.open("bob/node.toml") as node:
+        history = {"since": "start", "until_now": True}
+        facts = node.read("demo/acme/news", sources="invited", **history)
+        assert [(fact.name, fact.publisher) for fact in facts] == [("alice", alice)] * 2
+        assert list(node.read("demo/acme/news", sources="members", **history)) == []
+
+
 def test_saved_keys_and_the_realm_key_suffice_offline(team, alice):
     report = tidings.verify("export", **ONLINE, save_keys="saved.keys")
     [term] = report.terms

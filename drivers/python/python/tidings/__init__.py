@@ -1,7 +1,7 @@
 """Signed publish/subscribe that reports what it may have lost.
 
     with tidings.open("alice/node.toml") as node:
-        news = node.read("demo/acme/news", sources="members", resume="positions")
+        news = node.read("demo/acme/news", sources="invited", resume="positions")
         node.send("demo/acme/news", {"text": "hello"})
         for fact in news.facts():
             print(fact.publisher, fact.payload)

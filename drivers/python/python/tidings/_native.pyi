@@ -49,6 +49,7 @@ class Fact:
         payload: Any,
         *,
         publisher: str = ...,
+        name: str | None = None,
         epoch: int | None = None,
         seq: int = 1,
         published_at: datetime | None = None,
@@ -63,6 +64,8 @@ class Fact:
     def payload(self) -> Any: ...
     @property
     def publisher(self) -> str: ...
+    @property
+    def name(self) -> str | None: ...
     @property
     def epoch(self) -> int | None: ...
     @property
