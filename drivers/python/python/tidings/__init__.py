@@ -1,7 +1,7 @@
 """Signed publish/subscribe that reports what it may have lost.
 
     with tidings.open("alice/node.toml") as node:
-        news = node.read("demo/acme/news", sources="members", resume="positions")
+        news = node.read("demo/acme/news", sources="invited", resume="positions")
         node.send("demo/acme/news", {"text": "hello"})
         for fact in news.facts():
             print(fact.publisher, fact.payload)
@@ -30,6 +30,7 @@ from ._errors import (
     Unreachable,
     VerifyError,
 )
+from ._handles import Link
 from ._native import VERSION as _VERSION
 from ._native import Accepted, Fact, Request, create_group_keys, create_key, node_id
 from ._notice import Notice
@@ -46,6 +47,7 @@ __all__ = [
     "Fact",
     "FileError",
     "InvalidArgument",
+    "Link",
     "Node",
     "NotAccepted",
     "NotDrained",

@@ -2,12 +2,14 @@
 
 import asyncio
 import itertools
+import time
 from typing import TypeVar
 from weakref import WeakValueDictionary, ref
 
 from ._logs import forward_logs
-from ._native import SocketWaker, Step
+from ._native import SocketWaker, Step, has_logs, seconds
 from ._thread_wait import SLICE
+from ._types import Duration
 
 T = TypeVar("T")
 
@@ -37,28 +39,31 @@ class _Waiters:
         self._greedy = None if task is None else ref(task)
         return before is not None and before() is task
 
-    def sleep(self) -> asyncio.Future[None]:
-        """Ends when the waker is woken, and after `SLICE` at the latest."""
+    def sleep(self, limit: float) -> asyncio.Future[None]:
+        """Ends when the waker is woken, and after `SLICE` or `limit` seconds at the latest."""
         if not self._is_ticking:
             self._is_ticking = True
             self._loop.call_later(SLICE, self._tick)
         future = self._loop.create_future()
         self._futures.append(future)
+        if limit < SLICE:
+            self._loop.call_later(limit, _wake, [future])
         return future
 
     def _woken(self) -> None:
         self.waker.clear()
-        self._wake_all()
+        _wake(self._futures)
 
     def _tick(self) -> None:
         self._is_ticking = False
-        self._wake_all()
+        _wake(self._futures)
 
-    def _wake_all(self) -> None:
-        futures, self._futures = self._futures, []
-        for future in futures:
-            if not future.done():
-                future.set_result(None)
+
+def _wake(futures: list[asyncio.Future[None]]) -> None:
+    for future in futures:
+        if not future.done():
+            future.set_result(None)
+    futures.clear()
 
 
 # By the id of their loop, whose reader keeps them alive until it closes.
@@ -72,19 +77,24 @@ def _waiters() -> _Waiters:
     return found
 
 
-async def wait(step: Step[T]) -> T:
+async def wait(step: Step[T], timeout: Duration | None = None) -> T:
     """Polls `step` until it has a result. No `await` follows that, so a cancellation loses none."""
     try:
+        end = None if timeout is None else time.monotonic() + seconds("timeout", timeout)
         if not next(_calls) % _BUDGET and _waiters().is_greedy():
             await asyncio.sleep(0)
         # Most calls of a stream succeed at once, and finding the loop would cost a system call.
-        forward_logs()
+        if has_logs():
+            forward_logs()
         if done := step.poll():
             return done[0]
         waiters = _waiters()
         while not (done := step.poll(waiters.waker)):
-            await waiters.sleep()
-            forward_logs()
+            if (left := SLICE if end is None else end - time.monotonic()) <= 0:
+                raise step.timed_out()
+            await waiters.sleep(left)
+            if has_logs():
+                forward_logs()
         return done[0]
     except BaseException:
         step.cancel()
