@@ -41,7 +41,6 @@ use super::relay::Relay;
 use super::reports::Reports;
 use super::rotation::Rotation;
 use super::subscriptions::Subscriptions;
-use super::types::Queue;
 use crate::api::action::{Action, LinkEvent};
 use crate::api::error::Misuse;
 use crate::base::rng::{Entropy, Seed};
@@ -279,6 +278,7 @@ impl Station {
         self.unsubscribe_all(now, link);
         self.flow.remove_link(link);
         self.records.remove_link(link);
+        self.mesh.remove_rival(link);
         for log in &mut self.logs.kept {
             log.sources.remove_link(now.mono, link);
         }
@@ -287,12 +287,7 @@ impl Station {
             return false;
         };
         if let Some(peer) = peer {
-            if self.mesh.detach(now, peer, link) {
-                self.remove_queue(Queue::Feed(peer));
-                if ending.reason() != CloseReason::Replaced && !self.draining {
-                    self.report_peer(now, peer, code, reason);
-                }
-            }
+            self.detach_peer(now, (peer, link), ending, (code, reason));
         } else if code != DiagnosticCode::LinkDown || matches!(ending, Ending::Error(_)) {
             // A node's ordinary disconnect is not reported.
             self.reports.record(now, code, reason);

@@ -15,7 +15,7 @@ use super::types::{CursorId, EventReader, PeerLinks, Queue, Rejection};
 use crate::api::action::{Action, Intake, Transmit};
 use crate::api::error::{LinkError, Misuse};
 use crate::api::limits::StationLimits;
-use crate::base::time::{Instant, Now, soonest};
+use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::{
     CloseReason, DiagnosticCode, HandshakeRefusal, OutcomeCode, PublishRefusal, SubscribeRefusal,
 };
@@ -593,6 +593,16 @@ impl Links {
 impl PeerLinks for Links {
     fn has_batches(&self, link: LinkId) -> bool {
         self.connections.supports(link, capability::BATCH)
+    }
+
+    fn silence(&self, now: Instant, link: LinkId) -> Duration {
+        let read = self
+            .connections
+            .get(link)
+            .filter(|found| !found.is_paused());
+        read.map_or(Duration::ZERO, |found| {
+            now.saturating_since(found.last_received().unwrap_or(found.since()).mono)
+        })
     }
 
     fn send(&mut self, link: LinkId, frame: &Frame<'_>) {

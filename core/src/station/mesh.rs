@@ -18,8 +18,9 @@ mod exchange;
 mod feed;
 mod peer;
 mod reader;
+mod rival;
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -28,6 +29,8 @@ use self::exchange::Exchange;
 pub(super) use self::exchange::log_request_id;
 pub(super) use self::feed::Feed;
 use self::peer::Peer;
+use self::rival::Rival;
+pub(super) use self::rival::{REFUSED_AFTER, Verdict};
 use super::config::StationConfig;
 use super::status::PeerStatus;
 use super::types::{EventReader, FilterKey, Hole, PeerLinks, Terms};
@@ -44,8 +47,7 @@ use crate::{LinkId, NodeId, StationRef};
 const FEED_ID: u64 = 1;
 /// The longest wait between two dials. Waiting uses up the time in which a replay is possible.
 const MAX_REDIAL_WAIT: Duration = Duration::from_secs(5);
-/// Two links within this time come from simultaneous dials. A later dial shows that the peer has
-/// lost the first link.
+/// Two links within this time come from simultaneous dials.
 const DIAL_RACE: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -78,6 +80,8 @@ pub(super) struct Mesh {
     seed: Seed,
     /// Sorted by id, which is the order of the anycast rotation.
     peers: Vec<Peer>,
+    /// The unread second link of each peer that has one.
+    rivals: BTreeMap<StationRef, Rival>,
     dials: VecDeque<StationRef>,
     events: VecDeque<MeshEvent>,
 }
@@ -90,6 +94,7 @@ impl Mesh {
             interest_interval: config.interest_interval,
             seed,
             peers: Vec::new(),
+            rivals: BTreeMap::new(),
             dials: VecDeque::new(),
             events: VecDeque::new(),
         }
@@ -144,18 +149,73 @@ impl Mesh {
     }
 
     /// Removes a peer, and returns the links to close.
-    pub(super) fn remove(&mut self, id: NodeId) -> Option<[Option<LinkId>; 2]> {
+    pub(super) fn remove(&mut self, id: NodeId) -> Option<[Option<LinkId>; 3]> {
         let peer = self.peers.remove(self.search(id).ok()?);
         peer.report_hole(peer.horizon(), &mut self.events);
         let undialled = peer.dial_postponed || self.dials.contains(&peer.station);
         self.dials.retain(|other| *other != peer.station);
-        Some([peer.link, self.dialler.remove(peer.station, undialled)])
+        let dialled = self.dialler.remove(peer.station, undialled);
+        Some([self.take_rival(peer.station), peer.link, dialled])
     }
 
     /// A removed peer whose wait ends by `at`.
     pub(super) fn leaving(&self, at: Instant) -> Option<NodeId> {
         let is_due = |peer: &&Peer| peer.leaves_at.is_some_and(|end| end <= at);
         self.peers.iter().find(is_due).map(|peer| peer.id)
+    }
+
+    /// Lets a link that a peer has dialled wait, if it would replace one that may be alive. Returns
+    /// whether it waits.
+    pub(super) fn add_rival(
+        &mut self,
+        now: Instant,
+        station: StationRef,
+        (link, preferred): (LinkId, bool),
+        links: &impl PeerLinks,
+    ) -> bool {
+        let waits = self.get(station).is_some_and(|peer| {
+            !peer.keeps_link(now, preferred) && !rival::is_dead(peer.silence(now, links))
+        });
+        if waits {
+            self.rivals.insert(station, Rival::new(now, link));
+        }
+        waits
+    }
+
+    #[inline]
+    pub(super) fn is_rival(&self, link: LinkId) -> bool {
+        !self.rivals.is_empty() && self.rivals.values().any(|rival| rival.link == link)
+    }
+
+    pub(super) fn take_rival(&mut self, station: StationRef) -> Option<LinkId> {
+        Some(self.rivals.remove(&station)?.link)
+    }
+
+    /// Forgets a link that has ended, if it was a rival.
+    pub(super) fn remove_rival(&mut self, link: LinkId) {
+        self.rivals.retain(|_, rival| rival.link != link);
+    }
+
+    /// Checks the rivals that are due, and returns the first that has a verdict.
+    pub(super) fn judge_rivals(
+        &mut self,
+        now: Now,
+        links: &mut impl PeerLinks,
+    ) -> Option<(StationRef, LinkId, Verdict)> {
+        let (station, verdict) = self.peers.iter_mut().find_map(|peer| {
+            let rival = self.rivals.get_mut(&peer.station);
+            let rival = rival.filter(|rival| rival.check_at <= now.mono)?;
+            let silence = peer.silence(now.mono, links);
+            let verdict = rival.check(now.mono, silence, peer.reader.horizon.mono);
+            peer.reader.sync_now(now.mono);
+            Some((peer.station, verdict?))
+        })?;
+        Some((station, self.take_rival(station)?, verdict))
+    }
+
+    /// Whether a peer has answered the request for its feed on its current link.
+    pub(super) fn is_connected(&self, station: StationRef) -> bool {
+        self.get(station).is_some_and(|peer| peer.reader.is_open())
     }
 
     /// Starts to use an established link. If the peer now has two, returns the one to close.
@@ -171,7 +231,7 @@ impl Mesh {
         links: &impl PeerLinks,
     ) -> Option<LinkId> {
         let peer = self.get_mut(station)?;
-        if peer.preferred_until > Some(now.mono) && !preferred {
+        if peer.keeps_link(now.mono, preferred) {
             return Some(link);
         }
         let replaced = peer.detach(now.mono);
@@ -220,6 +280,9 @@ impl Mesh {
             peer.leaves_at = Some(now.mono);
         } else if core::mem::take(&mut peer.dial_postponed) {
             self.dials.push_back(station);
+        }
+        if let Some(rival) = self.rivals.get_mut(&station) {
+            rival.check_at = now.mono;
         }
         true
     }
@@ -318,6 +381,11 @@ impl Mesh {
         self.peers.iter().filter_map(claimant).collect()
     }
 
+    /// Whether a peer has been without a link for so long that calls do not wait for it.
+    pub(super) fn is_away(&self, now: Instant, station: StationRef) -> bool {
+        self.get(station).is_some_and(|peer| peer.is_away(now))
+    }
+
     /// The link of a peer whose feed has room for an anycast of `length` bytes.
     pub(super) fn anycast_link(&self, station: StationRef, length: usize) -> Option<LinkId> {
         let Peer { feed, link, .. } = self.get(station)?;
@@ -371,7 +439,8 @@ impl Mesh {
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let peers = self.peers.iter().map(Peer::poll_timeout).min();
-        soonest(self.dialler.poll_timeout(), peers)
+        let rivals = self.rivals.values().map(|rival| rival.check_at).min();
+        soonest(self.dialler.poll_timeout(), soonest(peers, rivals))
     }
 
     /// Handles one due dial, and the deadlines of one peer.

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use sha2::{Digest, Sha256};
 
 use crate::base::rng::Entropy;
-use crate::base::time::{Duration, Now};
+use crate::base::time::{Duration, Instant, Now};
 use crate::collections::arena::arena_handle;
 use crate::wire::{Frame, Position, Publication, ResumeOutcome};
 use crate::{LinkId, NodeId, RealmId, RunId, StationRef};
@@ -128,6 +128,8 @@ pub(super) trait RealmIndex {
 pub(super) trait PeerLinks {
     /// Whether both ends have the capability `batch`.
     fn has_batches(&self, link: LinkId) -> bool;
+    /// How long no frame has arrived on a link. Zero while this side does not read it.
+    fn silence(&self, now: Instant, link: LinkId) -> Duration;
     /// Queues a frame ahead of the feed.
     fn send(&mut self, link: LinkId, frame: &Frame<'_>);
     /// Announces that the link's feed has output.

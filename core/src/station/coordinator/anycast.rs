@@ -95,6 +95,8 @@ impl Station {
         if call::is_call_topic(publication.topic) {
             // Only the target can subscribe here, whereas a peer's claim proves nothing.
             peers.retain(|peer| local.is_empty() && self.may_guard_calls(*peer));
+            // `no_subscriber` lets the caller turn to another target.
+            peers.retain(|peer| !self.mesh.is_away(now.mono, *peer));
         }
         let count = local.len() + peers.len();
         if count == 0 {

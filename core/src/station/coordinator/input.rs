@@ -86,6 +86,10 @@ impl Station {
                 }
             };
             match self.links.peer(link) {
+                Some(_) if self.mesh.is_rival(link) => {
+                    self.links.pause(now, link);
+                    return Ok(Intake::Later);
+                }
                 Some(peer) => {
                     let capabilities = self.links.connections.capabilities(link);
                     let frame = &Frame::decode_with(body, capabilities)?;

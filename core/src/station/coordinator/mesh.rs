@@ -13,7 +13,7 @@ use crate::link::{Binding, Peer};
 use crate::station::config::PEER_LIMIT;
 use crate::station::flow::Wait;
 use crate::station::logs::{KeptLog, LogId};
-use crate::station::mesh::MeshEvent;
+use crate::station::mesh::{MeshEvent, REFUSED_AFTER, Verdict};
 use crate::station::types::{
     CursorId, Demand, FilterKey, Hole, MIN_PEER_FRAME, PeerLinks, Queue, Terms, WHOLE_REALM,
     new_run_id,
@@ -24,6 +24,8 @@ use crate::{LinkId, NodeId, StationRef};
 
 /// How long a removed peer keeps its link, so that the station can read the rest of its logs.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The reason that both ends report when a copy of a running station is refused.
+const KEY_IN_USE: &str = "key_in_use";
 
 /// Checks that another station can act as a peer.
 pub(super) fn check_support(peer: &Peer) -> Result<(), &'static str> {
@@ -164,7 +166,7 @@ impl Station {
 
     /// Hands a link to the mesh if it has completed a handshake with another station.
     pub(super) fn attach_peer(&mut self, now: Now, link: LinkId) -> Option<()> {
-        let connection = self.links.connections.get_mut(link)?;
+        let connection = self.links.connections.get(link)?;
         let other = connection
             .link
             .peer()
@@ -172,11 +174,20 @@ impl Station {
         let station = self.mesh.find(other.id)?;
         let dialled = connection.state.dialled.is_some();
         let preferred = dialled == (self.id < other.id);
-        connection.state.peer = Some(station);
+        let support = check_support(other);
         if dialled {
             self.mesh.dialler.handle_established(now, station);
+        } else {
+            if let Some(earlier) = self.mesh.take_rival(station) {
+                self.end_link(now, earlier, Ending::Local(CloseReason::Normal));
+            }
+            let new = (link, preferred);
+            if self.mesh.add_rival(now.mono, station, new, &self.links) {
+                return Some(());
+            }
         }
-        if let Err(reason) = check_support(other) {
+        self.links.connections.get_mut(link)?.state.peer = Some(station);
+        if let Err(reason) = support {
             self.refuse_peer(now, link, reason);
         } else if self.draining {
             self.end_link(now, link, Ending::Local(CloseReason::Draining));
@@ -198,6 +209,44 @@ impl Station {
             self.share_records(now, link);
         }
         Some(())
+    }
+
+    fn settle_rival(&mut self, now: Now, station: StationRef, link: LinkId, verdict: Verdict) {
+        match verdict {
+            Verdict::Wins => {
+                self.attach_peer(now, link);
+                self.links.retry_input(link);
+            }
+            Verdict::Loses => {
+                self.end_link(now, link, Ending::Local(CloseReason::Replaced));
+                self.report_peer(now, station, DiagnosticCode::HandshakeFailed, KEY_IN_USE);
+            }
+            Verdict::Undecided => self.end_link(now, link, Ending::Local(CloseReason::Normal)),
+        }
+    }
+
+    /// Records the end of a peer's link, and reports its `diagnosis` if that was the only one.
+    pub(super) fn detach_peer(
+        &mut self,
+        now: Now,
+        (peer, link): (StationRef, LinkId),
+        ending: Ending,
+        diagnosis: (DiagnosticCode, &'static str),
+    ) {
+        let connection = self.links.connections.get(link);
+        let age = connection.map(|found| now.mono.saturating_since(found.since().mono));
+        let is_copy = matches!(ending, Ending::Remote(CloseReason::Replaced))
+            && !self.mesh.is_connected(peer)
+            && age >= Some(REFUSED_AFTER);
+        if !self.mesh.detach(now, peer, link) {
+            return;
+        }
+        self.remove_queue(Queue::Feed(peer));
+        if is_copy {
+            self.report_peer(now, peer, DiagnosticCode::HandshakeFailed, KEY_IN_USE);
+        } else if ending.reason() != CloseReason::Replaced && !self.draining {
+            self.report_peer(now, peer, diagnosis.0, diagnosis.1);
+        }
     }
 
     fn refuse_peer(&mut self, now: Now, link: LinkId, reason: &'static str) {
@@ -386,6 +435,9 @@ impl Station {
     }
 
     pub(super) fn mesh_timeout(&mut self, now: Now) {
+        if let Some((station, link, verdict)) = self.mesh.judge_rivals(now, &mut self.links) {
+            return self.settle_rival(now, station, link, verdict);
+        }
         match self.mesh.leaving(now.mono) {
             Some(peer) => self.delete_peer(now, peer),
             None => self.mesh.handle_timeout(now, &mut self.links),

@@ -190,6 +190,8 @@ impl Station {
                 .map_err(|rejection| self.fence(input, rejection))?,
         };
         let subscribers = match &destination {
+            // A claim counts for nothing if the anycast cannot follow it.
+            Destination::Nowhere if publication.one => 0,
             Destination::Nowhere => remote,
             Destination::Ring(_, readers) => *readers as u64 + remote,
             Destination::NewRing(readers) => readers.len() as u64 + remote,

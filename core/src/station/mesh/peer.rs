@@ -18,6 +18,8 @@ use crate::{LinkId, NodeId, RunId, StationRef};
 
 /// How long a feed outlives its link, and how long subscribers wait for a replay without a notice.
 const OUTAGE_LIMIT: Duration = Duration::from_secs(120);
+/// A caller retries `queue_full` for 2.5 s, so its last attempt comes after this time.
+const AWAY_AFTER: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(in crate::station) struct Peer {
@@ -43,7 +45,8 @@ pub(in crate::station) struct Peer {
     pub(in crate::station) rules: Option<[u8; 32]>,
     barrier: Barrier,
     max_claims: usize,
-    discard_at: Option<Instant>,
+    /// Since when the feed has had no link, until it is discarded.
+    detached_at: Option<Instant>,
 }
 
 impl Peer {
@@ -65,8 +68,19 @@ impl Peer {
             rules: None,
             barrier: Barrier::default(),
             max_claims: limits.claims_per_peer,
-            discard_at: None,
+            detached_at: None,
         }
+    }
+
+    /// Whether the current link has won a race of dials against a new one.
+    pub(super) fn keeps_link(&self, now: Instant, is_new_preferred: bool) -> bool {
+        self.preferred_until > Some(now) && !is_new_preferred
+    }
+
+    /// How long nothing has arrived from the peer. Without a link, that is for ever.
+    pub(super) fn silence(&self, now: Instant, links: &impl PeerLinks) -> Duration {
+        self.link
+            .map_or(Duration::MAX, |link| links.silence(now, link))
     }
 
     /// Ends the use of the current link, and returns it.
@@ -75,8 +89,7 @@ impl Peer {
         self.claims.restart();
         self.reader.close();
         self.announcer.close();
-        self.discard_at
-            .get_or_insert_with(|| now.saturating_add(OUTAGE_LIMIT));
+        self.detached_at.get_or_insert(now);
         (self.preferred_until, self.rules) = (None, None);
         self.link.take()
     }
@@ -105,7 +118,7 @@ impl Peer {
         if answer.resume == ResumeOutcome::None {
             self.claims = Claims::default();
         }
-        (self.discard_at, self.last_error) = (None, None);
+        (self.detached_at, self.last_error) = (None, None);
         Ok(answer)
     }
 
@@ -226,13 +239,23 @@ impl Peer {
             .unwrap_or(feed)
     }
 
+    /// Whether the peer has had no link for longer than a quick redial takes.
+    pub(super) fn is_away(&self, now: Instant) -> bool {
+        self.detached_at
+            .is_some_and(|at| now.saturating_since(at) >= AWAY_AFTER)
+    }
+
+    fn discard_at(&self) -> Option<Instant> {
+        Some(self.detached_at?.saturating_add(OUTAGE_LIMIT))
+    }
+
     fn overdue_at(&self) -> Instant {
         self.horizon().mono.saturating_add(OUTAGE_LIMIT)
     }
 
     pub(super) fn poll_timeout(&self) -> Instant {
         let timers = [
-            self.discard_at,
+            self.discard_at(),
             self.leaves_at,
             self.reader.sync_deadline(),
             self.announcer.poll_timeout(),
@@ -249,7 +272,8 @@ impl Peer {
         links: &mut impl PeerLinks,
         events: &mut VecDeque<MeshEvent>,
     ) {
-        if self.discard_at.take_if(|at| *at <= now.mono).is_some() {
+        if self.discard_at().is_some_and(|at| at <= now.mono) {
+            self.detached_at = None;
             self.feed.discard();
             self.claims = Claims::default();
         }

@@ -86,6 +86,13 @@ impl FeedReader {
         }
     }
 
+    /// Makes the next `feed_sync` due, unless one is unanswered.
+    pub(super) fn sync_now(&mut self, now: Instant) {
+        if let State::SyncDue(at) = &mut self.state {
+            *at = now;
+        }
+    }
+
     pub(super) fn sync_deadline(&self) -> Option<Instant> {
         match self.state {
             State::SyncDue(at) => Some(at),

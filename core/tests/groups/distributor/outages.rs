@@ -1,5 +1,7 @@
 //! Readers wait out an absent distributor, a lost link and a silent station.
 
+mod failover;
+
 use tidings::wire::Positions;
 use tidings::{Duration, OnFull};
 

@@ -200,3 +200,22 @@ fn a_new_worker_gets_no_gap_while_one_peer_is_slower() {
     mesh.heal();
     assert_eq!(mesh.words(worker), ["1"]);
 }
+
+#[test]
+fn a_call_waits_for_a_short_outage_and_has_no_responder_after_a_long_one() {
+    use tidings::call::{Call, CallError};
+    let mut mesh = MeshNet::new(2);
+    let (caller, target, now) = (mesh.node(&[0]), mesh.node(&[1]), mesh.now());
+    let realm = crate::common::realm();
+    mesh.client(target).serve(now, realm, "echo").unwrap();
+    mesh.run(1000);
+    mesh.cut(0, 1);
+    let call = Call::new(realm, super::net::id(target), "echo", Vec::new());
+    let now = mesh.now();
+    let call = mesh.client(caller).call(now, &call).unwrap();
+    mesh.run(1500);
+    assert_eq!(mesh.client(caller).poll_reply(call), None);
+    mesh.run(3000);
+    let reply = mesh.client(caller).poll_reply(call);
+    assert_eq!(reply, Some(Err(CallError::NoResponder)));
+}

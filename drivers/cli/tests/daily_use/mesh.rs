@@ -1,5 +1,6 @@
 //! Setting up and operating a mesh.
 
+mod copies;
 mod reload;
 
 use std::net::TcpListener;

@@ -1,0 +1,65 @@
+//! The backup of a mesh station, started beside its original.
+
+use super::{silent_peer, station};
+use crate::common::{numbers, wait_until};
+use crate::daily_use::site::{Process, Site};
+
+struct Mesh {
+    site: Site,
+    /// The station whose data folder is `b` has the backup `copy`.
+    stations: [(Process, String); 2],
+}
+
+impl Mesh {
+    fn with_backup() -> Self {
+        let site = Site::new();
+        site.keygen("a.key");
+        let (_listener, silent_b) = silent_peer(&site, "b.key");
+        let flags = format!("--key a.key --data a --keep demo --peer {silent_b}");
+        let a = station(&site, &flags);
+        let config = format!(
+            "[station]\nkey = 'b.key'\nkeep = ['demo']\npeers = ['{}']",
+            a.1
+        );
+        site.write("b.toml", config);
+        let b = station(&site, "--config b.toml --data b");
+        let stations = [a, b].map(|(station, at)| (station.awaits("connected to 1 of 1"), at));
+        let mesh = Self { site, stations };
+        mesh.publish(0, 5);
+        mesh.site.start("data backup b copy").exits(0);
+        mesh.publish(5, 10);
+        wait_until(|| mesh.history(&mesh.stations[0].1) == numbers(0, 10));
+        mesh
+    }
+
+    fn publish(&self, from: u64, to: u64) {
+        let line = format!("pub demo/a --station {}", self.stations[1].1);
+        self.site.start(&line).feed(numbers(from, to)).exits(0);
+    }
+
+    /// Fails at a gap.
+    fn history(&self, at: &str) -> String {
+        let line = format!("sub demo/a --from open --since start --until-now --station {at}");
+        self.site.start(&line).exits(0).logged("gaps 0,").out()
+    }
+}
+
+#[test]
+fn the_running_station_wins_and_the_copy_says_why() {
+    let mesh = Mesh::with_backup();
+    let (copy, _) = station(&mesh.site, "--config b.toml --data copy");
+    let _copy = copy.awaits("key_in_use. stop one of the two stations");
+    mesh.publish(10, 15);
+    for (_, at) in &mesh.stations {
+        assert_eq!(mesh.history(at), numbers(0, 15));
+    }
+}
+
+#[test]
+fn a_station_takes_the_place_of_its_frozen_predecessor() {
+    let mesh = Mesh::with_backup();
+    mesh.stations[1].0.running.signal("-STOP");
+    let (successor, _) = station(&mesh.site, "--config b.toml --data copy");
+    let log = successor.awaits("connected to 1 of 1").err();
+    assert!(!log.contains("key_in_use"), "{log}");
+}
