@@ -140,4 +140,10 @@ pub enum Event {
         /// `None` means that no answer came.
         result: Option<Result<bool, PublishRefusal>>,
     },
+    /// The size limit of a log has removed entries before their age. The station warns of that once
+    /// an hour, and names the heaviest publishers.
+    Evicted {
+        /// The realm of the log.
+        realm: RealmId,
+    },
 }

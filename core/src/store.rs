@@ -36,6 +36,11 @@ pub struct Retention {
     /// The size of the store, in bytes. Default 4 GiB, at least 1 MiB. The station refuses a
     /// publication above seven eighths of it.
     pub bytes: u64,
+    /// Whether a store that has reached `bytes` refuses publications as `not_stored`, and removes
+    /// entries only by their age. Default `false`.
+    ///
+    /// The last publication, and what peers have accepted, can take the store above that size.
+    pub refuses_when_full: bool,
 }
 
 impl Retention {
@@ -49,6 +54,7 @@ impl Default for Retention {
         Self {
             age: Duration::from_secs(24 * 60 * 60),
             bytes: 4 << 30,
+            refuses_when_full: false,
         }
     }
 }
@@ -268,6 +274,9 @@ pub struct KeptRealm {
     pub extent: Extent,
     /// Whether the last commit succeeded. If not, the station refuses the realm's publications.
     pub is_writable: bool,
+    /// Whether the station refuses the realm's publications because of
+    /// [`Retention::refuses_when_full`].
+    pub is_full: bool,
     /// The number of commits that stored entries since the station started.
     pub commits: u64,
     /// The time that those commits took in all.

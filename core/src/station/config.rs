@@ -74,6 +74,7 @@ pub struct StationConfig {
     /// The realms of the backbone that have history, and its age.
     history: BTreeMap<RealmId, Duration>,
     kept: BTreeMap<RealmId, Stored>,
+    keep_quota: Option<u64>,
     pub(crate) interest_interval: Duration,
     pub(crate) batch_signatures: bool,
     pub(super) slow_subscribers: SlowSubscribers,
@@ -98,6 +99,7 @@ impl StationConfig {
             backbone: None,
             history: BTreeMap::new(),
             kept: BTreeMap::new(),
+            keep_quota: None,
             interest_interval: Duration::from_millis(50),
             batch_signatures: false,
             slow_subscribers: SlowSubscribers::default(),
@@ -211,6 +213,18 @@ impl StationConfig {
         self
     }
 
+    /// The bytes that one publisher may add to each kept realm, or realm of the backbone, in a day
+    /// of UTC: at least 1. Default: no limit.
+    ///
+    /// Once a publisher has reached that, the station refuses its publications as `not_stored`
+    /// until midnight. The count includes what other stations have accepted, and starts at zero
+    /// with each start. Beyond 16,384 publishers in a realm, the station forgets the lighter half.
+    #[must_use]
+    pub fn keep_quota(mut self, bytes: u64) -> Self {
+        self.keep_quota = Some(bytes);
+        self
+    }
+
     /// How long changed subscriptions are gathered for the peers: up to 500 ms. Default 50 ms.
     #[must_use]
     pub fn interest_interval(mut self, interval: Duration) -> Self {
@@ -318,6 +332,7 @@ impl StationConfig {
                 .as_ref()
                 .map_or(0, |backbone| backbone.max_entry),
             budget: self.backbone_budget(),
+            quota: self.keep_quota,
             others_in_memory: self.backbone.is_none(),
         }
     }
@@ -445,6 +460,9 @@ impl StationConfig {
         }
         if !self.kept.is_empty() && self.backbone.is_some() {
             return refuse("keep", "empty on a backbone");
+        }
+        if self.keep_quota == Some(0) {
+            return refuse("keep_quota", "at least 1 byte");
         }
         let served = self.backbone_realms();
         if !self.history.keys().all(|realm| served.contains(realm)) {

@@ -10,6 +10,7 @@ mod losses;
 mod milestones;
 mod output;
 mod rings;
+mod usage;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -21,6 +22,7 @@ pub(super) use self::interface::{DurableLog, Log};
 pub(super) use self::kept::{FrameResult, KeptLog, Stored};
 pub(super) use self::output::{Output, OutputCounts};
 pub(super) use self::rings::Rings;
+use self::usage::Usage;
 use crate::RealmId;
 use crate::api::limits::{MemoryReport, StationLimits};
 use crate::backbone::Request;
@@ -42,6 +44,8 @@ pub(super) struct LogChoice {
     /// The bytes that each of these may use over all external or kept logs: unconfirmed entries,
     /// tails and pages.
     pub(super) budget: usize,
+    /// The bytes that a publisher may add to each external or kept log in a day.
+    pub(super) quota: Option<u64>,
     /// Whether all other realms use the rings. Otherwise they have no log, and are refused.
     pub(super) others_in_memory: bool,
 }
@@ -85,12 +89,20 @@ impl Logs {
         let open = |&realm: &RealmId| {
             let budget = choice.budget / choice.external.len();
             let history = choice.history.get(&realm).copied();
-            ExternalLog::new(now.mono, realm, history, choice.max_entry, budget, entropy)
+            let (max_entry, usage) = (choice.max_entry, Usage::new(choice.quota));
+            ExternalLog::new(now.mono, realm, history, max_entry, budget, usage, entropy)
         };
         let external = choice.external.iter().map(open).collect();
         let kept = choice.kept.iter().map(|(&realm, stored)| {
             let budget = choice.budget / choice.kept.len();
-            KeptLog::new(now, realm, stored, budget, entropy)
+            KeptLog::new(
+                now,
+                realm,
+                stored,
+                budget,
+                Usage::new(choice.quota),
+                entropy,
+            )
         });
         let external_ids = choice
             .external
@@ -164,7 +176,10 @@ impl Logs {
 
     pub(super) fn are_available(&self) -> bool {
         self.external.iter().all(ExternalLog::is_writable)
-            && self.kept.iter().all(KeptLog::is_writable)
+            && self
+                .kept
+                .iter()
+                .all(|log| log.is_writable() && log.has_room())
     }
 
     pub(super) fn poll_request(&mut self) -> Option<Request> {

@@ -2,6 +2,7 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;
+use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use crate::api::action::Action;
@@ -35,6 +36,8 @@ pub(super) struct Reports {
     latest: BTreeMap<DiagnosticCode, RefusedRequest>,
     /// The request behind the last report of a code.
     reported: BTreeMap<DiagnosticCode, Option<RefusedRequest>>,
+    /// The heaviest publishers of the log that has last reached its size, with their bytes.
+    pub(super) heaviest: Vec<(NodeId, u64)>,
 }
 
 impl Reports {

@@ -3,6 +3,8 @@
 
 mod access;
 mod cluster;
+mod failover;
+mod full_log;
 mod history;
 mod leaves;
 mod limits;

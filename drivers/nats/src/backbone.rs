@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use crate::api::Api;
 use crate::connection::{Connection, parse_server};
 use crate::demand::Demand;
-use crate::layout::{Age, Layout};
+use crate::layout::{Age, Layout, MAX_AGE};
 use crate::link::Link;
 use crate::login::Login;
 use crate::others::Others;
@@ -28,8 +28,6 @@ use crate::{BackboneError, Credentials, Health};
 const RECORDS_TIMEOUT: Duration = Duration::from_secs(8);
 /// A log must hold at least the longest publication.
 const MIN_KEEP_BYTES: u64 = 1 << 20;
-/// A longer age counts as this one, because JetStream has 63 bits for its nanoseconds.
-const MAX_AGE: Duration = Duration::from_hours(100 * 365 * 24);
 
 /// The settings with which a station joins a backbone.
 #[derive(Clone, Debug)]
@@ -43,6 +41,7 @@ pub struct Backbone {
     domain: Option<String>,
     ages: BTreeMap<RealmId, Age>,
     keep_bytes: Option<u64>,
+    refuses_when_full: Option<bool>,
     waits: bool,
     health: Health,
 }
@@ -66,6 +65,7 @@ impl Backbone {
             domain: None,
             ages: BTreeMap::new(),
             keep_bytes: None,
+            refuses_when_full: None,
             waits: false,
             health: Health::default(),
         })
@@ -123,6 +123,16 @@ impl Backbone {
     /// each. By default, a new stream has no limit and an existing one keeps its own.
     pub fn keep_bytes(mut self, bytes: u64) -> Self {
         self.keep_bytes = Some(bytes);
+        self
+    }
+
+    /// Whether a stream that has reached its size refuses publications as `not_stored`, and removes
+    /// entries only by their age.
+    ///
+    /// The station also sets this on existing streams. By default, a new stream removes its oldest
+    /// entries, and an existing one keeps its own policy.
+    pub fn refuse_when_full(mut self, refuse: bool) -> Self {
+        self.refuses_when_full = Some(refuse);
         self
     }
 
@@ -232,6 +242,7 @@ impl Backbone {
             is_clustered: link.client.server_info().cluster.is_some(),
             batch_signatures: self.batch_signatures,
             keep_bytes: (self.keep_bytes).map(|bytes| bytes.try_into().unwrap_or(i64::MAX)),
+            refuses_when_full: self.refuses_when_full,
         };
         let api = Api::new(Arc::clone(&link), self.domain.as_deref());
         let open = |wanted| Stream::open(&api, wanted, self.waits);

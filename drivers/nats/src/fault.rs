@@ -42,6 +42,10 @@ impl Fault {
         }
     }
 
+    pub(crate) fn of_kind(self, kind: Kind) -> Self {
+        Self { kind, ..self }
+    }
+
     pub(crate) fn passes(&self) -> bool {
         self.kind == Kind::Passing
     }

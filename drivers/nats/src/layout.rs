@@ -8,11 +8,15 @@ use async_nats::jetstream::stream::{
 };
 use tidings::{RealmId, topic};
 
+use crate::size;
+
 /// The start of every stream's description. Any change to the stored data needs a new number.
 const VERSION: &str = "tidings layout 1";
 const BATCH_SUFFIX: &str = ", batch signatures";
 /// The longest life of a publication, including the tolerated clock skew.
 const LOG_AGE: Duration = Duration::from_mins(65);
+/// A longer age counts as this one, because JetStream has 63 bits for its nanoseconds.
+pub(crate) const MAX_AGE: Duration = Duration::from_hours(100 * 365 * 24);
 /// Records that are renewed often have their own stream, so that their old versions expire soon.
 pub(crate) const SHORT_RECORD_AGE: Duration = Duration::from_hours(7);
 const LONG_RECORD_AGE: Duration = Duration::from_hours(32 * 24);
@@ -26,6 +30,7 @@ pub(crate) struct Layout {
     pub(crate) is_clustered: bool,
     pub(crate) batch_signatures: bool,
     pub(crate) keep_bytes: Option<i64>,
+    pub(crate) refuses_when_full: Option<bool>,
 }
 
 /// The age that the settings name for a log.
@@ -77,6 +82,7 @@ impl Layout {
         log.age = age;
         log.config.max_bytes = self.keep_bytes.unwrap_or_default();
         log.holds_records = false;
+        log.config.discard = log.discard().unwrap_or_default();
         log
     }
 
@@ -143,6 +149,20 @@ impl Wanted {
 
     pub(crate) fn is_log(&self) -> bool {
         !self.holds_records
+    }
+
+    /// What a log must do at its size, if the settings say so.
+    pub(crate) fn discard(&self) -> Option<DiscardPolicy> {
+        match self.layout.refuses_when_full.filter(|_| self.is_log())? {
+            true => Some(DiscardPolicy::New),
+            false => Some(DiscardPolicy::Old),
+        }
+    }
+
+    /// Whether a realm is kept forever, but its stream removes entries at its size.
+    pub(crate) fn evicts_despite_forever(&self, found: &Config) -> bool {
+        let is_forever = found.max_age.is_zero() || found.max_age >= MAX_AGE;
+        self.age.is_some() && is_forever && size::evicts(found)
     }
 
     /// Whether a cluster has only one copy of a kept realm.

@@ -38,6 +38,7 @@ mod payload;
 mod records;
 mod requests;
 mod setup;
+mod size;
 mod stream;
 mod terms;
 

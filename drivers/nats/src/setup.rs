@@ -73,7 +73,9 @@ pub(crate) async fn apply_limits(api: &Api, wanted: &Wanted, found: Info) -> Att
     let max_bytes = Some(*max_bytes).filter(|bytes| *bytes > 0 && *bytes != found.config.max_bytes);
     let age = wanted.age.map(|age| age.given(found.config.max_age));
     let age = age.filter(|age| ![found.config.max_age, Duration::MAX].contains(age));
-    if max_bytes.is_none() && age.is_none() {
+    let discard = wanted.discard();
+    let discard = discard.filter(|policy| *policy != found.config.discard);
+    if max_bytes.is_none() && age.is_none() && discard.is_none() {
         return Ok(found);
     }
     // The typed configuration would drop the fields of newer servers.
@@ -81,6 +83,7 @@ pub(crate) async fn apply_limits(api: &Api, wanted: &Wanted, found: Info) -> Att
     let mut config = info.await?["config"].clone();
     if let Some(fields) = config.as_object_mut() {
         fields.extend(max_bytes.map(|bytes| ("max_bytes".into(), json!(bytes))));
+        fields.extend(discard.map(|policy| ("discard".into(), json!(policy))));
         if let Some(age) = age {
             let before = found.config.max_age;
             if before.is_zero() || age < before {

@@ -1,6 +1,8 @@
 //! One JetStream stream.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
 use async_nats::jetstream::ErrorCode;
@@ -11,9 +13,10 @@ use tokio::time::{Instant, sleep};
 
 use crate::api::Api;
 use crate::consumer::Consumer;
-use crate::fault::{Attempt, Fault};
+use crate::fault::{Attempt, Fault, Kind};
 use crate::health::Source;
 use crate::layout::Wanted;
+use crate::size::{self, MESSAGE_OVERHEAD};
 use crate::{BackboneError, setup};
 
 /// The pause after a passing fault.
@@ -27,10 +30,9 @@ const LEADER_CATCH_UP: Duration = Duration::from_secs(5);
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a lasting fault counts after the last attempt that met it.
 const PROBLEM_LIFE: Duration = Duration::from_secs(30);
-/// An upper bound for what a stream stores besides a message's payload, in bytes.
-const MESSAGE_OVERHEAD: i64 = 256;
 const ONE_REPLICA: &str =
     "a kept realm has one replica, so one lost disk erases it; raise the stream's replicas to 3";
+const NOT_FOREVER: &str = "a realm is kept forever, but its stream removes the oldest entries at its size; to refuse new ones instead, set keep_full to refuse";
 
 /// Spaces out repeated warnings.
 #[derive(Debug, Default)]
@@ -53,6 +55,10 @@ pub(crate) struct Stream {
     name: Arc<str>,
     wanted: Arc<Wanted>,
     warnings: Arc<Warnings>,
+    /// The state in which the starting station found the stream.
+    opened: Arc<OnceLock<State>>,
+    /// The length of a message for which a full log had no room, or 0.
+    refused_len: Arc<AtomicUsize>,
 }
 
 impl Stream {
@@ -63,6 +69,8 @@ impl Stream {
             name: wanted.config.name.as_str().into(),
             wanted: Arc::new(wanted),
             warnings: Arc::default(),
+            opened: Arc::default(),
+            refused_len: Arc::default(),
         }
     }
 
@@ -116,15 +124,25 @@ impl Stream {
         let info = setup::apply_limits(&self.api, &self.wanted, info).await?;
         match self.api.link.health.connection_problem() {
             Some(problem) => Err(Fault::lasting(problem)),
-            None => Ok(self.max_message(&info)),
+            None => {
+                if self.wanted.evicts_despite_forever(&info.config) {
+                    tracing::warn!(stream = self.name(), "{NOT_FOREVER}");
+                }
+                self.opened.get_or_init(|| info.state.clone());
+                Ok(self.max_message(&info))
+            }
         }
+    }
+
+    pub(crate) fn opened_state(&self) -> Option<State> {
+        self.opened.get().cloned()
     }
 
     pub(crate) fn name(&self) -> &str {
         &self.name
     }
 
-    fn max_message(&self, info: &Info) -> usize {
+    pub(crate) fn max_message(&self, info: &Info) -> usize {
         // A stream acknowledges a message above its `max_bytes`, and discards it at once.
         let room = info.config.max_bytes - MESSAGE_OVERHEAD;
         let limits = [info.config.max_message_size.into(), room].into_iter();
@@ -148,7 +166,11 @@ impl Stream {
     }
 
     pub(crate) async fn exists(&self) -> Attempt<bool> {
-        Ok(setup::get(&self.api, &self.wanted).await?.is_some())
+        Ok(self.find().await?.is_some())
+    }
+
+    pub(crate) async fn find(&self) -> Attempt<Option<Info>> {
+        setup::get(&self.api, &self.wanted).await
     }
 
     /// A deleted stream is created again.
@@ -212,9 +234,24 @@ impl Stream {
                 "a message exceeds {limit} bytes; raise max_payload, and restart the station"
             )));
         }
-        self.api.publish(self.wanted.subject(), bytes).await?;
-        self.succeeded("append to");
-        Ok(())
+        // A short message may still fit, but it must not make a full log look healthy.
+        if let len @ 1.. = self.refused_len.load(Relaxed) {
+            self.check_room(len).await?;
+        }
+        let len = bytes.len();
+        let published = self.api.publish(self.wanted.subject(), bytes).await;
+        if self.wanted.is_log() && matches!(&published, Err(fault) if fault.kind == Kind::Full) {
+            self.check_room(len).await?;
+        }
+        published.inspect(|()| self.succeeded("append to"))
+    }
+
+    /// Fails if the stream refuses a message of `len` bytes because of its size, and remembers that.
+    async fn check_room(&self, len: usize) -> Attempt<()> {
+        let refusal = size::refusal(&self.info().await?, len);
+        self.refused_len
+            .store(refusal.as_ref().map_or(0, |_| len), Relaxed);
+        refusal.map_or(Ok(()), Err)
     }
 
     pub(crate) async fn consumer(&self, from: u64) -> Attempt<Consumer> {

@@ -7,8 +7,9 @@ use super::publish::Admitted;
 use super::submission::Submission;
 use crate::backbone::{Event, Request};
 use crate::base::time::Now;
+use crate::call;
 use crate::code::{ObjectFault, PublishRefusal};
-use crate::station::logs::{Decoder, Effect};
+use crate::station::logs::{Decoder, DurableLog, Effect};
 use crate::station::types::{Origin, Rejection};
 use crate::wire::{Publication, Via};
 
@@ -44,6 +45,10 @@ impl Station {
             }
             Event::Full { realm } => {
                 return Some(self.logs.external(&realm)?.handle_full(now.mono));
+            }
+            Event::Evicted { realm } => {
+                let usage = self.logs.external(&realm)?.usage();
+                return Some(Vec::from_iter(usage.warn_of_eviction(now.mono)));
             }
             Event::Limit { realm, max_entry } => {
                 return Some(self.logs.external(&realm)?.handle_limit(max_entry));
@@ -84,8 +89,10 @@ impl Station {
         if result.is_some_and(|result| result != Ok(true)) {
             self.counts.anycasts_unrouted += 1;
         }
+        let profile = self.config.signer.0.profile();
+        let parse = || Publication::parse(object, profile).ok();
         if result == Some(Ok(false))
-            && let Ok(publication) = Publication::parse(object, self.config.signer.0.profile())
+            && let Some(publication) = parse()
         {
             let sender = self.links.peer(link).unwrap_or(publication.publisher);
             self.add_dead_letter(now, &self.submission(sender, Via::Direct, publication));
@@ -94,6 +101,10 @@ impl Station {
             Some(result) => {
                 let decided = result.map(u64::from).map_err(Rejection::from);
                 self.answer_later(now, (link, id), decided);
+            }
+            // A caller has its own deadline, and needs its link to turn to another target.
+            None if parse().is_some_and(|sent| call::is_call_topic(sent.topic)) => {
+                self.answer_later(now, (link, id), Ok(1));
             }
             None => self.close_undecided(now, link),
         }

@@ -6,7 +6,7 @@ use super::Station;
 use super::submission::{Checked, Destination, Submission};
 use super::transmit::wake;
 use crate::base::time::Now;
-use crate::code::{CloseReason, PublishRefusal, SubscribeRefusal};
+use crate::code::{CloseReason, DiagnosticCode, PublishRefusal, SubscribeRefusal};
 use crate::link::connection::Ending;
 use crate::station::flow::Wait;
 use crate::station::logs::{Effect, LogId};
@@ -32,7 +32,7 @@ impl Station {
     pub(super) fn route(&mut self, now: Now, input: &Submission<'_>) -> Checked<Destination> {
         let publication = &input.publication;
         if input.log != Some(LogId::Rings) {
-            return Ok(Destination::Durable);
+            return self.check_room(now, input).map(|()| Destination::Durable);
         }
         if let Some(topic) = input.topic {
             return Ok(Destination::Ring(topic, self.logs.rings.readers(topic)));
@@ -45,6 +45,33 @@ impl Station {
         };
         self.make_room_for_ring(now, &publication.publisher, !readers.is_empty())?;
         Ok(Destination::NewRing(readers))
+    }
+
+    /// Checks a new publication against the size of its durable log, and its publisher's quota.
+    fn check_room(&mut self, now: Now, input: &Submission<'_>) -> Checked<()> {
+        let log = self.logs.durable_mut(input.log);
+        let Some(log) = log.filter(|_| input.via == Via::Direct) else {
+            return Ok(());
+        };
+        if !log.has_room() {
+            return Err(PublishRefusal::NotStored.into());
+        }
+        let Publication {
+            publisher, topic, ..
+        } = &input.publication;
+        // The station's own publications have no quota.
+        if let Some((link, _)) = input.origin
+            && let Err(exceeded) = log.usage().check(now.wall, publisher)
+        {
+            if exceeded.is_first {
+                let sender = (Some(*publisher), self.link_address(link));
+                self.reports.name_topic(Some(topic));
+                self.reports
+                    .record_refusal(now, DiagnosticCode::NearLimit, "quota_used", sender);
+            }
+            return Err(PublishRefusal::NotStored.into());
+        }
+        Ok(())
     }
 
     pub(super) fn open_ring(
@@ -181,6 +208,10 @@ impl Station {
                 Effect::Interrupt(cursor) => self.interrupt(now, cursor),
                 Effect::Wake(cursor) => self.wake(cursor),
                 Effect::Report(code, reason) => self.reports.record(now, code, reason),
+                Effect::ReportUsage(code, reason, heaviest) => {
+                    self.reports.heaviest = heaviest;
+                    self.reports.record(now, code, reason);
+                }
             }
         }
     }

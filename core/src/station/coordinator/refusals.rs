@@ -3,10 +3,10 @@
 use core::net::SocketAddr;
 
 use super::Station;
-use crate::LinkId;
 use crate::base::time::Now;
 use crate::code::DiagnosticCode;
 use crate::station::reports::RefusedRequest;
+use crate::{LinkId, NodeId};
 
 impl Station {
     /// Names the remote address of a link, for [`reported_refusal`](Self::reported_refusal).
@@ -20,8 +20,16 @@ impl Station {
     ///
     /// `None` unless that diagnostic reports the refusal of a node's publication or subscription.
     /// `NearLimit` with the reason `slow_subscriber` names the subscription that holds publishers.
+    /// With `quota_used`, it names the publisher that has reached its quota.
     pub fn reported_refusal(&self, code: DiagnosticCode) -> Option<&RefusedRequest> {
         self.reports.reported_refusal(code)
+    }
+
+    /// The publishers behind the last diagnostic with the reason `log_evicting`, `log_full` or
+    /// `backbone_full`: up to three, each with the bytes that it has added to that log since this
+    /// station started. The heaviest comes first.
+    pub fn reported_publishers(&self) -> &[(NodeId, u64)] {
+        &self.reports.heaviest
     }
 
     pub(super) fn report_refusal(
@@ -31,9 +39,11 @@ impl Station {
         code: DiagnosticCode,
         reason: &'static str,
     ) {
-        let connection = self.links.connections.get(link);
-        let address = connection.and_then(|found| found.state.address);
-        self.reports
-            .record_refusal(now, code, reason, (self.links.peer(link), address));
+        let sender = (self.links.peer(link), self.link_address(link));
+        self.reports.record_refusal(now, code, reason, sender);
+    }
+
+    pub(super) fn link_address(&self, link: LinkId) -> Option<SocketAddr> {
+        self.links.connections.get(link)?.state.address
     }
 }

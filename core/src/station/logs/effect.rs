@@ -1,10 +1,12 @@
 //! The results of input to a log that the driver stores.
 
+use alloc::vec::Vec;
+
 use bytes::Bytes;
 
 use crate::code::DiagnosticCode;
 use crate::station::types::{Attached, CursorId, Origin};
-use crate::{LinkId, RealmId};
+use crate::{LinkId, NodeId, RealmId};
 
 /// Something that the station must do on behalf of such a log.
 #[derive(Debug)]
@@ -37,4 +39,6 @@ pub(in crate::station) enum Effect {
     /// Give a subscription a turn on its link.
     Wake(CursorId),
     Report(DiagnosticCode, &'static str),
+    /// Report, and name the heaviest publishers with their bytes.
+    ReportUsage(DiagnosticCode, &'static str, Vec<(NodeId, u64)>),
 }

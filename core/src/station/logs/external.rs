@@ -25,7 +25,7 @@ use self::search::Answered;
 use super::effect::Effect;
 use super::interface::{DurableLog, Log, Written};
 use super::output::Output;
-use crate::RealmId;
+use super::usage::Usage;
 use crate::backbone::{Entry, Request};
 use crate::base::rng::Entropy;
 use crate::base::time::{Duration, Instant, Now};
@@ -35,6 +35,7 @@ use crate::station::cursor::Cursor;
 use crate::station::status::TopicInfo;
 use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Rejection, new_run_id};
 use crate::wire::{NUMBER_LIMIT, Position, Publication, Via};
+use crate::{RealmId, WallMs};
 
 /// A log is unavailable if it returns none of the station's entries for this long. This leaves a
 /// cluster enough time to elect a leader.
@@ -71,6 +72,7 @@ pub(in crate::station) struct ExternalLog {
     cache: Cache,
     recent: Recent,
     readers: Readers,
+    usage: Usage,
     /// `None` if the log has no history.
     last_values: Option<LastValues>,
     follower: Follower,
@@ -98,6 +100,7 @@ impl ExternalLog {
         history: Option<Duration>,
         max_entry: usize,
         budget: usize,
+        usage: Usage,
         entropy: &mut Entropy,
     ) -> Self {
         Self {
@@ -106,6 +109,7 @@ impl ExternalLog {
             cache: Cache::new(budget),
             recent: Recent::default(),
             readers: Readers::new(new_run_id(entropy)),
+            usage,
             last_values: history.map(|age| LastValues::new(age, budget)),
             follower: Follower::NotStarted,
             read: Read::Idle,
@@ -173,7 +177,7 @@ impl ExternalLog {
         }
         self.is_available = true;
         if core::mem::take(&mut self.has_room) {
-            effects.push(Effect::Report(DeliveryInterrupted, "backbone_full"));
+            effects.push(self.usage.report(DeliveryInterrupted, "backbone_full"));
         }
         effects
     }
@@ -216,6 +220,9 @@ impl ExternalLog {
         }
         let own = self.appends.confirm(&entry.bytes);
         let parsed = decoder.decode(self.realm, entry, own.is_some(), &mut self.recent);
+        if own.is_none() {
+            self.count_usage(decoder.wall, &parsed);
+        }
         let origins = own.as_ref().map_or(&[][..], |own| &own.origins);
         self.announce(&parsed, origins, subscribers, &mut effects);
         // The head may contain what a node published right after its `subscribe`.
@@ -241,6 +248,16 @@ impl ExternalLog {
             self.deadline = now.saturating_add(self.heartbeat);
         }
         effects
+    }
+
+    /// Counts the publications that another station has appended.
+    fn count_usage(&mut self, now: WallMs, entry: &ParsedEntry) {
+        for item in entry.items.iter().filter(|item| !item.is_copy) {
+            if let Some(dated) = item.rank {
+                let (publisher, bytes) = (dated.rank.publisher, item.object.len());
+                self.usage.add(now, publisher, bytes, entry.stored_at);
+            }
+        }
     }
 
     /// Starts afresh unless `entry` continues the cached log. Returns whether the entry is new.
@@ -391,6 +408,7 @@ impl ExternalLog {
             + self.appends.bytes()
             + self.cache.memory()
             + self.recent.memory()
+            + self.usage.memory()
             + self.readers.memory()
     }
 }
@@ -421,8 +439,14 @@ impl DurableLog for ExternalLog {
         self.is_available && self.appends.bytes() > self.budget
     }
 
+    fn usage(&mut self) -> &mut Usage {
+        &mut self.usage
+    }
+
     /// The entry counts as stored when the station reads it back.
     fn append(&mut self, now: Now, publication: &Publication<'_>, _: Via, origin: Option<Origin>) {
+        let (publisher, bytes) = (publication.publisher, publication.bytes.len());
+        self.usage.add(now.wall, publisher, bytes, now.wall);
         self.timed_appends(now.mono).push(origin, publication.bytes);
     }
 }

@@ -1,6 +1,7 @@
 //! The operations that a station needs from the log of a realm.
 
 use super::output::Output;
+use super::usage::Usage;
 use crate::RealmId;
 use crate::base::time::Now;
 use crate::code::PublishRefusal;
@@ -56,6 +57,15 @@ pub(in crate::station) trait DurableLog {
 
     /// Why the log refuses a publication at present, if it does.
     fn refusal(&self, publication: &Publication<'_>) -> Option<Rejection<PublishRefusal>>;
+
+    /// Whether the log takes new publications of this station's nodes. Copies, and what peers have
+    /// accepted, need no room.
+    fn has_room(&self) -> bool {
+        true
+    }
+
+    /// What each publisher has appended.
+    fn usage(&mut self) -> &mut Usage;
 
     /// Appends a publication. Once it is stored, effects wake its cursors and answer `origin`.
     fn append(&mut self, now: Now, publication: &Publication<'_>, via: Via, origin: Option<Origin>);

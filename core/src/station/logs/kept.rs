@@ -33,6 +33,7 @@ use self::sources::Sources;
 use self::tail::Tail;
 use self::timeline::Timeline;
 use super::effect::Effect;
+use super::usage::Usage;
 use crate::api::error::ConfigError;
 use crate::base::rng::Entropy;
 use crate::base::settled_clock::EXPIRY_HELD;
@@ -96,6 +97,7 @@ pub(in crate::station) struct KeptLog {
     notes: Notes,
     timeline: Timeline,
     pruning: Pruning,
+    usage: Usage,
     run_ids: RunIds,
     appends: Appends,
     tail: Tail,
@@ -122,12 +124,14 @@ impl KeptLog {
         realm: RealmId,
         stored: &Stored,
         budget: usize,
+        usage: Usage,
         entropy: &mut Entropy,
     ) -> Self {
         let Contents { id, extent, state } = &stored.contents;
         let state = State::parse(state).unwrap_or_default();
         let is_commit_due = state.notes.retention.unwrap_or_default() != stored.retention;
         let mut sources = Sources::new(now.mono, state.sources, extent.last, stored.retention.age);
+        let pruning = Pruning::new(stored.retention);
         let newest = state.notes.times.wall_of(extent.last_at);
         sources
             .holes
@@ -138,6 +142,7 @@ impl KeptLog {
                 retention: stored.retention,
                 extent: state.notes.times.in_wall_time(*extent),
                 is_writable: true,
+                is_full: pruning.is_full(extent, 0),
                 commits: 0,
                 commit_time: Duration::ZERO,
                 failed_commits: 0,
@@ -148,7 +153,8 @@ impl KeptLog {
             extent: *extent,
             timeline: Timeline::new(now, state.notes.times.clone(), extent),
             notes: state.notes,
-            pruning: Pruning::new(stored.retention),
+            pruning,
+            usage,
             run_ids: RunIds::new(&state.run_ids, *id, extent.last, new_run_id(entropy)),
             appends: Appends::new(extent.last, extent.last_at),
             tail: Tail::new(budget),
@@ -351,6 +357,7 @@ impl KeptLog {
 
     pub(super) fn memory(&self) -> usize {
         self.appends.memory()
+            + self.usage.memory()
             + self.tail.memory()
             + self.readers.memory()
             + self.run_ids.memory()

@@ -1,7 +1,9 @@
 //! Kept realms: commits, restarts, damage, history and the exchange of logs between peers.
 
 mod clocks;
+mod copies;
 mod failed_reads;
+mod full;
 mod history;
 mod peers;
 mod settings;

@@ -7,6 +7,7 @@ use clap::Args;
 use tidings::store::Retention;
 
 use super::readers::report_error;
+use super::station::parsed;
 use crate::files::tomlfile::{Context, Section};
 use crate::terminal::exit::Failure;
 use crate::values::{parse, realm};
@@ -22,21 +23,30 @@ pub(crate) struct KeepSettings {
     /// demo=7d or demo=forever; repeatable [default age: 24h, or the log's longer one]
     #[arg(long, value_name = "REALM[=AGE]", value_parser = parse_kept)]
     pub(crate) keep: Vec<Kept>,
-    /// The size at which a kept realm removes its oldest entries [default: 4GiB or the log's
-    /// larger one, and no limit on a backbone]
+    /// The size at which a kept realm is full [default: 4GiB or the log's larger one, and no limit
+    /// on a backbone]
     #[arg(long, value_name = "SIZE", value_parser = |text: &str| check_bytes(parse::size(text)?))]
     keep_bytes: Option<u64>,
+    /// What a full realm does: evict removes its oldest entries, and refuse answers new
+    /// publications with not_stored [default: the log's last policy, or evict]
+    #[arg(long = "keep-full", value_name = "POLICY", value_parser = parse_full)]
+    refuses_when_full: Option<bool>,
+    /// How much one publisher may add to a kept realm in a day of UTC; further publications get
+    /// not_stored [default: no limit]
+    #[arg(long, value_name = "SIZE", value_parser = |text: &str| check_quota(parse::size(text)?))]
+    keep_quota: Option<u64>,
 }
 
 impl KeepSettings {
     pub(super) fn read(section: &mut Section<'_>, context: &mut Context<'_>) -> Self {
         let keep = section.list("keep", context, parse_kept);
         report_error(context, &section.key("keep"), check_ages(&keep).err());
-        let keep_bytes = section.number("keep_bytes", context);
-        let keep_bytes = keep_bytes.map(|bytes| bytes as u64);
-        let too_small = keep_bytes.and_then(|bytes| check_bytes(bytes).err());
-        report_error(context, &section.key("keep_bytes"), too_small);
-        Self { keep, keep_bytes }
+        Self {
+            keep,
+            keep_bytes: read_size(section, "keep_bytes", context, check_bytes),
+            refuses_when_full: parsed(section, "keep_full", context, parse_full),
+            keep_quota: read_size(section, "keep_quota", context, check_quota),
+        }
     }
 
     /// Applies the flags. They override the file realm by realm, so no realm stops being kept.
@@ -44,11 +54,19 @@ impl KeepSettings {
         check_ages(&flags.keep)
             .map_err(|why| Failure::usage(format!("cannot use --keep: {why}")))?;
         self.keep.extend(flags.keep);
-        if flags.keep_bytes.is_some() && self.is_empty() && !has_backbone {
-            return Err(Failure::usage(
-                "cannot use --keep-bytes: no realm is kept. add --keep REALM",
-            ));
+        for (flag, is_given) in [
+            ("--keep-bytes", flags.keep_bytes.is_some()),
+            ("--keep-full", flags.refuses_when_full.is_some()),
+            ("--keep-quota", flags.keep_quota.is_some()),
+        ] {
+            if is_given && self.is_empty() && !has_backbone {
+                return Err(Failure::usage(format!(
+                    "cannot use {flag}: no realm is kept. add --keep REALM"
+                )));
+            }
         }
+        self.refuses_when_full = flags.refuses_when_full.or(self.refuses_when_full);
+        self.keep_quota = flags.keep_quota.or(self.keep_quota);
         self.keep_bytes = flags.keep_bytes.or(self.keep_bytes);
         Ok(())
     }
@@ -75,6 +93,16 @@ impl KeepSettings {
     /// The size limit, if the settings name one.
     pub(crate) fn bytes(&self) -> Option<u64> {
         self.keep_bytes
+    }
+
+    /// Whether a full realm refuses publications, if the settings say so.
+    pub(crate) fn refuses_when_full(&self) -> Option<bool> {
+        self.refuses_when_full
+    }
+
+    /// The daily bytes of each publisher, if the settings limit them.
+    pub(crate) fn quota(&self) -> Option<u64> {
+        self.keep_quota
     }
 
     /// The age of each kept realm, if the settings state one.
@@ -131,6 +159,30 @@ impl KeepKeys {
             false => parse_age(text).map(Self::For),
         }
     }
+}
+
+fn parse_full(text: &str) -> Result<bool, String> {
+    match text.trim().to_ascii_lowercase().as_str() {
+        "evict" => Ok(false),
+        "refuse" => Ok(true),
+        _ => Err("write evict or refuse".into()),
+    }
+}
+
+fn read_size(
+    section: &mut Section<'_>,
+    key: &'static str,
+    context: &mut Context<'_>,
+    check: fn(u64) -> Result<u64, String>,
+) -> Option<u64> {
+    let checked = check(section.number(key, context)? as u64);
+    report_error(context, &section.key(key), checked.as_ref().err());
+    checked.ok()
+}
+
+fn check_quota(bytes: u64) -> Result<u64, String> {
+    let checked = (bytes > 0).then_some(bytes);
+    checked.ok_or_else(|| "at least 1 byte. leave it out for no limit".into())
 }
 
 fn check_bytes(bytes: u64) -> Result<u64, String> {

@@ -31,6 +31,11 @@ pub(crate) fn changed_keys(old: &StationPart, new: &StationPart) -> Vec<String> 
         ("data", old.admission.data != new.admission.data),
         ("keep", ages(old) != ages(new)),
         ("keep_bytes", old.keep.bytes() != new.keep.bytes()),
+        (
+            "keep_full",
+            old.keep.refuses_when_full() != new.keep.refuses_when_full(),
+        ),
+        ("keep_quota", old.keep.quota() != new.keep.quota()),
         ("keep_keys", old.keep_keys != new.keep_keys),
         ("extend_grants", old.extend_grants != new.extend_grants),
         ("backbone", backbone(old) != backbone(new)),

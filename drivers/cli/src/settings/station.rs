@@ -211,6 +211,9 @@ impl StationPart {
         if let Some(name) = &self.mesh_name {
             config = config.mesh_name(name);
         }
+        if let Some(bytes) = self.keep.quota() {
+            config = config.keep_quota(bytes);
+        }
         config
             .rules(self.admission.rules())
             .limits(self.limits.clone())
@@ -270,7 +273,7 @@ fn connection_limits(station: &mut Section<'_>, context: &mut Context<'_>) -> Co
 }
 
 /// Reads an optional string and converts it with `parse`.
-fn parsed<T>(
+pub(super) fn parsed<T>(
     section: &mut Section<'_>,
     key: &'static str,
     context: &mut Context<'_>,

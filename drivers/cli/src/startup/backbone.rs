@@ -33,6 +33,9 @@ pub(super) async fn start(
         if let Some(bytes) = station.keep.bytes() {
             backbone = backbone.keep_bytes(bytes);
         }
+        if let Some(refuse) = station.keep.refuses_when_full() {
+            backbone = backbone.refuse_when_full(refuse);
+        }
         for (name, age) in station.keep.realms() {
             let realm = RealmId::of_name(name);
             backbone = match age {

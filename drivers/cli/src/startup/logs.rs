@@ -19,7 +19,7 @@ pub(super) fn open(
     keep: &KeepSettings,
 ) -> Result<Vec<(LogStore, Retention)>, Failure> {
     let realms = keep.realms().into_iter();
-    let logs = realms.map(|(name, age)| open_one(folder, name, age, keep.bytes()));
+    let logs = realms.map(|(name, age)| open_one(folder, name, age, keep));
     let logs = logs.collect::<Result<Vec<_>, _>>()?;
     let kept: Vec<_> = logs.iter().map(|(store, _)| store.realm()).collect();
     LogStore::mark_unkept(folder, &kept);
@@ -30,14 +30,16 @@ fn open_one(
     folder: &Path,
     name: &str,
     age: Option<Duration>,
-    bytes: Option<u64>,
+    keep: &KeepSettings,
 ) -> Result<(LogStore, Retention), Failure> {
     let mut store = LogStore::open(folder, RealmId::of_name(name))
         .map_err(|error| Failure::usage(format!("cannot keep realm {name:?}: {error}")))?;
     let contents = store.contents();
     let mut retention = contents.default_retention();
     retention.age = age.unwrap_or(retention.age);
-    retention.bytes = bytes.unwrap_or(retention.bytes);
+    retention.bytes = keep.bytes().unwrap_or(retention.bytes);
+    let refuses = keep.refuses_when_full();
+    retention.refuses_when_full = refuses.unwrap_or(retention.refuses_when_full);
     let extent = contents.extent;
     log(format_args!(
         "keeping realm {name:?} {}, up to {}. its log has {} entries",
@@ -45,6 +47,18 @@ fn open_one(
         ByteSize(retention.bytes),
         count(extent.last.saturating_sub(extent.removed)),
     ));
+    if retention.refuses_when_full {
+        log(match extent.bytes < retention.bytes {
+            true => format!("at that size, realm {name:?} refuses publications"),
+            false => format!(
+                "warning: realm {name:?} is full, and refuses publications. raise --keep-bytes"
+            ),
+        });
+    } else if retention.age == Duration::MAX {
+        log(format_args!(
+            "warning: realm {name:?} is kept forever, but removes its oldest entries at that size. to refuse new ones instead, add --keep-full refuse"
+        ));
+    }
     let before = contents.retention().unwrap_or(retention);
     if retention.age < before.age {
         log(format_args!(
@@ -53,7 +67,7 @@ fn open_one(
             count(older_than(&mut store, retention.age)),
         ));
     }
-    if retention.bytes < before.bytes {
+    if retention.bytes < before.bytes && !retention.refuses_when_full {
         log(format_args!(
             "warning: realm {name:?} was kept up to {}. the smaller size removes its oldest {}",
             ByteSize(before.bytes),

@@ -2,6 +2,7 @@
 
 mod backup;
 mod check;
+mod full_log;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -8,9 +8,7 @@ use super::{KeptLog, Outstanding};
 use crate::WallMs;
 use crate::base::settled_clock::EXPIRY_HELD;
 use crate::base::time::{Duration, Instant, Now};
-use crate::code::DiagnosticCode::{
-    ClockJumped, DeliveryGap, DeliveryInterrupted, DeliveryResumed, NearLimit,
-};
+use crate::code::DiagnosticCode::{ClockJumped, DeliveryGap, DeliveryInterrupted, DeliveryResumed};
 use crate::station::logs::effect::Effect;
 use crate::station::types::CursorId;
 use crate::store::{Commit, Extent, Request};
@@ -33,7 +31,7 @@ impl KeptLog {
             entries: Vec::new(),
             state: None,
             remove_before: self.remove_before(),
-            max_bytes: self.status.retention.bytes,
+            max_bytes: self.pruning.evicts_above(),
         };
         let mut new_notes = None;
         if self.is_writable() {
@@ -79,11 +77,18 @@ impl KeptLog {
         let removed = extent.removed.saturating_sub(self.extent.removed);
         if removed > 0 && extent.removed_at >= commit.remove_before {
             self.status.evicted += removed;
-            if self.pruning.warns_of_size(now.mono) {
-                effects.push(Effect::Report(NearLimit, "log_evicting"));
-            }
+            effects.extend(self.usage.warn_of_eviction(now.mono));
         }
         self.set_extent(extent);
+        let is_full = self.pruning.is_full(&extent, 0);
+        match (
+            core::mem::replace(&mut self.status.is_full, is_full),
+            is_full,
+        ) {
+            (false, true) => effects.push(self.usage.report(DeliveryInterrupted, "log_full")),
+            (true, false) => effects.push(Effect::Report(DeliveryResumed, "log_writable")),
+            _ => {}
+        }
         if is_stored {
             let staged = self.finish_commit(now.mono, commit, effects);
             self.announce(staged, subscribers, effects);

@@ -16,11 +16,13 @@ impl Contents {
     }
 
     /// [`Retention::default`], with each limit raised to that of [`retention`](Self::retention).
+    /// A log that refused publications when it was full still does.
     pub fn default_retention(&self) -> Retention {
         let (default, last) = (Retention::default(), self.retention().unwrap_or_default());
         Retention {
             age: default.age.max(last.age),
             bytes: default.bytes.max(last.bytes),
+            refuses_when_full: last.refuses_when_full,
         }
     }
 

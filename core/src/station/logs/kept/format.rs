@@ -27,6 +27,7 @@
 //! | 4 | 0 | The retention's age in ms, or 2^64−1 | Its size |
 //! | 5 | 3 | 0: a station has run on the folder without keeping the realm | 0 |
 //! | 6 | 0 | The newest entry from the source before it | 0 listed, 1 former, or when it ended |
+//! | 7 | 0 | 0: the retention before it refuses publications at its size | 0 |
 //!
 //! The next station that keeps the realm replaces note 5 by a hole whose peer is zero. A hole whose
 //! peer is all ones stands for entries that this log has lost, and that a peer had read.
@@ -53,6 +54,7 @@ const FOLD: (u8, u8) = (3, 3);
 const RETENTION: (u8, u8) = (4, 0);
 const UNKEPT: (u8, u8) = (5, 3);
 const STANDING: (u8, u8) = (6, 0);
+const REFUSES: (u8, u8) = (7, 0);
 
 /// The peer of a hole in the station's own publications.
 pub(super) const OWN: NodeId = NodeId::new([0; 32]);
@@ -210,6 +212,9 @@ impl Notes {
         }
         if let Some(retention) = self.retention {
             put(RETENTION, retention.age_ms(), retention.bytes);
+            if retention.refuses_when_full {
+                put(REFUSES, 0, 0);
+            }
         }
         if self.was_unkept {
             put(UNKEPT, 0, 0);
@@ -229,8 +234,13 @@ impl Notes {
                     u64::MAX => Duration::MAX,
                     millis => Duration::from_millis(millis),
                 };
-                self.retention = Some(Retention { age, bytes: second });
+                self.retention = Some(Retention {
+                    age,
+                    bytes: second,
+                    refuses_when_full: false,
+                });
             }
+            REFUSES => self.retention.as_mut()?.refuses_when_full = true,
             UNKEPT => self.was_unkept = true,
             (_, 0) => {}
             _ => return None,

@@ -8,6 +8,7 @@ use crate::code::PublishRefusal;
 use crate::station::cursor::Cursor;
 use crate::station::logs::interface::{DurableLog, Log, Written};
 use crate::station::logs::output::Output;
+use crate::station::logs::usage::Usage;
 use crate::station::status::TopicInfo;
 use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Rejection};
 use crate::wire::{Position, Publication, Via};
@@ -35,7 +36,17 @@ impl DurableLog for KeptLog {
     }
 
     fn is_full(&self) -> bool {
-        self.appends.open_bytes() > self.max_commit
+        // Only the store knows how much room the waiting entries will take.
+        let may_fill = self.pruning.is_full(&self.extent, self.appends.memory());
+        self.appends.open_bytes() > self.max_commit || may_fill && self.has_room()
+    }
+
+    fn has_room(&self) -> bool {
+        !self.status.is_full
+    }
+
+    fn usage(&mut self) -> &mut Usage {
+        &mut self.usage
     }
 
     fn append(
@@ -45,6 +56,12 @@ impl DurableLog for KeptLog {
         via: Via,
         origin: Option<Origin>,
     ) {
+        let admitted_at = match via {
+            Via::Direct => now.wall,
+            _ => publication.published_at,
+        };
+        let (publisher, bytes) = (publication.publisher, publication.bytes.len());
+        self.usage.add(now.wall, publisher, bytes, admitted_at);
         let horizon = self.horizon(now.wall);
         self.advance_clock(now);
         let stamp = self.timeline.stamp(now.wall);

@@ -2,21 +2,17 @@
 
 use crate::WallMs;
 use crate::base::settled_clock::SettledClock;
-use crate::base::time::{Duration, Instant};
+use crate::base::time::Duration;
 use crate::store::{Extent, Retention};
-
-/// A log at its size limit evicts with most commits, so it warns only this often.
-const WARN_OF_SIZE_EVERY: Duration = Duration::from_secs(3600);
 
 /// All times are wall times.
 #[derive(Debug)]
 pub(super) struct Pruning {
     age_ms: u64,
     max_bytes: u64,
+    refuses_when_full: bool,
     /// Whether the operator has been told that the current clock holds entries back.
     has_warned_of_clock: bool,
-    /// When to warn again of the size limit.
-    warn_of_size_at: Instant,
 }
 
 impl Pruning {
@@ -24,8 +20,8 @@ impl Pruning {
         Self {
             age_ms: retention.age_ms(),
             max_bytes: retention.bytes,
+            refuses_when_full: retention.refuses_when_full,
             has_warned_of_clock: false,
-            warn_of_size_at: Instant::ORIGIN,
         }
     }
 
@@ -43,18 +39,22 @@ impl Pruning {
     pub(super) fn time_left(&self, clock: &SettledClock, extent: &Extent) -> Option<Duration> {
         let left = extent.oldest_at?.since(self.age_limit(clock));
         Some(match u64::try_from(left) {
-            Ok(left) if extent.bytes <= self.max_bytes => Duration::from_millis(left + 1),
+            Ok(left) if extent.bytes <= self.evicts_above() => Duration::from_millis(left + 1),
             _ => Duration::ZERO,
         })
     }
 
-    /// Whether to warn that the size limit has removed entries before their age.
-    pub(super) fn warns_of_size(&mut self, now: Instant) -> bool {
-        let is_due = self.warn_of_size_at <= now;
-        if is_due {
-            self.warn_of_size_at = now.saturating_add(WARN_OF_SIZE_EVERY);
+    /// The size above which the store removes entries before their age.
+    pub(super) fn evicts_above(&self) -> u64 {
+        match self.refuses_when_full {
+            true => u64::MAX,
+            false => self.max_bytes,
         }
-        is_due
+    }
+
+    /// Whether the log refuses publications once it has stored `waiting` more bytes.
+    pub(super) fn is_full(&self, extent: &Extent, waiting: usize) -> bool {
+        self.refuses_when_full && extent.bytes.saturating_add(waiting as u64) >= self.max_bytes
     }
 
     /// Whether to warn that `wall` would remove entries. That happens once until the clock settles.

@@ -88,6 +88,11 @@ const MESH: &[Row] = &[
         "use the driver's add_peer",
     ],
     [
+        "key_in_use",
+        "a second station has the key of a connected one, so the peer keeps the first",
+        "stop one of the two stations with this key. to try out a backup, start it with --alone",
+    ],
+    [
         "rules_differ",
         "a peer has other access rules, so a node that one station refuses may use the other",
         "give all stations the same --trust, --admit, --may-publish, --may-subscribe and --sealed",
@@ -154,7 +159,22 @@ const STATION: &[Row] = &[
     [
         "log_evicting",
         "a kept realm has reached its size limit, and removes entries before their age",
-        "raise --keep-bytes, or state the age that fits",
+        "raise --keep-bytes, limit the publishers with --keep-quota, or add --keep-full refuse",
+    ],
+    [
+        "log_full",
+        "a kept realm has reached its size limit, and refuses publications as not_stored",
+        "raise --keep-bytes, or lower the age",
+    ],
+    [
+        "backbone_full",
+        "a NATS stream has no room, so its publications are refused as not_stored",
+        "raise --keep-bytes, or give JetStream more storage",
+    ],
+    [
+        "quota_used",
+        "a publisher has used up its daily bytes, and gets not_stored until midnight UTC",
+        "check what that node sends, or raise --keep-quota",
     ],
     [
         "log_not_readable",

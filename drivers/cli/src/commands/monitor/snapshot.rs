@@ -94,6 +94,9 @@ pub(crate) struct Peer {
 pub(crate) struct Kept {
     pub(crate) realm: String,
     pub(crate) writable: bool,
+    /// Whether the realm refuses publications because of its size.
+    #[serde(default)]
+    pub(crate) full: bool,
     pub(crate) entries: u64,
     pub(crate) bytes: u64,
     pub(crate) max_bytes: u64,
@@ -253,6 +256,7 @@ impl From<&KeptRealm> for Kept {
         Self {
             realm: kept.realm.to_string(),
             writable: kept.is_writable,
+            full: kept.is_full,
             entries: extent.last.saturating_sub(extent.removed),
             bytes: extent.bytes,
             max_bytes: kept.retention.bytes,

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
-use serde_json::json;
+use bytesize::ByteSize;
+use serde_json::{Value, json};
 use tidings::code::{DiagnosticCode, SubscribeRefusal};
 use tidings::diagnostic::Diagnostic;
 use tidings::{NodeId, RefusedRequest};
@@ -86,11 +87,21 @@ impl ReportLog {
             DiagnosticCode::NearLimit if report.reason == "slow_subscriber" => {
                 "publishers wait for a subscriber"
             }
+            DiagnosticCode::NearLimit if report.reason == "quota_used" => {
+                "a publisher is refused until midnight UTC"
+            }
             DiagnosticCode::NearLimit => "limit nearly reached",
             DiagnosticCode::ClockJumped if !report.reason.is_empty() => CLOCK_WARNING,
             _ => return,
         };
         let station = self.station.get().and_then(Weak::upgrade);
+        if let ("log_evicting" | "log_full" | "backbone_full", Some(station)) =
+            (report.reason, &station)
+        {
+            let handle = station.handle();
+            let heaviest = handle.with(|station, _| station.reported_publishers().to_vec());
+            return self.log_usage(report, what, &heaviest);
+        }
         let request = station.and_then(|station| {
             let handle = station.handle();
             handle.with(|station, _| station.reported_refusal(report.code).cloned())
@@ -105,6 +116,22 @@ impl ReportLog {
         if request.is_some() || !tracing::enabled!(target: "tidings::report", Level::WARN) {
             log_repeated(report.code, what, report.count, report.reason, request);
         }
+    }
+
+    /// Logs that a log has reached its size, and who has filled it.
+    fn log_usage(&self, report: Diagnostic, what: &str, heaviest: &[(NodeId, u64)]) {
+        let (mut message, mut fields) = describe(report.code, what, report.count, report.reason);
+        if !heaviest.is_empty() {
+            let shown = heaviest.iter().map(|&(node, bytes)| {
+                format!("{} with {}", self.names.show(node), ByteSize(bytes))
+            });
+            message += &format!("; heaviest publishers since the start: {}", some_of(shown));
+        }
+        let publishers = heaviest.iter().map(|&(node, bytes)| {
+            json!({ "node": node.to_string(), "name": self.names.get(node), "bytes": bytes })
+        });
+        fields["publishers"] = publishers.collect();
+        log_event(Level::WARN, message, fields);
     }
 }
 
@@ -146,16 +173,14 @@ fn log_repeated(
     reason: &str,
     request: Option<(RefusedRequest, &Names)>,
 ) {
-    let mut message = match times {
-        0 => return,
-        1 => format!("{what}: {reason}"),
-        _ => format!("{what} {} times, most recently: {reason}", count(times)),
-    };
+    if times == 0 {
+        return;
+    }
+    let (mut message, mut fields) = describe(code, what, times, reason);
     let level = match code {
         DiagnosticCode::DeliveryResumed => Level::INFO,
         _ => Level::WARN,
     };
-    let mut fields = json!({ "code": code.text(), "reason": reason, "count": times });
     if let Some((request, names)) = request {
         message += &format!("; node {}", names.show(request.node));
         if let Some(name) = names.get(request.node) {
@@ -172,4 +197,13 @@ fn log_repeated(
         }
     }
     log_event(level, message, fields);
+}
+
+fn describe(code: DiagnosticCode, what: &str, times: u64, reason: &str) -> (String, Value) {
+    let message = match times {
+        1 => format!("{what}: {reason}"),
+        _ => format!("{what} {} times, most recently: {reason}", count(times)),
+    };
+    let fields = json!({ "code": code.text(), "reason": reason, "count": times });
+    (message, fields)
 }

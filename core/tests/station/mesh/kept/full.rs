@@ -1,0 +1,135 @@
+//! A log at its size, and publishers at their quotas.
+
+use tidings::{NodeId, Publish};
+
+use super::*;
+use crate::common::realm;
+use crate::mesh::net::{id, member};
+
+const NOT_STORED: Outcome = Outcome::Refused(PublishRefusal::NotStored);
+const DAY: u64 = 24 * 60 * MINUTE;
+
+fn of_one_mib(stations: usize, seconds: u64, refuses: bool) -> MeshNet {
+    let mut store = Store::default();
+    (store.retention.age, store.retention.bytes) = (secs(seconds), 1 << 20);
+    store.retention.refuses_when_full = refuses;
+    keeping(stations, &store)
+}
+
+/// Three large publications reach the quota.
+fn rationed(stations: usize) -> MeshNet {
+    let mut mesh = keeping(stations, &Store::default());
+    for host in 0..stations {
+        mesh.restart_as(host, member(host, stations).keep_quota(300 << 10));
+    }
+    mesh.run(6000);
+    mesh
+}
+
+/// Sends publications of 128 KiB at once, and returns the outcomes that follow.
+fn send_large(mesh: &mut MeshNet, publisher: usize, count: usize) -> Vec<Outcome> {
+    let payload = [&[0x5a, 0, 2, 0, 0][..], &vec![0; 2 << 16]].concat();
+    for _ in 0..count {
+        let (now, large) = (mesh.now(), Publish::raw(realm(), TOPIC, payload.clone()));
+        mesh.client(publisher).publish(now, large).unwrap();
+    }
+    mesh.run(1000);
+    std::mem::take(&mut mesh.outcomes)
+}
+
+fn named(mesh: &MeshNet, host: usize) -> Vec<NodeId> {
+    let heaviest = mesh.stations[host].reported_publishers().iter();
+    heaviest.map(|(node, _)| *node).collect()
+}
+
+#[test]
+fn the_warning_of_an_eviction_names_the_heaviest_publishers_at_every_station() {
+    let mut mesh = of_one_mib(2, 3600, false);
+    let (light, heavy) = (mesh.node(&[0]), mesh.node(&[1]));
+    send_large(&mut mesh, light, 1);
+    send_large(&mut mesh, heavy, 9);
+    for host in 0..2 {
+        assert!(mesh.reports.contains(&(host, "log_evicting")));
+        assert_eq!(named(&mesh, host), [id(heavy), id(light)]);
+    }
+}
+
+#[test]
+fn a_refusing_log_evicts_nothing_and_stays_full_after_a_restart() {
+    let mut mesh = of_one_mib(1, 3600, true);
+    let publisher = mesh.node(&[0]);
+    let outcomes = send_large(&mut mesh, publisher, 12);
+    assert_eq!(outcomes, [&[ROUTED; 8][..], &[NOT_STORED; 4]].concat());
+    assert!(mesh.reports.contains(&(0, "log_full")));
+    assert_eq!(named(&mesh, 0), [id(publisher)]);
+
+    let disk = store(&mut mesh, 0);
+    disk.retention = disk.log.contents().default_retention();
+    disk.retention.bytes = 1 << 20;
+    mesh.restart(0);
+    mesh.run(MINUTE);
+    let (status, commits) = (mesh.stations[0].status(), store(&mut mesh, 0).commits);
+    assert!(status.kept[0].is_full && !status.accepting);
+    assert_eq!(send_large(&mut mesh, publisher, 1), [NOT_STORED]);
+    mesh.run(MINUTE);
+    assert_eq!(store(&mut mesh, 0).commits, commits);
+    let all = with(&[], 1..=8, &["caught_up"]);
+    assert_eq!(replay(&mut mesh, &[0], Start::Oldest), all);
+}
+
+#[test]
+fn a_resending_publisher_continues_in_order_when_the_age_has_made_room() {
+    let mut mesh = of_one_mib(1, 20, true);
+    let (reader, publisher) = (mesh.reader(&[0]), resending(&mut mesh, &[0]));
+    assert_eq!(send_large(&mut mesh, publisher, 8), [ROUTED; 8]);
+    mesh.publish(publisher, 3);
+    mesh.run(10_000);
+    assert_eq!(read_all(&mut mesh, reader), numbers(1..=8));
+    mesh.run(20_000);
+    assert_eq!(mesh.outcomes, [ROUTED; 3]);
+    assert_eq!(read_all(&mut mesh, reader), numbers(9..=11));
+    assert!(mesh.stations[0].status().accepting);
+}
+
+#[test]
+fn a_full_log_still_copies_what_a_peer_has_accepted() {
+    let mut mesh = of_one_mib(2, 3600, true);
+    let publishers = [mesh.node(&[0]), mesh.node(&[1])];
+    mesh.cut(0, 1);
+    for publisher in publishers {
+        assert_eq!(send_large(&mut mesh, publisher, 8), [ROUTED; 8]);
+    }
+    mesh.heal();
+    assert_eq!([0, 1].map(|host| store(&mut mesh, host).len()), [16, 16]);
+}
+
+#[test]
+fn a_quota_refuses_one_publisher_at_every_station_until_the_next_day() {
+    let mut mesh = rationed(2);
+    let (heavy, other) = (mesh.node(&[0, 1]), mesh.node(&[0]));
+    let outcomes = [0; 4].map(|_| send_large(&mut mesh, heavy, 1)[0]);
+    assert_eq!(outcomes, [ROUTED, ROUTED, ROUTED, NOT_STORED]);
+    assert_eq!(send_large(&mut mesh, other, 1), [ROUTED]);
+    let named = mesh.stations[0].reported_refusal(tidings::code::DiagnosticCode::NearLimit);
+    assert_eq!(named.map(|request| request.node), Some(id(heavy)));
+    assert!(mesh.reports.contains(&(0, "quota_used")));
+    assert!(mesh.stations[0].status().accepting);
+    mesh.set_wall_ahead(DAY as i64);
+    mesh.run(10_000);
+    assert_eq!(send_large(&mut mesh, heavy, 1), [ROUTED]);
+}
+
+#[test]
+fn a_publisher_that_resends_beyond_its_quota_delays_no_other() {
+    let mut mesh = rationed(1);
+    let (heavy, other) = (resending(&mut mesh, &[0]), resending(&mut mesh, &[0]));
+    assert_eq!(send_large(&mut mesh, heavy, 4), [ROUTED; 3]);
+    for sent in 1..=5 {
+        mesh.publish(other, 1);
+        assert_eq!(mesh.outcomes, vec![ROUTED; sent]);
+        mesh.run(300);
+    }
+    mesh.outcomes.clear();
+    mesh.run(6 * MINUTE);
+    assert_eq!(mesh.outcomes, [NOT_STORED]);
+}

@@ -1,0 +1,105 @@
+//! A stream at its size, and publishers at their quotas.
+
+use std::time::Duration;
+
+use tidings::code::PublishRefusal;
+use tidings::{Outcome, Publish};
+use tidings_tokio::Node;
+
+use crate::backbone::nats::{Nats, log_stream};
+use crate::backbone::nodes::{connect, fact, publish, read_three, read_until, realm, subscribe};
+use crate::backbone::watched::Watched;
+use crate::common::{TIMEOUT, folder, run, stdout};
+
+const NOT_STORED: Outcome = Outcome::Refused(PublishRefusal::NotStored);
+const FOREVER: [&str; 2] = ["--keep=demo=forever", "--keep-bytes=1MiB"];
+
+async fn send_large(node: &Node) -> Outcome {
+    let large = Publish::new(realm(), "demo/large", &"x".repeat(100_000)).unwrap();
+    node.publish(large).await.unwrap()
+}
+
+async fn is_routed(node: &Node) -> bool {
+    matches!(send_large(node).await, Outcome::Routed { .. })
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_station_names_the_publisher_that_causes_an_eviction() {
+    let Some(nats) = Nats::start("") else { return };
+    let stations = [0; 2].map(|_| Watched::start(&nats.url(), &FOREVER));
+    let node = connect(&stations[0]).await;
+    for _ in 0..15 {
+        assert!(is_routed(&node).await);
+    }
+    for station in &stations {
+        station.logs("set keep_full to refuse");
+        let heaviest = node.id();
+        station.logs(&format!(
+            "log_evicting; heaviest publishers since the start: {heaviest}"
+        ));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refusing_stream_evicts_nothing_and_stays_unhealthy_until_it_has_room() {
+    let Some(nats) = Nats::start("") else { return };
+    drop(Watched::start(&nats.url(), &FOREVER));
+    drop(Watched::start(&nats.url(), &["--keep-full=refuse"]));
+    let station = Watched::start(&nats.url(), &FOREVER);
+    assert!(!station.log().contains("keep_full"));
+    let (_, resume) = read_three(&station).await;
+    let node = connect(&station).await;
+    publish(&node, 3..5).await;
+    let mut stored = 0;
+    while is_routed(&node).await {
+        stored += 1;
+        assert!(stored <= 10);
+    }
+    station.complains("it is full");
+    station.logs(&format!(
+        "heaviest publishers since the start: {}",
+        node.id()
+    ));
+
+    // The station's own empty entries would still fit.
+    let node = connect(&station).await;
+    for _ in 0..15 {
+        assert_eq!(node.publish(fact(5)).await.unwrap(), NOT_STORED);
+        assert!(!station.is_healthy());
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    let mut reader = subscribe(&station, resume).await;
+    assert_eq!(read_until(&mut reader, "4").await, "resumed 3 4");
+
+    nats.edit(&log_stream(), |config| config.max_bytes *= 2)
+        .await;
+    station.reports("200 OK");
+    assert!(is_routed(&node).await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_publisher_has_one_quota_at_all_stations() {
+    let Some(nats) = Nats::start("") else { return };
+    let flags = ["--keep=demo", "--keep-quota=250kB"];
+    let stations = [0; 2].map(|_| Watched::start(&nats.url(), &flags));
+    let key = folder("quota").join("key");
+    let id = run(&["keygen", key.to_str().unwrap()]);
+    let mut nodes = Vec::new();
+    for station in &stations {
+        let builder = Node::builder(tidings_common::files::load_key(&key).unwrap());
+        let node = builder.station(&station.address).unwrap().start().unwrap();
+        node.connected(1, TIMEOUT).await.unwrap();
+        nodes.push(node);
+    }
+    for _ in 0..3 {
+        assert!(is_routed(&nodes[0]).await);
+    }
+    // The second station has read those entries once it has read back one of its own.
+    assert!(is_routed(&connect(&stations[1]).await).await);
+    for (node, station) in nodes.iter().zip(&stations) {
+        assert_eq!(send_large(node).await, NOT_STORED);
+        let id = stdout(&id);
+        station.logs(&format!("quota_used; node {}", id.trim()));
+        assert!(station.is_healthy());
+    }
+}
