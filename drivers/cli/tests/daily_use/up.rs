@@ -60,7 +60,7 @@ fn four_commands_seal_a_message_and_a_restart_loses_no_fact() {
 
     site.start("invite team bob").exits(0);
     let mut publisher = publish(&site, "bob", "--rate 1000");
-    let keys = site.read("team/data/periods.keys");
+    let keys = site.read("team/distributor.key.secret");
     // Each stop falls into a third of the lines, and only a later run can take the next third.
     for (third, signal) in (0..).zip(["-TERM", "-KILL"]) {
         publisher = publisher.feed(numbers(third * LINES / 3, (third + 1) * LINES / 3));
@@ -72,7 +72,7 @@ fn four_commands_seal_a_message_and_a_restart_loses_no_fact() {
     publisher.feed(numbers(2 * LINES / 3, LINES)).exits(0);
     let all = format!("hello\n{}", numbers(0, LINES));
     assert_eq!(live.awaits(&format!("\n{}\n", LINES - 1)).out(), all);
-    assert_eq!(site.read("team/data/periods.keys"), keys);
+    assert_eq!(site.read("team/distributor.key.secret"), keys);
 
     site.start("invite team eve").exits(0);
     let eve = sub(&site, "eve", "").awaits("carried by");
@@ -130,6 +130,7 @@ fn the_station_refuses_strangers_other_realms_and_unsealed_publications() {
     }
     publish(&site, "alice", "-m text").exits(0);
     assert_eq!(mode(&site, "team/data/periods.keys"), 0o600);
+    assert_eq!(mode(&site, "team/distributor.key.secret"), 0o600);
     assert_eq!(mode(&site, "team"), 0o700);
 }
 
