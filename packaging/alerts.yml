@@ -48,6 +48,10 @@ groups:
         expr: increase(tidings_kept_evicted_total[5m]) > 0
         annotations:
           summary: A kept realm removes entries before their age. Raise keep_bytes, or lower the age.
+      - alert: TidingsRealmFull
+        expr: tidings_kept_full == 1
+        annotations:
+          summary: A kept realm refuses publications. Raise keep_bytes, or lower the age.
       - alert: TidingsRequestsRefused
         expr: >-
           rate(tidings_publications_refused_total[5m])

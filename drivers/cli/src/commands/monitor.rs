@@ -164,5 +164,8 @@ fn health(status: &tidings::StationStatus) -> Result<(), &'static str> {
     if status.kept.iter().any(|kept| !kept.is_writable) {
         return Err("cannot write a kept realm");
     }
+    if status.kept.iter().any(|kept| kept.is_full) {
+        return Err("a kept realm is full, and refuses publications. raise keep_bytes");
+    }
     status.accepting.then_some(()).ok_or("draining")
 }

@@ -39,6 +39,7 @@ const FAULTS: &[(&str, &str, &str)] = &[
     (LOSS, "tidings_backbone_invalid_entries_total", RISING),
     ("TidingsStorageFailing", "tidings_records_writable", "0x20"),
     ("TidingsStorageFailing", "tidings_kept_writable", "0x20"),
+    ("TidingsRealmFull", "tidings_kept_full", "1x20"),
     (
         "TidingsHistoryCutShort",
         "tidings_kept_evicted_total",

@@ -35,6 +35,7 @@ pub(crate) fn meaning(name: &str) -> Option<&'static str> {
         "kept_damaged_reads" => "Reads of the realm's store that met damage",
         "kept_evicted" => "Entries that the size limit removed before their age",
         "kept_failed_reads" => "Reads of the realm's store that the disk failed",
+        "kept_full" => "1 while the realm refuses publications because of its size",
         "kept_oldest_seconds" => "The age of the realm's oldest entry",
         "kept_writable" => "1 unless the last commit to the realm's store failed",
         "key_mismatches" => "Links whose peer used different keys for TLS and for the handshake",

@@ -115,6 +115,7 @@ impl Metrics {
         let each =
             |value: fn(&Kept) -> u64| realms.iter().map(move |kept| (&kept.realm, value(kept)));
         self.gauges("kept_bytes", "realm", each(|kept| kept.bytes));
+        self.gauges("kept_full", "realm", each(|kept| kept.full.into()));
         self.gauges("kept_writable", "realm", each(|kept| kept.writable.into()));
         let oldest = each(|kept| kept.oldest_ms.unwrap_or(0) / 1000);
         self.gauges("kept_oldest_seconds", "realm", oldest);

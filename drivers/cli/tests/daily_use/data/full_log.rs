@@ -47,7 +47,8 @@ fn a_refusing_log_remembers_that_and_an_outbox_waits_for_room() {
     let named = format!("log_full; heaviest publishers since the start: {heavy}");
     let station = station.awaits(&named);
     publisher.exits(0).logged("not_stored");
-    assert_eq!(request(&http, "GET /healthz").0, 503);
+    let (code, cause) = request(&http, "GET /healthz");
+    assert!(code == 503 && cause.contains("full"), "{cause}");
     let stored = history(&site);
     assert!(!stored.is_empty() && stored.len() < lines.len() && lines.starts_with(&stored));
     assert!(!station.stops("-TERM", 0).err().contains("--keep-full"));
