@@ -2,6 +2,7 @@
 
 mod args;
 mod dead_letters;
+mod drill;
 #[cfg(unix)]
 mod open_files;
 mod peers;
@@ -86,6 +87,11 @@ impl RunningStation {
         let station = Arc::new(station);
         reports.attach(&station);
         keyfile::log_identity(station.id(), key_file.is_some());
+        if args.alone {
+            log(
+                "this is a drill: the station has no peers and no backbone, and only this host can reach it",
+            );
+        }
         settings.websocket.log_address(&station);
         #[cfg(unix)]
         open_files::raise_limit(settings.limits.links);

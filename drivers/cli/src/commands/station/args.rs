@@ -8,6 +8,7 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use tidings::{SlowSubscribers, StationConfig};
 
+use super::drill;
 use crate::commands::monitor::RenewalMetrics;
 use crate::settings::admission::AdmissionSettings;
 use crate::settings::backbone::BackboneSettings;
@@ -51,6 +52,10 @@ pub(crate) struct StationArgs {
     /// The name of the mesh; peers with different names refuse each other
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     mesh_name: Option<String>,
+    /// Run a drill on a copy of the data: ignore peers and backbone, and listen only on loopback,
+    /// on a free port unless a flag names one
+    #[arg(long)]
+    pub(crate) alone: bool,
     /// Serve /metrics, /healthz and /status over HTTP, without authentication, such as on
     /// 127.0.0.1:7401
     #[arg(long, value_name = "HOST:PORT", value_parser = parse::socket_address)]
@@ -88,6 +93,9 @@ impl StationArgs {
             ));
         }
         let mut settings = Config::load_or_default(self.config.as_deref())?.station;
+        if self.alone {
+            drill::release_ports(&mut settings);
+        }
         settings.key = self.key.or(settings.key);
         settings.listen = self.listen.or(settings.listen);
         settings.metrics = self.metrics.or(settings.metrics);
@@ -115,6 +123,9 @@ impl StationArgs {
             settings.admission.data = None;
         }
         settings.keep.override_with(self.keep, has_backbone)?;
+        if self.alone {
+            drill::isolate(&mut settings);
+        }
         if let Some((key, why)) = settings.mistaken_rules().first() {
             let flag = key.replace('_', "-");
             return Err(Failure::usage(format!("cannot use --{flag}: {why}")));

@@ -39,8 +39,12 @@ impl Mesh {
 
     /// Fails at a gap.
     fn history(&self, at: &str) -> String {
+        self.replay(at).exits(0).logged("gaps 0,").out()
+    }
+
+    fn replay(&self, at: &str) -> Process {
         let line = format!("sub demo/a --from open --since start --until-now --station {at}");
-        self.site.start(&line).exits(0).logged("gaps 0,").out()
+        self.site.start(&line)
     }
 }
 
@@ -62,4 +66,26 @@ fn a_station_takes_the_place_of_its_frozen_predecessor() {
     let (successor, _) = station(&mesh.site, "--config b.toml --data copy");
     let log = successor.awaits("connected to 1 of 1").err();
     assert!(!log.contains("key_in_use"), "{log}");
+}
+
+#[test]
+fn a_drill_serves_the_backup_on_loopback_and_leaves_the_mesh_alone() {
+    let mesh = Mesh::with_backup();
+    let (_, taken) = mesh.stations[1].1.rsplit_once(':').unwrap();
+    let ports = format!("listen = 'tls://0.0.0.0:{taken}'\nmetrics = '0.0.0.0:1'");
+    let config = format!("{}\n{ports}", mesh.site.read("b.toml"));
+    mesh.site.write("b.toml", config);
+    let drill = mesh
+        .site
+        .start("station --config b.toml --data copy --alone");
+    let drill = drill.awaits("pub demo/hello").logged("this is a drill");
+    let out = drill.out();
+    let at = out.split_whitespace().find(|word| word.contains('@'));
+    assert!(out.contains("listening on tls://127.0.0.1:"), "{out}");
+    // The drill lacks what the peer has accepted since the backup, and says so.
+    let reader = mesh.replay(at.unwrap()).exits(1).logged("peer_interrupted");
+    assert_eq!(reader.out(), numbers(0, 5));
+    let log = drill.stops("-TERM", 0).err();
+    assert!(!log.contains("peer ") && !log.contains("metrics"), "{log}");
+    assert_eq!(mesh.history(&mesh.stations[0].1), numbers(0, 10));
 }
