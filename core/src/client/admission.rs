@@ -194,7 +194,7 @@ impl Admission {
                     None => return true,
                     Some((Decision::Admit(_), _)) => match self.check_term(key, date) {
                         Ok(term) => {
-                            withheld.term = term.or(withheld.term.take());
+                            withheld.term = term.or_else(|| withheld.term.take());
                             return true;
                         }
                         Err(reason) => Err(Rejection::Refused(reason)),

@@ -100,7 +100,7 @@ impl DerivedKeys {
         }
     }
 
-    /// Returns the current period, and in its last third also the next one. `None` without a secret.
+    /// Returns the current period, and in its last third the next one too. `None` without a secret.
     pub(super) fn current(&mut self, now: Now, access: Access<'_>) -> Option<Vec<KeyPeriod>> {
         let period = |secret: &DistributorSecret, time| {
             secret.period_at((self.realm, access.prefix), access.is_restricted, time)
@@ -121,7 +121,7 @@ impl DerivedKeys {
     /// The first secret whose time has come. The last one needs no time, as nothing precedes it.
     fn sealing(&self, time: WallMs) -> Option<&DistributorSecret> {
         let due = self.secrets.iter().find(|secret| secret.may_seal(time));
-        due.or(self.secrets.last())
+        due.or_else(|| self.secrets.last())
     }
 
     /// Returns the period `id`. For history, it comes with the others of its range, oldest first.

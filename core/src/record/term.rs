@@ -27,7 +27,7 @@ pub struct Term {
     /// It has 1 to 128 bytes. It contains no control characters, and no ASCII other than letters,
     /// digits and `-_.@`. It does not begin with one of those four.
     pub name: Option<String>,
-    /// Whether the node is a member whose record the issuer renews, and neither a guest nor revoked.
+    /// Whether the issuer renews the node's membership. It does not for a guest or a revoked node.
     pub lasting: bool,
     /// Up to 128 periods of membership, in ascending order. None is empty or touches another.
     ///

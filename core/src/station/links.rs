@@ -601,7 +601,7 @@ impl PeerLinks for Links {
             .get(link)
             .filter(|found| !found.is_paused());
         read.map_or(Duration::ZERO, |found| {
-            now.saturating_since(found.last_received().unwrap_or(found.since()).mono)
+            now.saturating_since(found.last_received().unwrap_or_else(|| found.since()).mono)
         })
     }
 

@@ -33,8 +33,8 @@ impl DistributorWatch {
         self.check_at = active.then_some(next);
     }
 
-    /// Brings the next check forward to `at`. A distributor can start a little after its station, so
-    /// further checks follow soon. A pinned one needs none, as its check is a pull that is retried.
+    /// Brings the next check forward to `at`. A distributor can start a little after its station,
+    /// so further checks follow soon. A pinned one needs none: its check is a pull that is retried.
     pub(super) fn check_at_once(&mut self, at: Instant, is_pinned: bool) {
         self.check_at = self.check_at.map(|next| next.min(at));
         self.short_wait = (!is_pinned).then_some(FIRST_WAIT);

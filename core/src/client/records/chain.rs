@@ -108,7 +108,6 @@ impl Chain<'_> {
     /// Fetches the term and the membership at once, which saves a round trip for a present member.
     fn term(&self, realm: RealmId, node: NodeId) -> Result<Vec<Record>, Halt> {
         let realm_key = self.realm_keys.get(&realm).ok_or(RecordError::NoRealmKey)?;
-        // An issuer sends the term first, so this order finds no term that is the older of the two.
         let keys = [Subject::Member(node), Subject::Term(node)].map(|of| of.key(realm, *realm_key));
         let [Some(member), Some(term)] = keys.map(|key| self.fetched.get(&key)) else {
             return Err(Halt::Fetch(keys.into()));

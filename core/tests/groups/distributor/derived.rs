@@ -127,7 +127,7 @@ fn each<'a, T>(answer: &'a [u8], name: &str, read: fn(&mut Reader<'a>) -> Option
         let mut found = None;
         for _ in 0..reader.map().unwrap() {
             let (key, value) = (reader.text().unwrap(), reader.skip());
-            found = found.or(value.filter(|_| key == name));
+            found = found.or_else(|| value.filter(|_| key == name));
         }
         Reader::new(found.unwrap())
     };

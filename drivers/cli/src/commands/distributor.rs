@@ -258,7 +258,10 @@ impl Service {
             is_quiet &= reloaded.is_ok()
                 && rekeyed.is_ok()
                 && status.removed == 0
-                && matches!(status.ready, Ok(()) | Err(NotReady::Starting));
+                && matches!(
+                    status.ready,
+                    Ok(()) | Err(NotReady::Starting | NotReady::Delegation(RecordError::NoStation))
+                );
             let log_routine = |last: &mut String, line| match is_quiet {
                 true => *last = line,
                 false => log_change(last, line),

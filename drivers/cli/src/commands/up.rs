@@ -80,7 +80,9 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     }
     let (realm, _lock) = setup::prepare(&folder, &args)?;
     let saved = Config::load_or_default(Some(&config))?.station;
-    keep_ports(&mut flags, &saved);
+    if !flags.alone {
+        keep_ports(&mut flags, &saved);
+    }
     flags.private_realm = Some(realm::name(None, &realm.group).to_owned());
     let metrics = flags.renewal.insert(RenewalMetrics::default()).clone();
     let (settings, mut stored) = (flags.clone().into_settings()?, Vec::new());
@@ -94,24 +96,14 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     };
     let server = station.server();
-    let listen = server.address().replace(&format!("{}@", server.id()), "");
     let (local, has_backbone) = (local_address(server), settings.backbone.is_requested());
-    if has_backbone {
-        warn_of_unserved_log(&folder);
-        station_file::save_backbone(&folder, &settings.backbone, &saved.backbone)?;
-    }
-    if ListenAddress::parse(&listen).ok() != listen_address(&saved) {
-        station_file::save_listen(&folder, &listen)?;
-    }
-    let mut websocket = settings.websocket.clone();
-    websocket.address = server.websocket_addr();
-    if websocket != saved.websocket {
-        station_file::save_websocket(&folder, &websocket)?;
-    }
-    if let Err(failure) = station_file::save_flags(&folder, &flags, &saved) {
-        log(format_args!("warning: {failure}"));
-    }
-    setup::save_address(&folder, &realm, &local, has_backbone)?;
+    let greeting = match flags.alone {
+        true => drill_greeting(&realm, &local),
+        false => {
+            save_settings((&folder, &realm), server, &flags, (&settings, &saved))?;
+            greeting(&folder, &realm, &listen_text(server))
+        }
+    };
     let (log_age, handle) = (log_age(&realm, server, &settings), server.handle());
     let grants = match settings.extend_grants {
         true => Grants::Extended,
@@ -124,12 +116,12 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
             station: &handle,
         },
         // A host that is down must not delay the services of another.
-        only_station: has_backbone.then_some(local),
+        only_station: (has_backbone || flags.alone).then_some(local),
         log_age,
         distributor: distributor_config(&realm, &settings, args.keep_keys, log_age),
         lapses: Lapses::new(Some(RENEW_EVERY), grants, flags.names, metrics.clone()),
         metrics,
-        greeting: greeting(&folder, &realm, &listen),
+        greeting,
     };
     let mut result = Ok(());
     let services = async {
@@ -140,6 +132,36 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     };
     station.serve(services).await;
     result.map(|()| Exit::Done)
+}
+
+/// Saves what later runs and invitations need to know of this run's `settings`.
+fn save_settings(
+    (folder, realm): (&Folder, &Realm),
+    server: &StationServer,
+    flags: &StationArgs,
+    (settings, saved): (&StationPart, &StationPart),
+) -> Result<(), Failure> {
+    let (listen, has_backbone) = (listen_text(server), settings.backbone.is_requested());
+    if has_backbone {
+        warn_of_unserved_log(folder);
+        station_file::save_backbone(folder, &settings.backbone, &saved.backbone)?;
+    }
+    if ListenAddress::parse(&listen).ok() != listen_address(saved) {
+        station_file::save_listen(folder, &listen)?;
+    }
+    let mut websocket = settings.websocket.clone();
+    websocket.address = server.websocket_addr();
+    if websocket != saved.websocket {
+        station_file::save_websocket(folder, &websocket)?;
+    }
+    if let Err(failure) = station_file::save_flags(folder, flags, saved) {
+        log(format_args!("warning: {failure}"));
+    }
+    setup::save_address(folder, realm, &local_address(server), has_backbone)
+}
+
+fn listen_text(server: &StationServer) -> String {
+    server.address().replace(&format!("{}@", server.id()), "")
 }
 
 /// How long the station keeps the realm's publications.
@@ -173,6 +195,15 @@ fn greeting(folder: &Folder, realm: &Realm, listen: &str) -> String {
          {} invite {folder} NAME\n\n",
         realm.group,
         format::program(),
+    )
+}
+
+/// The folder keeps the original's address, so `invite` would change the real realm.
+fn drill_greeting(realm: &Realm, address: &str) -> String {
+    let (program, group) = (format::program(), &realm.group);
+    format!(
+        "this is a drill, and group {group} is ready\nCtrl-C stops it. to read its history as a member:\n\n  \
+         {program} sub '{group}/**' --config NAME/node.toml --station {address} --from invited --since start --until-now\n\n"
     )
 }
 

@@ -8,8 +8,8 @@
 //! ```
 //!
 //! `FROM` is `start`, or the UTC time from which the line seals. The checksum is the first four
-//! bytes of a SHA-256 over the secret, the rotation and that time. Both times enter it as 8 bytes of
-//! big-endian milliseconds, and `start` as 0. The secret and the checksum are in hex.
+//! bytes of a SHA-256 over the secret, the rotation and that time. Both times enter it as 8 bytes
+//! of big-endian milliseconds, and `start` as 0. The secret and the checksum are in hex.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -108,7 +108,7 @@ impl SecretFile {
             return Err(unusable(&self.path, why));
         };
         let from = from.unwrap_or(WallMs::new(0));
-        let line = self.new_line(rotation.unwrap_or(first.rotation()), from)?;
+        let line = self.new_line(rotation.unwrap_or_else(|| first.rotation()), from)?;
         self.write(&Zeroizing::new([line.as_str(), &text].concat()))
     }
 

@@ -39,7 +39,7 @@ pub(super) async fn invite(
         None => stations,
     };
     let (name, port) = split_host(other, "--station")?;
-    let port = port.map_or(Ok(own.port()), str::parse::<u16>).ok();
+    let port = port.map_or_else(|| Ok(own.port()), str::parse::<u16>).ok();
     let port = port.filter(|port| *port != 0);
     let port = port.ok_or_else(|| refuse("a port is a number from 1 to 65535"))?;
     let endpoint = format!("@{name}:{port}");
@@ -127,21 +127,19 @@ fn shared_files(folder: &Folder, settings: &StationPart) -> Vec<PathBuf> {
     files.extend(lists(folder));
     files.extend(secret_files(&folder.distributor_key()));
     files.extend(Some(folder.removed_file()).filter(|file| file.exists()));
-    let login = settings.backbone.files().into_iter();
-    files.extend(login.filter(|file| inside(folder, file).is_some()));
+    files.extend(settings.backbone.files());
     files
-}
-
-/// The path of a file relative to the folder, unless it lies elsewhere.
-fn inside<'a>(folder: &Folder, file: &'a Path) -> Option<&'a Path> {
-    let relative = file.strip_prefix(folder.path()).ok()?;
-    (!relative.starts_with("..")).then_some(relative)
 }
 
 /// Copies a file with its permissions, and waits until the copy is on disk.
 fn copy(from: &Folder, to: &Folder, file: &Path) -> Result<(), Failure> {
-    let target = to.path().join(inside(from, file).unwrap_or(file));
-    let copied = fs::create_dir_all(target.parent().unwrap_or(to.path()))
+    // A file elsewhere belongs to its host.
+    let relative = file.strip_prefix(from.path()).ok();
+    let Some(relative) = relative.filter(|path| !path.starts_with("..")) else {
+        return Ok(());
+    };
+    let target = to.path().join(relative);
+    let copied = fs::create_dir_all(target.with_file_name(""))
         .and_then(|()| fs::copy(file, &target))
         .and_then(|_| fs::File::open(&target)?.sync_all());
     copied.map_err(|error| unwritable(&target, error))

@@ -337,7 +337,7 @@ impl Member {
             let why = format!("several members have this name: {ids}. write an id in its place");
             return Err(self.refuse("find", &why));
         }
-        Ok(live.pop().or(nodes.pop()))
+        Ok(live.pop().or_else(|| nodes.pop()))
     }
 
     /// The node of this name, or the one whose id stands in its place.

@@ -106,7 +106,7 @@ pub(crate) async fn extend(
         Ok::<_, Failure>(record)
     };
     let life = |record: &Record| record.expires_at().since(record.issued_at());
-    let terms = TermChange::new(issuer, &[listed.statement().clone()], delivery.notes)?;
+    let mut terms = TermChange::new(issuer, &[listed.statement().clone()], delivery.notes)?;
     let mut record = extend(listed)?;
     let stations = Stations::connect(Stations::for_issuer(issuer, delivery.to.load()?)).await?;
     terms.check_admissions(&stations).await?;

@@ -12,7 +12,7 @@ use std::fmt::Display;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, UNIX_EPOCH};
 
 use serde::{Deserialize, Serialize};
 use tidings::crypto::Profile;
@@ -119,7 +119,7 @@ pub(super) struct Owner {
 }
 
 /// The length of a file and the time of its last change.
-type Stamp = (u64, Option<SystemTime>);
+type Stamp = (u64, Duration);
 
 /// What the file held when it was last read or written.
 #[derive(Debug)]
@@ -206,8 +206,7 @@ impl List {
         change: impl FnOnce(&mut Contents) -> Result<bool, Failure>,
     ) -> Result<(), Failure> {
         self.locked(|contents, file| {
-            // Two quick changes can have one stamp, so only the text counts here.
-            contents.load()?;
+            contents.confirm()?;
             let source = contents.source.take();
             if change(contents)? {
                 return contents.write(file);
@@ -220,7 +219,7 @@ impl List {
     /// Fails if the file is invalid, or cannot be written.
     pub(super) fn check(&self) -> Result<(), Failure> {
         self.locked(|contents, file| {
-            contents.load()?;
+            contents.confirm()?;
             contents.verify_sample()?;
             file.check()
                 .map_err(|error| unusable(&contents.path, error))
@@ -378,6 +377,18 @@ impl Contents {
         Ok(issued)
     }
 
+    /// Reads the file unless it has the known text. Two quick changes can have one stamp.
+    fn confirm(&mut self) -> Result<(), Failure> {
+        let is_known = |(text, known): &(String, _)| {
+            *known == stamp(&self.path)
+                && fs::read(&self.path).is_ok_and(|now| now == text.as_bytes())
+        };
+        match self.source.as_ref().is_some_and(is_known) {
+            true => Ok(()),
+            false => self.load(),
+        }
+    }
+
     /// Reads the file, and keeps what is known about the records that are still in it.
     fn load(&mut self) -> Result<(), Failure> {
         let (stamp, text) = (stamp(&self.path), read_text(&self.path)?);
@@ -438,7 +449,10 @@ fn merge(all: &mut Listed, mut new: Issued) -> bool {
 
 fn stamp(path: &Path) -> Option<Stamp> {
     let file = fs::metadata(path).ok()?;
-    Some((file.len(), file.modified().ok()))
+    Some((
+        file.len(),
+        file.modified().ok()?.duration_since(UNIX_EPOCH).ok()?,
+    ))
 }
 
 fn read_text(path: &Path) -> Result<String, Failure> {

@@ -70,16 +70,18 @@ impl<'a> TermChange<'a> {
         Some(self.before.get(node)?.version)
     }
 
-    /// Fails if the stations know a key to be stolen. The renewal makes up for a failed lookup.
-    pub(super) async fn check_admissions(&self, stations: &Stations) -> Result<(), Failure> {
+    /// Merges the stations' terms before an admission, and fails if they know a key to be stolen.
+    /// The renewal makes up for a failed lookup.
+    pub(super) async fn check_admissions(&mut self, stations: &Stations) -> Result<(), Failure> {
         let Some(terms) = self.terms else {
             return Ok(());
         };
-        for node in self.before.keys() {
+        for (node, draft) in &mut self.before {
             let held = terms.held(stations, *node).await.ok().flatten();
-            held.iter()
-                .filter_map(TermDraft::of)
-                .try_for_each(|held| refuse_stolen(&held))?;
+            if let Some(held) = held.as_ref().and_then(TermDraft::of) {
+                draft.merge(&held);
+            }
+            refuse_stolen(draft)?;
         }
         Ok(())
     }

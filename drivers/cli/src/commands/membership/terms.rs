@@ -182,12 +182,12 @@ impl<'a> Terms<'a> {
             }
         }
         let (terms, saved) = self.store(&wanted)?;
-        let saved = saved.and(self.save(&unread).map(drop));
+        let saved_unread = self.save(&unread).map(drop);
         let answers = stations.put_all(terms.iter()).await;
         for (term, answers) in terms.into_iter().zip(answers) {
             sent.note(stations, term, &answers);
         }
-        Ok((sent, saved))
+        Ok((sent, saved.and(saved_unread)))
     }
 
     /// Merges each draft with the listed term and with the stations' one, and lists the results.
@@ -317,7 +317,7 @@ fn is_blank(term: &Term) -> bool {
 /// Sets the name, if there is one that a term can carry.
 pub(super) fn name(draft: &mut TermDraft, name: Option<String>) {
     let name = name.filter(|name| Term::is_name(name));
-    draft.term.name = name.or(draft.term.name.take());
+    draft.term.name = name.or_else(|| draft.term.name.take());
 }
 
 pub(super) fn refuse_stolen(draft: &TermDraft) -> Result<(), Failure> {
