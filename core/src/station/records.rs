@@ -325,7 +325,7 @@ impl Records {
     }
 
     /// The records that wait for no write.
-    pub(super) fn stored(&self) -> impl Iterator<Item = &Record> {
+    pub(super) fn stored(&self) -> impl DoubleEndedIterator<Item = &Record> {
         let records = self.table.iter();
         records.filter(|record| !self.storage.is_pending(&record.slot()))
     }

@@ -43,7 +43,9 @@ impl Station {
 
     /// Returns the records that storage must have: all that the station holds, except those whose
     /// write is outstanding. A driver can compare them with storage that may lose data.
-    pub fn stored_records(&self) -> impl Iterator<Item = &Record> {
+    ///
+    /// The records are in the order of their arrival.
+    pub fn stored_records(&self) -> impl DoubleEndedIterator<Item = &Record> {
         self.records.stored()
     }
 

@@ -163,7 +163,7 @@ impl Table {
         self.record(self.fingerprints.get(&fingerprint(bytes))?)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Record> {
+    pub(super) fn iter(&self) -> impl DoubleEndedIterator<Item = &Record> {
         self.entries.values().map(|entry| &entry.record)
     }
 

@@ -104,17 +104,14 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
             greeting(&folder, &realm, &listen_text(server))
         }
     };
-    let (log_age, handle) = (log_age(&realm, server, &settings), server.handle());
+    let log_age = log_age(&realm, server, &settings);
     let grants = match settings.extend_grants {
         true => Grants::Extended,
         false => Grants::EndingInFolder,
     };
     let services = Services {
         folder: &folder,
-        station: OwnStation {
-            realm: &realm,
-            station: &handle,
-        },
+        station: OwnStation::new(&realm, server.handle()),
         // A host that is down must not delay the services of another.
         only_station: (has_backbone || flags.alone).then_some(local),
         log_age,

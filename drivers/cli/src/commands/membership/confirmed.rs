@@ -7,7 +7,7 @@ use tidings::record::{Record, RecordKey};
 use super::stations::Stations;
 
 /// How many confirmed records a round sends again, to learn of changes from other hosts.
-const REPEATS: usize = 256;
+const REPEATS: usize = 64;
 
 /// The records of one list that the stations have confirmed over their present links.
 ///

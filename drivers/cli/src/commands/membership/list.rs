@@ -14,7 +14,9 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
+use memchr::memmem::Finder;
 use serde::{Deserialize, Serialize};
+use serde_json::value::{RawValue, to_raw_value};
 use tidings::crypto::Profile;
 use tidings::record::{Record, RecordKey, Subject};
 use tidings::wire::cbor::Writer;
@@ -100,8 +102,8 @@ struct ListFile {
 #[derive(Debug, Deserialize, Serialize)]
 struct Entry {
     renew: bool,
-    /// The signed object in hex.
-    record: String,
+    /// The signed object in hex. It stays JSON text, which is much faster to read and to write.
+    record: Box<RawValue>,
     /// See `Issued::latest`. It is absent unless it differs from the record's date.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     latest: Option<u64>,
@@ -129,6 +131,8 @@ pub(super) struct Contents {
     file: ListFile,
     /// The text of `file`, and the stamp that it had. `None` if the two may differ.
     source: Option<(String, Option<Stamp>)>,
+    /// All records of `file`, once somebody has asked for them.
+    all: OnceCell<Listed>,
 }
 
 #[derive(Debug)]
@@ -149,6 +153,7 @@ impl List {
                 grants: Vec::new(),
             },
             source: None,
+            all: OnceCell::new(),
         }))
     }
 
@@ -162,6 +167,7 @@ impl List {
             signer: (key, RealmId::of_name(&realm_name)),
             file,
             source: Some((text, stamp)),
+            all: OnceCell::new(),
         };
         let owner = Owner {
             key,
@@ -245,15 +251,26 @@ impl List {
 impl Contents {
     /// Returns every record.
     pub(super) fn all(&self) -> Result<Listed, Failure> {
+        if let Some(all) = self.all.get() {
+            return Ok(all.clone());
+        }
         let mut all = Listed::new();
         for index in 0..self.file.records.len() {
             merge(&mut all, self.issued(index)?);
         }
-        Ok(all)
+        Ok(self.all.get_or_init(|| all).clone())
     }
 
     /// Returns the records about these subjects.
     pub(super) fn about(&self, subjects: &[Subject]) -> Result<Listed, Failure> {
+        if let Some(all) = self.all.get() {
+            let keys = subjects
+                .iter()
+                .map(|of| of.key(self.signer.1, self.signer.0));
+            return Ok(keys
+                .filter_map(|key| Some((key, all.get(&key)?.clone())))
+                .collect());
+        }
         let mut found = Listed::new();
         for (_, issued) in self.find(subjects)? {
             merge(&mut found, issued);
@@ -266,10 +283,10 @@ impl Contents {
         // A short name alone would also occur in many keys and signatures.
         let mut text = Vec::new();
         Writer::new(&mut text).text("name").text(name);
-        let text = base16ct::lower::encode_string(&text);
+        let search = Search::new(&text);
         let mut found = Vec::new();
         for (index, entry) in self.file.records.iter().enumerate() {
-            if entry.record.contains(&text) {
+            if search.matches(entry) {
                 found.push(self.issued(index)?.record);
             }
         }
@@ -294,6 +311,7 @@ impl Contents {
             has_changed |= merge(&mut merged, change.clone());
         }
         if has_changed {
+            self.all.take();
             let mut indices = 0..;
             let stays = |_: &Entry| indices.next().is_some_and(|at| !replaced.contains(&at));
             self.file.records.retain(stays);
@@ -316,7 +334,11 @@ impl Contents {
             let record = entry.verified.get();
             !record.is_some_and(|record| has_ended(record, entry.renew))
         });
-        Ok(self.file.records.len() < before)
+        let has_changed = self.file.records.len() < before;
+        if has_changed {
+            self.all.take();
+        }
+        Ok(has_changed)
     }
 
     /// The listed grants. They only inform, so a damaged one must not block a revocation.
@@ -335,12 +357,12 @@ impl Contents {
         let (signer, realm) = self.signer;
         let keys = BTreeSet::from_iter(subjects.iter().map(|of| of.key(realm, signer)));
         let searches = (subjects.len() <= MAX_SEARCHES)
-            .then(|| Vec::from_iter(subjects.iter().map(text_in_record)));
+            .then(|| Vec::from_iter(subjects.iter().map(Search::for_subject)));
         let mut found = Vec::new();
         for (index, entry) in self.file.records.iter().enumerate() {
             let may_match = match (entry.verified.get(), &searches) {
                 (Some(record), _) => keys.contains(&record.key()),
-                (None, Some(texts)) => texts.iter().any(|text| entry.record.contains(text)),
+                (None, Some(all)) => all.iter().any(|search| search.matches(entry)),
                 (None, None) => true,
             };
             if may_match {
@@ -362,7 +384,7 @@ impl Contents {
     fn issued(&self, index: usize) -> Result<Issued, Failure> {
         let entry = &self.file.records[index];
         let verify = || {
-            let bytes = base16ct::lower::decode_vec(&entry.record).ok()?;
+            let bytes = base16ct::mixed::decode_vec(entry.record.get().trim_matches('"')).ok()?;
             let record = Record::verify(Profile::ED25519, &bytes).ok()?;
             let is_own = (record.signer(), record.realm()) == self.signer;
             is_own.then(|| entry.verified.get_or_init(|| record))
@@ -395,20 +417,21 @@ impl Contents {
         if self.source.as_ref().is_none_or(|(known, _)| *known != text) {
             let file = parse(&self.path, &text, self.signer.0)?;
             let old = self.file.records.iter();
-            let known = old.filter_map(|entry| Some((&entry.record, entry.verified.get()?)));
+            let known = old.filter_map(|entry| Some((entry.record.get(), entry.verified.get()?)));
             let known = BTreeMap::from_iter(known);
             for entry in &file.records {
-                if let Some(record) = known.get(&entry.record) {
+                if let Some(record) = known.get(entry.record.get()) {
                     entry.verified.get_or_init(|| (*record).clone());
                 }
             }
-            self.file = file;
+            (self.file, self.all) = (file, OnceCell::new());
         }
         self.source = Some((text, stamp));
         Ok(())
     }
 
     fn write(&mut self, file: &StateFile) -> Result<(), Failure> {
+        self.all.take();
         let text = serde_json::to_string_pretty(&self.file);
         let text = text.map_err(|error| unusable(&self.path, error))? + "\n";
         let written = file.replace(text.as_bytes());
@@ -420,19 +443,39 @@ impl Contents {
 
 impl Entry {
     fn of(issued: &Issued) -> Self {
+        let hex = base16ct::lower::encode_string(issued.record.as_bytes());
         Self {
             renew: issued.renew,
-            record: base16ct::lower::encode_string(issued.record.as_bytes()),
+            record: to_raw_value(&hex).expect("a text is JSON"),
             latest: (issued.latest > issued.record.issued_at()).then(|| issued.latest.as_millis()),
             verified: issued.record.clone().into(),
         }
     }
 }
 
-/// Hex digits that every record about this subject contains.
-fn text_in_record(subject: &Subject) -> String {
-    let org = || base16ct::lower::encode_string(subject.org().unwrap_or_default().as_bytes());
-    subject.node().map_or_else(org, |node| node.to_string())
+/// Finds the entries whose record may contain some bytes, without decoding them.
+struct Search([Finder<'static>; 2]);
+
+impl Search {
+    fn new(bytes: &[u8]) -> Self {
+        let cases = [
+            base16ct::lower::encode_string,
+            base16ct::upper::encode_string,
+        ];
+        Self(cases.map(|encode| Finder::new(&encode(bytes)).into_owned()))
+    }
+
+    fn for_subject(subject: &Subject) -> Self {
+        match subject.node() {
+            Some(node) => Self::new(node.as_bytes()),
+            None => Self::new(subject.org().unwrap_or_default().as_bytes()),
+        }
+    }
+
+    fn matches(&self, entry: &Entry) -> bool {
+        let text = entry.record.get().as_bytes();
+        self.0.iter().any(|finder| finder.find(text).is_some())
+    }
 }
 
 /// Returns whether `new` is now the listed record about its subject.
@@ -468,12 +511,7 @@ fn parse(path: &Path, text: &str, key: KeyId) -> Result<ListFile, Failure> {
         Ok(file) if file.key != key.to_string() => {
             "it belongs to another key. restore the matching pair".into()
         }
-        Ok(mut file) => {
-            for entry in &mut file.records {
-                entry.record.make_ascii_lowercase();
-            }
-            return Ok(file);
-        }
+        Ok(file) => return Ok(file),
         Err(error) => format!("{error}. restore the file"),
     };
     Err(unusable(path, why))

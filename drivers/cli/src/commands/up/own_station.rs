@@ -1,5 +1,6 @@
 //! What the renewal learns from the station in the same process.
 
+use std::cell::RefCell;
 use std::time::Duration;
 
 use tidings::record::Record;
@@ -13,41 +14,59 @@ use crate::terminal::format;
 use crate::terminal::stderr::log;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How often the records are adopted without a sign of change. A list may have been replaced.
+const PERIOD_MS: u64 = 240_000;
 
-#[derive(Clone, Copy)]
 pub(super) struct OwnStation<'a> {
     pub(super) realm: &'a Realm,
-    pub(super) station: &'a StationHandle,
+    station: StationHandle,
+    /// What the last adoption saw, and whether it succeeded.
+    adopted: RefCell<Option<(Sight, bool)>>,
 }
 
-impl OwnStation<'_> {
+/// The station's newest record from the folder's keys, and the number of the present period.
+type Sight = (Option<Record>, u64);
+
+impl<'a> OwnStation<'a> {
+    pub(super) fn new(realm: &'a Realm, station: StationHandle) -> Self {
+        Self {
+            realm,
+            station,
+            adopted: RefCell::default(),
+        }
+    }
+
     /// Adopts the station's records whenever they change. The renewal reports a failure.
-    pub(super) async fn follow(self) {
-        let mut seen = None;
+    pub(super) async fn follow(&self) {
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
-            // A station lists its records in the order of their arrival.
-            let newest = self.station.with(|station, _| {
-                let (count, newest) = self.issued(station).enumerate().last()?;
-                Some((count, newest.clone()))
-            });
-            if newest != seen {
-                seen = newest;
-                self.adopt().ok();
-            }
+            self.adopt(false).ok();
         }
     }
 
     /// Lists what other hosts have issued, or what a restored folder has lost.
-    pub(super) fn adopt(self) -> Result<(), Failure> {
+    ///
+    /// It does nothing while the station is unchanged, unless it `retries` after a failure.
+    pub(super) fn adopt(&self, retries: bool) -> Result<(), Failure> {
+        let newest = self
+            .station
+            .with(|station, _| self.issued(station).next_back().cloned());
+        let sight = (newest, format::now() / PERIOD_MS);
+        let is_done =
+            |(seen, succeeded): &(Sight, bool)| *seen == sight && (*succeeded || !retries);
+        if self.adopted.borrow().as_ref().is_some_and(is_done) {
+            return Ok(());
+        }
         let held = self
             .station
             .with(|station, _| Vec::from_iter(self.issued(station).cloned()));
         let of_realm = adopt(&self.realm.issuer, &held);
-        adopt(&self.realm.org_issuer, &held).and(of_realm)
+        let result = adopt(&self.realm.org_issuer, &held).and(of_realm);
+        self.adopted.replace(Some((sight, result.is_ok())));
+        result
     }
 
-    pub(super) fn warn_if_terms_are_lost(self, folder: &Folder) {
+    pub(super) fn warn_if_terms_are_lost(&self, folder: &Folder) {
         let has_terms = self
             .station
             .with(|station, _| self.issued(station).any(|record| record.term().is_some()));
@@ -61,7 +80,7 @@ impl OwnStation<'_> {
     /// The time before which the realm has no facts. It is 0 if `log_age` is unknown.
     ///
     /// The log's oldest entry counts too, because the clock may be wrong.
-    pub(super) fn horizon(self, log_age: Option<Duration>) -> WallMs {
+    pub(super) fn horizon(&self, log_age: Option<Duration>) -> WallMs {
         let age = log_age.and_then(|age| u64::try_from(age.as_millis()).ok());
         let by_age = WallMs::new(format::now().saturating_sub(age.unwrap_or(u64::MAX)));
         let kept = self.station.with(|station, _| station.status().kept);
@@ -73,7 +92,7 @@ impl OwnStation<'_> {
     }
 
     /// The station's records from the folder's two keys.
-    fn issued<'s>(&'s self, station: &'s Station) -> impl Iterator<Item = &'s Record> {
+    fn issued<'s>(&'s self, station: &'s Station) -> impl DoubleEndedIterator<Item = &'s Record> {
         let Realm {
             issuer, org_issuer, ..
         } = self.realm;

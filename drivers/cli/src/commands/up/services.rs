@@ -34,13 +34,13 @@ pub(super) struct Services<'a> {
 impl Services<'_> {
     /// Runs until a signal.
     pub(super) async fn run(self) -> Result<(), Failure> {
-        let (folder, station, realm) = (self.folder, self.station, self.station.realm);
+        let (folder, station, realm) = (self.folder, &self.station, self.station.realm);
         let (throwaway, node) = (self.node(None)?, self.node(Some(folder.distributor_key()))?);
         let issuers = vec![&realm.issuer, &realm.org_issuer];
         let mut renewal = Renewal::start(issuers, throwaway, self.lapses)?.quiet();
         let prepare = || {
             // After a sleep of a month, the services' own records are too old for a renewal.
-            let adopted = station.adopt();
+            let adopted = station.adopt(true);
             let endorsed = setup::endorse_services(folder, realm);
             adopted.and(endorsed).unwrap_or_else(log);
             station.horizon(self.log_age)
