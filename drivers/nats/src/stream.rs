@@ -246,7 +246,7 @@ impl Stream {
         published.inspect(|()| self.succeeded("append to"))
     }
 
-    /// Fails if the stream refuses a message of `len` bytes because of its size, and remembers that.
+    /// Fails if the stream refuses a message of `len` bytes for its size, and remembers that.
     async fn check_room(&self, len: usize) -> Attempt<()> {
         let refusal = size::refusal(&self.info().await?, len);
         self.refused_len

@@ -258,6 +258,7 @@ impl Service {
             is_quiet &= reloaded.is_ok()
                 && rekeyed.is_ok()
                 && status.removed == 0
+                && status.secrets <= 1
                 && matches!(
                     status.ready,
                     Ok(()) | Err(NotReady::Starting | NotReady::Delegation(RecordError::NoStation))

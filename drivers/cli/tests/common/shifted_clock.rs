@@ -6,13 +6,7 @@ use std::path::{Path, PathBuf};
 /// Returns the environment that shifts a process's wall clock by the offset in the returned file,
 /// such as `+1d`. `None` without libfaketime.
 pub(crate) fn environment(folder: &Path) -> Option<(Vec<(&'static str, String)>, PathBuf)> {
-    let arch = std::env::consts::ARCH;
-    // Debian installs the library there.
-    let library = format!("/usr/lib/{arch}-linux-gnu/faketime/libfaketimeMT.so.1");
-    if !fs::exists(&library).unwrap() {
-        super::skip::skip("libfaketime is not installed");
-        return None;
-    }
+    let library = library()?;
     let clock = folder.join("clock");
     fs::write(&clock, "+0").unwrap();
     let environment = vec![
@@ -21,6 +15,19 @@ pub(crate) fn environment(folder: &Path) -> Option<(Vec<(&'static str, String)>,
         ("FAKETIME_DONT_FAKE_MONOTONIC", "1".to_owned()),
     ];
     Some((environment, clock))
+}
+
+/// The path of libfaketime, if it is installed. The command `faketime` is unreliable, because it
+/// fails if a killed process with the same id has left a semaphore.
+pub(crate) fn library() -> Option<String> {
+    let arch = std::env::consts::ARCH;
+    // Debian installs the library there.
+    let library = format!("/usr/lib/{arch}-linux-gnu/faketime/libfaketimeMT.so.1");
+    if !fs::exists(&library).unwrap() {
+        super::skip::skip("libfaketime is not installed");
+        return None;
+    }
+    Some(library)
 }
 
 /// Replaces the offset. A process never finds the file empty.

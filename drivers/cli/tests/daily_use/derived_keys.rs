@@ -120,7 +120,7 @@ fn facts_from_before_the_secret_and_from_before_a_rekey_stay_open() {
         .logged("--derive-keys");
     service.stops("-TERM", 0);
     derive_keys(&site);
-    let service = up(&site, "team").awaits("derived from 1 secret");
+    let service = up(&site, "team");
     send(&site, "first");
     site.start("distributor rekey team/distributor.key --at 2h")
         .exits(0);

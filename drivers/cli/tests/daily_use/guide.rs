@@ -6,8 +6,8 @@
 use std::thread::sleep;
 use std::time::Duration;
 
-use crate::common::{example, numbers, setting, wait_until};
-use crate::daily_use::site::{Process, Site, is_available};
+use crate::common::{example, numbers, setting, shifted_clock, wait_until};
+use crate::daily_use::site::{Process, Site};
 
 /// The examples `read` and `send` of each driver end in this.
 const DRIVERS: [&str; 2] = ["", "_blocking"];
@@ -104,11 +104,11 @@ const STATION: &str = "646d657368";
 
 /// The start of a shell command whose wall clock is this many minutes ahead.
 fn ahead(minutes: u32) -> String {
-    let library = "$(faketime -f +0 printenv LD_PRELOAD)";
-    match minutes {
-        0 => String::new(),
-        _ => format!("env LD_PRELOAD={library} FAKETIME=+{minutes}m DONT_FAKE_MONOTONIC=1 "),
+    if minutes == 0 {
+        return String::new();
     }
+    let library = shifted_clock::library().unwrap();
+    format!("env LD_PRELOAD={library} FAKETIME=+{minutes}m DONT_FAKE_MONOTONIC=1 ")
 }
 
 /// Checks that a reader prints exactly these lines, and no notice of a loss.
@@ -148,7 +148,7 @@ fn the_readers_have_at_most_fifteen_lines_and_the_service_fifty() {
 
 #[test]
 fn a_reader_that_was_away_for_twenty_minutes_gets_the_expired_facts() {
-    if !is_available("faketime -f +0 true") {
+    if shifted_clock::library().is_none() {
         return;
     }
     let (team, up) = Team::new();

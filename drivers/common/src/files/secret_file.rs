@@ -37,6 +37,7 @@ const MARKER_TEXT: &str = "\
 /// the organisation's groups. The marker `KEYFILE.derived` turns its loss into an error.
 #[derive(Clone, Debug)]
 pub struct SecretFile {
+    #[cfg(unix)]
     key_file: PathBuf,
     path: PathBuf,
     marker: PathBuf,
@@ -47,6 +48,7 @@ impl SecretFile {
     pub fn beside(key_file: impl AsRef<Path>) -> Self {
         let key_file = key_file.as_ref();
         Self {
+            #[cfg(unix)]
             key_file: key_file.to_owned(),
             path: key_file.with_added_extension("secret"),
             marker: key_file.with_added_extension("derived"),

@@ -15,7 +15,7 @@ use crate::terminal::stderr::log;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the records are adopted without a sign of change. A list may have been replaced.
-const PERIOD_MS: u64 = 240_000;
+const PERIOD_MS: u64 = 600_000;
 
 pub(super) struct OwnStation<'a> {
     pub(super) realm: &'a Realm,

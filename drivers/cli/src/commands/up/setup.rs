@@ -63,7 +63,10 @@ pub(super) fn prepare(folder: &Folder, args: &UpArgs) -> Result<(Realm, StateFil
     if args.derive_keys {
         derive_keys(&folder.distributor_key())?;
     }
-    endorse_services(folder, &realm)?;
+    // Later runs first adopt the station's records, which may revoke these services.
+    if operator.stations.is_empty() {
+        endorse_services(folder, &realm)?;
+    }
     Ok((realm, lock))
 }
 

@@ -33,6 +33,7 @@ fn the_warning_of_an_eviction_names_the_member_that_filled_the_log() {
     let up = site.start(&format!("up team --group demo/acme {flags}"));
     let up = up.awaits("invite team").logged("add --keep-full refuse");
     site.start("invite team guest").exits(0);
+    let up = up.awaits("admitted guest");
     let flood = site.start("pub demo/acme/a --config guest/node.toml");
     flood.feed(large_lines(15)).exits(0);
     up.awaits("log_evicting; heaviest publishers since the start: guest (");
