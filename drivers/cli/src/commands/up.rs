@@ -89,6 +89,15 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     if let Some(data) = &settings.admission.data {
         warn_if_records_are_lost(&folder, data);
         stored = store_revocations(&realm, data)?;
+    } else {
+        // The backbone has these already, so they are no news for the log.
+        stored.extend(
+            realm
+                .issuer
+                .issued()?
+                .into_values()
+                .map(|listed| listed.record),
+        );
     }
     let members = MemberLog::new(&folder, &realm.issuer, flags.names.clone(), stored);
 

@@ -51,6 +51,12 @@ pub(super) async fn invite(
     }
 
     let draft = member.draft_folder()?;
+    #[cfg(unix)]
+    fs::set_permissions(
+        draft.path(),
+        std::os::unix::fs::PermissionsExt::from_mode(0o700),
+    )
+    .map_err(|error| unwritable(draft.path(), error))?;
     let new = Folder::new(draft.path().to_owned());
     let address = format!(
         "tls://{}{endpoint}",

@@ -10,7 +10,7 @@ use tidings_faults::pipeline::reserve_port;
 use tokio::net::TcpSocket;
 
 use super::invitations::state;
-use super::{publish, realm};
+use super::{mode, publish, realm};
 use crate::backbone::nats::Nats;
 use crate::common::{TIMEOUT, numbers, setting, wait_until};
 use crate::daily_use::site::{Process, Site};
@@ -36,8 +36,11 @@ impl Hosts {
             let invite = format!("invite team {name} --station {} --host 127.0.0.1", at(host));
             let out = site.start(&invite).exits(0).out();
             assert_eq!(out.matches("tls://").count(), host + 1, "{out}");
+            assert_eq!(mode(&site, name), 0o700);
             let up = site.start(&format!("up {name} --backbone {url}"));
-            ups.push(Some(up.awaits("is ready")));
+            let up = up.awaits("is ready");
+            assert!(!up.err().contains("admitted"), "{}", up.err());
+            ups.push(Some(up));
         }
         Self {
             site,
