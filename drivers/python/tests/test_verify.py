@@ -33,9 +33,9 @@ def test_a_revoked_members_facts_keep_its_name(team, alice, command):
     command("invite team --revoke alice").finish()
     with tidings.open("bob/node.toml") as node:
         history = {"since": "start", "until_now": True}
-        facts = node.read("demo/acme/news", sources="invited", **history)
+        facts = node.read("demo/acme/news", sources="invited", **history).facts()
         assert [(fact.name, fact.publisher) for fact in facts] == [("alice", alice)] * 2
-        assert list(node.read("demo/acme/news", sources="members", **history)) == []
+        assert list(node.read("demo/acme/news", sources="members", **history).facts()) == []
 
 
 def test_saved_keys_and_the_realm_key_suffice_offline(team, alice):
