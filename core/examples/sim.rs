@@ -16,6 +16,7 @@
 //! | `--membership` | Simulate revocations, lying stations and distributor restarts. |
 //! | `--resending` | Simulate short link faults that must lose nothing. |
 //! | `--weeks` | Simulate quiet publishers, shared keys and readers that return after days. |
+//! | `--tallies` | Simulate an outbox with tallies, and stations that withhold and reorder. |
 //! | `--outbox` | Simulate an outbox with power cuts at every step, outages and wrong clocks. |
 //! | `--step N` | Run every Nth seed of the range. |
 //! | `--trace` | Print the trace of a single seed. Add `--lazily` for small, delayed reads. |
@@ -41,6 +42,7 @@ struct Args {
     accidents: bool,
     weeks: bool,
     outbox: bool,
+    tallies: bool,
     mesh: bool,
     backbone: bool,
     kept: bool,
@@ -63,6 +65,7 @@ impl Args {
         options.accidents = self.accidents;
         options.weeks = self.weeks;
         options.outbox = self.outbox;
+        options.tallies = self.tallies;
         options.mesh = self.mesh;
         options.backbone = self.backbone;
         options.kept = self.kept;
@@ -82,6 +85,7 @@ fn parse() -> Result<Args, String> {
         accidents: false,
         weeks: false,
         outbox: false,
+        tallies: false,
         mesh: false,
         backbone: false,
         kept: false,
@@ -125,6 +129,7 @@ fn parse() -> Result<Args, String> {
             "--kept" => args.kept = true,
             "--resending" => args.resending = true,
             "--weeks" => args.weeks = true,
+            "--tallies" => args.tallies = true,
             "--outbox" => args.outbox = true,
             "--mesh" => args.mesh = true,
             "--membership" => (args.membership, args.allow_absent) = (true, true),
@@ -212,7 +217,7 @@ fn check_seed(seed: u64, args: &Args) -> Outcomes {
 fn one(args: &Args) -> (Tally, u64) {
     let seed = args.seeds.start;
     let is_other = args.mesh || args.backbone || args.membership || args.kept || args.resending;
-    if !args.json && !is_other && !args.accidents && !args.weeks && !args.outbox {
+    if !args.json && !is_other && !args.accidents && !args.weeks && !args.outbox && !args.tallies {
         println!("seed {seed}, drawn {:#018x}", drawn(seed));
     }
     let outcome = check_seed(seed, args);

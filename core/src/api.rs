@@ -12,4 +12,6 @@ pub(crate) mod notice;
 #[cfg(feature = "alloc")]
 pub(crate) mod outcome;
 #[cfg(feature = "alloc")]
+pub(crate) mod proof;
+#[cfg(feature = "alloc")]
 pub(crate) mod request;

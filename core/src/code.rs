@@ -151,6 +151,9 @@ closed_set! {
         NotPermitted = 9, "not_permitted",
             "no permission of the station covers this filter for this node",
             "subscribe to a narrower filter, or ask the operator";
+        NoTallies = 10, "no_tallies",
+            "the subscription asks for tallies, but the station does not keep the realm, or lacks the capability `tallies`",
+            "keep the realm at a station of release 0.1.4 or later, or read without a proof";
     }
 }
 
@@ -359,6 +362,15 @@ closed_set! {
         SourceRefused = 18, "source_refused",
             "the subscription's sources do not admit `publisher`, so its publications are not delivered; table 10.15; local only",
             "see the reason, or choose other sources";
+        Tally = 19, "tally",
+            "the reader has every fact that `publisher` stored between `from` and `until`; local only",
+            "nothing";
+        Overdue = 20, "overdue",
+            "the proof of `publisher` ends more than two of its intervals and five minutes ago; local only",
+            "check whether the publisher runs, and whether it reaches a station";
+        Unproven = 21, "unproven",
+            "facts of `publisher` may be missing, because its tallies do not prove otherwise; table 10.18; local only",
+            "see the reason";
     }
 }
 
@@ -712,6 +724,27 @@ closed_set! {
     }
 }
 
+closed_set! {
+    /// Why tallies do not prove that a reader has every fact (WIRE.md 10.18).
+    UnprovenReason {
+        BrokenChain = 1, "broken_chain",
+            "a tally is missing, or the publisher's outbox was restored or replaced",
+            "read from another station, or ask the publisher's operator; a new proof starts at the next tally";
+        Forgotten = 2, "forgotten",
+            "this node has reached a limit, and has forgotten which of the listed facts it has had",
+            "read a narrower filter, or let the publisher tally more often";
+        NoTally = 3, "no_tally",
+            "no tally of the publisher has arrived",
+            "let it publish from an outbox with tallies, or leave it out of the sources";
+        StartsLate = 4, "starts_late",
+            "the proof starts later than the reader requires",
+            "read from the start of the history, or require a later start";
+        EndsEarly = 5, "ends_early",
+            "the proof ends earlier than the reader requires",
+            "wait for the publisher's next tally, or require an earlier end";
+    }
+}
+
 /// Iterates over all codes in this module.
 pub fn all() -> impl Iterator<Item = CodeInfo> {
     core::iter::empty()
@@ -732,4 +765,5 @@ pub fn all() -> impl Iterator<Item = CodeInfo> {
         .chain(DiagnosticCode::ALL.iter().map(|code| code.explain()))
         .chain(SourceRefusal::ALL.iter().map(|code| code.explain()))
         .chain(RecordRefusal::ALL.iter().map(|code| code.explain()))
+        .chain(UnprovenReason::ALL.iter().map(|code| code.explain()))
 }

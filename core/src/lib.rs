@@ -251,6 +251,8 @@ mod station;
 #[cfg(feature = "alloc")]
 pub mod store;
 pub mod table;
+#[cfg(feature = "alloc")]
+pub mod tally;
 pub mod topic;
 pub mod wire;
 

@@ -12,6 +12,7 @@ mod requests;
 mod run;
 mod sender;
 mod signatures;
+mod tallying;
 
 pub use self::cause::{Cause, Unsendable};
 pub use self::requests::{Answer, Commit, Held, Load, Queue, QueueId, Request, Row, SetAside};
@@ -47,6 +48,11 @@ pub fn admit<'a>(client: &Client, request: &'a Publish) -> Result<Fact<'a>, Refu
         ttl_ms: request.ttl_ms()?,
         payload: &request.payload,
     })
+}
+
+/// Whether the client has a link, or with `may_link` could still get one.
+pub fn may_send(client: &Client, may_link: bool) -> bool {
+    client.has_link() || may_link && client.is_open()
 }
 
 /// Takes an epoch above `after` from the client, which will not use it itself.

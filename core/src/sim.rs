@@ -48,6 +48,7 @@ mod scripted;
 mod shrink;
 mod small_limits;
 mod spawn;
+mod tallies;
 mod timing_bounds;
 mod trace;
 mod weeks;
@@ -114,8 +115,11 @@ pub struct Options {
     /// that return after days. Only `outbox` wins over it, and [`drawn`] does not describe it.
     pub weeks: bool,
     /// Whether the seed generates processes that share an outbox, with power cuts, outages and wrong
-    /// clocks. It wins over all other kinds, and [`drawn`] does not describe it.
+    /// clocks. Only `tallies` wins over it, and [`drawn`] does not describe it.
     pub outbox: bool,
+    /// Like `outbox`, with tallies and with readers that check them. In every second seed, the
+    /// stations withhold, delay and reorder facts and tallies.
+    pub tallies: bool,
 }
 
 impl Options {
@@ -142,6 +146,9 @@ pub enum Habit {
 
 /// Runs one seed.
 pub fn run(seed: u64, options: &Options) -> Outcomes {
+    if options.tallies {
+        return tallies::run(seed, options);
+    }
     if options.outbox {
         return outbox::run(seed, options);
     }

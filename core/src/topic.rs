@@ -14,6 +14,9 @@ pub const MAX_TOPIC_BYTES: usize = 512;
 /// The maximum number of segments in a topic or filter.
 pub const MAX_SEGMENTS: usize = 16;
 
+/// What precedes a publisher's id in the topic of its tallies.
+pub(crate) const TALLY_PREFIX: &str = "_tally/";
+
 /// The reason a topic or filter is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
@@ -164,6 +167,13 @@ pub(crate) fn overlaps(a: &str, b: &str) -> bool {
 /// Returns whether the topic or filter begins with `_`, which is reserved for the system.
 pub fn is_system(topic: &str) -> bool {
     topic.starts_with('_')
+}
+
+/// Whether a topic is reserved for tallies.
+#[doc(hidden)]
+#[inline]
+pub fn is_tally(topic: &str) -> bool {
+    topic.starts_with(TALLY_PREFIX)
 }
 
 /// Whether the filter may match more than one topic.

@@ -219,6 +219,14 @@ impl Delivery {
         self.repeat == Some(Repeat::Conflict)
     }
 
+    /// Returns whether the publication is a [tally](crate::tally). Only a subscription
+    /// [`with_conflicts`](crate::Subscribe::with_conflicts) gets such items.
+    #[doc(hidden)]
+    #[inline]
+    pub fn is_tally(&self) -> bool {
+        (self.topic_bytes()).starts_with(crate::topic::TALLY_PREFIX.as_bytes())
+    }
+
     /// Returns whether the publication had expired when it arrived. Only a subscription that asks
     /// for [history](crate::Subscribe::history) gets such facts.
     pub fn historic(&self) -> bool {

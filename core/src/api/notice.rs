@@ -5,10 +5,11 @@ use alloc::string::String;
 use core::fmt;
 
 use crate::api::delivery::Delivery;
+use crate::api::proof::Proof;
 use crate::base::time::{Duration, WallMs};
 use crate::code::{
     CloseReason, DropReason, EndReason, GapReason, NoticeCode, SourceRefusal, SubscribeRefusal,
-    UnopenedReason,
+    UnopenedReason, UnprovenReason,
 };
 use crate::{NodeId, StationRef};
 
@@ -214,6 +215,30 @@ pub enum Notice {
         /// Why the source does not admit it.
         reason: SourceRefusal,
     },
+    /// A publisher's tally has been judged, and every fact that it lists precedes this notice.
+    ///
+    /// Only a [`complete`](crate::Subscribe::complete) subscription gets this notice, `Overdue` and
+    /// `Unproven`. After a loss, the proof starts at a later time.
+    Tally {
+        /// How far the proof reaches now.
+        proof: Proof,
+    },
+    /// The reader has caught up, but a proof ends more than two of its publisher's intervals and
+    /// five minutes ago, and the publisher has not closed. That is no loss. It comes once, until
+    /// the proof advances.
+    Overdue {
+        /// How far the proof reaches.
+        proof: Proof,
+    },
+    /// Facts of a publisher may be missing, because its tallies do not prove otherwise.
+    Unproven {
+        /// The publisher.
+        publisher: NodeId,
+        /// What is wrong with its tallies.
+        reason: UnprovenReason,
+        /// How far the proof has reached, if there is one.
+        proof: Option<Proof>,
+    },
 }
 
 impl Notice {
@@ -229,14 +254,17 @@ impl Notice {
             Self::Interrupted { .. } => NoticeCode::Interrupted,
             Self::Lagged { .. } => NoticeCode::Lagged,
             Self::Outstanding { .. } => NoticeCode::Outstanding,
+            Self::Overdue { .. } => NoticeCode::Overdue,
             Self::Restarted { .. } => NoticeCode::Restarted,
             Self::Resumed { .. } => NoticeCode::Resumed,
             Self::Resynced { .. } => NoticeCode::Resynced,
             Self::Skipped { .. } => NoticeCode::Skipped,
             Self::SourceRefused { .. } => NoticeCode::SourceRefused,
             Self::SubscriptionRefused { .. } => NoticeCode::SubscriptionRefused,
+            Self::Tally { .. } => NoticeCode::Tally,
             Self::TwoCounters { .. } => NoticeCode::TwoCounters,
             Self::Unopened { .. } => NoticeCode::Unopened,
+            Self::Unproven { .. } => NoticeCode::Unproven,
             Self::Warning { .. } => NoticeCode::Warning,
         }
     }
@@ -252,16 +280,19 @@ impl Notice {
             | Self::Lagged { .. }
             | Self::Resynced { .. }
             | Self::Skipped { .. }
-            | Self::Unopened { .. } => true,
+            | Self::Unopened { .. }
+            | Self::Unproven { .. } => true,
             Self::CaughtUp
             | Self::Delayed { .. }
             | Self::Ended { .. }
             | Self::Interrupted { .. }
             | Self::Outstanding { .. }
+            | Self::Overdue { .. }
             | Self::Restarted { .. }
             | Self::Resumed { .. }
             | Self::SourceRefused { .. }
             | Self::SubscriptionRefused { .. }
+            | Self::Tally { .. }
             | Self::TwoCounters { .. }
             | Self::Warning { .. } => false,
         }
@@ -356,6 +387,7 @@ impl fmt::Display for Notice {
                     "waiting {seconds} s for the publications of station {peer}"
                 )
             }
+            Self::Overdue { proof } | Self::Tally { proof } => proof.fmt(f),
             Self::Restarted { greater: true, .. } => f.write_str("a new epoch began"),
             Self::Restarted { greater: false, .. } => f.write_str("an older epoch appeared"),
             Self::Resumed { recovered: 0 } => {
@@ -379,6 +411,17 @@ impl fmt::Display for Notice {
             Self::TwoCounters { .. } => f.write_str("two processes publish with one key"),
             Self::Unopened { seq, reason, .. } => {
                 write!(f, "cannot decrypt number {seq} ({reason})")
+            }
+            Self::Unproven {
+                publisher,
+                reason,
+                proof,
+            } => {
+                write!(f, "{} ({reason}); ", reason.explain().means)?;
+                match proof {
+                    Some(proof) => proof.fmt(f),
+                    None => write!(f, "publisher {publisher}"),
+                }
             }
             Self::Warning { table, fill } => write!(f, "{table} is {fill} % full"),
         }?;

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use zeroize::Zeroizing;
 
 use crate::api::error::Refusal;
+use crate::api::proof::Demand;
 use crate::inbound::lane::Mode;
 use crate::inbound::queue::OnFull;
 use crate::rules::patience::Patience;
@@ -167,6 +168,8 @@ pub struct Subscribe {
     pub(crate) history: Option<Start>,
     pub(crate) is_reading: bool,
     pub(crate) wants_conflicts: bool,
+    pub(crate) wants_tallies: bool,
+    pub(crate) demand: Option<Demand>,
 }
 
 impl Subscribe {
@@ -188,6 +191,8 @@ impl Subscribe {
             history: None,
             is_reading: false,
             wants_conflicts: false,
+            wants_tallies: false,
+            demand: None,
         }
     }
 
@@ -210,6 +215,28 @@ impl Subscribe {
         self.on_full(OnFull::Pause)
     }
 
+    /// Asks for the publishers' [tallies](crate::tally), which prove that no fact is missing. The
+    /// subscription is also [`reading`](Self::reading), [`committing`](Self::committing) and
+    /// `Ordered`.
+    ///
+    /// The stream gains the notices `Tally`, `Overdue` and `Unproven`, and `Skipped` also reports a
+    /// missing end, run or topic. A station that does not keep the realm refuses with `no_tallies`.
+    /// If the realm has rules for subscribing, one of them must cover `REALM/_tally` for this node.
+    #[must_use]
+    pub fn complete(mut self) -> Self {
+        (self.wants_tallies, self.mode) = (true, Mode::Ordered);
+        self.reading().committing()
+    }
+
+    /// Like [`complete`](Self::complete). Before `CaughtUp`, the stream also gets `Unproven` for
+    /// each listed or seen publisher whose proof falls short of `demand`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn demanding(mut self, demand: Demand) -> Self {
+        self.demand = Some(demand);
+        self.complete()
+    }
+
     /// Decrypts sealed facts with the keys of `group`, whose prefix must cover the filter.
     ///
     /// Unsealed facts are delivered if the group's policy allows them. Without a group, a sealed
@@ -220,10 +247,13 @@ impl Subscribe {
         self
     }
 
-    /// Sets how facts are ordered. Default: `Ordered`.
+    /// Sets how facts are ordered. Default: `Ordered`, which a [`complete`](Self::complete)
+    /// subscription keeps.
     #[must_use]
     pub fn mode(mut self, mode: Mode) -> Self {
-        self.mode = mode;
+        if !self.wants_tallies {
+            self.mode = mode;
+        }
         self
     }
 
@@ -251,7 +281,8 @@ impl Subscribe {
     }
 
     /// Also queues each publication that a `Conflict` notice counts, as a late fact that
-    /// [`is_conflicting`](crate::Delivery::is_conflicting). A signed export needs it as evidence.
+    /// [`is_conflicting`](crate::Delivery::is_conflicting). A signed export needs it as evidence,
+    /// and so it also gets each [tally](crate::Delivery::is_tally).
     #[doc(hidden)]
     #[must_use]
     pub fn with_conflicts(mut self) -> Self {

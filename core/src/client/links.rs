@@ -123,7 +123,8 @@ impl Links {
                 | capability::CREDIT
                 | capability::HISTORY
                 | capability::PEER_LOGS
-                | capability::TERMS,
+                | capability::TERMS
+                | capability::TALLIES,
             max_frame: config.max_frame,
             allow_local: config.allow_local,
             probe_every: config.probe_every,

@@ -16,6 +16,7 @@ mod lane_map;
 mod lane_positions;
 mod lanes;
 mod marks;
+mod proofs;
 mod repeats;
 mod resting;
 mod shared;
@@ -88,9 +89,9 @@ impl Subscriptions {
     pub(crate) fn add(&mut self, now: Now, request: &Subscribe, burst: usize) -> SubscriptionId {
         let new = |id| Subscriber::new(now, id, request, burst, &mut self.shared);
         let id = self.subscribers.insert_with(new);
-        self.shared
-            .topics
-            .add_reader(id, &request.realm, &request.filter);
+        let added = self.subscribers.get(id);
+        let wants = |realm: &_, name: &_| added.is_some_and(|s| s.matches(realm, name));
+        self.shared.topics.add_reader(id, wants);
         self.open.push(id);
         self.exclusive += usize::from(request.is_exclusive());
         if request.on_full == crate::OnFull::Pause {
@@ -533,6 +534,7 @@ impl Subscriptions {
             Some(Timer::Lane(lane)) => self.update(host, lane.subscription, |s, cx| {
                 s.handle_timeout(cx, lane.id)
             }),
+            Some(Timer::Proofs(id)) => self.update(host, id, Subscriber::review_proofs),
             None => None,
         };
     }

@@ -84,6 +84,7 @@ struct UpstreamRefusal {
 struct UpstreamSubscription {
     realm: RealmId,
     filter: String,
+    wants_tallies: bool,
     readers: Vec<SubscriptionId>,
     scope: Scope,
     pacing: Pacing,
@@ -247,6 +248,7 @@ impl Upstream {
         let id = self.subscriptions.insert(UpstreamSubscription {
             realm: request.realm,
             filter: request.filter.clone(),
+            wants_tallies: request.wants_tallies,
             readers: vec![reader],
             scope,
             pacing: Pacing::new(request),

@@ -49,6 +49,9 @@ pub enum Request {
     Load(Load),
     /// The answer is `Done`.
     Commit(Commit),
+    /// Take the lock. Then store the tallies that [`Book::cut`](crate::tally::Book::cut) returns, as
+    /// rows of their topic. The answer is `Tallied` or `Locked`.
+    Tally,
     /// Release the lock. The answer is `Done`.
     Unlock,
 }
@@ -70,6 +73,8 @@ pub enum Answer {
     Locked,
     /// `None` stands for a damaged row.
     Loaded(Vec<Option<Row>>),
+    /// The queues of tallies that have rows.
+    Tallied(Vec<Queue>),
     Done,
     /// The disk has failed. A commit may or may not have been applied.
     Failed,

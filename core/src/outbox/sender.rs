@@ -9,13 +9,14 @@
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
-use core::mem::take;
+use core::mem::{replace, take};
 use core::task::Waker;
 
 use super::cause::Cause;
 use super::holds::{Allowed, Holds};
 use super::requests::{Answer, Commit, Load, Queue, QueueId, Request};
 use super::run::Run;
+use super::tallying::{Step, Tallying};
 use crate::{Client, Duration, Instant, Now, soonest};
 
 /// The most rows in memory. The client sends about half of them while the others are signed and
@@ -38,6 +39,7 @@ enum Asked {
     Find(QueueId),
     Load(QueueId),
     Commit,
+    Tally,
     Unlock,
 }
 
@@ -55,6 +57,7 @@ pub struct Sender {
     /// The most rows at present. A disk that is nearly full may still take the signatures of a few.
     window: usize,
     holds: Holds,
+    tallying: Tallying,
     commit: Commit,
     /// The rows that may be sent after `commit`.
     signed: Vec<(QueueId, u64)>,
@@ -83,6 +86,7 @@ impl Sender {
             size: (0, 0),
             window: WINDOW_ROWS,
             holds: Holds::default(),
+            tallying: Tallying::default(),
             commit: Commit::default(),
             signed: Vec::new(),
             ready: VecDeque::new(),
@@ -104,6 +108,16 @@ impl Sender {
         self.needs_round = true;
     }
 
+    /// Reports that the outbox makes tallies, and whether one is due. Call it before each `drive`.
+    pub fn handle_tallies(&mut self, is_due: bool) {
+        self.tallying.handle_state(self.now.mono, is_due);
+    }
+
+    /// Whether a tally waits to be made, or for its answer.
+    pub fn is_tallying(&self) -> bool {
+        !self.tallying.is_idle()
+    }
+
     /// Sends nothing more. The remaining requests record the answers so far.
     pub fn close(&mut self) {
         self.is_closed = true;
@@ -121,7 +135,10 @@ impl Sender {
             return;
         }
         self.now = now;
-        self.has_link = !self.is_closed && client.has_link();
+        let had_link = replace(&mut self.has_link, !self.is_closed && client.has_link());
+        if self.has_link && !had_link {
+            self.tallying.handle_new_link();
+        }
         if take(&mut self.must_recall) || !self.has_link && !self.runs.is_empty() {
             client.recall_stored(now);
         }
@@ -198,8 +215,8 @@ impl Sender {
             (Asked::Load(load.queue), Request::Load(load))
         } else if !self.commit.is_empty() {
             (Asked::Commit, Request::Commit(take(&mut self.commit)))
-        } else if let Some(from) = self.continue_round() {
-            (Asked::Find(from), Request::Find(from))
+        } else if let Some(next) = self.fill_window() {
+            next
         } else if self.has_lock && self.runs.is_empty() {
             (Asked::Unlock, Request::Unlock)
         } else {
@@ -209,10 +226,29 @@ impl Sender {
         Some(request)
     }
 
+    /// The request for the next tally, or else for further facts.
+    fn fill_window(&mut self) -> Option<(Asked, Request)> {
+        while self.has_link && self.paused_until.is_none() {
+            match self.tallying.step(self.runs.is_empty()) {
+                Step::Facts => {
+                    let from = self.continue_round()?;
+                    return Some((Asked::Find(from), Request::Find(from)));
+                }
+                Step::Load(queue) => self.admit(queue),
+                Step::Tally => return Some((Asked::Tally, Request::Tally)),
+                Step::Wait => break,
+            }
+            if let Some(load) = self.load.take() {
+                return Some((Asked::Load(load.queue), Request::Load(load)));
+            }
+        }
+        None
+    }
+
     /// Loading resumes when a quarter of the window is free, so that many rows share a sync.
     fn continue_round(&mut self) -> Option<QueueId> {
         let has_room = self.size.0 <= self.window * 3 / 4 && self.size.1 <= WINDOW_BYTES / 4 * 3;
-        if !has_room || !self.has_link || self.paused_until.is_some() {
+        if !has_room {
             return None;
         }
         if self.next_queue.is_none() && take(&mut self.needs_round) {
@@ -226,6 +262,14 @@ impl Sender {
             (None, _) => {}
             (Some(Asked::Find(from)), Answer::Found(found)) => self.handle_found(from, found),
             (Some(Asked::Find(_)), Answer::Locked) => self.pause(BUSY_PAUSE),
+            (Some(Asked::Tally), Answer::Tallied(waiting)) => {
+                self.has_lock = true;
+                self.tallying.handle_tallied(waiting);
+            }
+            (Some(Asked::Tally), Answer::Locked) => {
+                self.tallying.handle_locked();
+                self.pause(BUSY_PAUSE);
+            }
             (Some(Asked::Load(queue)), Answer::Loaded(rows)) => {
                 let payloads = rows.iter().flatten().map(|row| row.payload.len());
                 self.size.0 += rows.len();
@@ -242,6 +286,7 @@ impl Sender {
                 (self.runs, self.size) = (BTreeMap::new(), (0, 0));
                 (self.signed, self.ready) = (Vec::new(), VecDeque::new());
                 (self.must_recall, self.has_lock) = (true, true);
+                self.tallying.handle_failed(self.now.mono);
                 self.window = self.window.div_ceil(4);
                 self.pause(if self.window > 1 {
                     BUSY_PAUSE
@@ -261,6 +306,11 @@ impl Sender {
             return self.holds.remove(from..);
         };
         self.holds.remove(from..queue.id.max(from));
+        self.admit(queue);
+    }
+
+    /// Plans to load as many rows of a queue as may enter the window.
+    fn admit(&mut self, queue: Queue) {
         let (id, end) = (queue.id, queue.rows.end);
         let room = (self.window - self.size.0).min(self.window.div_ceil(2)) as u64;
         let (first, count) = match self.runs.get(&id) {

@@ -201,7 +201,9 @@ pub(super) fn summarize(frame: Frame<'_>, profile: Profile, topics: &Topics) -> 
             reason: s.reason,
         },
         Frame::Subscribe(s) => subscribe(&s, None),
-        Frame::SubscribePaced(s) => subscribe(&s.subscribe, Some((s.paced, s.limits))),
+        Frame::SubscribePaced(s) | Frame::SubscribeTallied(s) => {
+            subscribe(&s.subscribe, Some((s.paced, s.limits)))
+        }
         Frame::Subscribed(s) => FrameSummary::Subscribed {
             id: s.id,
             resume: s.resume,

@@ -21,6 +21,7 @@ pub(super) fn rng(seed: u64, label: &str) -> Rng {
 }
 
 /// Random choices from one stream.
+#[derive(Debug)]
 pub(super) struct Draw(pub(super) Rng);
 
 impl Draw {

@@ -6,8 +6,11 @@
 mod conditions;
 mod host;
 mod io;
+mod liar;
 mod suspend;
 mod tap;
+
+pub(super) use self::liar::Liar;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -120,6 +123,7 @@ pub struct Net {
     pub(super) stuck: Option<(usize, &'static str)>,
     /// Whether forged copies precede some batch-signed events.
     forges: bool,
+    pub(super) liar: Option<Liar>,
     pub(super) saboteur: Saboteur,
     pub(super) group_keys: GroupKeys,
     pub(super) lookups: Lookups,
@@ -158,6 +162,7 @@ impl Net {
             stalled_writers: BTreeSet::new(),
             stuck: None,
             forges: false,
+            liar: None,
             saboteur: Saboteur::default(),
             group_keys: GroupKeys::default(),
             lookups: Lookups::default(),

@@ -29,26 +29,47 @@ const DRAIN_SECS: u64 = 30 * 60;
 
 pub(super) fn run(seed: u64, options: &Options) -> Outcomes {
     let scenario = &Scenario::draw_outbox(seed / STEPS, seed % STEPS);
-    let mut world = World::new(scenario, options, Tally::of_outbox_run());
+    let outcomes = play(scenario, options, Tally::of_outbox_run(), check);
+    Outcomes { seed, ..outcomes }
+}
+
+/// Plays a scenario, drains the outbox, and lets every reader catch up.
+pub(super) fn play(
+    scenario: &Scenario,
+    options: &Options,
+    tally: Tally,
+    check: impl FnOnce(&History, &mut Findings) -> u64,
+) -> Outcomes {
+    let mut world = World::new(scenario, options, tally);
     (0..scenario.stations.len()).for_each(|station| world.restart(station));
     world.play();
     world.apply(Op::Outbox(OutboxOp::CutPowerAfter(None)));
     world.apply(Op::Outbox(OutboxOp::Open(0)));
+    let mut is_drained = drain(&mut world);
+    if scenario.tally.is_some() {
+        world.wait(1);
+        world.apply(Op::Outbox(OutboxOp::Tally(false)));
+        world.wait(30);
+        is_drained = drain(&mut world);
+    }
+    (0..scenario.readers.len()).for_each(|reader| world.apply(Op::StartReader(reader)));
+    world.wait(90);
+    world.finish(false, |history, found| {
+        if !is_drained {
+            found.add("drained", || "facts still wait in the outbox".into());
+        }
+        check(history, found)
+    })
+}
+
+/// Returns whether the outbox is empty.
+fn drain(world: &mut World<'_>) -> bool {
     for _ in 0..DRAIN_SECS {
         if !world.is_outbox_empty() {
             world.wait(1);
         }
     }
-    let is_drained = world.is_outbox_empty();
-    (0..scenario.readers.len()).for_each(|reader| world.apply(Op::StartReader(reader)));
-    world.wait(90);
-    let outcomes = world.finish(false, |history, found| {
-        if !is_drained {
-            found.add("drained", || "facts still wait in the outbox".into());
-        }
-        check(history, found)
-    });
-    Outcomes { seed, ..outcomes }
+    world.is_outbox_empty()
 }
 
 /// Returns the number of facts that the readers were owed.

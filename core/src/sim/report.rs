@@ -38,6 +38,8 @@ pub struct Tally {
     weeks_runs: u64,
     /// How many of the runs had an outbox.
     outbox_runs: u64,
+    /// How many of those had tallies.
+    tallies_runs: u64,
     faults: Faults,
     notices: [u64; NoticeCode::ALL.len() + 1],
     gaps: [u64; GapReason::ALL.len() + 1],
@@ -90,6 +92,13 @@ impl Tally {
         }
     }
 
+    pub(super) fn of_tallies_run() -> Self {
+        Self {
+            tallies_runs: 1,
+            ..Self::of_outbox_run()
+        }
+    }
+
     pub(super) fn of_outbox_run() -> Self {
         Self {
             runs: 1,
@@ -125,6 +134,7 @@ impl Tally {
         self.accident_runs += other.accident_runs;
         self.weeks_runs += other.weeks_runs;
         self.outbox_runs += other.outbox_runs;
+        self.tallies_runs += other.tallies_runs;
         self.published += other.published;
         self.refused += other.refused;
         self.delivered += other.delivered;
@@ -186,6 +196,9 @@ impl Tally {
     }
 
     fn expects(&self, event: (&str, &str)) -> bool {
+        if TALLIES.contains(&event) {
+            return self.tallies_runs > 0;
+        }
         if self.weeks_runs > 0 && WEEKS.contains(&event)
             || self.outbox_runs > 0 && OUTBOX.contains(&event)
         {
@@ -265,6 +278,13 @@ const OUTBOX: &[(&str, &str)] = &[
     ("fault", Fault::LongAbsence.text()),
     ("fault", Fault::WriteLost.text()),
     ("notice", "restarted"),
+];
+
+/// Events that only runs with tallies produce.
+const TALLIES: &[(&str, &str)] = &[
+    ("notice", "overdue"),
+    ("notice", "tally"),
+    ("notice", "unproven"),
 ];
 
 /// Events that a range of seeds is not required to produce.

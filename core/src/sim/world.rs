@@ -2,8 +2,8 @@
 //! its history.
 //!
 //! [`mesh`](super::mesh), [`lossless`](super::lossless), [`accidents`](super::accidents),
-//! [`weeks`](super::weeks) and [`outbox`](super::outbox) each draw scenarios, say when a run is
-//! over, and check its history.
+//! [`weeks`](super::weeks), [`outbox`](super::outbox) and [`tallies`](super::tallies) each draw
+//! scenarios, say when a run is over, and check its history.
 //!
 //! A new fault needs an [`Op`], its effect in [`World::apply`], and a scenario that draws it. The
 //! world itself checks the rules `credit`, `deadlines`, `memory`, `store` and `wire`.
@@ -35,7 +35,7 @@ use super::connection::LinkModel;
 use super::credit_audit::CreditAudit;
 use super::findings::Findings;
 use super::keys::Keys;
-use super::net::{Kind, Net, Observation};
+use super::net::{Kind, Liar, Net, Observation};
 use super::{Fault, Options, Outcomes, Tally};
 use crate::code::HandshakeRefusal;
 use crate::{
@@ -77,7 +77,7 @@ impl<'a> World<'a> {
             removed: BTreeSet::new(),
             changes: Changes::default(),
             processes: Processes::default(),
-            outboxes: Outboxes::new(scenario.seed),
+            outboxes: Outboxes::new(scenario, keys.node_id(0)),
             credit: CreditAudit::default(),
             found: Findings::default(),
             history: History::new(scenario, &keys, tally, options.trace),
@@ -87,6 +87,8 @@ impl<'a> World<'a> {
             world.net.add_station_host(None);
             world.net.step_host(station, plan.skew);
         }
+        let readers = scenario.host(scenario.publishers);
+        world.net.liar = (scenario.has_liars).then(|| Liar::new(scenario.seed, readers));
         for plan in &scenario.nodes {
             world.net.client_of(plan.stations.clone());
         }
@@ -294,7 +296,10 @@ impl<'a> World<'a> {
     fn observe(&mut self) {
         let mut seen = core::mem::take(&mut self.net.seen);
         for seen in seen.drain(..) {
-            if let Err(how) = self.credit.observe(&seen, &self.net.saboteur) {
+            // That audit does not see tallies, although they use credit.
+            if self.scenario.tally.is_none()
+                && let Err(how) = self.credit.observe(&seen, &self.net.saboteur)
+            {
                 self.found.add("credit", || how);
             }
             match seen {

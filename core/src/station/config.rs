@@ -312,6 +312,7 @@ impl StationConfig {
             | capability::CALLS
             | capability::RULES
             | capability::TERMS
+            | capability::TALLIES
             | bit(self.has_credit, capability::CREDIT)
             | bit(self.batch_signatures, capability::BATCH | capability::RUNS)
             | bit(!self.kept.is_empty(), capability::PEER_LOGS)

@@ -1,14 +1,15 @@
 //! The state of one subscription that is the same for every kind of log.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::types::{FilterKey, Hole};
 use crate::base::time::{Instant, Now, WallMs};
 use crate::rules::credit::Credit;
 use crate::wire::{EventStart, History, Pace, SubscribePaced};
-use crate::{LinkId, NodeId, RealmId};
+use crate::{LinkId, NodeId, RealmId, topic};
 
-/// What the link of a subscription supports.
+/// What the link of a subscription supports, and whether it asks for tallies.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Support {
     /// Whether the link lacks the capability `batch` at a station that has it.
@@ -18,6 +19,7 @@ pub(super) struct Support {
     pub(super) peer_logs: bool,
     /// Whether another station reads the log of a kept realm.
     pub(super) is_peer: bool,
+    pub(super) has_tallies: bool,
 }
 
 /// What a `subscribe_paced` asks for beyond a `subscribe`.
@@ -36,6 +38,20 @@ impl From<&SubscribePaced<'_>> for Pacing {
             since: request.since,
             history: request.history,
         }
+    }
+}
+
+/// The publications of a durable log that a subscription gets.
+#[derive(Clone, Debug)]
+pub(super) struct Selection {
+    pub(super) filter: Arc<str>,
+    pub(super) has_tallies: bool,
+}
+
+impl Selection {
+    #[inline]
+    pub(super) fn matches(&self, name: &str) -> bool {
+        topic::matches(&self.filter, name) || self.has_tallies && topic::is_tally(name)
     }
 }
 
@@ -86,6 +102,13 @@ impl Cursor {
 
     pub(super) fn filter(&self) -> &str {
         &self.key.1
+    }
+
+    pub(super) fn selection(&self) -> Selection {
+        Selection {
+            filter: Arc::clone(&self.key.1),
+            has_tallies: self.support.has_tallies,
+        }
     }
 
     pub(super) fn pace(&self) -> Option<Pace> {

@@ -68,6 +68,8 @@ struct Realm {
     topics: NameMap<TopicId>,
     /// An exact topic is a filter without wildcards.
     interests: FilterTrie<Interest>,
+    /// The subscriptions that also get tallies.
+    tallied: Vec<CursorId>,
     /// The lingering filters, by the time at which they end.
     lingering: BTreeSet<(Instant, String)>,
     /// The registered deadline. It is early if the first lingering filter was subscribed again.
@@ -83,6 +85,7 @@ impl Realm {
             offset: 0,
             topics: NameMap::default(),
             interests: FilterTrie::default(),
+            tallied: Vec::new(),
             lingering: BTreeSet::new(),
             deadline: None,
             opened_by,
@@ -190,7 +193,18 @@ impl Realms {
 
     /// The subscriptions that match a topic.
     pub(super) fn cursors(&self, id: &RealmId, name: &str) -> Vec<CursorId> {
-        self.subscribers(id, name).unwrap_or_default()
+        let mut cursors = self.subscribers(id, name).unwrap_or_default();
+        if topic::is_tally(name) {
+            cursors.extend(self.table.get(id).iter().flat_map(|realm| &realm.tallied));
+        }
+        cursors
+    }
+
+    /// Lets a subscription match every tally of its realm.
+    pub(super) fn add_tallied(&mut self, id: &RealmId, cursor: CursorId) {
+        if let Some(realm) = self.table.get_mut(id) {
+            realm.tallied.push(cursor);
+        }
     }
 
     pub(super) fn add_topic(&mut self, id: &RealmId, name: &str, topic: TopicId) {
@@ -220,6 +234,7 @@ impl Realms {
             && let Some(interest) = realm.interests.get_mut(filter)
         {
             interest.subscribers.retain(|other| *other != cursor);
+            realm.tallied.retain(|other| *other != cursor);
             if interest.is_kept {
                 if interest.subscribers.is_empty() {
                     self.changes.push(id, filter, Some(Demand::Idle));

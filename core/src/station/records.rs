@@ -14,7 +14,7 @@ mod table;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use self::access::{Access, Evidence};
+use self::access::{Access, Evidence, Wanted};
 pub(super) use self::config::RecordsConfig;
 pub use self::rules::{AccessRules, Admission};
 use self::sharing::Sharing;
@@ -22,7 +22,6 @@ pub use self::storage::RecordWrites;
 use self::storage::Storage;
 pub(super) use self::storage::Submission;
 use self::table::{Expiry, Priority, Table};
-use super::types::FilterKey;
 use crate::api::limits::MemoryReport;
 use crate::base::time::{Instant, Now};
 use crate::code::{PublishRefusal, RecordRefusal, SubscribeRefusal};
@@ -274,11 +273,11 @@ impl Records {
         &mut self,
         now: Now,
         node: NodeId,
-        filter: (RealmId, &str),
+        wanted: Wanted<'_>,
     ) -> Result<(), SubscribeRefusal> {
         let table = self.available.then_some(&self.table);
         self.access
-            .check_subscribe(&Evidence { now, table }, node, filter)
+            .check_subscribe(&Evidence { now, table }, node, wanted)
             .inspect_err(|_| self.counts.not_admitted += 1)
     }
 
@@ -287,11 +286,11 @@ impl Records {
         &mut self,
         now: Now,
         node: NodeId,
-        (realm, filter): &FilterKey,
+        wanted: Wanted<'_>,
     ) -> Result<(), SubscribeRefusal> {
         let table = Some(&self.table);
         self.access
-            .check_subscribe(&Evidence { now, table }, node, (*realm, filter))
+            .check_subscribe(&Evidence { now, table }, node, wanted)
     }
 
     /// Returns a node whose membership or delegation in a realm has ended.

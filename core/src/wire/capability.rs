@@ -29,3 +29,5 @@ pub const RUNS: u64 = 1 << 10;
 pub const PEER_LOGS: u64 = 1 << 11;
 /// Records of the type `term`, and the refusal `not_allowed` of a lookup.
 pub const TERMS: u64 = 1 << 12;
+/// The frame `subscribe_tallied`, and the refusal `no_tallies`.
+pub const TALLIES: u64 = 1 << 13;

@@ -491,6 +491,8 @@ pub enum Frame<'a> {
     Records(Records<'a>),
     Checkpoint(Checkpoint),
     SubscribePaced(SubscribePaced<'a>),
+    /// A paced subscription whose stream also carries the realm's tallies.
+    SubscribeTallied(SubscribePaced<'a>),
     Credit(Credit),
     /// The paced subscription with this id has been sent everything, for the first time.
     CaughtUp(u64),

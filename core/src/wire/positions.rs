@@ -113,6 +113,8 @@ pub struct Positions {
     evicted: Option<(u64, u64)>,
     /// For each lane, when the last of its publications expires.
     expiries: Option<Vec<WallMs>>,
+    /// The state of the publishers' proofs, which only their checker reads.
+    proofs: Vec<u8>,
 }
 
 /// A [`LanePosition`] that borrows its contents.
@@ -163,6 +165,12 @@ impl Positions {
         self.expiries.as_deref()
     }
 
+    /// The state of the publishers' proofs. It is empty without tallies.
+    #[doc(hidden)]
+    pub fn proofs(&self) -> &[u8] {
+        &self.proofs
+    }
+
     /// Clears all read times if any lies after `wall`. The clock was then set back by an unknown
     /// amount.
     pub(crate) fn read_at(&mut self, wall: WallMs) {
@@ -182,7 +190,13 @@ impl Positions {
             seq: lane.seq,
             untold: &lane.untold,
         });
-        encode_positions(lanes, &self.stations, self.evicted, self.expiries())
+        encode_positions(
+            lanes,
+            &self.stations,
+            self.evicted,
+            self.expiries(),
+            &self.proofs,
+        )
     }
 
     /// Decodes the output of [`encode`](Self::encode).
@@ -205,11 +219,15 @@ impl Positions {
             return Err(PositionsFault::BadVersion);
         }
         let (mut lanes, mut stations, mut evicted, mut expiries) = (None, None, None, None);
-        let mut all = entries;
+        let (mut all, mut proofs) = (entries, Vec::new());
         while let Some(Some(entry)) = all.next_entry() {
             match entry {
                 (b"version", _) => {}
                 (b"lanes", value) => lanes = Some(list(value, lane, LanePosition::before)?),
+                (b"proofs", value) => {
+                    let bytes = value.bytes().filter(|bytes| !bytes.is_empty());
+                    proofs = bytes.ok_or(PositionsFault::BadField)?.to_vec();
+                }
                 (b"evicted", value) => evicted = Some(span(value).ok_or(PositionsFault::BadField)?),
                 (b"expires", value) => {
                     expiries = Some(times(value).ok_or(PositionsFault::BadField)?);
@@ -232,6 +250,7 @@ impl Positions {
             stations,
             evicted,
             expiries,
+            proofs,
         })
     }
 }
@@ -242,10 +261,12 @@ pub(crate) fn encode_positions<'a>(
     stations: &[StationPosition],
     evicted: Option<(u64, u64)>,
     expiries: Option<&[WallMs]>,
+    proofs: &[u8],
 ) -> Vec<u8> {
     let mut out = Vec::with_capacity(64 + 160 * (lanes.len() + stations.len()));
     let w = &mut Writer::new(&mut out);
-    w.map(3 + usize::from(evicted.is_some()) + usize::from(expiries.is_some()));
+    let optional = [!proofs.is_empty(), evicted.is_some(), expiries.is_some()];
+    w.map(3 + optional.into_iter().filter(|is_set| *is_set).count());
     w.text("lanes").array(lanes.len());
     for lane in lanes {
         let (untold, more) = lane.untold.split_at(lane.untold.len().min(MAX_UNREPORTED));
@@ -258,6 +279,9 @@ pub(crate) fn encode_positions<'a>(
         if !more.is_empty() {
             write_ranges(w.text("untold_more"), more);
         }
+    }
+    if !proofs.is_empty() {
+        w.text("proofs").bytes(proofs);
     }
     if let Some(epochs) = evicted {
         write_ranges(w.text("evicted"), &[epochs]);

@@ -63,6 +63,7 @@ impl Outbox {
 
     fn serve(&mut self, request: Request) -> Answer {
         match request {
+            Request::Tally => unreachable!("this outbox makes no tallies"),
             Request::Find(from) => Answer::Found((from == 0).then(|| Queue {
                 id: 0,
                 realm: realm(),

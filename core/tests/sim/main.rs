@@ -11,6 +11,7 @@ mod outbox;
 mod regressions;
 mod rig;
 mod scripted;
+mod tallies;
 mod weeks;
 
 use tidings::sim::{Fault, Habit, Options, Outcomes, Sabotage, Tally, run, shrink};

@@ -101,6 +101,8 @@ pub enum Refusal {
     TooManySubscriptions,
     /// The time to live exceeds one hour.
     TtlTooLong,
+    /// The outbox makes tallies, so its facts cannot have a time to live. A replay would omit them.
+    TtlWithTallies,
     /// The wall clock is not set, so the publication cannot be timestamped.
     UnsetClock,
     /// Too few links have room in their publish window. Retry after the next `Action::Settle`.
@@ -170,6 +172,7 @@ impl fmt::Display for Refusal {
                 f.write_str("too many subscriptions: end one, or raise the limit")
             }
             Self::TtlTooLong => f.write_str("ttl too long: at most one hour"),
+            Self::TtlWithTallies => f.write_str("an outbox with tallies takes no ttl, because a replay would omit the fact: leave it out"),
             Self::UnsetClock => f.write_str("the wall clock was never set: set it"),
             Self::WouldBlock => {
                 f.write_str("the publish windows are full: try again after the next answer")

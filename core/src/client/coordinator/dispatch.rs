@@ -293,6 +293,7 @@ impl Client {
             | Frame::PutRecord(_)
             | Frame::Subscribe(_)
             | Frame::SubscribePaced(_)
+            | Frame::SubscribeTallied(_)
             | Frame::Unsubscribe(_) => return Err(LinkError::UnexpectedFrame),
             _ => self
                 .links
@@ -352,7 +353,7 @@ impl Client {
             let (room, next_id) = (self.room(id), || self.links.next_id(link));
             if let Some(frame) = self.upstream.request(self.now, id, &to, room, next_id) {
                 self.links.send_frame(link, &frame, &mut self.actions);
-                if matches!(frame, Frame::SubscribePaced(_)) {
+                if !matches!(frame, Frame::Subscribe(_)) {
                     self.fit_lanes(id, room);
                 }
                 self.update_paced(id);

@@ -112,6 +112,17 @@ impl Host for ClientHost<'_> {
         nothing_held.then(|| self.upstream.offsets(id))?
     }
 
+    fn horizon(&self, id: SubscriptionId) -> Option<WallMs> {
+        let is_whole = self.upstream.carriers(id) > 0 && self.upstream.outstanding(id) == 0;
+        let offsets = self
+            .offsets(id)
+            .filter(|_| is_whole && !self.is_replaying(id))?;
+        let times = offsets
+            .iter()
+            .filter_map(|it| self.wall_time(id, it.read_until));
+        times.max()
+    }
+
     fn wall_time(&self, id: SubscriptionId, moment: Now) -> Option<WallMs> {
         Some(self.upstream.continuity(id)?.shown(moment, self.now))
     }

@@ -22,7 +22,7 @@ use crate::client::types::{
 use crate::client::upstream::Renewal;
 use crate::code::{DropReason, ObjectFault};
 use crate::wire::{Freshness, Object, Proof, Publication, Via, capability};
-use crate::{AskId, NodeId, SubscriptionId, WallMs};
+use crate::{AskId, NodeId, SubscriptionId, WallMs, topic};
 
 /// A received object, with its hashes if it came in a run.
 type Arrival<'a> = (&'a Object<'a>, Option<&'a Proof>);
@@ -120,7 +120,11 @@ impl Client {
         }
 
         // 3. Verify, unless no reader would accept even a valid signature.
-        self.admission.apply_lists(&publisher, readers);
+        match topic::is_tally(publication.topic) {
+            // Nobody has asked for the tallies of other publishers, so they count as no refusal.
+            true => readers.retain(|id| self.admission.policies.passes_list(*id, &publisher)),
+            false => self.admission.apply_lists(&publisher, readers),
+        }
         if readers.is_empty() {
             if let Some(id) = origin.scope.filter(|_| origin.is_last) {
                 self.drop_unverified(&publisher, &fingerprint, &[id], DropReason::LastRefused);

@@ -28,6 +28,10 @@ impl Client {
         self.publishing.sequences.take_epoch(wall)
     }
 
+    pub(crate) fn is_open(&self) -> bool {
+        self.check_open().is_ok()
+    }
+
     pub(crate) fn has_link(&self) -> bool {
         self.links.connections.iter().any(|(_, c)| c.is_live())
     }

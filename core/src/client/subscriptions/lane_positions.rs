@@ -104,7 +104,7 @@ impl<'a> LanePositions<'a> {
     }
 
     /// Encodes the position. If the format has no room for all sequences, it evicts some.
-    pub(super) fn encode(mut self, stations: Vec<StationPosition>) -> Vec<u8> {
+    pub(super) fn encode(mut self, stations: Vec<StationPosition>, proofs: &[u8]) -> Vec<u8> {
         let items = self
             .lanes
             .iter()
@@ -128,6 +128,7 @@ impl<'a> LanePositions<'a> {
             stations.stations(),
             self.evicted.0,
             expiries.as_deref(),
+            proofs,
         )
     }
 

@@ -93,11 +93,13 @@ pub(super) struct Marks {
     /// The queue position behind the last item taken.
     taken: u64,
     committed: u64,
+    backs_proofs: bool,
 }
 
 impl Marks {
-    pub(super) fn new(now: Now, earlier: &Positions) -> Self {
+    pub(super) fn new(now: Now, earlier: &Positions, backs_proofs: bool) -> Self {
         let mut marks = Self {
+            backs_proofs,
             evicted: Evicted(earlier.evicted()),
             ..Self::default()
         };
@@ -118,21 +120,60 @@ impl Marks {
     /// so it is committed if everything before it is.
     #[inline]
     pub(super) fn handle_taken(&mut self, now: Now, item: &Item, end: u64, withheld: &Withheld) {
-        let was_committed = self.committed == self.taken;
-        self.taken = end;
         match item {
             Item::Fact(fact) => {
+                self.taken = end;
                 if let Some(key) = key_of(fact).filter(|_| !fact.is_conflicting()) {
                     self.change(key, fact.expires_at(), |mark| mark.pass(fact.seq()));
                 }
             }
             Item::Notice(notice) => {
                 self.handle_notice(now, notice, withheld);
-                if was_committed {
-                    self.commit();
-                }
+                self.handle_passed(end);
             }
         }
+    }
+
+    /// Records an item that needs no work from the reader, and ends at queue position `end`.
+    pub(super) fn handle_passed(&mut self, end: u64) {
+        let was_committed = self.is_committed();
+        self.taken = end;
+        if was_committed {
+            self.commit();
+        }
+    }
+
+    /// Whether every item that was taken is committed.
+    #[inline]
+    pub(super) fn is_committed(&self) -> bool {
+        self.committed == self.taken
+    }
+
+    /// The lowest run of the numbers from `first` to `last` that the reader has not had.
+    pub(super) fn lacking(&self, key: Key<'_>, first: u64, last: u64) -> Option<(u64, u64)> {
+        let all = self
+            .sequences
+            .get(&sortable(key.0))
+            .map_or(&[][..], |all| all);
+        let Ok(at) = search(all, key) else {
+            return Some((first, last));
+        };
+        let Mark { edge, holes } = &all[at].read;
+        let holes = &holes.as_slice()[holes.as_slice().partition_point(|hole| hole.1 < first)..];
+        let (from, to) = match holes.first() {
+            Some(&(from, to)) if to < *edge => (from, to),
+            Some(&(from, _)) => (from, last),
+            None => (edge + 1, last),
+        };
+        (from <= last).then(|| (from.max(first), to.min(last)))
+    }
+
+    pub(super) fn may_have_evicted(&self, epoch: u64) -> bool {
+        self.evicted.may_include(epoch)
+    }
+
+    pub(super) fn publishers(&self) -> impl Iterator<Item = NodeId> {
+        self.sequences.keys().map(|(_, publisher)| *publisher)
     }
 
     fn handle_notice(&mut self, now: Now, notice: &Notice, withheld: &Withheld) {
@@ -144,6 +185,10 @@ impl Marks {
             // A peer's backlog can still bring these numbers.
             Notice::Skipped { of, last, .. } => {
                 self.change(key(of), until, |mark| mark.reach(*last))
+            }
+            // A proof must not count a fact that the reader could not open.
+            Notice::Unopened { of, seq, .. } if self.backs_proofs => {
+                self.change(key(of), until, |mark| mark.reach(*seq))
             }
             Notice::Unopened {
                 of, seq, reason, ..
@@ -186,15 +231,8 @@ impl Marks {
         until: WallMs,
         change: impl FnOnce(&mut Sequence, u64),
     ) {
-        let start = publisher
-            .as_bytes()
-            .first_chunk()
-            .copied()
-            .unwrap_or_default();
-        let entry = self.sequences.entry((u64::from_be_bytes(start), publisher));
-        let all = entry.or_default();
-        let at = all.binary_search_by(|of| (of.topic.as_bytes(), of.epoch).cmp(&(topic, epoch)));
-        let at = at.unwrap_or_else(|at| {
+        let all = self.sequences.entry(sortable(publisher)).or_default();
+        let at = search(all, (publisher, topic, epoch)).unwrap_or_else(|at| {
             let sequence = Sequence {
                 topic: str::from_utf8(topic).unwrap_or_default().into(),
                 epoch,
@@ -288,7 +326,20 @@ impl Marks {
 }
 
 #[inline]
+fn sortable(publisher: NodeId) -> Publisher {
+    let start = publisher.as_bytes().first_chunk().copied();
+    (u64::from_be_bytes(start.unwrap_or_default()), publisher)
+}
+
+#[inline]
+fn search(all: &[Sequence], (_, topic, epoch): Key<'_>) -> Result<usize, usize> {
+    all.binary_search_by(|of| (of.topic.as_bytes(), of.epoch).cmp(&(topic, epoch)))
+}
+
+#[inline]
 fn key_of(fact: &Delivery) -> Option<Key<'_>> {
-    let epoch = fact.epoch().filter(|_| !fact.anycast())?;
+    let epoch = fact
+        .epoch()
+        .filter(|_| !fact.anycast() && !fact.is_tally())?;
     Some((fact.publisher(), fact.topic_bytes(), epoch))
 }

@@ -24,6 +24,8 @@ pub(super) enum Timer {
     Grace(SubscriptionId),
     /// A gap has timed out, or the lane has fallen silent.
     Lane(LaneRef),
+    /// A proof may lack facts, or be overdue.
+    Proofs(SubscriptionId),
 }
 
 #[derive(Debug)]

@@ -135,7 +135,9 @@ impl Stream {
             return;
         }
         let late = match &item {
-            Item::Fact(delivery) => (!delivery.is_conflicting()).then(|| delivery.late()),
+            Item::Fact(delivery) => {
+                (!delivery.is_conflicting() && !delivery.is_tally()).then(|| delivery.late())
+            }
             Item::Notice(notice) => {
                 self.count_missed(notice, item.missed());
                 None

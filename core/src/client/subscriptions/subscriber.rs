@@ -12,6 +12,7 @@ use super::discarded::DiscardedNumbers;
 use super::holes::Holes;
 use super::lanes::Lanes;
 use super::marks::Marks;
+use super::proofs::{Had, Proofs};
 use super::repeats::Repeats;
 use super::shared::{Context, Shared};
 use super::status::SubscriptionStatus;
@@ -47,6 +48,8 @@ pub(crate) struct Subscriber {
     marks: Option<Box<Marks>>,
     /// Present if the subscription asks for history and has every number delivered.
     holes: Option<Holes>,
+    /// Present if the subscription asks for tallies. It then has marks too.
+    proofs: Option<Box<Proofs>>,
     withheld: Withheld,
     delays: DelayNotices,
     pub(super) refused: Option<(SubscribeRefusal, Option<u64>)>,
@@ -85,7 +88,8 @@ impl Subscriber {
             repeats: Repeats::new(&mut shared.rng),
             blocked: VecDeque::new(),
             checkpoints: saved.map(|saved| Box::new(Checkpoints::new(now, saved))),
-            marks: marked.map(|saved| Box::new(Marks::new(now, saved))),
+            marks: marked.map(|saved| Box::new(Marks::new(now, saved, request.wants_tallies))),
+            proofs: (request.wants_tallies).then(|| Box::new(Proofs::new(id, request))),
             holes: has_holes.then(|| Holes::new(saved.map_or(&[], |saved| saved.lanes()))),
             withheld: Withheld::new(request.history.is_some()),
             delays: DelayNotices::default(),
@@ -98,7 +102,8 @@ impl Subscriber {
     }
 
     pub(super) fn matches(&self, realm: &RealmId, name: &str) -> bool {
-        self.realm == *realm && topic::matches(&self.filter, name)
+        let is_tally = || self.proofs.is_some() && topic::is_tally(name);
+        self.realm == *realm && (topic::matches(&self.filter, name) || is_tally())
     }
 
     pub(super) fn handle_accepted(&mut self, now: Now, offset: Option<StationOffset>) {
@@ -111,6 +116,10 @@ impl Subscriber {
 
     /// Passes a fact to its lane. Returns false if the fact was dropped.
     pub(super) fn offer(&mut self, cx: &mut Context<'_>, fact: &Fact) -> bool {
+        if self.proofs.is_some() && fact.delivery.is_tally() {
+            self.queue_tally(cx, fact);
+            return true;
+        }
         let (Offer { epoch, seq, .. }, publisher) = (fact.offer, &fact.key.publisher);
         self.lanes.start.handle_fact(fact);
         let id = self.lanes.open(cx, fact);
@@ -190,6 +199,16 @@ impl Subscriber {
         cx.host.prefetch_key(self.keys, &fact.delivery);
         self.sync(cx, id);
         true
+    }
+
+    /// A tally needs no lane, because its chain puts it in order.
+    fn queue_tally(&mut self, cx: &mut Context<'_>, tally: &Fact) {
+        self.stream.drops.settle(tally.id);
+        self.withheld.remove(&tally.delivery);
+        // The facts after a last value are not replayed, so such a tally cannot start a proof.
+        if !tally.is_last {
+            self.stream.push(cx, Item::Fact(tally.delivery.clone()));
+        }
     }
 
     /// Delivers a fact that has nothing to wait for without activating its lane. Returns whether
@@ -374,10 +393,77 @@ impl Subscriber {
     }
 
     pub(super) fn poll_item(&mut self, cx: &mut Context<'_>) -> Option<Item> {
+        match self.proofs.is_some() {
+            true => self.poll_proven(cx),
+            false => self.take_item(cx),
+        }
+    }
+
+    /// Judges the tallies in the queue, and puts the resulting notices in their place.
+    fn poll_proven(&mut self, cx: &mut Context<'_>) -> Option<Item> {
+        loop {
+            let next = self.stream.queue().places().start;
+            if let Some(notice) = self.with_proofs(cx, |proofs, had| proofs.poll(next, had))? {
+                let item = Item::Notice(Box::new(notice));
+                (self.marks.as_mut()?).handle_taken(cx.now, &item, next, &self.withheld);
+                return Some(item);
+            }
+            let item = self.take_item(cx)?;
+            let Item::Fact(fact) = &item else {
+                return Some(item);
+            };
+            let is_wanted = self.with_proofs(cx, |proofs, had| proofs.handle_taken(fact, had))?;
+            if fact.is_tally() {
+                self.proofs.as_mut()?.schedule(cx);
+            }
+            if is_wanted {
+                return Some(item);
+            }
+        }
+    }
+
+    /// Changes the proofs. The change is committed if every item so far is.
+    fn with_proofs<R>(
+        &mut self,
+        cx: &Context<'_>,
+        change: impl FnOnce(&mut Proofs, &Had<'_>) -> R,
+    ) -> Option<R> {
+        let (proofs, marks) = self.proofs.as_mut().zip(self.marks.as_ref())?;
+        let had = Had {
+            realm: &self.realm,
+            marks,
+            lanes: &self.lanes,
+            shared: cx.shared,
+        };
+        let result = change(proofs, &had);
+        if marks.is_committed() {
+            proofs.checker.commit();
+        }
+        Some(result)
+    }
+
+    /// Plans a review of the proofs, if they need one and nothing is on its way to the queue.
+    pub(super) fn review_proofs(&mut self, cx: &mut Context<'_>) {
+        let is_busy = self.is_catching_up || self.is_behind || self.lanes.holds_facts();
+        if let Some(proofs) = &mut self.proofs
+            && !self.stream.is_closed()
+            && proofs.handle_timeout(cx)
+            && !is_busy
+            && cx.host.horizon(self.id).is_some()
+        {
+            proofs.plan_review(cx, self.stream.queue().places().end, false);
+        }
+    }
+
+    #[inline]
+    fn take_item(&mut self, cx: &mut Context<'_>) -> Option<Item> {
         let item = self.stream.poll(cx)?;
         if let Some(marks) = &mut self.marks {
             let end = self.stream.queue().places().start;
-            marks.handle_taken(cx.now, &item, end, &self.withheld);
+            match self.proofs.as_ref().is_some_and(|it| it.absorbs(&item)) {
+                true => marks.handle_passed(end),
+                false => marks.handle_taken(cx.now, &item, end, &self.withheld),
+            }
         }
         self.unblock(cx);
         if self.stream.queue().is_empty() {
@@ -454,6 +540,9 @@ impl Subscriber {
         self.flush_conflicts(cx);
         // After last values, this is the first moment with a position.
         self.checkpoint(cx);
+        if let Some(proofs) = &mut self.proofs {
+            proofs.plan_review(cx, self.stream.queue().places().end, true);
+        }
         self.stream.notify(cx, Notice::CaughtUp);
         true
     }
@@ -560,7 +649,7 @@ impl Subscriber {
         let mut lanes = self.lanes.positions(cx.shared, self.holes.as_ref());
         queue.held().for_each(|item| lanes.exclude(item));
         self.withheld.exclude_from(&mut lanes);
-        Ok(lanes.encode(stations))
+        Ok(lanes.encode(stations, &[]))
     }
 
     /// Commits all items that were taken, if the subscription has marks.
@@ -568,6 +657,9 @@ impl Subscriber {
     pub(super) fn mark_committed(&mut self) -> Result<(), Misuse> {
         let marks = self.marks.as_mut().ok_or(Misuse::NotCommitting)?;
         marks.commit();
+        if let Some(proofs) = &mut self.proofs {
+            proofs.checker.commit();
+        }
         Ok(())
     }
 
@@ -579,7 +671,10 @@ impl Subscriber {
         let parts = self.marks.as_mut().zip(self.checkpoints.as_mut());
         let (marks, checkpoints) = parts.ok_or(Misuse::NotCommitting)?;
         let stations = checkpoints.stations_before(marks.committed(), wall_time(cx, self.id));
-        Ok(marks.positions().encode(stations))
+        let proofs = self.proofs.as_ref().map(|it| it.checker.encode_committed());
+        Ok(marks
+            .positions()
+            .encode(stations, &proofs.unwrap_or_default()))
     }
 
     /// Whether `Ended` is the only item left.
@@ -619,6 +714,7 @@ impl Subscriber {
             + self.withheld.memory()
             + self.holes.as_ref().map_or(0, Holes::memory)
             + self.marks.as_ref().map_or(0, |marks| marks.memory())
+            + self.proofs.as_ref().map_or(0, |it| it.checker.memory())
             + self.blocked.capacity() * size_of::<LaneId>()
             + self.filter.capacity()
             + self.checkpoints.as_ref().map_or(0, |c| c.memory())

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::types::TopicId;
 use crate::collections::arena::Arena;
 use crate::collections::name_map::NameMap;
-use crate::{RealmId, SubscriptionId, topic};
+use crate::{RealmId, SubscriptionId};
 
 #[derive(Debug)]
 struct Topic {
@@ -81,9 +81,13 @@ impl Topics {
         }
     }
 
-    pub(super) fn add_reader(&mut self, id: SubscriptionId, realm: &RealmId, filter: &str) {
+    pub(super) fn add_reader(
+        &mut self,
+        id: SubscriptionId,
+        wants: impl Fn(&RealmId, &str) -> bool,
+    ) {
         for (_, topic) in self.topics.iter_mut() {
-            if topic.realm == *realm && topic::matches(filter, &topic.name) {
+            if wants(&topic.realm, &topic.name) {
                 topic.readers.push(id);
             }
         }

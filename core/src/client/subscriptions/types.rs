@@ -42,6 +42,10 @@ pub(crate) trait Host {
     /// before these offsets.
     fn offsets(&self, id: SubscriptionId) -> Option<Vec<StationOffset>>;
 
+    /// The time up to which the stations have been read. `None` while no station carries the
+    /// subscription, or one of them may still bring earlier publications.
+    fn horizon(&self, id: SubscriptionId) -> Option<WallMs>;
+
     /// Converts a past moment to the wall time to report. `None` if no station feeds `id` any more.
     fn wall_time(&self, id: SubscriptionId, moment: Now) -> Option<WallMs>;
 }

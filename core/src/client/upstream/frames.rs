@@ -119,7 +119,7 @@ impl Upstream {
         reason: SubscribeRefusal,
         limit: Option<u64>,
     ) -> Option<()> {
-        use SubscribeRefusal::{BadFilter, NotAllowed, NotKept, NotPermitted, Purged};
+        use SubscribeRefusal::{BadFilter, NoTallies, NotAllowed, NotKept, NotPermitted, Purged};
         let falls_back = reason == NotKept && self.subscriptions.get_mut(id)?.fall_back(link);
         self.end_request(now, id, link, CloseReason::Refused);
         if falls_back {
@@ -137,7 +137,7 @@ impl Upstream {
         refusal.reason = reason;
         let needs_operator = matches!(
             reason,
-            BadFilter | NotAllowed | NotKept | NotPermitted | Purged
+            BadFilter | NoTallies | NotAllowed | NotKept | NotPermitted | Purged
         );
         let mut wait = refusal.backoff.after(Duration::ZERO, needs_operator);
         if !needs_operator {

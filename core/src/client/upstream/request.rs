@@ -75,18 +75,18 @@ impl Upstream {
         if subscription.requests.contains_key(&link) {
             return None;
         }
-        let history = match subscription.decide(now, to) {
-            Decision::Ask(terms) => Some(terms),
-            Decision::Plain => None,
+        let wants_tallies = subscription.wants_tallies;
+        let decided = match subscription.decide(now, to) {
             Decision::Wait => return None,
-            Decision::NotKept => {
-                self.handle_refused(
-                    now,
-                    id,
-                    (link, to.configured),
-                    SubscribeRefusal::NotKept,
-                    None,
-                );
+            Decision::Ask(terms) if !wants_tallies || to.has_tallies() => Ok(Some(terms)),
+            _ if wants_tallies => Err(SubscribeRefusal::NoTallies),
+            Decision::Plain => Ok(None),
+            _ => Err(SubscribeRefusal::NotKept),
+        };
+        let history = match decided {
+            Ok(history) => history,
+            Err(reason) => {
+                self.handle_refused(now, id, (link, to.configured), reason, None);
                 return None;
             }
         };
@@ -132,7 +132,11 @@ impl Upstream {
             return Some(Frame::Subscribe(subscribe));
         };
         self.watched.insert(id);
-        Some(Frame::SubscribePaced(wire::SubscribePaced {
+        let frame = match wants_tallies {
+            true => Frame::SubscribeTallied,
+            false => Frame::SubscribePaced,
+        };
+        Some(frame(wire::SubscribePaced {
             subscribe,
             limits: credit.limits(),
             paced: if withholds_credit {

@@ -4,7 +4,7 @@ use crate::base::time::Now;
 use crate::link::Peer;
 use crate::link::answer_timer::ReadClock;
 use crate::link::connection::Connection;
-use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PEER_LOGS};
+use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PEER_LOGS, TALLIES};
 use crate::{LinkId, NodeId, StationRef};
 
 /// The station that gets a request.
@@ -54,6 +54,10 @@ impl Target {
 
     pub(super) fn has_history(&self) -> bool {
         self.supports(CREDIT | HISTORY)
+    }
+
+    pub(super) fn has_tallies(&self) -> bool {
+        self.supports(TALLIES)
     }
 
     pub(super) fn names_peers(&self) -> bool {

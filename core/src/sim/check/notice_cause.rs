@@ -138,6 +138,9 @@ impl Run {
             Notice::Unopened { reason, .. } => self.unopened(sub, *reason),
             Notice::CaughtUp => Err("it did not ask for history"),
             Notice::Outstanding { .. } => Err("no station keeps the realm"),
+            Notice::Overdue { .. } | Notice::Tally { .. } | Notice::Unproven { .. } => {
+                Err("it does not ask for tallies")
+            }
             Notice::Delayed { .. } | Notice::SourceRefused { .. } => {
                 Err("it is not a reading subscription")
             }

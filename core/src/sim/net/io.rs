@@ -362,6 +362,9 @@ impl Net {
             if let Some(rewrite) = self.tap.rewrites.get(&writer) {
                 bytes = rewrite(&bytes);
             }
+            if let Some(liar) = &mut self.liar {
+                bytes = liar.rewrite(hosts[1 - side], bytes);
+            }
             if let Some((topics, profile)) = &self.watch {
                 let since = pipe.behind.unwrap_or(self.now);
                 let (mut at, mut run) = (0, Run::default());

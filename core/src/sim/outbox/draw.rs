@@ -43,13 +43,31 @@ struct Builder {
 impl Scenario {
     /// One power cut comes `steps` steps after its moment. It changes no other act.
     pub(super) fn draw_outbox(seed: u64, steps: u64) -> Self {
+        Builder::new(seed).build(steps)
+    }
+
+    /// The same with tallies, and with further readers that begin at any moment.
+    pub(in crate::sim) fn draw_tallies(seed: u64) -> Self {
         let mut builder = Builder::new(seed);
+        builder.scenario.tally = Some(builder.draw.of(&[MINUTE, 15 * MINUTE]));
+        builder.scenario.has_liars = seed % 2 == 1;
+        let steps = builder.draw.between(0, 40);
+        builder.build(steps)
+    }
+}
+
+impl Builder {
+    fn build(self, steps: u64) -> Scenario {
+        let mut builder = self;
         let rounds = 2 + builder.draw.below(5);
         let swept = builder.draw.below(rounds);
         builder.add_readers(rounds);
         for round in 0..rounds {
             let cut = builder.draw.once_in(2).then(|| builder.draw.between(0, 40));
             builder.add_round(round, if round == swept { Some(steps) } else { cut });
+        }
+        if builder.scenario.tally.is_some() {
+            builder.add_tallies(rounds);
         }
         let Builder {
             mut draw,
@@ -59,9 +77,7 @@ impl Scenario {
         scenario.delays = hosts.map(|_| ms(draw.of(&[0, 1, 5]))).collect();
         scenario
     }
-}
 
-impl Builder {
     fn new(seed: u64) -> Self {
         let mut draw = Draw(rng(seed, "outbox"));
         let kept = Storage::Kept(Retention {
@@ -122,6 +138,40 @@ impl Builder {
             let (start, stop) = (self.moment(round), (round, 2 * ROUND));
             let ops = [Op::StartReader(1), Op::Checkpoint(1), Op::KillReader(1)];
             self.scenario.add([start, stop, stop].into_iter().zip(ops));
+        }
+    }
+
+    fn add_tallies(&mut self, rounds: usize) {
+        for _ in 0..self.draw.below(4 * rounds) {
+            let (round, closes) = (self.draw.below(rounds), self.draw.once_in(4));
+            let at = self.moment(round);
+            self.scenario
+                .add([(at, Op::Outbox(OutboxOp::Tally(closes)))]);
+        }
+        let since = Wants::Since(self.draw.between(1, ROUND));
+        for wants in [Wants::Now, Wants::Last, since] {
+            let (round, reader) = (self.draw.below(rounds), self.scenario.readers.len());
+            let plan = ReaderPlan {
+                node: self.add_node(),
+                filter: self.draw.of(&[0, self.scenario.topics.count()]),
+                wants,
+                queue: Some(Queue {
+                    on_full: OnFull::Pause,
+                    capacity: self.draw.of(&[8, 1024]),
+                    item_time: ms(self.draw.of(&[0, 0, 3])),
+                }),
+            };
+            self.scenario.readers.push(plan);
+            let begins = self.moment(round);
+            let stops = (round, begins.1 + self.draw.between(20, 200));
+            self.scenario.add([(begins, Op::StartReader(reader))]);
+            if self.draw.once_in(2) {
+                let killed = (round, stops.1 + self.draw.of(&[0, 30]));
+                self.scenario.add([
+                    (stops, Op::Checkpoint(reader)),
+                    (killed, Op::KillReader(reader)),
+                ]);
+            }
         }
     }
 

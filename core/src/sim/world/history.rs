@@ -185,6 +185,8 @@ pub(in crate::sim) struct History {
     pub(in crate::sim) was_restored: bool,
     /// The publications that a power cut took from the outbox before they were synced.
     pub(in crate::sim) never_stored: Vec<usize>,
+    /// When the outbox learned that a station had a tally, and its `until`.
+    pub(in crate::sim) tallies: Vec<(Instant, crate::WallMs)>,
     /// The time that has passed while every host was suspended.
     pub(in crate::sim) passed: Duration,
     pub(super) tally: Tally,
@@ -220,6 +222,7 @@ impl History {
             answers: Vec::new(),
             was_restored: false,
             never_stored: Vec::new(),
+            tallies: Vec::new(),
             passed: Duration::ZERO,
             tally,
             trace,
@@ -417,6 +420,9 @@ impl History {
             return self.tally.fault(Fault::CommitFailed, 1);
         };
         for (number, topic, rank) in entries {
+            if crate::topic::is_tally(&topic) {
+                continue;
+            }
             let (key, topic) = (self.nodes[&rank.publisher], self.topics.number(&topic));
             let place = (key, topic, Some((rank.epoch, rank.seq)));
             let mut all = self.publications.iter();

@@ -11,14 +11,15 @@ use bytes::Bytes;
 
 use super::World;
 use super::history::Publication;
-use super::outbox_disk::OutboxDisk;
-use super::scenario::OutboxOp;
+use super::outbox_disk::{OutboxDisk, Tallying};
+use super::scenario::{OutboxOp, Scenario};
 use crate::collections::arena::Handle;
 use crate::outbox::{self, Answer, Request, Row, Sender};
 use crate::sim::Fault;
 use crate::sim::frame_log::payload_of;
 use crate::sim::generate::{Draw, ms, rng};
-use crate::{Duration, Instant, Ticket, soonest};
+use crate::tally::{self, Book};
+use crate::{Duration, Instant, NodeId, Ticket, WallMs, soonest};
 
 #[derive(Debug)]
 enum Step {
@@ -45,19 +46,31 @@ pub(super) struct Outboxes {
     /// The steps that remain until the power fails.
     cut_after: Option<u64>,
     is_failing: bool,
+    /// The publisher, and the interval of its tallies.
+    tallies: (NodeId, u64),
+    /// Present while a tally is wanted before its time. It says whether that one closes.
+    wanted: Option<bool>,
+    /// Whether a tally was stored since nobody had the outbox open.
+    has_tallied: bool,
+    /// The `until` of the tallies that stations have accepted in the current step.
+    sent: Vec<WallMs>,
 }
 
 impl Outboxes {
-    pub(super) fn new(seed: u64) -> Self {
+    pub(super) fn new(scenario: &Scenario, publisher: NodeId) -> Self {
         Self {
-            disk: OutboxDisk::default(),
-            draw: Draw(rng(seed, "outbox disk")),
+            disk: OutboxDisk::new(scenario.tally.is_some()),
+            draw: Draw(rng(scenario.seed, "outbox disk")),
             processes: BTreeMap::new(),
             lock: None,
             numbers: BTreeMap::new(),
             epoch_file: 0,
             cut_after: None,
             is_failing: false,
+            tallies: (publisher, scenario.tally.unwrap_or(0)),
+            wanted: None,
+            has_tallied: false,
+            sent: Vec::new(),
         }
     }
 
@@ -67,18 +80,21 @@ impl Outboxes {
         self.lock.take_if(|holder| *holder == node);
         if self.processes.is_empty() {
             self.numbers.clear();
+            self.has_tallied = false;
         }
     }
 
     /// Returns the answer, or `None` if a sync must come first.
-    fn serve(&mut self, node: usize, step: Step) -> Option<Answer> {
+    fn serve(&mut self, node: usize, step: Step, now: WallMs) -> Option<Answer> {
         let fails = self.is_failing && self.draw.once_in(3);
         Some(match step {
             Step::Serve(Request::Unlock) => {
                 self.lock.take_if(|holder| *holder == node);
                 Answer::Done
             }
-            Step::Serve(Request::Find(_)) if *self.lock.get_or_insert(node) != node => {
+            Step::Serve(Request::Find(_) | Request::Tally)
+                if *self.lock.get_or_insert(node) != node =>
+            {
                 Answer::Locked
             }
             _ if fails => Answer::Failed,
@@ -88,8 +104,22 @@ impl Outboxes {
             }
             Step::Serve(Request::Commit(commit)) => {
                 let must_sync = commit.must_sync;
+                self.sent = self.disk.sent_tallies(&commit);
                 self.disk.commit(commit);
                 return (!must_sync).then_some(Answer::Done);
+            }
+            Step::Serve(Request::Tally) => {
+                let wanted = self.wanted.take();
+                let (waiting, is_new) = self.disk.tally(Tallying {
+                    topic: tally::topic(self.tallies.0),
+                    now,
+                    every: self.tallies.1,
+                    is_closing: wanted == Some(true),
+                    is_forced: wanted == Some(false),
+                    is_new_run: !self.has_tallied,
+                });
+                self.has_tallied |= is_new;
+                Answer::Tallied(waiting)
             }
             Step::Sync => {
                 self.disk.sync();
@@ -118,6 +148,7 @@ impl World<'_> {
             OutboxOp::Sync => self.outboxes.disk.sync(),
             OutboxOp::CutPowerAfter(steps) => self.outboxes.cut_after = steps,
             OutboxOp::Failing(is_failing) => self.outboxes.is_failing = is_failing,
+            OutboxOp::Tally(closes) => self.outboxes.wanted = Some(closes),
             OutboxOp::Jump(millis) => {
                 for node in 0..self.scenario.publishers {
                     self.net.step_host(self.scenario.host(node), millis);
@@ -168,6 +199,13 @@ impl World<'_> {
                 continue;
             }
             let now = self.net.now_of(host);
+            let every = self.outboxes.tallies.1;
+            if let Some(due_at) = self.outboxes.disk.tally_due_at(every) {
+                let is_due = Book::is_due(due_at, now.wall, every);
+                (process.sender).handle_tallies(is_due || self.outboxes.wanted.is_some());
+                let left = ms(due_at.since(now.wall).unsigned_abs());
+                due = soonest(due, (!is_due).then(|| at.saturating_add(left)));
+            }
             process.sender.drive(self.net.at(*node), now, Waker::noop());
             if let Some(request) = process.sender.poll_request() {
                 let time = ms(self.outboxes.draw.of(&[0, 0, 1, 4]));
@@ -199,7 +237,10 @@ impl World<'_> {
                 return self.cut_power();
             }
             self.outboxes.cut_after = self.outboxes.cut_after.map(|steps| steps - 1);
-            let answer = self.outboxes.serve(node, step);
+            let wall = self.net.now_of(self.scenario.host(node)).wall;
+            let answer = self.outboxes.serve(node, step, wall);
+            let sent = self.outboxes.sent.drain(..);
+            self.history.tallies.extend(sent.map(|until| (at, until)));
             let process = self.outboxes.processes.get_mut(&node);
             match (process.expect("a running process"), answer) {
                 (process, Some(answer)) => process.sender.handle_answer(answer),

@@ -89,10 +89,10 @@ impl World<'_> {
         };
         let request = request.on_full(queue.on_full);
         let request = request.queue_capacity(queue.capacity).committing();
-        if is_reading {
-            request.reading()
-        } else {
-            request
+        match self.scenario.tally {
+            Some(_) => request.complete(),
+            None if is_reading => request.reading(),
+            None => request,
         }
     }
 

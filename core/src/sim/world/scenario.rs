@@ -37,6 +37,10 @@ pub(in crate::sim) struct Scenario {
     pub(in crate::sim) forgets: bool,
     /// Whether the publishers are members, and the readers that wait out a lookup check that.
     pub(in crate::sim) has_members: bool,
+    /// The interval of the outbox's tallies in ms. Every reader then asks for them.
+    pub(in crate::sim) tally: Option<u64>,
+    /// Whether the stations lie to the readers.
+    pub(in crate::sim) has_liars: bool,
     /// The number of rounds that end with [`Op::Settle`].
     pub(in crate::sim) rounds: usize,
     /// The shrinker keeps or omits the operations of an act together.
@@ -70,6 +74,8 @@ impl Scenario {
             has_small_limits: false,
             forgets: false,
             has_members: false,
+            tally: None,
+            has_liars: false,
             rounds: 0,
             acts: Vec::new(),
         }
@@ -328,6 +334,8 @@ pub(in crate::sim) enum OutboxOp {
     Failing(bool),
     /// Moves the publishers' wall clock by this many milliseconds.
     Jump(i64),
+    /// Makes a tally due. With true, it is that of a closing process.
+    Tally(bool),
 }
 
 /// What a station does while its peers remove it.

@@ -56,7 +56,11 @@ impl Station {
         for (link, id) in self.subscriptions.select(select) {
             if let Some(cursor) = self.links.cursor(link, id)
                 && let Some(cursor) = self.subscriptions.get(cursor)
-                && let Err(reason) = self.records.review(now, cursor.node, &cursor.key)
+                && let Err(reason) = self.records.review(
+                    now,
+                    cursor.node,
+                    (*cursor.realm(), cursor.filter(), cursor.support.has_tallies),
+                )
             {
                 let (_, filter) = cursor.key.clone();
                 self.handle_unsubscribe(now, link, id);

@@ -174,7 +174,9 @@ impl Station {
         let request_id = match frame {
             Frame::Publish(publish) => Some(publish.id),
             Frame::Subscribe(subscribe) => Some(subscribe.id),
-            Frame::SubscribePaced(paced) => Some(paced.subscribe.id),
+            Frame::SubscribePaced(paced) | Frame::SubscribeTallied(paced) => {
+                Some(paced.subscribe.id)
+            }
             _ => None,
         };
         if let Some(id) = request_id {
@@ -219,10 +221,17 @@ impl Station {
     ) -> Result<(), LinkError> {
         match frame {
             Frame::Subscribe(subscribe) => {
-                self.handle_subscribe(now, link, node, (subscribe, None))
+                self.handle_subscribe(now, link, node, (subscribe, None), false)
             }
-            Frame::SubscribePaced(paced) => {
-                self.handle_subscribe(now, link, node, (&paced.subscribe, Some(paced)));
+            Frame::SubscribePaced(paced) | Frame::SubscribeTallied(paced) => {
+                let has_tallies = matches!(frame, Frame::SubscribeTallied(_));
+                self.handle_subscribe(
+                    now,
+                    link,
+                    node,
+                    (&paced.subscribe, Some(paced)),
+                    has_tallies,
+                );
             }
             Frame::Credit(credit) => self.handle_credit(now, link, credit),
             Frame::Unsubscribe(id) => self.handle_unsubscribe(now, link, *id),

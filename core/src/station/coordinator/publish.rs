@@ -23,7 +23,7 @@ use crate::station::flow::{Cause, Wait};
 use crate::station::logs::LogId;
 use crate::station::types::{Origin, PeerLinks, Rejection, TopicId};
 use crate::wire::{self, Frame, Freshness, Proof, Publication, Route, Via};
-use crate::{LinkId, NodeId, call};
+use crate::{LinkId, NodeId, call, tally, topic};
 
 /// The result of admitting a publication.
 pub(super) enum Admitted {
@@ -98,11 +98,15 @@ impl Station {
         if publication.batch.is_none() {
             self.check_size(frame.publication.len())?;
         }
-        if sender != publication.publisher && !self.config.gateways.contains(&sender) {
+        let is_tally = topic::is_tally(publication.topic);
+        if sender != publication.publisher && !self.config.gateways.contains(&sender)
+            || is_tally && publication.topic != tally::topic(publication.publisher)
+        {
             return Err(PublishRefusal::NotThePublisher.into());
         }
         if (frame.route == Route::One) != publication.one
             || !publication.one && call::is_call_topic(publication.topic)
+            || publication.one && is_tally
         {
             return Err(PublishRefusal::RouteMismatch.into());
         }

@@ -22,9 +22,14 @@ impl Station {
         link: LinkId,
         node: NodeId,
         (request, paced): Request<'_>,
+        has_tallies: bool,
     ) {
-        match self.check_subscribe(now, link, node, (request, paced)) {
-            Ok(()) => self.subscribe(now, link, node, (request, paced)),
+        let support = Support {
+            has_tallies,
+            ..self.support(link)
+        };
+        match self.check_subscribe(now, link, node, (request, paced), support) {
+            Ok(()) => self.subscribe(now, link, node, (request, paced), support),
             Err(rejection) => {
                 self.counts.subscriptions_refused += 1;
                 self.refuse_subscription(now, (link, request.id), request.filter, rejection);
@@ -55,8 +60,9 @@ impl Station {
         link: LinkId,
         node: NodeId,
         (request, paced): Request<'_>,
+        support: Support,
     ) -> Result<(), Rejection<SubscribeRefusal>> {
-        use SubscribeRefusal::{BadFilter, Draining, NotAllowed, NotKept};
+        use SubscribeRefusal::{BadFilter, Draining, NoTallies, NotAllowed, NotKept};
         if self.draining {
             return Err(Draining.into());
         }
@@ -64,7 +70,6 @@ impl Station {
         if !call::may_subscribe(node, request.filter) {
             return Err(BadFilter.into());
         }
-        let support = self.support(link);
         let log = self.logs.find(&request.realm).ok_or(NotAllowed)?;
         let durable = self.logs.durable(Some(log));
         // This station cannot ask the publishers at other stations for single signatures.
@@ -74,11 +79,13 @@ impl Station {
         if durable.is_some_and(|log| !log.is_available()) {
             return Err(Draining.into());
         }
-        let access = self
-            .records
-            .check_subscribe(now, node, (request.realm, request.filter));
+        let wanted = (request.realm, request.filter, support.has_tallies);
+        let access = self.records.check_subscribe(now, node, wanted);
         self.links.set_shut_out(link, access == Err(NotAllowed));
         access?;
+        if support.has_tallies && !durable.is_some_and(|log| log.has_history()) {
+            return Err(NoTallies.into());
+        }
         if paced.is_some_and(|paced| paced.history.is_some()) {
             if !support.history || !durable.is_some_and(|log| log.has_history()) {
                 return Err(NotKept.into());
@@ -101,12 +108,19 @@ impl Station {
             history: supports(capability::HISTORY),
             peer_logs: supports(capability::PEER_LOGS),
             is_peer: self.links.station(link).is_some(),
+            has_tallies: false,
         }
     }
 
     /// Registers a subscription with every part, and attaches its cursor to the realm's log.
-    fn subscribe(&mut self, now: Now, link: LinkId, node: NodeId, (request, paced): Request<'_>) {
-        let support = self.support(link);
+    fn subscribe(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        node: NodeId,
+        (request, paced): Request<'_>,
+        support: Support,
+    ) {
         if !self.realms.serves(&request.realm) {
             let (used, limit) = (self.realms.len() + 1, self.config.limits.subscribed_realms);
             self.reports
@@ -125,6 +139,9 @@ impl Station {
             .subscribe(link, request.id, id, topic::has_wildcard(request.filter));
         self.relay.add_filter(&cursor.key);
         self.realms.subscribe(node, request, id, &mut self.entropy);
+        if support.has_tallies {
+            self.realms.add_tallied(&request.realm, id);
+        }
         self.attach(now, id, request.resume);
     }
 

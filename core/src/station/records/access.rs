@@ -11,6 +11,9 @@ use crate::record::{self, Record, Subject};
 use crate::wire::{Body, Publication};
 use crate::{KeyId, NodeId, RealmId, call, topic};
 
+/// The realm and the filter of a subscription, and whether it asks for tallies.
+pub(super) type Wanted<'a> = (RealmId, &'a str, bool);
+
 /// The records on which a decision rests.
 pub(super) struct Evidence<'a> {
     pub(super) now: Now,
@@ -65,7 +68,12 @@ impl Access {
         {
             return Err(PublishRefusal::NotAllowed);
         }
-        if !judge.permits(rules.publishers.get(&realm), publisher, name) {
+        // A node that may publish anything may say what it has published.
+        let is_tally = topic::is_tally(name);
+        let allows = |filter: &str| is_tally || topic::covers(filter, name);
+        if !call::is_call_topic(name)
+            && !judge.permits(rules.publishers.get(&realm), publisher, allows)
+        {
             return Err(PublishRefusal::NotPermitted);
         }
         let mut sealed = rules.sealed.get(&realm).into_iter().flatten();
@@ -82,13 +90,18 @@ impl Access {
         &mut self,
         evidence: &Evidence<'_>,
         node: NodeId,
-        (realm, filter): (RealmId, &str),
+        (realm, filter, has_tallies): Wanted<'_>,
     ) -> Result<(), SubscribeRefusal> {
         let (rules, mut judge) = self.judge(evidence, realm);
         if !judge.is_among(rules.admission(&realm), node) {
             return Err(SubscribeRefusal::NotAllowed);
         }
-        let is_permitted = judge.permits(rules.subscribers.get(&realm), node, filter);
+        let mut permits = |allows: &dyn Fn(&str) -> bool| {
+            judge.permits(rules.subscribers.get(&realm), node, allows)
+        };
+        let is_permitted = (call::is_call_topic(filter)
+            || permits(&|rule| topic::covers(rule, filter)))
+            && (!has_tallies || permits(&|rule| covers_tallies(rule, realm)));
         is_permitted
             .then_some(())
             .ok_or(SubscribeRefusal::NotPermitted)
@@ -135,6 +148,13 @@ impl Access {
     }
 }
 
+/// Whether a filter matches `REALM/_tally`. Tallies reveal every topic of their realm.
+fn covers_tallies(filter: &str, realm: RealmId) -> bool {
+    let (first, rest) = filter.split_once('/').unwrap_or((filter, ""));
+    let names_realm = first == "*" || RealmId::of_name(first) == realm;
+    filter == "**" || names_realm && matches!(rest, "**" | "*" | "_tally")
+}
+
 /// Finds out which nodes a rule of one realm stands for.
 struct Judge<'a> {
     evidence: &'a Evidence<'a>,
@@ -144,14 +164,17 @@ struct Judge<'a> {
 }
 
 impl Judge<'_> {
-    /// Whether a node may use a topic or a filter. A realm without permissions allows all.
+    /// Whether a node has a permission whose filter `allows` it. A realm without any allows all.
     #[inline]
-    fn permits(&mut self, permissions: Option<&Vec<Permission>>, node: NodeId, name: &str) -> bool {
+    fn permits(
+        &mut self,
+        permissions: Option<&Vec<Permission>>,
+        node: NodeId,
+        allows: impl Fn(&str) -> bool,
+    ) -> bool {
         permissions.is_none_or(|permissions| {
-            let allows = |(filter, who): &Permission| {
-                topic::covers(filter, name) && self.is_among(who, node)
-            };
-            call::is_call_topic(name) || permissions.iter().any(allows)
+            let mut all = permissions.iter();
+            all.any(|(filter, who)| allows(filter) && self.is_among(who, node))
         })
     }
 

@@ -12,7 +12,7 @@ use crate::api::error::LinkError;
 use crate::code::{OutcomeCode, SkipReason};
 use crate::wire::NUMBER_LIMIT;
 use crate::wire::capability::{
-    BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PEER_LOGS, RECORDS, RULES, RUNS,
+    BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PEER_LOGS, RECORDS, RULES, RUNS, TALLIES,
 };
 use crate::wire::cbor::{self, Entries, Reader, Value};
 use crate::wire::fields::{self as read, fields};
@@ -134,7 +134,10 @@ fn established<'a>(
             Ok(Frame::Rules(required(digest)?))
         }
         "checkpoint" if has(CHECKED_POSITIONS | HISTORY) => checkpoint(entries),
-        "subscribe_paced" if has(CREDIT) => subscribe_paced(entries),
+        "subscribe_paced" if has(CREDIT) => subscribe_paced(entries).map(Frame::SubscribePaced),
+        "subscribe_tallied" if has(TALLIES) => {
+            subscribe_paced(entries).map(Frame::SubscribeTallied)
+        }
         "credit" if has(CREDIT) => credit(entries),
         "caught_up" if has(CREDIT) => only_id(entries).map(Frame::CaughtUp),
         "replayed" if has(HISTORY) => only_id(entries).map(Frame::Replayed),
@@ -243,7 +246,7 @@ fn subscribe(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
     Ok(Frame::Subscribe(frame))
 }
 
-fn subscribe_paced(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+fn subscribe_paced(entries: Entries<'_>) -> Result<SubscribePaced<'_>, LinkError> {
     fields!(entries;
         id: b"id" => read::id,
         bytes: b"bytes" => read::uint,
@@ -255,7 +258,7 @@ fn subscribe_paced(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         resume: b"resume" => read::position,
         history: b"history" => read::history,
     );
-    Ok(Frame::SubscribePaced(SubscribePaced {
+    Ok(SubscribePaced {
         subscribe: Subscribe {
             id: required(id)?,
             realm: RealmId::new(*required(realm)?),
@@ -269,7 +272,7 @@ fn subscribe_paced(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
         paced: required(paced)?,
         since: required(since)?,
         history,
-    }))
+    })
 }
 
 fn credit(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {

@@ -52,6 +52,7 @@ impl Frame<'_> {
             Self::Skipped(_) => "skipped",
             Self::Subscribe(_) => "subscribe",
             Self::SubscribePaced(_) => "subscribe_paced",
+            Self::SubscribeTallied(_) => "subscribe_tallied",
             Self::Subscribed(_) => "subscribed",
             Self::Unknown(name) => name,
             Self::Unsubscribe(_) => "unsubscribe",
@@ -78,7 +79,10 @@ impl Frame<'_> {
                 base(w, self.frame_type());
             }
             Self::Subscribe(frame) => subscribe(w, frame),
-            Self::SubscribePaced(frame) => subscribe_paced(w, frame),
+            Self::SubscribePaced(frame) | Self::SubscribeTallied(frame) => {
+                subscribe_paced(w, frame);
+                base(w, self.frame_type());
+            }
             Self::Credit(frame) => {
                 limits(w.map(5).text("id").unsigned(frame.id), frame.limits);
                 base(w, self.frame_type());
@@ -335,7 +339,6 @@ fn subscribe_paced<S: Sink + ?Sized>(w: &mut Writer<'_, S>, frame: &SubscribePac
     if let Some(history) = frame.history {
         w.text("history").text(history.text());
     }
-    base(w, "subscribe_paced");
 }
 
 fn limits<S: Sink + ?Sized>(w: &mut Writer<'_, S>, limits: CreditLimits) {

@@ -7,7 +7,7 @@
 use alloc::collections::VecDeque;
 
 use super::entry::{Item, OFFSETS, ParsedEntry};
-use crate::{RunId, WallMs, topic};
+use crate::{RunId, WallMs};
 
 const MAX_PAGES: usize = 64;
 
@@ -177,8 +177,8 @@ impl Cache {
             .map_or(WallMs::new(0), |(entry, _)| entry.stored_at)
     }
 
-    /// Moves `place` past the next loss, or past the next publication that matches `filter`.
-    pub(super) fn advance(&self, place: &mut Place, filter: &str) -> Step<'_> {
+    /// Moves `place` past the next loss, or past the next publication whose topic `matches`.
+    pub(super) fn advance(&self, place: &mut Place, matches: impl Fn(&str) -> bool) -> Step<'_> {
         loop {
             let Some((entry, next)) = self.find(place.sequence) else {
                 return Step::Uncached;
@@ -189,7 +189,7 @@ impl Cache {
             *place = Place::new(entry, place.index);
             for item in &entry.items[place.index..] {
                 place.index += 1;
-                if topic::matches(filter, &item.topic) {
+                if matches(&item.topic) {
                     return Step::Item(item);
                 }
             }

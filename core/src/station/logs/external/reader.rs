@@ -172,6 +172,7 @@ impl Reader {
     }
 
     fn write_events(&mut self, to: &mut Cursor, cache: &Cache, out: &mut Output<'_>) -> Stop {
+        let selection = to.selection();
         while let Some(mut place) = self.place.filter(|place| place.offset() < self.last_wanted) {
             if let Some(milestone) = self.milestones.reach(place.offset()) {
                 milestone.write(to, out, |to, out| self.write_progress(to, place, out));
@@ -179,7 +180,7 @@ impl Reader {
             if out.is_full() {
                 return Stop::OutputFull;
             }
-            let step = cache.advance(&mut place, to.filter());
+            let step = cache.advance(&mut place, |name| selection.matches(name));
             if matches!(step, Step::Item(_)) && !out.credit.is_left() {
                 return Stop::OutputFull;
             }

@@ -3,6 +3,7 @@
 use super::cache::{Cache, Place, Step};
 use super::entry::Recent;
 use crate::base::time::{Duration, Instant};
+use crate::topic;
 
 /// How long a resume may read further pages in order to count.
 const COUNT_TIME: Duration = Duration::from_secs(2);
@@ -69,7 +70,7 @@ impl Resume {
         }
         let place = self.counted.get_or_insert(from);
         loop {
-            match cache.advance(place, filter) {
+            match cache.advance(place, |name| topic::matches(filter, name)) {
                 Step::Item(item) if self.recent.insert(item.digest) => {
                     self.replay.count += 1;
                     self.replay.until = place.offset();

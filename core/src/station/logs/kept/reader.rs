@@ -1,7 +1,5 @@
 //! The place of one accepted subscription in a kept log, and the frames that it sends.
 
-use alloc::sync::Arc;
-
 use super::format::{Content, Kind, LOST, OWN, StoredPublication};
 use super::pages::{Fetched, Pages};
 use super::run_ids::RunIds;
@@ -10,14 +8,14 @@ use super::tail::Tail;
 use super::timeline::Times;
 use crate::base::time::Duration;
 use crate::code::SkipReason;
-use crate::station::cursor::Cursor;
+use crate::station::cursor::{Cursor, Selection};
 use crate::station::logs::interface::Written;
 use crate::station::logs::losses::{Losses, OpenLoss, age, elapsed};
 use crate::station::logs::milestones::Milestones;
 use crate::station::logs::output::Output;
 use crate::store::{Entry, Extent, Page, Read};
 use crate::wire::{Freshness, History, Position, Via};
-use crate::{RunId, WallMs, topic};
+use crate::{RunId, WallMs};
 
 /// The parts of a log that its readers see.
 #[derive(Clone, Copy)]
@@ -53,7 +51,7 @@ pub(super) struct Beginning {
 #[derive(Debug)]
 pub(super) struct Reader {
     /// `None` for a peer, which gets every topic.
-    filter: Option<Arc<str>>,
+    selection: Option<Selection>,
     /// Everything up to this number was sent or passed over.
     after: u64,
     /// Nothing above this number matches.
@@ -78,11 +76,11 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    pub(super) fn new(filter: Option<Arc<str>>, beginning: &Beginning, last: u64) -> Self {
+    pub(super) fn new(selection: Option<Selection>, beginning: &Beginning, last: u64) -> Self {
         let start = beginning.position.offset;
         let last_values = beginning.history == Some(History::Last);
         Self {
-            filter,
+            selection,
             after: if last_values { 0 } else { start },
             last_wanted: last,
             last_values: last_values.then_some(start),
@@ -129,11 +127,11 @@ impl Reader {
     }
 
     pub(super) fn is_peer(&self) -> bool {
-        self.filter.is_none()
+        self.selection.is_none()
     }
 
     pub(super) fn filter(&self) -> Option<&str> {
-        self.filter.as_deref()
+        Some(&self.selection.as_ref()?.filter)
     }
 
     /// An upper bound on the number of unsent entries.
@@ -180,10 +178,13 @@ impl Reader {
             }
         }
         let after = after.max(extent.removed);
+        // A store takes one filter, so this reader picks the tallies itself. They have no last value.
+        let selection = self.selection.as_ref();
+        let selection = selection.filter(|it| !it.has_tallies || self.last_values.is_some());
         (after < until).then(|| Read {
             after,
             until,
-            filter: self.filter.clone(),
+            filter: selection.map(|it| it.filter.clone()),
             last_values: self.last_values.is_some(),
             max_bytes,
         })
@@ -281,8 +282,8 @@ impl Reader {
     }
 
     fn matches(&self, entry: &Entry) -> bool {
-        let filter = self.filter.as_ref().filter(|_| !entry.topic.is_empty());
-        filter.is_none_or(|filter| topic::matches(filter, &entry.topic))
+        let selection = self.selection.as_ref().filter(|_| !entry.topic.is_empty());
+        selection.is_none_or(|selection| selection.matches(&entry.topic))
     }
 
     /// How far the reader has come in the stream. `None` while it sends last values.
@@ -298,6 +299,9 @@ impl Reader {
 
     fn write_fetched(&mut self, to: &mut Cursor, log: View<'_>, out: &mut Output<'_>) {
         let (after, loss) = match self.pages.pop() {
+            Some(Fetched::Entry(entry)) if to.support.has_tallies && !self.matches(&entry) => {
+                return self.after = self.after.max(entry.number);
+            }
             Some(Fetched::Entry(entry)) => return self.write_entry(to, &entry, log, out),
             Some(Fetched::Damaged(last)) => (last, OpenLoss::unknown(self.since)),
             Some(Fetched::Removed(last, at)) => (last, removed(self.since, at)),

@@ -108,7 +108,7 @@ impl Readers {
         located: Option<Located>,
     ) -> Attached {
         let (attached, beginning) = start.finish(now, log, located);
-        let mut reader = Reader::new(start.filter.clone(), &beginning, log.extent.last);
+        let mut reader = Reader::new(start.selection.clone(), &beginning, log.extent.last);
         reader.watch = start.round.map(Watch::new);
         reader.watch_peers(log);
         self.peers.extend(reader.is_peer().then_some(id));

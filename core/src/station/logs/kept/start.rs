@@ -1,11 +1,9 @@
 //! Decides where a subscription starts in a kept log (WIRE.md sections 9.10 and 9.11).
 
-use alloc::sync::Arc;
-
 use super::reader::{Beginning, View, removed};
 use super::sources::EVERYTHING;
 use crate::WallMs;
-use crate::station::cursor::{Cursor, Pacing};
+use crate::station::cursor::{Cursor, Pacing, Selection};
 use crate::station::logs::losses::OpenLoss;
 use crate::station::types::Attached;
 use crate::store::{Locate, Located};
@@ -15,7 +13,7 @@ use crate::wire::{History, Position, ResumeOutcome};
 #[derive(Clone, Debug)]
 pub(super) struct Start {
     /// `None` for a peer.
-    pub(super) filter: Option<Arc<str>>,
+    pub(super) selection: Option<Selection>,
     resume: Option<Position>,
     pacing: Option<Pacing>,
     /// Whether the link understands the run ids of earlier starts.
@@ -36,7 +34,7 @@ enum Plan {
 impl Start {
     pub(super) fn new(cursor: &Cursor, resume: Option<Position>, round: Option<u64>) -> Self {
         Self {
-            filter: (!cursor.support.is_peer).then(|| cursor.key.1.clone()),
+            selection: (!cursor.support.is_peer).then(|| cursor.selection()),
             resume,
             pacing: cursor.pacing,
             knows_run_ids: cursor.support.history,
@@ -68,7 +66,11 @@ impl Start {
     pub(super) fn locate(&self, log: View<'_>) -> Option<Locate> {
         let (after, since, filter) = match self.plan(log) {
             Plan::Live => return None,
-            Plan::Resume(resume) => (resume.offset, WallMs::new(0), Some(self.filter.clone()?)),
+            Plan::Resume(resume) => (
+                resume.offset,
+                WallMs::new(0),
+                Some(self.selection.clone()?.filter),
+            ),
             Plan::Replay(after, since) => (after, since, None),
         };
         let is_needed = filter.is_some() || since > WallMs::new(0);
@@ -141,7 +143,7 @@ impl Start {
             }
         }
         // A peer that copies from the start cannot obtain what this log has from former peers.
-        if self.filter.is_none()
+        if self.selection.is_none()
             && beginning.since <= EVERYTHING
             && log.sources.has_entries_of_former(extent.removed)
         {

@@ -1,0 +1,52 @@
+//! What a publisher's tallies prove to a reader, and what a reader requires of them.
+
+use core::fmt;
+
+use crate::{NodeId, WallMs};
+
+/// The span of time in which a reader has every fact of a publisher, within its filter.
+///
+/// A fact belongs to the span if the publisher stored it after `from` and before `until`, by its
+/// own clock. The span is empty while `until` is not later than `from`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Proof {
+    /// The publisher.
+    pub publisher: NodeId,
+    /// The start of the span. `None` stands for the beginning of the publisher's tallies.
+    pub from: Option<WallMs>,
+    /// The end of the span.
+    pub until: WallMs,
+    /// Whether the publisher had then closed its outbox, with nothing left to send. It may have
+    /// opened it again since.
+    pub is_closed: bool,
+}
+
+impl Proof {
+    /// Whether the span holds no time.
+    pub fn is_empty(&self) -> bool {
+        self.until <= self.from.unwrap_or(WallMs::new(0))
+    }
+}
+
+impl fmt::Display for Proof {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (publisher, until) = (self.publisher, self.until.as_millis());
+        match self.from.map(WallMs::as_millis) {
+            Some(from) => write!(f, "publisher {publisher} is complete from {from}"),
+            None => write!(f, "publisher {publisher} is complete from the beginning"),
+        }?;
+        let closed = if self.is_closed { ", closed" } else { "" };
+        write!(f, " until {until} (Unix ms){closed}")
+    }
+}
+
+/// What a reader that ends requires of every publisher that it lists or has seen.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Demand {
+    /// The latest start of a proof. `None` stands for the beginning.
+    pub from: Option<WallMs>,
+    /// The earliest end of a proof.
+    pub until: Option<WallMs>,
+}

@@ -1,0 +1,176 @@
+//! The proofs of a subscription that asks for tallies.
+//!
+//! A tally passes through the queue, and is judged against the [`Marks`] when the reader reaches it.
+//! A position therefore covers both alike. A *review* gives up on what is still missing. It waits at
+//! a place in the queue, behind everything that had arrived when nothing else was under way.
+
+use alloc::vec::Vec;
+
+use super::lanes::Lanes;
+use super::marks::Marks;
+use super::shared::{Context, Shared, Timer};
+use super::types::LaneKey;
+use crate::api::delivery::Delivery;
+use crate::api::notice::{Item, Notice};
+use crate::api::request::{Sources, Subscribe};
+use crate::base::time::{Duration, Instant, WallMs};
+use crate::tally::{Checker, Demand, Fate, MAX_CHAINS, Range, Received, Signed};
+use crate::{NodeId, RealmId, SubscriptionId};
+
+/// The least time between two reviews. In a mesh, a tally can overtake its facts for a moment.
+const REVIEW_PAUSE: Duration = Duration::from_secs(2);
+/// The longest time between two reviews, because the wall clock can jump.
+const MAX_PAUSE: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, Debug)]
+struct Review {
+    /// The queue position at which it happens.
+    at: u64,
+    /// Whether it ends the history.
+    is_final: bool,
+    horizon: Option<WallMs>,
+}
+
+#[derive(Debug)]
+pub(super) struct Proofs {
+    id: SubscriptionId,
+    pub(super) checker: Checker,
+    demand: Option<Demand>,
+    listed: Vec<NodeId>,
+    /// Whether the reader gets the tallies themselves, for an export.
+    shows_tallies: bool,
+    review: Option<Review>,
+    /// Whether the demand is judged after the notices of the final review.
+    must_judge: bool,
+    timer: Option<Instant>,
+}
+
+/// What the reader of a subscription has had.
+pub(super) struct Had<'a> {
+    pub(super) realm: &'a RealmId,
+    pub(super) marks: &'a Marks,
+    pub(super) lanes: &'a Lanes,
+    pub(super) shared: &'a Shared,
+}
+
+impl Proofs {
+    pub(super) fn new(id: SubscriptionId, request: &Subscribe) -> Self {
+        let mut checker = Checker::new(&request.filter, MAX_CHAINS);
+        checker.restore(request.resume.as_ref().map_or(&[], |it| it.proofs()));
+        Self {
+            id,
+            checker,
+            demand: request.demand,
+            listed: match &request.sources {
+                Sources::Nodes(nodes) => nodes.clone(),
+                _ => Vec::new(),
+            },
+            shows_tallies: request.wants_conflicts,
+            review: None,
+            must_judge: false,
+            timer: None,
+        }
+    }
+
+    /// Whether an item is a tally that the reader does not get.
+    #[inline]
+    pub(super) fn absorbs(&self, item: &Item) -> bool {
+        !self.shows_tallies && matches!(item, Item::Fact(fact) if fact.is_tally())
+    }
+
+    /// Follows a fact or a tally that has left the queue. Returns whether the reader gets it.
+    ///
+    /// An invalid tally is ignored, so the next one breaks the chain.
+    #[inline]
+    pub(super) fn handle_taken(&mut self, taken: &Delivery, had: &Had<'_>) -> bool {
+        if !taken.is_tally() {
+            self.checker.handle_fact(taken.publisher(), had);
+            return true;
+        }
+        let signed = Signed::of_delivery(taken);
+        signed
+            .iter()
+            .for_each(|it| self.checker.handle_tally(it, had));
+        signed.is_some() && self.shows_tallies
+    }
+
+    /// Returns a notice that precedes the item at the queue position `next`.
+    #[inline]
+    pub(super) fn poll(&mut self, next: u64, had: &Had<'_>) -> Option<Notice> {
+        loop {
+            if let Some(notice) = self.checker.poll(had) {
+                return Some(notice);
+            } else if core::mem::take(&mut self.must_judge) {
+                let demand = self.demand.as_ref()?;
+                self.checker.judge(demand, &self.listed, had);
+            } else {
+                let review = self.review.take_if(|review| review.at <= next)?;
+                self.checker.review(review.is_final, review.horizon);
+                self.must_judge = review.is_final;
+            }
+        }
+    }
+
+    /// Plans a review at the queue position `at`, unless one waits there already.
+    pub(super) fn plan_review(&mut self, cx: &mut Context<'_>, at: u64, is_final: bool) {
+        if is_final || self.review.is_none() {
+            let horizon = cx.host.horizon(self.id);
+            self.review = Some(Review {
+                at,
+                is_final,
+                horizon,
+            });
+            cx.host.wake_reader(self.id);
+        }
+        self.schedule(cx);
+    }
+
+    /// Sets the timer for a look at the proofs soon.
+    pub(super) fn schedule(&mut self, cx: &mut Context<'_>) {
+        self.look_after(cx, REVIEW_PAUSE);
+    }
+
+    /// Handles the timer. Returns whether a review may find anything now.
+    pub(super) fn handle_timeout(&mut self, cx: &mut Context<'_>) -> bool {
+        self.timer = None;
+        let Some(at) = self.checker.review_at() else {
+            return false;
+        };
+        let left = Duration::from_millis(at.since(cx.now.wall).max(0).unsigned_abs());
+        self.look_after(cx, left.clamp(REVIEW_PAUSE, MAX_PAUSE));
+        left.is_zero()
+    }
+
+    fn look_after(&mut self, cx: &mut Context<'_>, pause: Duration) {
+        let (timer, at) = (Timer::Proofs(self.id), cx.now.mono.saturating_add(pause));
+        cx.shared.timers.advance(timer, &mut self.timer, Some(at));
+    }
+}
+
+impl Received for Had<'_> {
+    fn lacking(&self, publisher: NodeId, range: &Range) -> Option<(u64, u64)> {
+        let sequence = (publisher, range.topic.as_bytes(), range.epoch);
+        self.marks.lacking(sequence, range.first, range.last)
+    }
+
+    fn fate(&self, publisher: NodeId, range: &Range) -> Fate {
+        let topic = self.shared.topics.find(self.realm, &range.topic);
+        let is_reported = |seq| {
+            topic.is_some_and(|topic| {
+                let key = LaneKey { publisher, topic };
+                (self.lanes).is_reported(&self.shared.resting, &key, range.epoch, seq)
+            })
+        };
+        if self.marks.may_have_evicted(range.epoch) {
+            Fate::Forgotten
+        } else if is_reported(range.first) && is_reported(range.last) {
+            Fate::Reported
+        } else {
+            Fate::Missing
+        }
+    }
+
+    fn publishers(&self) -> Vec<NodeId> {
+        self.marks.publishers().collect()
+    }
+}

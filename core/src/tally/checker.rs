@@ -1,0 +1,239 @@
+//! Judges the tallies of one realm against the facts that a reader has had. Subscriptions and the
+//! check of an export both use it.
+
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::chain::{Chain, Received};
+use super::{Demand, Proof, Signed};
+use crate::code::UnprovenReason;
+use crate::wire::cbor::{Reader, Writer};
+use crate::{NodeId, Notice, WallMs, topic};
+
+/// The most publishers of a subscription.
+pub(crate) const MAX_CHAINS: usize = 8192;
+/// The most debts of all publishers. A reader's credit admits half as many facts.
+const MAX_DEBTS: usize = 8192;
+
+/// After each input, call [`poll`](Self::poll) until it returns `None`.
+#[derive(Debug)]
+pub struct Checker {
+    filter: String,
+    chains: BTreeMap<NodeId, Chain>,
+    limit: usize,
+    debts: usize,
+    /// The chains that have changed since the last commit, as they were then.
+    committed: BTreeMap<NodeId, Option<Chain>>,
+    /// The chains that may have a notice.
+    pending: BTreeSet<NodeId>,
+    /// The notices that a position does not cover. They follow those of the chains.
+    notices: VecDeque<Notice>,
+    has_evicted: bool,
+}
+
+impl Checker {
+    /// Judges the topics of `filter`, for at most `limit` publishers.
+    pub fn new(filter: &str, limit: usize) -> Self {
+        Self {
+            filter: filter.into(),
+            chains: BTreeMap::new(),
+            limit,
+            debts: 0,
+            committed: BTreeMap::new(),
+            pending: BTreeSet::new(),
+            notices: VecDeque::new(),
+            has_evicted: false,
+        }
+    }
+
+    /// Continues from a position. The reader gets each proof again. The proof of a chain that
+    /// cannot be read starts at its next tally.
+    pub(crate) fn restore(&mut self, saved: &[u8]) {
+        let reader = &mut Reader::new(saved);
+        while let Some(chain) = Chain::read(reader)
+            && !self.chains.contains_key(&chain.proof().publisher)
+        {
+            self.insert(chain);
+        }
+        self.commit();
+    }
+
+    /// Takes a verified tally. A copy changes nothing.
+    pub fn handle_tally(&mut self, signed: &Signed, received: &dyn Received) {
+        let publisher = signed.publisher;
+        match self.chains.get(&publisher) {
+            None => return self.insert(Chain::new(signed)),
+            Some(chain) if !chain.wants(signed.id) => return,
+            Some(_) => {}
+        }
+        let ranges = signed.tally.ranges.iter();
+        let wanted = ranges.filter(|range| topic::matches(&self.filter, &range.topic));
+        let lacking = wanted.filter(|range| received.lacking(publisher, range).is_some());
+        let lacking = Vec::from_iter(lacking.cloned());
+        self.change(publisher, |chain| chain.add(signed, lacking.into_iter()));
+        if self.debts > MAX_DEBTS {
+            self.change_indebted(|chain| chain.pay_all(received));
+            if self.debts > MAX_DEBTS / 4 * 3 {
+                self.change_indebted(|chain| chain.review(true));
+            }
+        }
+    }
+
+    /// Reports that the reader has had a fact of this publisher.
+    #[inline]
+    pub fn handle_fact(&mut self, publisher: NodeId, received: &dyn Received) {
+        if self.debts > 0 && (self.chains.get(&publisher)).is_some_and(|it| it.can_pay(received)) {
+            self.pending.insert(publisher);
+        }
+    }
+
+    /// Reports that the reader has had everything that has arrived. A debt is given up at its
+    /// second review, or at a final one. `horizon` is the time up to which the stations were read.
+    pub fn review(&mut self, is_final: bool, horizon: Option<WallMs>) {
+        self.change_indebted(|chain| chain.review(is_final));
+        let is_overdue = |chain: &Chain| chain.overdue_at().is_some_and(|at| Some(at) <= horizon);
+        for publisher in self.select(is_overdue) {
+            self.change(publisher, Chain::handle_overdue);
+        }
+    }
+
+    /// The first time at which a review may find anything.
+    pub(crate) fn review_at(&self) -> Option<WallMs> {
+        let overdue = self.chains.values().filter_map(Chain::overdue_at);
+        overdue
+            .chain((self.debts > 0).then_some(WallMs::new(0)))
+            .min()
+    }
+
+    /// Queues a notice for each publisher whose proof falls short of `demand`. Call it after a
+    /// final review, once there is no further notice.
+    pub fn judge(&mut self, demand: &Demand, listed: &[NodeId], received: &dyn Received) {
+        let mut all = BTreeSet::from_iter(received.publishers());
+        all.extend(listed.iter().chain(self.chains.keys()));
+        for publisher in all {
+            let proof = self.chains.get(&publisher).map(Chain::proof);
+            let reason = match proof {
+                None => UnprovenReason::NoTally,
+                Some(proof) if proof.from > demand.from => UnprovenReason::StartsLate,
+                Some(proof) if Some(proof.until) < demand.until => UnprovenReason::EndsEarly,
+                Some(_) => continue,
+            };
+            self.notices.push_back(Notice::Unproven {
+                publisher,
+                reason,
+                proof,
+            });
+        }
+    }
+
+    /// Returns the next notice.
+    #[inline]
+    pub fn poll(&mut self, received: &dyn Received) -> Option<Notice> {
+        while let Some(&publisher) = self.pending.first() {
+            match self.change(publisher, |chain| chain.poll(received)) {
+                Some(Some(notice)) => return Some(notice),
+                _ => self.pending.remove(&publisher),
+            };
+        }
+        self.notices.pop_front()
+    }
+
+    /// The proof of each publisher that has tallied.
+    pub fn proofs(&self) -> impl Iterator<Item = Proof> {
+        self.chains.values().map(Chain::proof)
+    }
+
+    #[inline]
+    pub(crate) fn commit(&mut self) {
+        if !self.committed.is_empty() {
+            self.committed.clear();
+        }
+    }
+
+    /// The chains at the last commit, for [`restore`](Self::restore).
+    pub(crate) fn encode_committed(&self) -> Vec<u8> {
+        let mut all: BTreeMap<_, _> = self.chains.iter().map(|(id, it)| (id, Some(it))).collect();
+        all.extend(self.committed.iter().map(|(id, it)| (id, it.as_ref())));
+        let mut out = Vec::new();
+        for chain in all.into_values().flatten() {
+            chain.write(&mut Writer::new(&mut out));
+        }
+        out
+    }
+
+    fn insert(&mut self, chain: Chain) {
+        if self.chains.len() >= self.limit {
+            self.evict();
+        }
+        let publisher = chain.proof().publisher;
+        self.debts += chain.debts();
+        self.pending.insert(publisher);
+        self.committed.entry(publisher).or_insert(None);
+        self.chains.insert(publisher, chain);
+    }
+
+    /// Forgets the proof that ends first. That publisher's next tally starts another.
+    #[cold]
+    fn evict(&mut self) {
+        let rank = |chain: &&Chain| (chain.debts() > 0, chain.proof().until);
+        let oldest = self.chains.values().min_by_key(rank).map(Chain::proof);
+        let Some(chain) = oldest.and_then(|proof| self.chains.remove(&proof.publisher)) else {
+            return;
+        };
+        let (publisher, proof) = (chain.proof().publisher, Some(chain.proof()));
+        if chain.debts() > 0 {
+            let reason = UnprovenReason::Forgotten;
+            self.debts -= chain.debts();
+            self.notices.push_back(Notice::Unproven {
+                publisher,
+                reason,
+                proof,
+            });
+        }
+        if !core::mem::replace(&mut self.has_evicted, true) {
+            let (table, fill) = ("proofs", 100);
+            self.notices.push_back(Notice::Warning { table, fill });
+        }
+        // A reader that never commits must not keep a note for every publisher.
+        if self
+            .committed
+            .entry(publisher)
+            .or_insert(Some(chain))
+            .is_none()
+        {
+            self.committed.remove(&publisher);
+        }
+    }
+
+    fn select(&self, wanted: impl Fn(&Chain) -> bool) -> Vec<NodeId> {
+        let chains = self.chains.iter().filter(|(_, chain)| wanted(chain));
+        chains.map(|(publisher, _)| *publisher).collect()
+    }
+
+    fn change_indebted(&mut self, change: impl Fn(&mut Chain)) {
+        for publisher in self.select(|chain| chain.debts() > 0) {
+            self.change(publisher, &change);
+        }
+    }
+
+    /// Changes a chain, and keeps its committed state.
+    fn change<R>(&mut self, publisher: NodeId, change: impl FnOnce(&mut Chain) -> R) -> Option<R> {
+        let chain = self.chains.get_mut(&publisher)?;
+        let committed = self.committed.entry(publisher);
+        committed.or_insert_with(|| Some(chain.clone()));
+        self.debts -= chain.debts();
+        let result = change(chain);
+        self.debts += chain.debts();
+        self.pending.insert(publisher);
+        Some(result)
+    }
+
+    pub(crate) fn memory(&self) -> usize {
+        let all = self
+            .chains
+            .values()
+            .chain(self.committed.values().flatten());
+        all.map(Chain::memory).sum()
+    }
+}
