@@ -9,6 +9,9 @@ use crate::payload;
 /// The version of a line with signed bytes, in its field `form`.
 pub(crate) const FORM: &str = "tidings-signed-v1";
 
+/// The field `notice` of a line that holds a tally. Earlier verifiers pass over every notice.
+pub(crate) const TALLY: &str = "signed_tally";
+
 /// The fields of a fact that its signature does not cover. Each is `true` or `false`.
 pub(crate) const UNSIGNED_FLAGS: [&str; 2] = ["late", "historic"];
 
@@ -26,6 +29,11 @@ pub fn write_fact(out: &mut Vec<u8>, fact: &Delivery) {
 /// [`SignedWriter`](crate::SignedWriter) adds the terms that prove the names.
 pub fn write_signed_fact(out: &mut Vec<u8>, fact: &Delivery) {
     let mut object = Object::new(out);
+    if fact.is_tally() {
+        put_tally(&mut object, fact.publisher());
+        object.put_hex("tally", fact.bytes());
+        return object.end();
+    }
     match fact.is_conflicting() {
         true => put_conflicting(&mut object, fact),
         false => put_fact(&mut object, fact, None),
@@ -34,6 +42,12 @@ pub fn write_signed_fact(out: &mut Vec<u8>, fact: &Delivery) {
     object.put("form", FORM);
     object.put_hex("signed", fact.bytes());
     object.end();
+}
+
+/// The fields of a tally's line, apart from its signed bytes.
+pub(crate) fn put_tally(object: &mut Object<'_>, publisher: NodeId) {
+    object.put("notice", TALLY);
+    object.put_hex("publisher", publisher.as_bytes());
 }
 
 /// The second publication of a number is a notice without a payload, so that no program takes it

@@ -1,5 +1,6 @@
 //! The JSON form of a notice.
 
+use tidings::tally::Proof;
 use tidings::{Notice, SequenceId, StationRef, WallMs};
 
 use crate::object::Object;
@@ -79,6 +80,10 @@ pub(crate) fn put_notice(object: &mut Object<'_>, notice: &Notice, stations: &[S
             object.put_hex("peer", peer.as_bytes());
             object.put("waited_ms", waited.as_millis() as u64);
         }
+        Notice::Overdue { proof } | Notice::Tally { proof } => {
+            object.put_hex("publisher", proof.publisher.as_bytes());
+            put_proof(object, proof);
+        }
         Notice::Restarted { of, greater } => {
             put_sequence(object, of);
             object.put("greater", greater);
@@ -109,6 +114,15 @@ pub(crate) fn put_notice(object: &mut Object<'_>, notice: &Notice, stations: &[S
             object.put_hex("seal_key_id", seal_key_id);
             object.put("reason", reason.text());
         }
+        Notice::Unproven {
+            publisher,
+            reason,
+            proof,
+        } => {
+            object.put_hex("publisher", publisher.as_bytes());
+            object.put("reason", reason.text());
+            proof.iter().for_each(|proof| put_proof(object, proof));
+        }
         Notice::Warning { table, fill } => {
             object.put("table", table);
             object.put("fill", fill);
@@ -128,6 +142,13 @@ fn put_sequence(object: &mut Object<'_>, of: &SequenceId) {
     object.put_hex("publisher", of.publisher.as_bytes());
     object.put("topic", of.topic.as_str());
     object.put("epoch", of.epoch);
+}
+
+/// A proof from the beginning starts at 0.
+fn put_proof(object: &mut Object<'_>, proof: &Proof) {
+    object.put("from", proof.from.map_or(0, WallMs::as_millis));
+    object.put("until", proof.until.as_millis());
+    object.put("closed", proof.is_closed);
 }
 
 fn put_window(object: &mut Object<'_>, from: WallMs, to: WallMs) {

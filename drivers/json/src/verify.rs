@@ -5,6 +5,7 @@ mod error;
 mod line;
 mod lookups;
 mod opener;
+mod proofs;
 mod sequences;
 mod signatures;
 mod terms;
@@ -16,8 +17,9 @@ use std::fmt;
 use std::io::{BufRead, Read};
 
 use tidings::record::Record;
+use tidings::tally::{Demand, Proof};
 use tidings::wire::Publication;
-use tidings::{KeyId, NodeId, RealmId};
+use tidings::{KeyId, NodeId, RealmId, WallMs};
 
 use self::digest::Digest;
 pub use self::error::VerifyError;
@@ -26,12 +28,14 @@ pub use self::lookups::Lookups;
 use self::lookups::Offline;
 pub use self::opener::GroupKeys;
 use self::opener::Opener;
+use self::proofs::Proofs;
 pub use self::sequences::SequenceRange;
 use self::sequences::{Arrival, Sequences};
 pub use self::signatures::Signatures;
 use self::terms::Terms;
-use crate::fact::SignedFields;
+use crate::fact::{self, SignedFields};
 use crate::object::Object;
+use crate::term;
 
 /// The longest line. The largest frame takes 160 MiB if JSON escapes each byte of its payload.
 const MAX_LINE_BYTES: u64 = 192 << 20;
@@ -67,6 +71,10 @@ pub struct Verifier {
     opener: Opener,
     sequences: Sequences,
     terms: Terms,
+    /// The topics on which the file must be complete.
+    complete: Option<String>,
+    demand: Demand,
+    proofs: Option<Proofs>,
     report: Report,
 }
 
@@ -83,7 +91,7 @@ pub struct Report {
     /// Anycast facts and facts without an epoch. They belong to no range, so neither a missing nor
     /// a repeated one is noticed.
     pub unsequenced: u64,
-    /// The notices, without the lines of terms. Nothing vouches for them.
+    /// The notices, without the lines of terms and tallies. Nothing vouches for them.
     pub notices: u64,
     /// The ranges without a hole. The file proves nothing about facts outside them.
     pub ranges: Vec<SequenceRange>,
@@ -91,6 +99,9 @@ pub struct Report {
     /// signed one. It has the publisher's name, and knows nothing after its
     /// [date](Record::issued_at).
     pub terms: Vec<Record>,
+    /// With [`complete`](Verifier::complete), the span in which the file has every fact of each
+    /// publisher.
+    pub proofs: Vec<Proof>,
 }
 
 impl Verifier {
@@ -129,12 +140,32 @@ impl Verifier {
         self
     }
 
+    /// Requires [tallies](tidings::tally) which prove that the file has every fact on the topics of
+    /// `filter`. Each publisher that is [listed](Self::publishers) or in the file needs a proof from
+    /// its beginning. The file must hold one realm.
+    pub fn complete(mut self, filter: &str) -> Self {
+        self.complete = Some(filter.into());
+        self
+    }
+
+    /// With [`complete`](Self::complete), lets a proof start as late as this.
+    pub fn complete_from(mut self, start: WallMs) -> Self {
+        self.demand.from = Some(start);
+        self
+    }
+
+    /// With [`complete`](Self::complete), requires each proof to reach this time.
+    pub fn complete_until(mut self, end: WallMs) -> Self {
+        self.demand.until = Some(end);
+        self
+    }
+
     /// Reads `input` to its end. Empty lines, CRLF and byte order marks are accepted.
     ///
     /// # Errors
     /// Returns the first invalid line. If all lines are valid, it returns the first fact that the
     /// terms refuse, or else the first line that follows a hole. A file without facts is also an
-    /// error.
+    /// error, unless tallies prove that there were none. An invalid filter fails at line 0.
     pub fn verify(self, input: impl BufRead) -> Result<Report, VerifyError> {
         self.verify_with(input, &mut Offline)
     }
@@ -146,6 +177,13 @@ impl Verifier {
         mut input: impl BufRead,
         lookups: &mut L,
     ) -> Result<Report, L::Error> {
+        if let Some(filter) = &self.complete {
+            // It would match nothing, and so prove anything.
+            tidings::topic::check_filter(filter)
+                .map_err(|fault| VerifyError::at(0, format!("the filter is invalid ({fault})")))?;
+            let trusted = Vec::from_iter(self.terms.realm_keys.keys().copied());
+            self.proofs = Some(Proofs::new(filter, &trusted));
+        }
         let mut text = Vec::new();
         for number in 1.. {
             text.clear();
@@ -160,11 +198,15 @@ impl Verifier {
                 Err(error) => return Err(VerifyError::Read(error).into()),
             }
         }
-        if self.report.facts == 0 {
+        if self.report.facts == 0 && self.proofs.as_ref().is_none_or(Proofs::is_empty) {
             return Err(VerifyError::NoFacts.into());
         }
         self.report.terms = self.terms.finish(lookups)?;
         self.report.ranges = self.sequences.finish()?;
+        if let Some(proofs) = self.proofs {
+            let listed = Vec::from_iter(self.publishers.into_iter().flatten());
+            self.report.proofs = proofs.finish(&self.demand, &listed, &self.sequences)?;
+        }
         Ok(self.report)
     }
 
@@ -183,9 +225,14 @@ impl Verifier {
         let mut line = Line::parse(text).map_err(invalid)?;
         let is_conflicting = line.is_conflicting();
         if !is_conflicting && line.is_notice().map_err(invalid)? {
-            match line.take_term().map_err(invalid)? {
-                Some(signed) => self.terms.add_line(&line, &signed).map_err(invalid)?,
-                None => self.report.notices += 1,
+            if let Some(signed) = line.take_evidence(term::NOTICE, "term").map_err(invalid)? {
+                self.terms.add_line(&line, &signed).map_err(invalid)?;
+            } else if let Some(signed) =
+                line.take_evidence(fact::TALLY, "tally").map_err(invalid)?
+            {
+                self.check_tally(number, &line, &signed)?;
+            } else {
+                self.report.notices += 1;
             }
             return Ok(());
         }
@@ -195,6 +242,11 @@ impl Verifier {
         self.check_publisher(publication.publisher)
             .map_err(invalid)?;
         self.terms.add_fact(number, &publication)?;
+        if let Some(proofs) = &mut self.proofs {
+            proofs
+                .check_realm(publication.realm)
+                .map_err(|why| invalid(why.into()))?;
+        }
         let payload = self.opener.payload(number, &publication, lookups)?;
         if !is_conflicting {
             compare(&line, &publication, payload).map_err(invalid)?;
@@ -217,6 +269,27 @@ impl Verifier {
         report.late += u64::from(marked_late || arrival == Arrival::Late);
         report.unsequenced += u64::from(arrival == Arrival::Unsequenced);
         Ok(())
+    }
+
+    /// A tally counts only if completeness is required. It then needs a publisher that is accepted,
+    /// as a fact does.
+    fn check_tally(&mut self, number: u64, line: &Line, signed: &[u8]) -> Result<(), VerifyError> {
+        if self.proofs.is_none() {
+            return Ok(());
+        }
+        let invalid = |why: String| VerifyError::at(number, why);
+        let (tally, _) = self.signatures.check(signed).map_err(invalid)?;
+        let mut expected = Vec::new();
+        let mut object = Object::new(&mut expected);
+        fact::put_tally(&mut object, tally.publisher);
+        object.end();
+        line.compare(&Line::parse(&expected).map_err(invalid)?)
+            .map_err(invalid)?;
+        self.check_publisher(tally.publisher).map_err(invalid)?;
+        self.terms.add_fact(number, &tally)?;
+        let mut proofs = self.proofs.iter_mut();
+        let added = proofs.try_for_each(|proofs| proofs.add_tally(&tally, &self.sequences));
+        added.map_err(|why| invalid(why.into()))
     }
 
     fn check_publisher(&self, publisher: NodeId) -> Result<(), String> {

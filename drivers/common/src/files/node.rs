@@ -27,6 +27,11 @@ const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
 const OUTBOX_BYTES: u64 = 1 << 30;
 const MIN_OUTBOX_BYTES: u64 = 1 << 20;
 
+fn check_tally(every: Duration) -> Result<(), &'static str> {
+    let is_valid = (1..=30 * 86_400).contains(&every.as_secs());
+    is_valid.then_some(()).ok_or("write a time from 1s to 30d")
+}
+
 /// The `[node]` table that `Node::open`, `tidings pub --config` and `tidings sub --config` read.
 ///
 /// `tidings config example` lists its keys and their defaults. A program may change the fields
@@ -59,6 +64,9 @@ pub struct NodeConfig {
     pub outbox: Option<PathBuf>,
     /// The size at which the outbox takes no further facts. Default: 1 GiB.
     pub outbox_bytes: u64,
+    /// The interval of the outbox's [tallies](tidings::tally), from one second to 30 days. The
+    /// folder remembers it, so every later run makes tallies too.
+    pub tally: Option<Duration>,
     /// The keepalive interval.
     pub probe_every: Option<Duration>,
     /// Supplies the key and the grants, unless `key` and `grant` name files.
@@ -86,6 +94,7 @@ impl Default for NodeConfig {
             sources: None,
             outbox: None,
             outbox_bytes: OUTBOX_BYTES,
+            tally: None,
             probe_every: None,
             invitation: None,
             replication_factor: None,
@@ -192,7 +201,16 @@ impl NodeConfig {
     }
 
     fn open_outbox(&self, settings: &NodeSettings) -> Result<Option<Outbox>, FileError> {
+        self.tally
+            .map(check_tally)
+            .transpose()
+            .map_err(|why| FileError::new(format!("cannot use this interval of tallies: {why}")))?;
         let Some(folder) = &self.outbox else {
+            if self.tally.is_some() {
+                return Err(FileError::new(
+                    "cannot make tallies without an outbox. add --outbox DIR or node.outbox",
+                ));
+            }
             return Ok(None);
         };
         if !self.has_key() {
@@ -200,7 +218,7 @@ impl NodeConfig {
                 "cannot use an outbox with a temporary key, because no later run could send its facts. add --key FILE or node.key",
             ));
         }
-        Outbox::open(folder, settings.node_id(), self.outbox_bytes).map(Some)
+        Outbox::open(folder, settings.node_id(), self.outbox_bytes, self.tally).map(Some)
     }
 
     /// The key file and its epoch file. A temporary key has neither.
@@ -379,6 +397,10 @@ impl NodeConfig {
         self.outbox_bytes = outbox_bytes.map_or(OUTBOX_BYTES, |bytes| bytes as u64);
         if self.outbox_bytes < MIN_OUTBOX_BYTES {
             context.report(&section.key("outbox_bytes"), "write at least \"1MiB\"");
+        }
+        self.tally = section.duration("tally", context);
+        if let Some(Err(why)) = self.tally.map(check_tally) {
+            context.report(&section.key("tally"), why);
         }
         self.probe_every = section.duration("probe_every", context);
         self.replication_factor = section.number("replication_factor", context);

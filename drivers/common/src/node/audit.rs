@@ -13,8 +13,9 @@ use std::time::Duration;
 use tidings::code::{SealPolicy, UnopenedReason};
 use tidings::crypto::{SEAL_SCHEME, Subkey};
 use tidings::record::{Record, RecordError, RecordKey};
+use tidings::tally::Demand;
 use tidings::wire::Publication;
-use tidings::{KeyId, RealmId, Sources};
+use tidings::{KeyId, RealmId, Sources, topic};
 use tidings_json::{Lookups, Report, Verifier, VerifyError};
 
 use self::remote::{PulledGroup, Remote};
@@ -38,6 +39,8 @@ pub struct Options {
     pub save_keys: Option<PathBuf>,
     /// How long to wait for a station or a key, if not for 20 s.
     pub wait: Option<Duration>,
+    /// The topics on which tallies must prove the file complete, and for which time.
+    pub complete: Option<(String, Demand)>,
 }
 
 /// What a pass has found.
@@ -106,6 +109,20 @@ impl Audit {
         };
         for (realm, key) in &config.trust {
             verifier = verifier.trust(*realm, *key);
+        }
+        if let Some((filter, demand)) = options.complete {
+            topic::check_filter(&filter).map_err(|fault| {
+                FileError::new(format!("cannot verify: the topics are no valid filter ({fault}). write them as in demo/acme/**"))
+            })?;
+            verifier = verifier.complete(&filter);
+            verifier = demand
+                .from
+                .into_iter()
+                .fold(verifier, Verifier::complete_from);
+            verifier = demand
+                .until
+                .into_iter()
+                .fold(verifier, Verifier::complete_until);
         }
         let (group, mut keys) = (PulledGroup::of(&config)?, Keys::default());
         if let Some(file) = options.keys.or_else(|| config.keys.clone()) {

@@ -9,6 +9,7 @@
 //! | `outbox.spare` | Reserves disk space for draining, and holds no data. |
 //! | `outbox.synced` | The last count of stored facts that was synced, and its CRC-32. |
 //! | `open.lock` | Each process that has the outbox open holds a shared lock on it. |
+//! | `active.lock` | So does each node that has not begun to close. The last one closes the tallies. |
 //! | `send.lock` | The sending process holds the exclusive lock on it. |
 //!
 //! Tables, checksums, integers and texts are as in a [log](super::log_store).
@@ -22,6 +23,8 @@
 //! - `facts` (tag 4) is keyed by a queue's id times 2^40, plus the fact's index in that queue.
 //! - `signed` (tag 5) has a fact's signatures, under the same key.
 //! - `aside` (tag 6) has what was set aside, under the count of the facts that were so before.
+//! - `books` (tag 7) has a realm and its [`Book`](tidings::tally::Book), under the keys from 0 on.
+//!   Tallies wait like facts, in the queue of their topic.
 //!
 //! ```text
 //! fact      = epoch ‖ seq ‖ stored time ‖ ttl (4, or FFFFFFFF) ‖ group's length (2) ‖ payload
@@ -33,11 +36,12 @@
 //!
 //! # Damage
 //!
-//! `queues` and `busy` are the header. They say which facts must exist, so a missing one counts as
+//! `queues`, `busy` and `books` are the header. They say which facts must exist, so a missing one counts as
 //! damaged. SQLite discards a damaged write-ahead log without an error, which `outbox.synced`
 //! reveals. A lost signature only lets readers take the next one for a conflict.
 
 mod append;
+mod books;
 mod folder;
 mod header;
 mod inspect;
@@ -47,6 +51,7 @@ mod number;
 mod reserve;
 mod serve;
 mod sync;
+mod tallies;
 #[cfg(test)]
 mod tests;
 

@@ -2,6 +2,9 @@
 
 use std::{fmt, io};
 
+use tidings::Notice;
+use tidings::tally::Proof;
+
 /// Why [`Verifier::verify`](super::Verifier::verify) failed.
 #[derive(Debug)]
 #[non_exhaustive]
@@ -13,6 +16,15 @@ pub enum VerifyError {
         line: u64,
         /// The cause, for people to read.
         why: String,
+    },
+    /// Every line is valid, but the tallies do not prove that the file is
+    /// [complete](super::Verifier::complete).
+    #[non_exhaustive]
+    Incomplete {
+        /// The first 100 `Skipped` and `Unproven` notices.
+        losses: Vec<Notice>,
+        /// What the tallies prove despite those.
+        proofs: Vec<Proof>,
     },
     /// The input holds no fact, so it proves nothing.
     NoFacts,
@@ -35,6 +47,10 @@ impl fmt::Display for VerifyError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Line { line, why } => write!(f, "line {line}: {why}"),
+            Self::Incomplete { losses, .. } => {
+                f.write_str("it is not proved complete")?;
+                losses.iter().take(1).try_for_each(|it| write!(f, ". {it}"))
+            }
             Self::NoFacts => f.write_str("it holds no facts, so it proves nothing"),
             Self::Read(error) => write!(f, "{error}. check the path and its permissions"),
             Self::TemporaryFile(error) => write!(

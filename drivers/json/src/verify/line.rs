@@ -10,7 +10,6 @@ use std::io::Write;
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 
 use crate::fact::{FORM, UNSIGNED_FLAGS};
-use crate::term;
 
 /// More fields than any fact or notice has.
 const MAX_FIELDS: usize = 64;
@@ -59,13 +58,21 @@ impl Line {
         self.get("notice").and_then(text) == Some(b"conflict") && self.get("signed").is_some()
     }
 
-    /// If the line carries a term, removes the field `term` and returns its bytes.
-    pub(super) fn take_term(&mut self) -> Result<Option<Vec<u8>>, String> {
-        if self.get("notice").and_then(text) != Some(term::NOTICE.as_bytes()) {
+    /// If the line is this notice, removes the field that has its signed bytes, and returns those.
+    pub(super) fn take_evidence(
+        &mut self,
+        notice: &str,
+        field: &str,
+    ) -> Result<Option<Vec<u8>>, String> {
+        if self.get("notice").and_then(text) != Some(notice.as_bytes()) {
             return Ok(None);
         }
-        let signed = self.take("term").ok_or("its \"term\" is missing")?;
-        unhex("term", &signed).map(Some)
+        let signed = self.take(field);
+        unhex(
+            field,
+            &signed.ok_or_else(|| format!("its {field:?} is missing"))?,
+        )
+        .map(Some)
     }
 
     /// Whether the line is a notice.

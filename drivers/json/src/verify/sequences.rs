@@ -51,7 +51,7 @@ pub(super) enum Arrival {
     Unsequenced,
 }
 
-type SequenceKey = (RealmId, String, NodeId, u64);
+pub(super) type SequenceKey = (RealmId, String, NodeId, u64);
 
 /// Consecutive numbers that appeared in ascending order.
 struct Span {
@@ -144,8 +144,35 @@ impl Sequences {
         Ok(arrival)
     }
 
+    /// The lowest run of the numbers from `first` to `last` that the file lacks so far.
+    pub(super) fn lacking(
+        &self,
+        key: &SequenceKey,
+        mut first: u64,
+        last: u64,
+    ) -> Option<(u64, u64)> {
+        let Some(spans) = self.sequences.get(key) else {
+            return Some((first, last));
+        };
+        let from = spans
+            .range(..=first)
+            .next_back()
+            .map_or(first, |(from, _)| *from);
+        for (&start, span) in spans.range(from..=last) {
+            if start > first {
+                return Some((first, start - 1));
+            }
+            first = first.max(start + span.length);
+        }
+        (first <= last).then_some((first, last))
+    }
+
+    pub(super) fn publishers(&self) -> impl Iterator<Item = NodeId> {
+        self.sequences.keys().map(|(_, _, publisher, _)| *publisher)
+    }
+
     /// Returns the range of each sequence, or the earliest line that follows a hole.
-    pub(super) fn finish(self) -> Result<Vec<SequenceRange>, VerifyError> {
+    pub(super) fn finish(&self) -> Result<Vec<SequenceRange>, VerifyError> {
         let holes = self.sequences.iter().flat_map(|(key, spans)| {
             let pairs = spans.iter().zip(spans.iter().skip(1));
             pairs.filter_map(move |((first, span), (next, after))| {
@@ -161,8 +188,8 @@ impl Sequences {
             let why = format!("{numbers} missing before it, on {topic:?} from {publisher}");
             return Err(VerifyError::at(line, why));
         }
-        let ranges = self.sequences.into_iter().filter_map(|(key, spans)| {
-            let (realm, topic, publisher, epoch) = key;
+        let ranges = self.sequences.iter().filter_map(|(key, spans)| {
+            let (realm, topic, publisher, epoch) = key.clone();
             let (start, span) = spans.last_key_value()?;
             let (&first, lowest) = spans.first_key_value()?;
             let is_owed = is_owed_from_one(epoch, Some(lowest.published_at), self.began_at?);

@@ -36,7 +36,8 @@ impl ErrorKind {
                 | Refusal::BadTopic(_)
                 | Refusal::NoSources
                 | Refusal::SystemTopic
-                | Refusal::TtlTooLong,
+                | Refusal::TtlTooLong
+                | Refusal::TtlWithTallies,
             )
             | NodeError::Address(_)
             | NodeError::BadPosition(_)

@@ -1,6 +1,7 @@
 //! Stands in for the outbox in a build without SQLite.
 
 use std::path::Path;
+use std::time::Duration;
 
 use tidings::{NodeId, Publish};
 
@@ -15,7 +16,12 @@ pub(crate) enum Outbox {}
 type Step = fn() -> Option<Result<(), NodeError>>;
 
 impl Outbox {
-    pub(crate) fn open(_: &Path, _: NodeId, _: u64) -> Result<Self, FileError> {
+    pub(crate) fn open(
+        _: &Path,
+        _: NodeId,
+        _: u64,
+        _: Option<Duration>,
+    ) -> Result<Self, FileError> {
         let text = "cannot use node.outbox: this program lacks it. enable the feature `outbox` of \
             its tidings driver";
         Err(FileError::new(text))

@@ -41,14 +41,25 @@ pub(crate) struct Outbox {
 }
 
 impl Outbox {
-    pub(crate) fn open(folder: &Path, node: NodeId, limit: u64) -> Result<Self, FileError> {
+    pub(crate) fn open(
+        folder: &Path,
+        node: NodeId,
+        limit: u64,
+        tally: Option<Duration>,
+    ) -> Result<Self, FileError> {
         let (files, totals, loss) = Files::open(Folder::new(folder), Some(node))?;
-        Ok(Self {
+        let outbox = Self {
             shared: Arc::new(Shared::new(files)),
             limit,
             reported: totals.set_aside.into(),
             loss,
-        })
+        };
+        if let Some(every) = tally {
+            let (files, every) = (&outbox.shared.files, every.as_millis() as u64);
+            let result = files.with_worker(|store| store.set_tally(every));
+            result.map_err(|cause| files.folder().error(&cause))?;
+        }
+        Ok(outbox)
     }
 
     pub(super) fn start(&self, client: ClientRef, log: Log) -> std::io::Result<()> {
@@ -108,6 +119,9 @@ impl Outbox {
                     let folder = self.shared.files.folder().path().display();
                     let text = format!("the outbox {folder} is full: {why}, or let it drain");
                     return Err(NodeError::OutboxFull(FileError::new(text)));
+                }
+                Some(Ok(Appended::HasTtl)) => {
+                    return Err(NodeError::Refused(Refusal::TtlWithTallies));
                 }
                 Some(Err(Cause::InUse)) => return Ok(false),
                 Some(Err(cause)) => return Err(self.error(&cause)),

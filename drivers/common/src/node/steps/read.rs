@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use tidings::reader::{Acceptance, Reader};
+use tidings::tally::Demand;
 use tidings::{Sources, Start, Subscribe, WallMs, topic};
 
 use super::position::{PositionSaver, file_error};
@@ -17,6 +18,18 @@ use crate::{CheckpointFile, Clock, NodeError, WaitError, log_subscription, secre
 /// as a [`Duration`], and from a `SystemTime`.
 #[derive(Clone, Copy, Debug)]
 pub struct Since(Start);
+
+impl Since {
+    /// `None` stands for the beginning.
+    #[doc(hidden)]
+    pub fn time(self) -> Option<WallMs> {
+        match self.0 {
+            Start::Oldest => None,
+            Start::Time(time) => Some(time),
+            _ => Some(Clock::start().now().wall),
+        }
+    }
+}
 
 impl From<Start> for Since {
     fn from(start: Start) -> Self {
@@ -55,6 +68,8 @@ pub struct Read<N> {
     request: Result<Subscribe, NodeError>,
     file: Option<PathBuf>,
     until_now: bool,
+    /// Present if the reader asks for tallies.
+    demand: Option<Demand>,
 }
 
 impl<N: Driver> Read<N> {
@@ -74,6 +89,7 @@ impl<N: Driver> Read<N> {
             request: request.map(Subscribe::reading),
             file: None,
             until_now: false,
+            demand: None,
         }
     }
 
@@ -92,6 +108,28 @@ impl<N: Driver> Read<N> {
     /// Ends the reader when it has had what the stations held at its start.
     pub fn until_now(mut self) -> Self {
         self.until_now = true;
+        self
+    }
+
+    /// Checks the stream against its publishers' [tallies](tidings::tally), so that a station
+    /// cannot hide a fact. The realm must be kept.
+    ///
+    /// With [`until_now`](Self::until_now), it is also a loss if a listed or seen publisher has no
+    /// proof from its beginning.
+    pub fn complete(mut self) -> Self {
+        self.demand.get_or_insert_default();
+        self
+    }
+
+    /// Like [`complete`](Self::complete), but a proof may start as late as this.
+    pub fn complete_from(mut self, start: impl Into<Since>) -> Self {
+        self.demand.get_or_insert_default().from = start.into().time();
+        self
+    }
+
+    /// Like [`complete`](Self::complete). With `until_now`, each proof must also reach this time.
+    pub fn complete_until(mut self, end: impl Into<Since>) -> Self {
+        self.demand.get_or_insert_default().until = end.into().time();
         self
     }
 
@@ -139,6 +177,11 @@ impl<N: Driver> Read<N> {
         if let Some(file) = &file {
             request = file.resume(request).map_err(file_error)?;
         }
+        request = match self.demand {
+            Some(demand) if self.until_now => request.demanding(demand),
+            Some(_) => request.complete(),
+            None => request,
+        };
         log_subscription(&request);
         let id = node.with_client(|client, now| client.subscribe(now, request))?;
         if let Some(hint) = topic::wildcard_hint(&filter) {

@@ -48,10 +48,12 @@ impl Reading {
 
     #[cold]
     fn check(&self, notice: Box<Notice>) -> Result<(), NodeError> {
-        use Notice::{Delayed, Interrupted, Outstanding, SourceRefused, TwoCounters, Warning};
+        use Notice::{Delayed, Interrupted, Outstanding, Overdue};
+        use Notice::{SourceRefused, TwoCounters, Warning};
         if let Delayed { .. }
         | Interrupted { .. }
         | Outstanding { .. }
+        | Overdue { .. }
         | SourceRefused { .. }
         | TwoCounters { .. }
         | Warning { .. } = *notice

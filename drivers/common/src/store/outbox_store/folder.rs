@@ -8,8 +8,9 @@ use std::time::Duration;
 use rusqlite::config::DbConfig;
 use tidings::NodeId;
 
-use super::header::{self, Busy, apply};
-use super::layout::{LAYOUT, Totals, aside_row};
+use super::books::Books;
+use super::header::{self, Busy};
+use super::layout::{LAYOUT, Totals, apply, aside_row};
 use super::reserve::Reserve;
 use super::sync::{mark_synced, synced_count};
 use super::{Cause, OutboxStore};
@@ -27,6 +28,7 @@ pub(crate) struct Folder(PathBuf);
 #[derive(Debug)]
 pub(crate) struct Locks {
     _open: File,
+    active: File,
     send: File,
 }
 
@@ -101,7 +103,15 @@ impl Folder {
             open.unlock()?;
         }
         open.lock_shared()?;
-        let locks = Locks { _open: open, send };
+        let active = Self::open_file(&self.0.join("active.lock"))?;
+        if node.is_some() {
+            active.lock_shared()?;
+        }
+        let locks = Locks {
+            _open: open,
+            active,
+            send,
+        };
         Ok(Opened {
             store,
             locks,
@@ -131,6 +141,9 @@ impl Folder {
                 apply(rows, &aside_row(&mut totals, lost, note, &[]))?;
                 totals.stored += lost;
                 totals.removed += lost;
+                let mut books = Books::read(rows, &totals)?;
+                (books.realms().into_iter()).for_each(|realm| books.of(realm).handle_loss());
+                books.finish(&mut totals)?;
             }
             apply(rows, &totals.row())
         })?;
@@ -184,6 +197,15 @@ impl Locks {
     /// Returns whether this process is now the one that sends.
     pub(crate) fn try_lock_sending(&self) -> Result<bool, Cause> {
         Ok(try_lock(&self.send)?)
+    }
+
+    /// Stops counting as a node of this outbox. Returns whether no other is left. Of several that
+    /// leave at once, at least one gets true.
+    pub(crate) fn leave(&self) -> Result<bool, Cause> {
+        self.active.unlock()?;
+        let is_last = try_lock(&self.active)?;
+        self.active.unlock()?;
+        Ok(is_last)
     }
 
     pub(crate) fn unlock_sending(&self) -> Result<(), Cause> {

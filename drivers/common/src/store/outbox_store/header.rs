@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use tidings::WallMs;
 use tidings::outbox::QueueId;
+use tidings::{WallMs, topic};
 
-use super::layout::{BUSY, FACTS, QUEUES, QueueRow, SIGNED, Totals, key};
-use crate::store::sqlite::failure::{Cause, diagnose};
-use crate::store::sqlite::rows::{Rows, Table, Write};
+use super::books::Books;
+use super::layout::{BUSY, FACTS, QUEUES, QueueRow, SIGNED, Totals};
+use super::layout::{apply, damaged, key, required};
+use crate::store::sqlite::failure::Cause;
+use crate::store::sqlite::rows::{Rows, Write};
 
 /// The queues that have waiting facts.
 #[derive(Debug, Default)]
@@ -57,27 +59,10 @@ pub(super) fn check(rows: &Rows) -> Result<Totals, Cause> {
         }
         waiting = waiting.saturating_add(count);
     }
+    Books::read(rows, &totals)?;
     (waiting == totals.waiting())
         .then_some(totals)
         .ok_or_else(damaged)
-}
-
-pub(super) fn apply(rows: &Rows, write: &Write) -> Result<(), Cause> {
-    Ok(diagnose(|| rows.apply(write))?)
-}
-
-fn required<T>(
-    rows: &Rows,
-    table: &Table,
-    key: u64,
-    decode: impl FnOnce(&[u8]) -> Option<T>,
-) -> Result<T, Cause> {
-    let found = rows.first(table, key, |at, body| decode(body).filter(|_| at == key))?;
-    found.ok_or_else(damaged)
-}
-
-fn damaged() -> Cause {
-    Cause::Damaged("its header is invalid".into())
 }
 
 /// The changes of one transaction that removes facts.
@@ -85,14 +70,17 @@ fn damaged() -> Cause {
 pub(super) struct Changes<'a> {
     rows: &'a Rows,
     pub(super) totals: Totals,
+    pub(super) books: Books<'a>,
     queues: BTreeMap<QueueId, QueueRow>,
 }
 
 impl<'a> Changes<'a> {
     pub(super) fn begin(rows: &'a Rows) -> Result<Self, Cause> {
+        let totals = totals(rows)?;
         Ok(Self {
             rows,
-            totals: totals(rows)?,
+            totals,
+            books: Books::read(rows, &totals)?,
             queues: BTreeMap::new(),
         })
     }
@@ -114,6 +102,12 @@ impl<'a> Changes<'a> {
         queue.rows.start = end;
         (queue.silent_until, queue.cause) = (WallMs::new(0), String::new());
         self.totals.removed += end - start;
+        if let Some(queue) = self.queues.get(&id)
+            && self.totals.tally_every > 0
+            && !topic::is_tally(&queue.topic)
+        {
+            self.books.add(id, queue, start..end)?;
+        }
         for table in [FACTS, SIGNED].into_iter().filter(|_| deletes) {
             let keys = key(id, start)..=key(id, end - 1);
             apply(self.rows, &Write::Delete(table, keys))?;
@@ -121,7 +115,8 @@ impl<'a> Changes<'a> {
         Ok(())
     }
 
-    pub(super) fn finish(self) -> Result<(), Cause> {
+    pub(super) fn finish(mut self) -> Result<(), Cause> {
+        self.books.finish(&mut self.totals)?;
         let mut busy = None;
         for (id, queue) in &self.queues {
             apply(self.rows, &queue.row(*id))?;

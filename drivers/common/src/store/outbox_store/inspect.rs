@@ -3,10 +3,10 @@
 use std::ops::ControlFlow;
 
 use tidings::outbox::QueueId;
-use tidings::{NodeId, WallMs};
+use tidings::{NodeId, WallMs, topic};
 
-use super::header::{self, Busy, Changes, apply};
-use super::layout::{ASIDE, FACTS, decode_fact, decode_note, key};
+use super::header::{self, Busy, Changes};
+use super::layout::{ASIDE, FACTS, apply, decode_fact, decode_note, key};
 use super::{Cause, OutboxStore};
 use crate::store::sqlite::rows::Write;
 
@@ -102,11 +102,15 @@ impl OutboxStore {
         })
     }
 
-    /// For each queue with waiting facts, the index behind its last one.
+    /// For each queue with waiting facts, the index behind its last one. Tallies do not count.
     pub(crate) fn ends(&self) -> Result<Vec<(QueueId, u64)>, Cause> {
         self.read(|rows| {
-            let end = |id| Ok((id, header::queue(rows, id)?.rows.end));
-            Busy::read(rows)?.starting_at(0).map(end).collect()
+            let mut ends = Vec::new();
+            for id in Busy::read(rows)?.starting_at(0) {
+                let queue = header::queue(rows, id)?;
+                ends.extend((!topic::is_tally(&queue.topic)).then_some((id, queue.rows.end)));
+            }
+            Ok(ends)
         })
     }
 

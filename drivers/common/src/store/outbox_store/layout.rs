@@ -4,11 +4,13 @@ use std::ops::Range;
 
 use bytes::{Buf, BufMut, Bytes};
 use sha2::{Digest, Sha256};
-use tidings::outbox::{Fact, QueueId, Row, Signature};
+use tidings::outbox::{Fact, Queue, QueueId, Row, Signature};
+use tidings::tally::Book;
 use tidings::{NodeId, RealmId, WallMs};
 
+use crate::store::sqlite::failure::{Cause, diagnose};
 use crate::store::sqlite::file::Layout;
-use crate::store::sqlite::rows::{Table, Write, put_topic, table, take_topic};
+use crate::store::sqlite::rows::{Rows, Table, Write, put_topic, table, take_topic};
 
 pub(super) const QUEUES: &Table = table!(1, "queues");
 pub(super) const BUSY: &Table = table!(2, "busy");
@@ -16,6 +18,8 @@ pub(super) const NAMES: &Table = table!(3, "names");
 pub(super) const FACTS: &Table = table!(4, "facts");
 pub(super) const SIGNED: &Table = table!(5, "signed");
 pub(super) const ASIDE: &Table = table!(6, "aside");
+/// It is created when tallies are turned on.
+pub(super) const BOOKS: &Table = table!(7, "books");
 
 pub(super) const LAYOUT: Layout = Layout {
     application_id: *b"tdgo",
@@ -42,6 +46,12 @@ pub(crate) struct Totals {
     pub(crate) set_aside: u64,
     /// The facts that were set aside and then dropped.
     pub(super) dropped: u64,
+    /// The interval of tallies in ms. Without tallies it is 0, and the row ends before it.
+    pub(super) tally_every: u64,
+    /// When the first book is due.
+    pub(super) tally_due: WallMs,
+    /// The number of books (4 bytes).
+    pub(super) books: u32,
 }
 
 impl Totals {
@@ -54,11 +64,19 @@ impl Totals {
             removed: 0,
             set_aside: 0,
             dropped: 0,
+            tally_every: 0,
+            tally_due: WallMs::new(0),
+            books: 0,
         }
     }
 
     pub(crate) fn waiting(&self) -> u64 {
         self.stored.saturating_sub(self.removed)
+    }
+
+    /// Whether a tally is due. `None` if the outbox makes none, or has had no fact since it does.
+    pub(crate) fn is_tally_due(&self, now: WallMs) -> Option<bool> {
+        (self.books > 0).then(|| Book::is_due(self.tally_due, now, self.tally_every))
     }
 
     pub(super) fn row(&self) -> Write {
@@ -68,6 +86,11 @@ impl Totals {
             body.put_u32(self.queues);
             for count in [self.stored, self.removed, self.set_aside, self.dropped] {
                 body.put_u64(count);
+            }
+            if self.tally_every > 0 {
+                body.put_u64(self.tally_every);
+                body.put_u64(self.tally_due.as_millis());
+                body.put_u32(self.books);
             }
         })
     }
@@ -81,6 +104,9 @@ impl Totals {
             removed: body.try_get_u64().ok()?,
             set_aside: body.try_get_u64().ok()?,
             dropped: body.try_get_u64().ok()?,
+            tally_every: body.try_get_u64().unwrap_or(0),
+            tally_due: WallMs::new(body.try_get_u64().unwrap_or(0)),
+            books: body.try_get_u32().unwrap_or(0),
         })
     }
 }
@@ -118,6 +144,16 @@ impl QueueRow {
 
     pub(super) fn waiting(&self) -> u64 {
         self.rows.end.saturating_sub(self.rows.start)
+    }
+
+    pub(super) fn into_queue(self, id: QueueId) -> Queue {
+        Queue {
+            id,
+            realm: self.realm,
+            topic: self.topic,
+            rows: self.rows,
+            silent_until: self.silent_until,
+        }
     }
 
     pub(super) fn row(&self, id: QueueId) -> Write {
@@ -233,4 +269,22 @@ pub(super) fn take_id(body: &mut &[u8]) -> Option<[u8; 32]> {
 
 fn take_text(body: &mut &[u8]) -> Option<String> {
     Some(str::from_utf8(take_topic(body)?).ok()?.to_owned())
+}
+
+pub(super) fn apply(rows: &Rows, write: &Write) -> Result<(), Cause> {
+    Ok(diagnose(|| rows.apply(write))?)
+}
+
+pub(super) fn required<T>(
+    rows: &Rows,
+    table: &Table,
+    key: u64,
+    decode: impl FnOnce(&[u8]) -> Option<T>,
+) -> Result<T, Cause> {
+    let found = rows.first(table, key, |at, body| decode(body).filter(|_| at == key))?;
+    found.ok_or_else(damaged)
+}
+
+pub(super) fn damaged() -> Cause {
+    Cause::Damaged("its header is invalid".into())
 }

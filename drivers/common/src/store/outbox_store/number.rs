@@ -2,11 +2,13 @@
 
 use bytes::BufMut;
 use tidings::outbox::{Fact, QueueId};
+use tidings::{RealmId, topic};
 
 use super::Cause;
-use super::header::{self, Busy, apply};
+use super::books::{Books, MAX_BOOKS};
+use super::header::{self, Busy};
 use super::journal::Entry;
-use super::layout::{MAX_QUEUES, NAMES, QueueRow, Totals, fact_row, name_key};
+use super::layout::{MAX_QUEUES, NAMES, QueueRow, Totals, apply, fact_row, name_key};
 use crate::store::sqlite::rows::{Rows, Write};
 
 #[derive(Debug, PartialEq, Eq)]
@@ -16,6 +18,8 @@ pub(crate) enum Appended {
     NeedsEpoch(u64),
     /// The text names the limit and the next step.
     Full(String),
+    /// The fact has a time to live, but the outbox makes tallies.
+    HasTtl,
 }
 
 /// Changes nothing unless the result is `Stored`. `totals` are those of the database.
@@ -25,7 +29,11 @@ pub(super) fn append(
     entry: &Entry<'_>,
 ) -> Result<Appended, Cause> {
     let (fact, mut writes) = (&entry.fact, Vec::with_capacity(3));
-    let (id, mut queue) = match find(rows, fact, &totals)? {
+    let is_tallied = totals.tally_every > 0 && !topic::is_tally(fact.topic);
+    if is_tallied && fact.ttl_ms.is_some() {
+        return Ok(Appended::HasTtl);
+    }
+    let (id, mut queue) = match find(rows, (fact.realm, fact.topic), &totals)? {
         Some(found) => found,
         None => match add_queue(rows, fact, &mut totals, &mut writes)? {
             Some(added) => added,
@@ -37,11 +45,22 @@ pub(super) fn append(
         },
     };
     // A folder may have been restored, or cut back by a power cut, while nobody had it open.
-    if queue.run != totals.run {
+    let needs_epoch = queue.run != totals.run;
+    if needs_epoch {
         let Some(epoch) = entry.epoch.filter(|epoch| *epoch > queue.epoch) else {
             return Ok(Appended::NeedsEpoch(queue.epoch));
         };
         (queue.run, queue.epoch, queue.seq) = (totals.run, epoch, 0);
+    }
+    if is_tallied && (needs_epoch || queue.rows.is_empty()) {
+        let mut books = Books::read(rows, &totals)?;
+        if !books.has_room_for(fact.realm) {
+            let why =
+                format!("it has tallies for {MAX_BOOKS} realms. use another key for this one");
+            return Ok(Appended::Full(why));
+        }
+        books.handle_opened(fact.realm);
+        books.finish(&mut totals)?;
     }
     if queue.rows.is_empty() {
         let mut busy = Busy::read(rows)?;
@@ -57,12 +76,12 @@ pub(super) fn append(
     Ok(Appended::Stored)
 }
 
-fn find(
+pub(super) fn find(
     rows: &Rows,
-    fact: &Fact<'_>,
+    (realm, topic): (RealmId, &str),
     totals: &Totals,
 ) -> Result<Option<(QueueId, QueueRow)>, Cause> {
-    let name = name_key(fact.realm, fact.topic);
+    let name = name_key(realm, topic);
     let id = rows.first(NAMES, name, |key, body| {
         Some(QueueId::from_be_bytes(body.try_into().ok()?)).filter(|_| key == name)
     })?;
@@ -70,7 +89,7 @@ fn find(
         return Ok(None);
     };
     let queue = header::queue(rows, id)?;
-    Ok((queue.realm == fact.realm && queue.topic == fact.topic).then_some((id, queue)))
+    Ok((queue.realm == realm && queue.topic == topic).then_some((id, queue)))
 }
 
 /// Gives a topic a new queue, or else an empty one of another topic.

@@ -3,11 +3,12 @@
 use std::ops::ControlFlow;
 
 use tidings::outbox::{Commit, Load, Queue, QueueId, Row};
+use tidings::tally;
 
-use super::header::{self, Busy, Changes, apply};
-use super::layout::{ASIDE, FACTS, SIGNED, aside_row, decode_fact, decode_signatures};
+use super::header::{self, Busy, Changes};
+use super::layout::{ASIDE, FACTS, SIGNED, apply, aside_row, decode_fact, decode_signatures};
 use super::layout::{key, signatures_row};
-use super::{Cause, OutboxStore};
+use super::{Cause, OutboxStore, number};
 use crate::store::sqlite::failure::diagnose;
 use crate::store::sqlite::rows::{PAGE_BYTES, Rows, Table};
 
@@ -21,14 +22,7 @@ impl OutboxStore {
             let Some(id) = Busy::read(rows)?.starting_at(from).next() else {
                 return Ok(None);
             };
-            let queue = header::queue(rows, id)?;
-            Ok(Some(Queue {
-                id,
-                realm: queue.realm,
-                topic: queue.topic,
-                rows: queue.rows,
-                silent_until: queue.silent_until,
-            }))
+            Ok(Some(header::queue(rows, id)?.into_queue(id)))
         })
     }
 
@@ -148,5 +142,23 @@ fn write(rows: &Rows, commit: &Commit, values: &[Vec<u8>], deletes: bool) -> Res
             (queue.silent_until, queue.cause) = (held.silent_until, held.cause.to_string());
         }
     }
+    if changes.totals.books > 0 {
+        note_overtaking(rows, commit, &mut changes)?;
+    }
     changes.finish()
+}
+
+/// Tells the books of facts that are about to be sent while a tally still waits.
+fn note_overtaking(rows: &Rows, commit: &Commit, changes: &mut Changes<'_>) -> Result<(), Cause> {
+    let name = tally::topic(changes.totals.node);
+    for realm in changes.books.realms() {
+        let Some((id, queue)) = number::find(rows, (realm, &name), &changes.totals)? else {
+            continue;
+        };
+        let start = commit.removed.get(&id).unwrap_or(&queue.rows.start);
+        if *start < queue.rows.end && commit.signatures.keys().any(|(of, _)| *of != id) {
+            changes.books.of(realm).handle_overtaken();
+        }
+    }
+    Ok(())
 }

@@ -198,7 +198,8 @@ fn a_new_topic_takes_an_empty_queue_once_all_ids_are_used() {
         let (mut totals, mut busy) = (header::totals(rows)?, header::Busy::default());
         totals.queues = MAX_QUEUES;
         (1..=MAX_QUEUES).for_each(|id| busy.set(id, true));
-        header::apply(rows, &totals.row()).and_then(|()| header::apply(rows, &busy.row()))
+        super::layout::apply(rows, &totals.row())
+            .and_then(|()| super::layout::apply(rows, &busy.row()))
     };
     store.write(fill).unwrap();
     assert!(matches!(
@@ -332,4 +333,69 @@ fn a_flipped_bit_in_the_database_loses_nothing_in_silence() {
 fn a_flipped_bit_in_the_log_of_a_killed_process_loses_nothing_in_silence() {
     let fates = flip_bits("outbox.sqlite-wal", false);
     assert!(fates.reported > 300, "{fates:?}");
+}
+
+/// Makes the closing tallies, and returns the payloads that wait.
+fn tallies(store: &OutboxStore) -> Vec<tidings::tally::Tally> {
+    let queue = store.tally(WallMs::new(1 << 41), true).unwrap().remove(0);
+    let load = Load {
+        queue: queue.id,
+        rows: queue.rows,
+        bytes: usize::MAX,
+    };
+    let rows = store.load(&load).unwrap().into_iter().flatten();
+    rows.map(|row| tidings::tally::Tally::decode(&row.payload).unwrap())
+        .collect()
+}
+
+#[test]
+fn a_tally_lists_dropped_and_damaged_facts_of_every_epoch() {
+    let folder = folder();
+    for epoch in [10, 20, 30] {
+        let mut opened = open(folder.path()).unwrap();
+        for _ in 0..3 {
+            assert_eq!(
+                try_append(&mut opened.store, "demo/a", b"\0", epoch),
+                Appended::Stored
+            );
+        }
+    }
+    let Opened { mut store, .. } = open(folder.path()).unwrap();
+    store.set_tally(1000).unwrap();
+    let mut brief = entry("demo/a", b"\0", 40);
+    brief.fact.ttl_ms = Some(5);
+    assert_eq!(
+        store.append(&brief, u64::MAX, false).unwrap(),
+        Appended::HasTtl
+    );
+    // Only the last row of an earlier epoch is needed.
+    for index in [1, 5, 8] {
+        let sql = "UPDATE facts SET value = x'00' WHERE key = ?";
+        let key = layout::key(1, index).cast_signed();
+        assert_eq!(store.rows.connection().execute(sql, [key]), Ok(1));
+    }
+    assert_eq!(store.drop_topic("demo/a").unwrap(), 9);
+    let [first, second] = tallies(&store).try_into().unwrap();
+    let listed = second.ranges.iter().map(|it| (it.epoch, it.first, it.last));
+    assert_eq!(
+        Vec::from_iter(listed),
+        [(1, 1, 1), (10, 1, 3), (20, 1, 2), (30, 1, 3)]
+    );
+    assert!(first.prev.is_none() && second.is_closed);
+}
+
+#[test]
+fn a_damaged_book_never_starts_the_chain_again() {
+    let folder = folder();
+    let mut opened = open(folder.path()).unwrap();
+    opened.store.set_tally(1000).unwrap();
+    try_append(&mut opened.store, "demo/a", b"\0", 10);
+    let connection = opened.store.rows.connection();
+    assert_eq!(
+        connection.execute("UPDATE books SET value = x'00'", []),
+        Ok(1)
+    );
+    drop(opened);
+    let error = open(folder.path()).unwrap_err().to_string();
+    assert!(error.contains("its header is invalid"), "{error}");
 }

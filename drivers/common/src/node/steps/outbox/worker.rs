@@ -6,13 +6,14 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
-use tidings::outbox::{Answer, Commit, QueueId, Request, Sender};
+use tidings::Client;
+use tidings::outbox::{self, Answer, Commit, QueueId, Request, Sender};
 
 use super::shared::Shared;
 use crate::formats::parse::counted;
-use crate::node::steps::{Log, Subject, TICK};
+use crate::node::steps::{Log, STALLED, Subject, TICK};
 use crate::store::outbox_store::{Cause, OutboxStore, Throttle};
-use crate::{ClientRef, Hosted};
+use crate::{ClientRef, Clock, Hosted};
 
 /// A fact that nobody waits for is synced at the first tick after this time.
 const SYNC_AFTER: Duration = Duration::from_millis(600);
@@ -22,10 +23,13 @@ const BURST_TICK: Duration = Duration::from_millis(1);
 const SERVE_FOR: Duration = Duration::from_millis(20);
 /// The file shrinks once no commit has come for this time.
 const SHRINK_AFTER: Duration = Duration::from_secs(1);
+/// How long the last process waits for the answer to its closing tally.
+const CLOSE_PATIENCE: Duration = Duration::from_secs(10);
 
 struct Worker {
     shared: Arc<Shared>,
     client: ClientRef,
+    clock: Clock,
     log: Log,
     sender: Sender,
     has_lock: bool,
@@ -34,6 +38,19 @@ struct Worker {
     /// The time of the last commit, unless the file was shrunk since.
     committed_at: Option<Instant>,
     failures: Throttle,
+    started_at: Instant,
+    /// Whether the outbox has a chain of tallies.
+    has_tallies: bool,
+    closing: Option<Closing>,
+}
+
+/// The end of a node's run.
+#[derive(Clone, Copy)]
+struct Closing {
+    began: Instant,
+    /// Whether it is the last node of an outbox with tallies.
+    is_last: bool,
+    has_tallied: bool,
 }
 
 /// What one series of requests has done.
@@ -48,11 +65,15 @@ pub(super) fn start(shared: &Arc<Shared>, client: ClientRef, log: Log) -> std::i
         shared: Arc::clone(shared),
         sender: Sender::new(client.with(|_, now| now)),
         client,
+        clock: Clock::start(),
         log,
         has_lock: false,
         stored: (0, Instant::now()),
         committed_at: None,
         failures: Throttle::default(),
+        started_at: Instant::now(),
+        has_tallies: false,
+        closing: None,
     };
     let thread = std::thread::Builder::new().name("tidings-outbox".to_owned());
     let thread = thread.spawn(move || worker.run())?;
@@ -69,17 +90,21 @@ impl Worker {
             let is_stopping = self.shared.lock().is_stopping;
             if is_stopping {
                 self.shared.files.close_caller();
-                self.sender.close();
             }
             let is_bursting = self.shared.files.end_paused_burst();
             let has_facts = self.look();
-            let pause = match has_facts || is_active || is_stopping {
+            let is_over = is_stopping && !self.awaits_closing_tally();
+            if is_over {
+                self.sender.close();
+            }
+            let is_needed = has_facts || is_active || is_stopping || self.sender.is_tallying();
+            let pause = match is_needed {
                 true => self.drive(&waker),
                 false => TICK,
             };
             self.shared.lock().is_offline = has_facts && !self.sender.has_link();
             let served = self.serve();
-            if is_stopping && !served.any {
+            if is_over && !served.any {
                 break;
             }
             // Rows that were just loaded cause a sync in the next turn anyway.
@@ -100,6 +125,24 @@ impl Worker {
         self.shrink_after(Duration::ZERO);
     }
 
+    /// Lets the last node close the chain of tallies. Returns whether that is still under way.
+    fn awaits_closing_tally(&mut self) -> bool {
+        let leave = || self.shared.files.with_locks(|locks| locks.leave());
+        let closing = *self.closing.get_or_insert_with(|| Closing {
+            began: Instant::now(),
+            is_last: leave().unwrap_or(false) && self.has_tallies,
+            has_tallied: false,
+        });
+        if !closing.is_last || closing.began.elapsed() >= CLOSE_PATIENCE {
+            return false;
+        }
+        self.sender.handle_tallies(!closing.has_tallied);
+        // A short run may end before its first link.
+        let may_link = self.started_at.elapsed() < STALLED;
+        let can_send = |client: &mut Client, _| outbox::may_send(client, may_link);
+        self.sender.is_tallying() && self.client.with(can_send)
+    }
+
     /// Tells the sender of new facts. Returns whether any may wait.
     fn look(&mut self) -> bool {
         self.try_look()
@@ -116,6 +159,10 @@ impl Worker {
         } else if self.stored.1.elapsed() >= TICK && files.with_worker(|it| it.is_behind())? {
             // A process may have died in a burst. The next look finds its facts.
             files.write_with_worker(|store| store.catch_up())?;
+        }
+        if let Some(is_due) = totals.is_tally_due(self.clock.now().wall) {
+            self.has_tallies = true;
+            self.sender.handle_tallies(is_due);
         }
         Ok(totals.waiting() > 0)
     }
@@ -149,6 +196,7 @@ impl Worker {
             Request::Find(from) => self.find(from),
             Request::Load(load) => files.with_worker(|store| store.load(&load).map(Answer::Loaded)),
             Request::Commit(commit) => self.commit(&commit).map(|()| Answer::Done),
+            Request::Tally => self.tally(),
             Request::Unlock => {
                 if std::mem::take(&mut self.has_lock) {
                     files.with_locks(|locks| locks.unlock_sending())?;
@@ -159,12 +207,28 @@ impl Worker {
     }
 
     fn find(&mut self, from: QueueId) -> Result<Answer, Cause> {
+        if !self.lock()? {
+            return Ok(Answer::Locked);
+        }
+        let files = &self.shared.files;
+        files.with_worker(|store| store.find(from).map(Answer::Found))
+    }
+
+    fn tally(&mut self) -> Result<Answer, Cause> {
+        if !self.lock()? {
+            return Ok(Answer::Locked);
+        }
+        let closing = self.closing.as_mut().filter(|closing| closing.is_last);
+        let is_closing = closing.map(|it| it.has_tallied = true).is_some();
+        let (files, now) = (&self.shared.files, self.clock.now().wall);
+        files.write_with_worker(|store| store.tally(now, is_closing).map(Answer::Tallied))
+    }
+
+    /// Returns whether this process is the one that sends.
+    fn lock(&mut self) -> Result<bool, Cause> {
         let files = &self.shared.files;
         self.has_lock = self.has_lock || files.with_locks(|locks| locks.try_lock_sending())?;
-        match self.has_lock {
-            true => files.with_worker(|store| store.find(from).map(Answer::Found)),
-            false => Ok(Answer::Locked),
-        }
+        Ok(self.has_lock)
     }
 
     fn commit(&mut self, commit: &Commit) -> Result<(), Cause> {
