@@ -3,6 +3,7 @@
 pub(crate) mod admission;
 pub(crate) mod backbone;
 mod changes;
+pub(crate) mod complete;
 pub(crate) mod config;
 mod defaults;
 pub(crate) mod example;

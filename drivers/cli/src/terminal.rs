@@ -4,5 +4,6 @@ pub(crate) mod blocking;
 pub(crate) mod exit;
 pub(crate) mod format;
 pub(crate) mod logging;
+pub(crate) mod proofs;
 pub(crate) mod signals;
 pub(crate) mod stderr;

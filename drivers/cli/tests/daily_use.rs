@@ -21,6 +21,7 @@ mod monitoring;
 mod outbox;
 mod partial_lines;
 mod positions;
+mod proof;
 mod rules;
 mod shared_key;
 mod signals;

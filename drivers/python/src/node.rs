@@ -30,6 +30,7 @@ pub(crate) fn open(
     group_keys: Option<PathBuf>,
     resend_for: Option<&Bound<'_, PyAny>>,
     outbox: Option<PathBuf>,
+    tally: Option<&Bound<'_, PyAny>>,
     timeout: Option<&Bound<'_, PyAny>>,
 ) -> PyResult<Step> {
     // Python times the wait, but a bad timeout must not create an outbox.
@@ -41,11 +42,15 @@ pub(crate) fn open(
     };
     let resend_for = resend_for.map(|value| arguments::duration("resend_for", value));
     let (resend_for, mut stations) = (resend_for.transpose()?, Vec::new());
+    let tally = tally
+        .map(|value| arguments::duration("tally", value))
+        .transpose()?;
     let node = py.detach(|| {
         let mut settings = target.settings_with(|config| {
             config.key = key.or_else(|| config.key.take());
             config.keys = group_keys.or_else(|| config.keys.take());
             config.outbox = outbox.or_else(|| config.outbox.take());
+            config.tally = tally.or(config.tally);
             stations.clone_from(&config.stations);
         })?;
         if let Some(duration) = resend_for {

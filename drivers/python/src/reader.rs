@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDateTime, PyDelta};
+use tidings::tally::Demand;
 use tidings::{Start, WallMs};
 use tidings_mio::{Node, NodeError, Read, Since};
 
@@ -25,6 +26,8 @@ pub(crate) struct Options<'py> {
     since: Option<Bound<'py, PyAny>>,
     last: bool,
     until_now: bool,
+    complete: Bound<'py, PyAny>,
+    complete_from: Option<Bound<'py, PyAny>>,
     resume: Option<PathBuf>,
     /// `...` unless the program keeps the position.
     resume_from: Bound<'py, PyAny>,
@@ -36,7 +39,7 @@ impl Options<'_> {
         let mut read = node.read(filter, arguments::sources(&self.sources)?);
         read = match (&self.since, self.last) {
             (Some(_), true) => return conflict("since and last"),
-            (Some(start), false) => read.since(since(start)?),
+            (Some(start), false) => read.since(since("since", start)?),
             (None, true) => read.last(),
             (None, false) => read,
         };
@@ -49,6 +52,16 @@ impl Options<'_> {
             }
             (None, false) => read,
         };
+        if let Some(demand) = demand(&self.complete, self.complete_from.as_ref())? {
+            if demand != Demand::default() && !self.until_now {
+                let text = "only a reader that ends can judge those times; pass until_now=True, or complete=True alone";
+                return Err(InvalidArgument::new_err(text));
+            }
+            let start = |time: Option<_>| time.map_or(Start::Oldest, Start::Time);
+            read = read
+                .complete_from(start(demand.from))
+                .complete_until(start(demand.until));
+        }
         Ok(match self.until_now {
             true => read.until_now(),
             false => read,
@@ -56,9 +69,31 @@ impl Options<'_> {
     }
 }
 
-fn since(value: &Bound<'_, PyAny>) -> PyResult<Since> {
+/// `complete` is a bool, or the time that each proof must reach.
+pub(crate) fn demand(
+    complete: &Bound<'_, PyAny>,
+    from: Option<&Bound<'_, PyAny>>,
+) -> PyResult<Option<Demand>> {
+    let until = match (complete.extract::<bool>(), from) {
+        (Ok(false), None) => return Ok(None),
+        (Ok(false), Some(_)) => {
+            return Err(InvalidArgument::new_err(
+                "complete_from needs complete=True",
+            ));
+        }
+        (Ok(true), _) => None,
+        (Err(_), _) => since("complete", complete)?.time(),
+    };
+    let from = from
+        .map(|value| since("complete_from", value))
+        .transpose()?;
+    let from = from.and_then(Since::time);
+    Ok(Some(Demand { from, until }))
+}
+
+fn since(name: &str, value: &Bound<'_, PyAny>) -> PyResult<Since> {
     if value.is_instance_of::<PyDelta>() {
-        Ok(arguments::duration("since", value)?.into())
+        Ok(arguments::duration(name, value)?.into())
     } else if value.is_instance_of::<PyDateTime>() {
         let seconds: f64 = value.call_method0("timestamp")?.extract()?;
         Ok(Start::Time(WallMs::new((seconds * 1000.0) as u64)).into())
@@ -66,7 +101,7 @@ fn since(value: &Bound<'_, PyAny>) -> PyResult<Since> {
         Ok(Start::Oldest.into())
     } else {
         Err(InvalidArgument::new_err(format!(
-            "since is {value:?}; pass 'start', a datetime or a timedelta"
+            "{name} is {value:?}; pass 'start', a datetime or a timedelta"
         )))
     }
 }

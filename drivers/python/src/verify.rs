@@ -5,7 +5,7 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use pyo3::prelude::*;
-use tidings::Sources;
+use tidings::{Sources, WallMs};
 use tidings_common::formats::parse;
 use tidings_common::node::audit::{Audit, AuditError, Options, Passed};
 use tidings_common::secrets;
@@ -14,6 +14,7 @@ use tidings_mio::{Node, json};
 
 use crate::arguments;
 use crate::errors::{Failure, FileError, InvalidArgument, Refused, VerifyError};
+use crate::reader::demand;
 
 /// The fields of `_verify.Report`.
 #[derive(IntoPyObject)]
@@ -26,26 +27,46 @@ pub(crate) struct Report {
     ranges: Vec<(String, String, u64, u64, u64, bool)>,
     terms: Vec<(String, Option<String>, u64, Option<u64>)>,
     unconfirmed: usize,
+    proofs: Vec<(String, Option<u64>, u64, bool)>,
 }
 
-#[pyfunction]
-pub(crate) fn verify(
-    file: PathBuf,
-    sources: &Bound<'_, PyAny>,
+/// The options of `verify`, from the keys of a dict.
+#[derive(FromPyObject)]
+#[pyo3(from_item_all)]
+pub(crate) struct Arguments<'py> {
+    sources: Bound<'py, PyAny>,
     group_keys: Option<PathBuf>,
     trust: Vec<(String, String)>,
     config: Option<PathBuf>,
     save_keys: Option<PathBuf>,
-    timeout: Option<&Bound<'_, PyAny>>,
-) -> Result<Report, Failure> {
+    timeout: Option<Bound<'py, PyAny>>,
+    complete: Bound<'py, PyAny>,
+    complete_from: Option<Bound<'py, PyAny>>,
+    topics: String,
+}
+
+#[pyfunction]
+pub(crate) fn verify(file: PathBuf, options: Arguments<'_>) -> Result<Report, Failure> {
+    let Arguments {
+        sources,
+        group_keys,
+        trust,
+        config,
+        save_keys,
+        timeout,
+        complete,
+        complete_from,
+        topics,
+    } = options;
     let py = sources.py();
-    let sources = accepted(sources, config.is_some() || !trust.is_empty())?;
+    let complete = demand(&complete, complete_from.as_ref())?.map(|demand| (topics, demand));
+    let sources = accepted(&sources, config.is_some() || !trust.is_empty())?;
     let trust = trust.iter().map(|(realm, key)| {
         let key = parse::key_id(key).map_err(InvalidArgument::new_err)?;
         Ok((arguments::realm(realm)?, key))
     });
     let trust = trust.collect::<PyResult<_>>()?;
-    let wait = timeout.map(|value| arguments::duration("timeout", value));
+    let wait = timeout.map(|value| arguments::duration("timeout", &value));
     let wait = wait.transpose()?;
     let passed = py.detach(|| {
         let config = config.map(NodeConfig::load).transpose()?;
@@ -56,6 +77,7 @@ pub(crate) fn verify(
             keys: group_keys,
             save_keys,
             wait,
+            complete,
         })?;
         let input = Interruptible(File::open(&file).map_err(json::VerifyError::Read)?);
         let node = audit.settings()?.map(Node::start).transpose();
@@ -88,7 +110,12 @@ fn report(passed: Passed) -> Report {
         let stolen_at = term.stolen_at.map(|at| at.as_millis());
         Some((term.node.to_string(), term.name.clone(), date, stolen_at))
     });
+    let proofs = report.proofs.iter().map(|it| {
+        let (from, until) = (it.from.map(WallMs::as_millis), it.until.as_millis());
+        (it.publisher.to_string(), from, until, it.is_closed)
+    });
     Report {
+        proofs: proofs.collect(),
         facts: report.facts,
         late: report.late,
         repeated: report.repeated,
@@ -114,7 +141,9 @@ fn failure(file: &Path, error: AuditError) -> Failure {
         AuditError::Key(..) | AuditError::Term(_) => Refused::new_err(text),
         AuditError::Verify(error) => match error {
             json::VerifyError::Line { line, .. } => VerifyError::new_err((text, line)),
-            json::VerifyError::NoFacts => VerifyError::new_err((text, None::<u64>)),
+            json::VerifyError::Incomplete { .. } | json::VerifyError::NoFacts => {
+                VerifyError::new_err((text, None::<u64>))
+            }
             _ => FileError::new_err(text),
         },
     })

@@ -128,7 +128,7 @@ async fn send(args: SendArgs) -> Result<Exit, Failure> {
     let folder = args.folder.or(file.outbox.clone())?;
     // Opening a node would create an outbox under a mistyped name.
     let before = waiting(&outbox::status(&folder)?);
-    config.outbox = Some(folder);
+    (config.outbox, config.tally) = (Some(folder), file.tally);
     config.realm.clone_from(&args.node.realm);
     config.keys = args.keys.or_else(|| file.keys.clone());
     config.group = args.group.or_else(|| file.group.clone());
@@ -159,7 +159,11 @@ async fn send(args: SendArgs) -> Result<Exit, Failure> {
 }
 
 fn waiting(status: &Status) -> u64 {
-    status.topics.iter().map(|topic| topic.waiting).sum()
+    let facts = status
+        .topics
+        .iter()
+        .filter(|it| !tidings::topic::is_tally(&it.topic));
+    facts.map(|topic| topic.waiting).sum()
 }
 
 /// The age of a topic's oldest fact, in whole seconds.

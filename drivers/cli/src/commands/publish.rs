@@ -42,10 +42,16 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
     let sealing = sealing::choose(&args.seal, &args.node, realm, &args.topic)?;
     let outbox = args.outbox.as_ref().or(args.node.file.outbox.as_ref());
     let outbox = outbox.filter(|_| !args.one);
+    let tally = args.tally.or(args.node.file.tally).filter(|_| !args.one);
+    if tally.is_some() && outbox.is_none() {
+        return Err(Failure::usage(
+            "cannot make tallies without an outbox. add --outbox DIR",
+        ));
+    }
     let start = async {
         let source = Source::open(&args).await?;
         if let Some(folder) = outbox {
-            let node = node::start_storing(&args.node, folder, sealing.resolver())?;
+            let node = node::start_storing(&args.node, (folder, tally), sealing.resolver())?;
             sealing.begin_join(&node, realm)?;
             return Ok((source, node));
         }

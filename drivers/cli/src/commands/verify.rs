@@ -17,6 +17,7 @@ use tidings_tokio::{Node, NodeError, StaticResolver};
 
 use self::input::{Input, Progress};
 use super::subscribe::args::{Source, parse_source, sources};
+use crate::settings::complete::CompleteArgs;
 use crate::settings::node_args::NodeArgs;
 use crate::startup::{node, runtime, sealing};
 use crate::terminal::exit::{Exit, Failure, print};
@@ -50,6 +51,16 @@ pub(crate) struct VerifyArgs {
     /// station, 20s later]
     #[arg(long, value_name = "TIME", requires = "config", value_parser = parse::duration)]
     wait: Option<Duration>,
+    #[command(flatten)]
+    complete: CompleteArgs,
+    /// With --complete, the topics of which the file must have every fact
+    #[arg(
+        long,
+        value_name = "FILTER",
+        requires = "complete",
+        default_value = "**"
+    )]
+    topics: String,
 }
 
 /// Runs `tidings verify`.
@@ -69,6 +80,7 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
         keys: args.keys.clone(),
         save_keys: args.save_keys.clone(),
         wait: args.wait,
+        complete: (args.complete.demand()).map(|demand| (args.topics.clone(), demand)),
     })?;
     let input = Input::open(&args.file);
     let input = input.map_err(|error| failure(args, VerifyError::Read(error).into()))?;
@@ -101,7 +113,7 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
         _ => "each fact is from a listed publisher",
     });
     log_lookups(args, &passed);
-    print(&report::describe(&passed.report))
+    print(&report::describe(&passed.report, &args.topics))
 }
 
 fn accepted(from: &[Source]) -> Result<Sources, Failure> {
@@ -134,6 +146,14 @@ fn with_node<T>(
 }
 
 fn failure(args: &VerifyArgs, error: AuditError) -> Failure {
+    if let AuditError::Verify(VerifyError::Incomplete { losses, proofs, .. }) = &error {
+        report::describe_losses(losses, proofs, &args.topics).for_each(log);
+        let line = format!(
+            "cannot verify {}: it is not proved complete",
+            args.file.display()
+        );
+        return Failure::new(Exit::Lost, line);
+    }
     let exit = match &error {
         AuditError::Verify(VerifyError::Read(_) | VerifyError::TemporaryFile(_)) => Exit::Usage,
         AuditError::Verify(_) => Exit::Lost,

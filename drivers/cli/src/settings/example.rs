@@ -90,6 +90,7 @@ trust = []                             # realm keys, as "REALM=KEYID"; these rea
 #grant = "node.grant"                  # fetch that group's keys from its distributor; needs key and trust
 #sources = "sources.toml"              # members and organisations, for --from members and org:NAME
 #outbox = "outbox"                     # facts wait in this folder until a station accepts them; needs key
+#tally = "15m"                        # sign a list of the sent facts this often; needs outbox
 outbox_bytes = "1GiB"                  # a full outbox takes no further facts
 probe_every = "30s"
 replication_factor = 2                 # stations that receive each publication, 1 to 16

@@ -91,7 +91,7 @@ impl NodeArgs {
         config.trust.clone_from(&self.trust);
         config.probe_every = self.probe.or(config.probe_every);
         (config.keys, config.sources, config.outbox) = (None, None, None);
-        (config.group, config.grant) = (None, None);
+        (config.group, config.grant, config.tally) = (None, None, None);
         config
     }
 }

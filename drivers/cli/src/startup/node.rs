@@ -42,10 +42,13 @@ pub(crate) fn start(
     start_with(settings, resolver)
 }
 
-/// Starts a publisher with the outbox in this folder.
+/// The folder of an outbox, and the interval of its tallies.
+type Outbox<'a> = (&'a Path, Option<Duration>);
+
+/// Starts a publisher with an outbox.
 pub(crate) fn start_storing(
     args: &NodeArgs,
-    outbox: &Path,
+    outbox: Outbox<'_>,
     resolver: StaticResolver,
 ) -> Result<Node, Failure> {
     start_with(publisher_settings(args, Some(outbox))?, resolver)
@@ -80,10 +83,15 @@ pub(crate) fn start_with(
     builder.start().map_err(|error| start_failure(&error))
 }
 
-fn publisher_settings(args: &NodeArgs, outbox: Option<&Path>) -> Result<NodeSettings, Failure> {
+fn publisher_settings(
+    args: &NodeArgs,
+    outbox: Option<Outbox<'_>>,
+) -> Result<NodeSettings, Failure> {
     let missing = args.epoch_file().filter(|file| !file.exists());
     let mut config = args.merged();
-    config.outbox = outbox.map(Path::to_owned);
+    if let Some((folder, tally)) = outbox {
+        (config.outbox, config.tally) = (Some(folder.to_owned()), tally);
+    }
     let settings = config.publisher()?;
     if let Some(file) = missing {
         log(format_args!("created epoch file {}", file.display()));

@@ -34,7 +34,7 @@ from ._handles import Link
 from ._native import VERSION as _VERSION
 from ._native import Accepted, Fact, Request, create_group_keys, create_key, node_id
 from ._notice import Notice
-from ._verify import Range, Report, Term, verify
+from ._verify import Proof, Range, Report, Term, verify
 
 __version__ = _VERSION
 
@@ -55,6 +55,7 @@ __all__ = [
     "OutboxFull",
     "PayloadError",
     "PossibleLoss",
+    "Proof",
     "Range",
     "Reader",
     "Refused",

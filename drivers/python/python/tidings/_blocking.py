@@ -9,7 +9,7 @@ from ._lifetime import finish_time, leaving_block
 from ._native import Accepted, Fact, Request
 from ._notice import Notice
 from ._thread_wait import wait
-from ._types import Default, Duration, Path, Position, ReadOptions, Since, Sources
+from ._types import Complete, Default, Duration, Path, Position, ReadOptions, Since, Sources
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -22,6 +22,7 @@ def open(
     group_keys: Path | None = None,
     resend_for: Duration | None = None,
     outbox: Path | None = None,
+    tally: Duration | None = None,
     timeout: Duration | None = None,
 ) -> "Node":
     """Opens a node, and waits for its first link. Use it in a `with` block.
@@ -35,8 +36,10 @@ def open(
 
     `outbox` names a folder, as `node.outbox` does. The disk then accepts each fact, and the node
     delivers it when it can. Such a node needs a lasting key, and `open` waits for no link.
+    With `tally`, it signs a list of its sent facts that often. The folder remembers this.
     """
-    return Node(wait(_native.open(target, key, group_keys, resend_for, outbox, timeout), timeout))
+    step = _native.open(target, key, group_keys, resend_for, outbox, tally, timeout)
+    return Node(wait(step, timeout))
 
 
 class Node(BaseNode):
@@ -115,6 +118,8 @@ class Node(BaseNode):
         until_now: bool = False,
         resume: Path | None = None,
         resume_from: Position = ...,
+        complete: Complete = False,
+        complete_from: Since | None = None,
         timeout: Duration | None = None,
     ) -> "Reader":
         """Returns a reader of the topics that match `filter`, once a station has accepted it.
@@ -129,9 +134,15 @@ class Node(BaseNode):
         result of `Reader.position` instead, or None in the first run. A stored position wins over
         `since` and `last`.
 
+        `complete` checks the stream against the publishers' tallies, so that no station can hide a
+        fact. With `until_now`, each listed or seen publisher then needs a proof. It must start by
+        `complete_from`, by default at its beginning, and reach `complete` if that is a time.
+
         `timeout` limits the wait for the station's acceptance, and not the reads that follow.
         """
-        options = ReadOptions(sources, since, last, until_now, resume, resume_from)
+        options = ReadOptions(
+            sources, since, last, until_now, resume, resume_from, complete, complete_from
+        )
         reader = wait(self._node.read(filter, options), timeout)
         return Reader(self._lifetime.adopt(reader), filter)
 

@@ -117,7 +117,7 @@ class CallError(Error):
 
 
 class VerifyError(Error):
-    """An export is invalid or incomplete at `line`. That is None if it holds no facts."""
+    """An export is invalid or incomplete at `line`. That is None if it lacks facts or a proof."""
 
     def __init__(self, message: str, line: int | None) -> None:
         super().__init__(message, line)

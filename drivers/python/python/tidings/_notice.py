@@ -17,8 +17,8 @@ def utc(millis: int) -> datetime:
 class Notice:
     """What a reader has to say beside its facts. `case Notice("gap", reason=reason)` matches it.
 
-    It has the fields of `tidings sub --json`. Those that its kind lacks are None. `from_` and `to`
-    are in UTC, and `str()` gives a sentence for people.
+    It has the fields of `tidings sub --json`. Those that its kind lacks are None. Times are in UTC,
+    and `str()` gives a sentence for people.
     """
 
     __module__ = "tidings"
@@ -31,8 +31,11 @@ class Notice:
     reason: str | None = None
     from_: datetime | None = None
     to: datetime | None = None
+    until: datetime | None = None
+    """The end of a proof. One from the beginning has the Unix epoch as its `from_`."""
+    closed: bool | None = None
     publisher: str | None = None
-    """The sequence's publisher, or for "source_refused" the one that `sources` does not admit."""
+    """The publisher of a sequence or a proof. For "source_refused", the one that is refused."""
     topic: str | None = None
     epoch: int | None = None
     seq: int | None = None
@@ -55,7 +58,7 @@ class Notice:
     def __init__(self, line: str, text: str, is_loss: bool) -> None:
         """Only a reader makes notices."""
         fields = json.loads(line)
-        for key, name in ("from", "from_"), ("to", "to"):
+        for key, name in ("from", "from_"), ("to", "to"), ("until", "until"):
             if key in fields:
                 fields[name] = utc(fields.pop(key))
         vars(self).update(fields)

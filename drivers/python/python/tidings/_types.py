@@ -10,6 +10,7 @@ Path: TypeAlias = str | PathLike[str]
 Duration: TypeAlias = timedelta | float
 Sources: TypeAlias = str | Iterable[str]
 Since: TypeAlias = Literal["start"] | datetime | timedelta
+Complete: TypeAlias = bool | datetime | timedelta
 Position: TypeAlias = bytes | memoryview | EllipsisType | None
 Default: TypeAlias = Callable[[Any], object]
 LinkState: TypeAlias = Literal["connecting", "up", "down"]
@@ -22,3 +23,5 @@ class ReadOptions(NamedTuple):
     until_now: bool
     resume: Path | None
     resume_from: Position
+    complete: Complete
+    complete_from: Since | None

@@ -6,7 +6,7 @@ from datetime import datetime
 
 from . import _native
 from ._notice import utc
-from ._types import Duration, Path, Sources
+from ._types import Complete, Duration, Path, Since, Sources
 
 
 @dataclass(frozen=True)
@@ -36,8 +36,20 @@ class Term:
 
 
 @dataclass(frozen=True)
+class Proof:
+    """The span of time in which an export has every fact of a publisher."""
+
+    publisher: str
+    from_: datetime | None
+    """None stands for the beginning of the publisher's tallies."""
+    until: datetime
+    closed: bool
+    """Whether the publisher had then closed its outbox, with nothing left to send."""
+
+
+@dataclass(frozen=True)
 class Report:
-    """What a valid export holds. It proves nothing about facts outside its `ranges`."""
+    """What a valid export holds. It proves nothing about facts outside `ranges` and `proofs`."""
 
     facts: int
     late: int
@@ -50,6 +62,8 @@ class Report:
     """The newest term of each publisher that has one."""
     unconfirmed: int = 0
     """With `config`, the publishers whose term only the file has, and no station."""
+    proofs: list[Proof] = field(default_factory=list)
+    """With `complete`, one for each publisher."""
 
 
 def verify(
@@ -61,6 +75,9 @@ def verify(
     config: Path | None = None,
     save_keys: Path | None = None,
     timeout: Duration | None = None,
+    complete: Complete = False,
+    complete_from: Since | None = None,
+    topics: str = "**",
 ) -> Report:
     """Checks the output of `tidings sub --json --signed`, as `tidings verify` does.
 
@@ -72,14 +89,31 @@ def verify(
     terms from the stations, and waits up to `timeout` for each, by default 20 s. Otherwise sealed
     facts need `group_keys`: a group keys file, or the `save_keys` of an earlier pass.
 
-    Raises `VerifyError` for a bad signature, a changed field, a missing number, a conflict or a
-    publisher that is not accepted. `Unreachable` and `Refused` say nothing about the file.
+    With `complete`, tallies must prove that the file has every fact on `topics`. `complete` and
+    `complete_from` are as in `Node.read`.
+
+    Raises `VerifyError` for a bad signature, a changed field, a missing number or proof, a conflict
+    or a publisher that is not accepted. `Unreachable` and `Refused` say nothing about the file.
     """
-    realms = list(dict(trust or {}).items())
-    fields = _native.verify(file, sources, group_keys, realms, config, save_keys, timeout)
+    options = {
+        "sources": sources,
+        "group_keys": group_keys,
+        "trust": list(dict(trust or {}).items()),
+        "config": config,
+        "save_keys": save_keys,
+        "timeout": timeout,
+        "complete": complete,
+        "complete_from": complete_from,
+        "topics": topics,
+    }
+    fields = _native.verify(file, options)
     ranges = [Range(*each) for each in fields.pop("ranges")]
     terms = [
         Term(publisher, name, utc(issued), None if stolen is None else utc(stolen))
         for publisher, name, issued, stolen in fields.pop("terms")
     ]
-    return Report(**fields, ranges=ranges, terms=terms)
+    proofs = [
+        Proof(publisher, None if start is None else utc(start), utc(until), closed)
+        for publisher, start, until, closed in fields.pop("proofs")
+    ]
+    return Report(**fields, ranges=ranges, terms=terms, proofs=proofs)

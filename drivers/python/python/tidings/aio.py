@@ -19,7 +19,7 @@ from ._lifetime import finish_time, leaving_block
 from ._loop_wait import wait
 from ._native import Accepted, Fact, Request, Step
 from ._notice import Notice
-from ._types import Default, Duration, Path, Position, ReadOptions, Since, Sources
+from ._types import Complete, Default, Duration, Path, Position, ReadOptions, Since, Sources
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -36,12 +36,13 @@ def open(
     group_keys: Path | None = None,
     resend_for: Duration | None = None,
     outbox: Path | None = None,
+    tally: Duration | None = None,
     timeout: Duration | None = None,
 ) -> "_Opening":
     """Like `tidings.open`. Use the result in `async with`, or await it."""
 
     async def start() -> Node:
-        step = _native.open(target, key, group_keys, resend_for, outbox, timeout)
+        step = _native.open(target, key, group_keys, resend_for, outbox, tally, timeout)
         return Node(await wait(step, timeout))
 
     return _Opening(start())
@@ -120,10 +121,14 @@ class Node(BaseNode):
         until_now: bool = False,
         resume: Path | None = None,
         resume_from: Position = ...,
+        complete: Complete = False,
+        complete_from: Since | None = None,
         timeout: Duration | None = None,
     ) -> "Reader":
         """Returns a reader once a station has accepted it. See `tidings.Node.read`."""
-        options = ReadOptions(sources, since, last, until_now, resume, resume_from)
+        options = ReadOptions(
+            sources, since, last, until_now, resume, resume_from, complete, complete_from
+        )
         reader = await wait(self._node.read(filter, options), timeout)
         return Reader(self._lifetime.adopt(reader), filter)
 

@@ -7,6 +7,7 @@ use tidings::{NodeId, Sources, topic};
 
 use super::history::HistoryArgs;
 use super::template::Template;
+use crate::settings::complete::CompleteArgs;
 use crate::settings::node_args::NodeArgs;
 use crate::settings::sealing::SealArgs;
 use crate::terminal::exit::Failure;
@@ -33,11 +34,13 @@ pub(crate) struct SubArgs {
     pub(crate) resume: Option<PathBuf>,
     #[command(flatten)]
     pub(crate) history: HistoryArgs,
+    #[command(flatten)]
+    pub(crate) complete: CompleteArgs,
     /// Print one JSON object per fact or notice
     #[arg(long, conflicts_with = "raw")]
     pub(crate) json: bool,
-    /// With --json, add the signed bytes of each fact, and with --from invited the publishers'
-    /// terms, for tidings verify
+    /// With --json, add the signed bytes of each fact, with --from invited the publishers' terms,
+    /// and with --complete their tallies, for tidings verify
     #[arg(long, requires = "json", conflicts_with_all = ["raw", "format"])]
     pub(crate) signed: bool,
     /// Print text and byte strings exactly as published, without separators

@@ -56,6 +56,7 @@ pub(crate) struct Audit {
     unopened: u64,
     conflicts: u64,
     resynced: u64,
+    unproven: u64,
     interruptions: u64,
 }
 
@@ -126,6 +127,7 @@ impl Audit {
                 self.number(of.publisher, of.epoch, &of.topic, *seq, false);
                 self.unopened += 1;
             }
+            Notice::Unproven { .. } => self.unproven += 1,
             Notice::Gap { .. } => self.gaps += 1,
             Notice::Interrupted { .. } => self.interruptions += 1,
             Notice::Lagged { missed, .. } => self.lagged = self.lagged.saturating_add(*missed),
@@ -224,6 +226,7 @@ impl Audit {
             ("unopened", self.unopened),
             ("conflicts", self.conflicts),
             ("resynced", self.resynced),
+            ("unproven", self.unproven),
             ("not watched", self.unwatched),
         ];
         for (name, number) in figures {
@@ -232,7 +235,7 @@ impl Audit {
             }
         }
         let reported = self.gaps + self.lagged + self.dropped + self.unopened + self.conflicts;
-        let mut bad = missing > 0 || reported + self.resynced > 0;
+        let mut bad = missing > 0 || reported + self.resynced + self.unproven > 0;
         match mode {
             Mode::Ordered => {
                 let wrong = self.out_of_order;

@@ -3,17 +3,19 @@
 //! Control characters are escaped on a terminal. In a pipe, a text with line breaks spans several
 //! lines, unless the output is JSON or names the publisher.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tidings::code::UnopenedReason;
-use tidings::{Delivery, Notice, SequenceId, WallMs};
+use tidings::tally::Proof;
+use tidings::{Delivery, NodeId, Notice, SequenceId, WallMs};
 use tidings_common::json;
 
 use super::args::{Source, SubArgs};
 use super::template::Template;
 use crate::commands::explain;
 use crate::terminal::format::{self, clock, count};
+use crate::terminal::proofs;
 use crate::terminal::stderr::log;
 use crate::values::payload;
 
@@ -27,6 +29,9 @@ pub(crate) struct Printer {
     terminal: bool,
     template: Template,
     stations: Vec<String>,
+    filter: String,
+    /// The latest proof of each publisher, until a replay ends. It would log one for every tally.
+    held_proofs: Option<BTreeMap<NodeId, Proof>>,
     /// The start of the current interruption.
     interrupted: Option<WallMs>,
     /// Reasons whose advice has already been printed.
@@ -49,6 +54,8 @@ impl Printer {
                 .clone()
                 .unwrap_or_else(|| Template::plain(with_name, with_topic)),
             stations: args.node.stations.clone(),
+            filter: args.filter.clone(),
+            held_proofs: (args.complete.demand().is_some() && !args.json).then(BTreeMap::new),
             interrupted: None,
             advised: BTreeSet::new(),
             limit: None,
@@ -76,8 +83,22 @@ impl Printer {
                 out.truncate(out.len() - "}\n".len());
                 out.extend(format!(",\"limit\":{limit}}}\n").bytes());
             }
+        } else if let (Notice::Tally { proof }, Some(held)) = (notice, &mut self.held_proofs) {
+            held.insert(proof.publisher, *proof);
         } else {
             log(self.notice_line(notice, format::now()));
+        }
+    }
+
+    /// Logs the proofs that a replay has reached.
+    pub(crate) fn log_proofs(&mut self) {
+        for proof in self
+            .held_proofs
+            .take()
+            .into_iter()
+            .flat_map(BTreeMap::into_values)
+        {
+            log(self.notice_line(&Notice::Tally { proof }, format::now()));
         }
     }
 
@@ -160,6 +181,18 @@ impl Printer {
                 format!(
                     "{code}: station {peer} may have more facts. they follow when it is reached"
                 )
+            }
+            Notice::Overdue { proof } | Notice::Tally { proof } => {
+                let described = proofs::describe(proof, &self.filter);
+                format!("{code}: {}: {described}", proof.publisher)
+            }
+            Notice::Unproven {
+                publisher,
+                reason,
+                proof,
+            } => {
+                let why = proofs::unproven(*reason, proof.as_ref(), &self.filter);
+                format!("{code}: {publisher}: {why}")
             }
             Notice::Restarted { of, greater } => {
                 let which = if *greater {
@@ -256,6 +289,8 @@ mod tests {
             terminal: false,
             template: Template::plain(false, false),
             stations: Vec::new(),
+            filter: String::new(),
+            held_proofs: None,
             interrupted: None,
             advised: BTreeSet::new(),
             limit: None,

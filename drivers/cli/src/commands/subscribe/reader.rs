@@ -57,7 +57,7 @@ pub(super) struct Reader<'a> {
     /// The number of carriers that was logged last.
     carriers: usize,
     refused_by_station: bool,
-    /// The stations that have refused the history.
+    /// The stations that have refused the history or the tallies.
     not_kept: BTreeSet<StationRef>,
     is_caught_up: bool,
     /// How long facts had waited for a key or a lookup at the last notice, while they still wait.
@@ -234,8 +234,14 @@ impl<'a> Reader<'a> {
             return Ok(());
         }
         let realm = realm::name(self.args.node.realm.as_deref(), &self.args.filter);
-        let next = "start one with --data DIR --keep REALM, or omit --since and --last";
-        let line = format!("cannot read the history: no station keeps realm {realm:?}. {next}");
+        let line = match self.args.complete.demand() {
+            Some(_) => format!(
+                "cannot read the tallies: no station of release 0.1.4 or later keeps realm {realm:?}. start one with --data DIR --keep REALM, or omit --complete"
+            ),
+            None => format!(
+                "cannot read the history: no station keeps realm {realm:?}. start one with --data DIR --keep REALM, or omit --since and --last"
+            ),
+        };
         Err(Failure::new(Exit::Refused, line))
     }
 
@@ -256,8 +262,8 @@ impl<'a> Reader<'a> {
 
     fn handle(&mut self, item: Item) {
         match item {
-            // A `Conflict` notice counts it.
-            Item::Fact(fact) if fact.is_conflicting() => {
+            // Both are only evidence. A `Conflict` notice counts the first.
+            Item::Fact(fact) if fact.is_conflicting() || fact.is_tally() => {
                 self.printer.fact(self.output.buffer(), &fact);
             }
             Item::Fact(fact) => {
@@ -273,6 +279,7 @@ impl<'a> Reader<'a> {
                 self.delayed_for.take_if(|_| self.args.history.until_now);
                 self.is_caught_up = true;
                 self.progress.finish(self.audit.delivered);
+                self.printer.log_proofs();
                 if self.args.history.is_given() {
                     self.printer.notice(self.output.buffer(), &notice);
                 }
@@ -287,9 +294,7 @@ impl<'a> Reader<'a> {
                     let status = self.subscription.status();
                     let status = status.filter(|status| status.refused == Some(reason));
                     self.printer.limit = status.and_then(|status| status.refused_at_limit);
-                    if reason == SubscribeRefusal::NotKept {
-                        self.not_kept.insert(station);
-                    }
+                    self.handle_refusal(station, reason);
                 }
                 self.audit.notice(&notice);
                 self.printer.notice(self.output.buffer(), &notice);
@@ -304,6 +309,21 @@ impl<'a> Reader<'a> {
                     let advice = self.clock_advice.take();
                     log(advice.unwrap_or_else(|| node::clock_advice(&self.node, &self.args.node)));
                 }
+            }
+            _ => {}
+        }
+    }
+
+    fn handle_refusal(&mut self, station: StationRef, reason: SubscribeRefusal) {
+        match reason {
+            SubscribeRefusal::NoTallies | SubscribeRefusal::NotKept => {
+                self.not_kept.insert(station);
+            }
+            SubscribeRefusal::NotPermitted if self.args.complete.demand().is_some() => {
+                let realm = realm::name(self.args.node.realm.as_deref(), &self.args.filter);
+                log(format_args!(
+                    "hint: tallies reveal every topic, so --complete also needs a permission that covers {realm}/_tally"
+                ));
             }
             _ => {}
         }

@@ -1,16 +1,18 @@
-//! The text that `verify` prints for a file that passes.
+//! The text that `verify` prints for a file whose lines are valid.
 
 use std::collections::BTreeMap;
 
 use tidings::record::{Record, Term};
-use tidings::{NodeId, RealmId};
+use tidings::tally::Proof;
+use tidings::{NodeId, Notice, RealmId};
 use tidings_common::json::{Report, SequenceRange};
 
 use crate::terminal::format::{count, printable, utc};
+use crate::terminal::proofs;
 
 type Terms<'a> = BTreeMap<(RealmId, NodeId), &'a Term>;
 
-pub(super) fn describe(report: &Report) -> String {
+pub(super) fn describe(report: &Report, filter: &str) -> String {
     let terms = report.terms.iter().filter_map(|record| {
         let term = record.term()?;
         Some(((record.realm(), term.node), term))
@@ -34,7 +36,37 @@ pub(super) fn describe(report: &Report) -> String {
     }
     let lacking = report.ranges.iter().filter(|range| range.lacks_start);
     text.extend(lacking.map(|range| describe_lacking_start(range, &terms)));
-    text + "each range above is complete. the file proves nothing about earlier or later numbers, or about other epochs, topics and publishers\n"
+    if report.proofs.is_empty() {
+        return text
+            + "each range above is complete. the file proves nothing about earlier or later numbers, or about other epochs, topics and publishers\n";
+    }
+    let names = BTreeMap::from_iter(terms.values().map(|term| (term.node, publisher(term))));
+    for proof in &report.proofs {
+        let id = proof.publisher;
+        let name = names.get(&id).cloned().unwrap_or_else(|| id.to_string());
+        text += &format!("{name}: {}\n", proofs::describe(proof, filter));
+    }
+    text + "the file proves nothing outside those times, or about other publishers\n"
+}
+
+/// One line for each loss, and then for each proof that remains.
+pub(super) fn describe_losses(
+    losses: &[Notice],
+    remaining: &[Proof],
+    filter: &str,
+) -> impl Iterator<Item = String> {
+    let losses = losses.iter().map(move |loss| match loss {
+        Notice::Skipped { of, first, last } => format!(
+            "skipped: a tally of {} lists numbers {first} to {last} of {}, epoch {}, which the file lacks",
+            of.publisher, printable(&of.topic), of.epoch
+        ),
+        Notice::Unproven { publisher, reason, proof } => {
+            format!("unproven: {publisher}: {}", proofs::unproven(*reason, proof.as_ref(), filter))
+        }
+        other => other.to_string(),
+    });
+    let describe = move |it: &Proof| format!("{}: {}", it.publisher, proofs::describe(it, filter));
+    losses.chain(remaining.iter().map(describe))
 }
 
 fn describe_range(range: &SequenceRange, terms: &Terms<'_>) -> String {

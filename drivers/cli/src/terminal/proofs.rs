@@ -1,0 +1,39 @@
+//! Describes proofs of completeness, for `sub` and `verify`.
+
+use tidings::code::UnprovenReason;
+use tidings::tally::Proof;
+
+use super::format::{printable, utc};
+
+/// Names both ends, as in `complete on demo/** from the beginning until TIME, closed`.
+pub(crate) fn describe(proof: &Proof, filter: &str) -> String {
+    let from = proof.from.map(|from| utc(from.as_millis()));
+    let from = from.as_deref().unwrap_or("the beginning");
+    let (filter, until) = (printable(filter), utc(proof.until.as_millis()));
+    let closed = if proof.is_closed { ", closed" } else { "" };
+    match proof.is_empty() {
+        true => format!("nothing is proved on {filter} yet; a proof starts at {from}{closed}"),
+        false => format!("complete on {filter} from {from} until {until}{closed}"),
+    }
+}
+
+/// Explains the notice `unproven`, in terms of the command's flags.
+pub(crate) fn unproven(reason: UnprovenReason, proof: Option<&Proof>, filter: &str) -> String {
+    let code = reason.explain();
+    let advice = match reason {
+        UnprovenReason::NoTally => {
+            "let it publish with --outbox and --tally, or leave it out of --from"
+        }
+        UnprovenReason::StartsLate => "export with --since start, or pass --complete-from",
+        UnprovenReason::EndsEarly => {
+            "wait for its next tally, or pass an earlier time to --complete"
+        }
+        _ => code.advice,
+    };
+    let proof = proof.map(|proof| format!("{}. ", describe(proof, filter)));
+    format!(
+        "{} ({reason}). {}{advice}",
+        code.means,
+        proof.unwrap_or_default()
+    )
+}
