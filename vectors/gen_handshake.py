@@ -79,7 +79,7 @@ def dialler(talk, named=None, binding=None, own=None, proved=None, **instead):
     return {"checks": "dialler", "local": local, **talk.frames(**instead)}
 
 
-def answerer(talk, binding=None, own=None, full=False, draining=False, peers=(), proved=None, **instead):
+def answerer(talk, binding=None, own=None, full=False, draining=False, peers=(), proved=None, nodes_only=False, **instead):
     local = {
         "id": (own or talk.answerer).id.hex(),
         "binding": (binding or talk.binding).hex(),
@@ -89,6 +89,8 @@ def answerer(talk, binding=None, own=None, full=False, draining=False, peers=(),
     }
     if proved:
         local["proved"] = proved.id.hex()
+    if nodes_only:
+        local["nodes_only"] = True
     return {"checks": "answerer", "local": local, **talk.frames(**{"hello": None, **instead})}
 
 
@@ -126,6 +128,7 @@ def accepted(f):
     f.accept("dialler_named", dialler(Talk(), named=STATION.id))
     f.accept("dialler_proved", dialler(Talk(), proved=STATION))
     f.accept("answerer_proved", answerer(Talk(), proved=ALICE))
+    f.accept("answerer_nodes_only", answerer(Talk(), nodes_only=True))
 
 
 def from_the_dialler(f):
@@ -266,6 +269,9 @@ def from_the_answerer(f):
     station = Talk(BOB, STATION, connect={"role": "station"})
     no("full", answerer(talk, full=True), "full", "connect", "full")
     no("draining", answerer(talk, draining=True), "draining", "connect", "draining")
+    no("nodes_only_and_a_peer", answerer(station, peers=(BOB,), nodes_only=True), "nodes_only", "connect")
+    no("nodes_only_and_a_local_proof", answerer(Talk(binding=bytes(32)), binding=BINDING, nodes_only=True), "proof_invalid", "connect")
+    no("nodes_only_and_the_key_of_another", answerer(Talk(connect={"key": BOB.key}), nodes_only=True), "proof_invalid", "connect")
     no("not_a_peer", answerer(station), "not_a_peer", "connect")
     no("not_this_peer", answerer(station, peers=(ALICE, OTHER)), "not_a_peer", "connect")
 
@@ -294,7 +300,9 @@ def order(f):
     f.refuse("order_answerer_own_link_before_proof", answerer(talk), "own_link", at="connect")
     talk = Talk(BOB, STATION, connect={"role": "station"}, connect_proof=bytes(64))
     f.refuse("order_answerer_proof_before_full", answerer(talk, full=True), "proof_invalid", at="connect")
+    f.refuse("order_answerer_proof_before_nodes_only", answerer(talk, nodes_only=True), "proof_invalid", at="connect")
     talk = Talk(BOB, STATION, connect={"role": "station"})
+    f.refuse("order_answerer_nodes_only_before_full", answerer(talk, full=True, nodes_only=True), "nodes_only", at="connect")
     f.refuse("order_answerer_full_before_draining", answerer(talk, full=True, draining=True), "full", at="connect")
     f.refuse("order_answerer_draining_before_not_a_peer", answerer(talk, draining=True), "draining", at="connect")
     talk = Talk(opener={"first": 2, "last": 2}, connect={"profile": "other"})

@@ -59,6 +59,7 @@ def ids():
     ):
         f.refuse(f"text_{name}", {"kind": "text", "text": text}, "bad_text_form")
     f.accept("exporter", {"kind": "exporter", "dialler": ALICE.id.hex(), "answerer": STATION.id.hex()})
+    f.accept("exporter_without_a_raw_key", {"kind": "exporter", "dialler": "00" * 32, "answerer": STATION.id.hex()})
     return f
 
 

@@ -468,6 +468,8 @@ def answerer_reads(frames, own, limits, binding):
         signed = connect_signed(binding, frames["opener"], frames["challenge"], peer, own, sent, challenged)
         if not ed25519.verify(sent["key"], signed, sent["proof"]):
             raise Refused("proof_invalid")
+        if limits.get("nodes_only") and sent["role"] != "node":
+            raise Refused("nodes_only")
         if limits["full"]:
             raise Refused("full", told="full")
         if limits["draining"]:

@@ -58,6 +58,8 @@ pub struct Link {
     binding: [u8; 32],
     /// The identity that the transport has authenticated.
     proved: Option<NodeId>,
+    /// Whether the transport is [`Binding::NodesOnly`].
+    nodes_only: bool,
     nonce: [u8; 32],
     state: State,
     deadline: Option<Instant>,
@@ -152,8 +154,9 @@ impl Link {
         nonce: [u8; 32],
         state: State,
     ) -> Result<Self, LinkError> {
+        let nodes_only = matches!(binding, Binding::NodesOnly(_));
         let (binding, proved) = match binding {
-            Binding::Exporter(value) => (value, None),
+            Binding::Exporter(value) | Binding::NodesOnly(value) => (value, None),
             Binding::Proved { exporter, peer } => (exporter, Some(peer)),
             Binding::Local if settings.allow_local => ([0; 32], None),
             Binding::Local => return Err(LinkError::LocalNotAllowed),
@@ -164,6 +167,7 @@ impl Link {
             id: NodeId::of_key(settings.profile.name(), &settings.key),
             binding,
             proved,
+            nodes_only,
             nonce,
             state,
             deadline: Some(now.saturating_add(HANDSHAKE_TIMEOUT)),
@@ -306,6 +310,9 @@ impl Link {
         };
         if !transcript.verify_connect(&peer.key, frame.proof) {
             return Err(LinkError::ProofInvalid);
+        }
+        if self.nodes_only && peer.role != Role::Node {
+            return Err(LinkError::NodesOnly);
         }
         self.state = State::AwaitDecision {
             peer: peer.clone(),

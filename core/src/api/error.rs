@@ -95,6 +95,9 @@ link_error! {
     NoFrameType, "no_frame_type",
         "a frame's `frame_type` is missing or not text",
         "report a bug in the peer's implementation";
+    NodesOnly, "nodes_only",
+        "a station dialled without a raw public key, and such a link serves only nodes",
+        "let the peer use TLS with raw public keys";
     NotAMap, "not_a_map",
         "a frame's body is not a map",
         "report a bug in the peer's implementation";
@@ -140,6 +143,7 @@ impl LinkError {
             Self::BadKeyForm
             | Self::KeyMismatch
             | Self::LocalNotAllowed
+            | Self::NodesOnly
             | Self::OwnLink
             | Self::ProfileMismatch
             | Self::ProofInvalid

@@ -11,7 +11,8 @@ use crate::wire::{Frame, Role};
 /// The label for the transport's keying material exporter. The binding is 32 bytes long.
 pub const EXPORTER_LABEL: &str = "EXPORTER-tidings-v1";
 
-/// The exporter's context: the dialler's id, then the answerer's.
+/// The exporter's context: the dialler's id, then the answerer's. The id of a dialler that has
+/// shown no key in TLS is 32 zero bytes.
 pub fn exporter_context(dialler: &NodeId, answerer: &NodeId) -> [u8; 64] {
     let mut context = [0; 64];
     let (first, second) = context.split_at_mut(32);

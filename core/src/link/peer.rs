@@ -19,6 +19,9 @@ pub enum Binding {
         /// The authenticated identity.
         peer: NodeId,
     },
+    /// The exporter value of a TLS session in which only the station has shown a key (WIRE.md
+    /// section 8.1). The station refuses a dialler whose role is not `node`.
+    NodesOnly([u8; 32]),
 }
 
 /// The settings of one side of a link.

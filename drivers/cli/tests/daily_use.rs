@@ -27,6 +27,7 @@ mod shared_key;
 mod signals;
 mod site;
 mod slow_shutdown;
+mod standard_tls;
 mod streams;
 mod submissions;
 mod until_now;

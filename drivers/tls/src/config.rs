@@ -1,25 +1,23 @@
-//! The rustls client and server configurations of a node.
+//! The TLS configuration of a node, from which its sessions are made.
 
 use std::sync::Arc;
 
 use rustls::crypto::CryptoProvider;
-use rustls::server::{ClientHello, NoServerSessionStorage, ResolvesServerCert};
-use rustls::sign::CertifiedKey;
-use rustls::{ClientConfig, ClientConnection, ServerConfig, ServerConnection, version};
+use rustls::{ClientConfig, ClientConnection};
 use tidings::NodeId;
 
 #[cfg(target_family = "wasm")]
 use crate::portable::provider;
+use crate::server::{Hello, Server};
 use crate::session::Session;
-use crate::verifier::Verifier;
-use crate::{ALPN, ConfigFault, NodeKey, TlsFault, client};
+use crate::{ConfigFault, NodeKey, TlsFault, client};
 
 /// The TLS configuration of a node or station. Cloning is cheap.
 #[derive(Clone, Debug)]
 pub struct Tls {
     id: NodeId,
     client: ClientConfig,
-    server: Arc<ServerConfig>,
+    server: Arc<Server>,
 }
 
 impl Tls {
@@ -39,17 +37,7 @@ impl Tls {
         let provider = Arc::new(provider);
         let builder = ClientConfig::builder_with_provider(Arc::clone(&provider));
         let client = client::config(builder, Arc::clone(&certified))?;
-
-        let mut server = ServerConfig::builder_with_provider(provider)
-            .with_protocol_versions(&[&version::TLS13])
-            .map_err(|_| ConfigFault::Provider)?
-            .with_client_cert_verifier(Arc::new(Verifier { pin: None }))
-            .with_cert_resolver(Arc::new(RequireAlpn(certified)));
-        server.alpn_protocols = vec![ALPN.to_vec()];
-        server.session_storage = Arc::new(NoServerSessionStorage {});
-        server.send_tls13_tickets = 0;
-        server.max_early_data_size = 0;
-
+        let server = Server::new(key, certified, provider)?;
         Ok(Self {
             id,
             client,
@@ -74,29 +62,14 @@ impl Tls {
             .map_err(|error| TlsFault::of(&error))
     }
 
-    /// Creates a server session that accepts any node that proves possession of its key.
+    /// Creates a server session. It accepts any node that proves possession of its key, and gives
+    /// [`Binding::NodesOnly`](tidings::Binding::NodesOnly) for a dialler without raw public keys.
     ///
     /// # Errors
-    /// The operating system's random source failed.
+    /// None at present. [`Session::receive`] reports a failure of the random source.
     pub fn accept(&self) -> Result<Session, TlsFault> {
-        ServerConnection::new(Arc::clone(&self.server))
-            .map(|connection| Session::new(connection.into(), self.id))
-            .map_err(|error| TlsFault::of(&error))
-    }
-}
-
-/// Presents the station's key only to clients that offer ALPN. rustls rejects a wrong protocol, but
-/// would accept a client that offers none. Without a key it sends a fatal alert and signs nothing.
-#[derive(Debug)]
-struct RequireAlpn(Arc<CertifiedKey>);
-
-impl ResolvesServerCert for RequireAlpn {
-    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        hello.alpn().map(|_| Arc::clone(&self.0))
-    }
-
-    fn only_raw_public_keys(&self) -> bool {
-        true
+        let hello = Hello::new(Arc::clone(&self.server));
+        Ok(Session::awaiting(Box::new(hello), self.id))
     }
 }
 

@@ -41,7 +41,8 @@ pub enum TlsFault {
     HandshakeTimeout,
     /// The connection ended during the handshake. Retry.
     Io,
-    /// The peer presented no raw public key, so it is not a tidings node.
+    /// The peer presented no raw public key where it had to, or does not support Ed25519. Check the
+    /// address, or the peer's TLS settings.
     NoRawKey,
     /// The peer does not speak TLS. Check whether its address should start with `tcp://`.
     NotTls,
@@ -170,7 +171,7 @@ impl fmt::Display for TlsFault {
             Self::Closed => "the station closed the connection before the handshake",
             Self::HandshakeTimeout => "the TLS handshake timed out",
             Self::Io => "the connection ended during the TLS handshake",
-            Self::NoRawKey => "the peer has no raw public key, so it is not a tidings node",
+            Self::NoRawKey => "the peer presented no raw public key, or does not support ed25519",
             Self::NotTls => "the peer does not speak tls",
             Self::ProofInvalid => "the peer's signature does not match its key",
             Self::Protocol => "the peer violated the TLS protocol",

@@ -1,10 +1,13 @@
 //! Sans-IO TLS 1.3 with node keys, for all tidings drivers.
 //!
 //! Each side authenticates with its Ed25519 key as a raw public key (RFC 7250). There are no
-//! certificates, server names, resumption or early data. The key exchange is X25519MLKEM768 if both
+//! authorities, server names, resumption or early data. The key exchange is X25519MLKEM768 if both
 //! sides support it. A client accepts only the station that it names. The core's handshake is bound
 //! to the TLS exporter ([`tidings::link::EXPORTER_LABEL`]), so its proofs are valid in one session
 //! only.
+//!
+//! A dialler that offers no raw public keys gets the station's key in a self-signed certificate. It
+//! proves its own key in the core's handshake, and can only be a node.
 //!
 //! Create one [`Tls`] from a [`NodeKey`], and one [`Session`] per connection. A session buffers at
 //! most one incoming record of 16 KiB and 64 KiB of output.
@@ -22,6 +25,8 @@
 
 extern crate alloc;
 
+#[cfg(not(target_os = "none"))]
+mod certificate;
 mod client;
 #[cfg(not(target_os = "none"))]
 mod config;
@@ -33,6 +38,8 @@ mod fault;
 mod key;
 #[cfg(any(test, feature = "embedded", target_family = "wasm"))]
 mod portable;
+#[cfg(not(target_os = "none"))]
+mod server;
 #[cfg(not(target_os = "none"))]
 mod session;
 mod verifier;

@@ -1,5 +1,6 @@
 //! One TLS session, without I/O.
 
+use std::fmt::Debug;
 use std::io::{self, BufRead, IoSlice, Write};
 
 use bytes::BytesMut;
@@ -11,6 +12,8 @@ use crate::{TlsFault, verifier};
 
 /// The most slices encrypted in one call.
 const SLICES: usize = 128;
+/// Stands in the exporter's context for a dialler that has shown no key.
+const NO_KEY: NodeId = NodeId::new([0; 32]);
 
 /// The result of one write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,8 +34,10 @@ pub struct Taken {
 /// [`seal`](Self::seal) accepts link data.
 #[derive(Debug)]
 pub struct Session {
-    connection: Connection,
+    stage: Stage,
     id: NodeId,
+    /// Whether the peer must show a key in TLS.
+    proves_peer: bool,
     channel: Option<Binding>,
     /// Plaintext bytes that are encrypted but not yet reported as written.
     sealed: usize,
@@ -40,11 +45,54 @@ pub struct Session {
     ended: bool,
 }
 
+#[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "nearly every session is open")]
+enum Stage {
+    Greeting(Box<dyn Greeting>),
+    Refused(Refusal),
+    Open(Connection),
+}
+
+/// Reads a `client_hello`. As a trait object, it keeps the server's half of rustls out of programs
+/// that only dial.
+pub(crate) trait Greeting: Debug + Send + Sync {
+    /// Takes a prefix of `bytes`. Returns the connection once the message is complete.
+    fn read(&mut self, bytes: &mut &[u8]) -> Result<Option<Greeted>, Refusal>;
+}
+
+pub(crate) struct Greeted {
+    pub(crate) connection: Connection,
+    pub(crate) proves_peer: bool,
+}
+
+/// Why a `client_hello` was refused, and the unwritten part of the answer.
+#[derive(Debug)]
+pub(crate) struct Refusal {
+    fault: TlsFault,
+    pub(crate) alert: Vec<u8>,
+}
+
+impl From<TlsFault> for Refusal {
+    fn from(fault: TlsFault) -> Self {
+        let alert = Vec::new();
+        Self { fault, alert }
+    }
+}
+
 impl Session {
     pub(crate) fn new(connection: Connection, id: NodeId) -> Self {
+        Self::at(Stage::Open(connection), id)
+    }
+
+    pub(crate) fn awaiting(greeting: Box<dyn Greeting>, id: NodeId) -> Self {
+        Self::at(Stage::Greeting(greeting), id)
+    }
+
+    fn at(stage: Stage, id: NodeId) -> Self {
         Self {
-            connection,
+            stage,
             id,
+            proves_peer: true,
             channel: None,
             sealed: 0,
             ended: false,
@@ -69,61 +117,87 @@ impl Session {
     /// written.
     pub fn receive(&mut self, mut bytes: &[u8], into: &mut BytesMut) -> Result<(), TlsFault> {
         while !bytes.is_empty() && !self.ended {
-            // The buffers below are emptied each time, so there is room.
-            match self.connection.read_tls(&mut bytes) {
-                Ok(read) if read > 0 => {}
-                _ => return Err(TlsFault::Protocol),
+            match &mut self.stage {
+                Stage::Greeting(greeting) => match greeting.read(&mut bytes) {
+                    Ok(None) => {}
+                    Ok(Some(greeted)) => {
+                        self.proves_peer = greeted.proves_peer;
+                        self.stage = Stage::Open(greeted.connection);
+                    }
+                    Err(refusal) => self.stage = Stage::Refused(refusal),
+                },
+                Stage::Refused(_) => {}
+                // `process` empties the buffers each time, so there is room.
+                Stage::Open(connection) => match connection.read_tls(&mut bytes) {
+                    Ok(read) if read > 0 => {}
+                    _ => return Err(TlsFault::Protocol),
+                },
             }
-            let processed = self.connection.process_new_packets();
-            self.take(into);
-            let state = processed.map_err(|error| TlsFault::of(&error))?;
-            self.ended = state.peer_has_closed();
+            self.process(into)?;
         }
-        if self.channel.is_none() && !self.connection.is_handshaking() {
-            self.channel = Some(self.establish().inspect_err(|_| self.close())?);
+        if let (None, Stage::Open(connection)) = (self.channel, &self.stage)
+            && !connection.is_handshaking()
+        {
+            self.channel = Some(self.establish(connection).inspect_err(|_| self.close())?);
         }
         Ok(())
     }
 
-    fn take(&mut self, into: &mut BytesMut) {
-        let mut reader = self.connection.reader();
-        // An error means that no plaintext is available. `receive` detects the end of the stream.
-        while let Ok(plain) = reader.fill_buf() {
+    /// Handles the records that have been read.
+    fn process(&mut self, into: &mut BytesMut) -> Result<(), TlsFault> {
+        let connection = match &mut self.stage {
+            Stage::Greeting(_) => return Ok(()),
+            Stage::Refused(refusal) => return Err(refusal.fault),
+            Stage::Open(connection) => connection,
+        };
+        let processed = connection.process_new_packets();
+        let mut reader = connection.reader();
+        // An error means that no plaintext is available. The state tells the end of the stream.
+        while let Ok(plain @ [_, ..]) = reader.fill_buf() {
             let count = plain.len();
-            if count == 0 {
-                return;
-            }
             into.extend_from_slice(plain);
             reader.consume(count);
         }
+        let state = processed.map_err(|error| TlsFault::of(&error))?;
+        self.ended = state.peer_has_closed();
+        Ok(())
     }
 
-    fn establish(&self) -> Result<Binding, TlsFault> {
-        let peer = verifier::peer(&self.connection)?;
-        let context = match &self.connection {
-            Connection::Client(_) => exporter_context(&self.id, &peer),
-            Connection::Server(_) => exporter_context(&peer, &self.id),
+    fn establish(&self, connection: &Connection) -> Result<Binding, TlsFault> {
+        let export = |dialler, answerer| {
+            let (label, context) = (EXPORTER_LABEL, exporter_context(dialler, answerer));
+            connection
+                .export_keying_material([0; 32], label.as_bytes(), Some(&context))
+                .map_err(|error| TlsFault::of(&error))
         };
-        let exported = self.connection.export_keying_material(
-            [0; 32],
-            EXPORTER_LABEL.as_bytes(),
-            Some(&context),
-        );
-        let exporter = exported.map_err(|error| TlsFault::of(&error))?;
+        if !self.proves_peer {
+            verifier::check_protocol(connection)?;
+            return export(&NO_KEY, &self.id).map(Binding::NodesOnly);
+        }
+        let peer = verifier::peer(connection)?;
+        let exporter = match connection {
+            Connection::Client(_) => export(&self.id, &peer)?,
+            Connection::Server(_) => export(&peer, &self.id)?,
+        };
         Ok(Binding::Proved { exporter, peer })
     }
 
     /// Whether records are waiting to be written.
     pub fn wants_write(&self) -> bool {
-        self.connection.wants_write()
+        match &self.stage {
+            Stage::Greeting(_) => false,
+            Stage::Refused(refusal) => !refusal.alert.is_empty(),
+            Stage::Open(connection) => connection.wants_write(),
+        }
     }
 
     /// Encrypts a prefix of `chunks` and returns its length. Returns 0 while earlier records are
     /// waiting.
     pub fn seal(&mut self, chunks: &[&[u8]]) -> usize {
-        if self.wants_write() {
-            return 0;
-        }
+        let connection = match &mut self.stage {
+            Stage::Open(connection) if !connection.wants_write() => connection,
+            _ => return 0,
+        };
         let mut slices = [IoSlice::new(&[]); SLICES];
         let mut count = 0;
         for (slice, chunk) in slices.iter_mut().zip(chunks) {
@@ -132,7 +206,7 @@ impl Session {
         }
         let slices = slices.get(..count).unwrap_or_default();
         // This writes to memory and cannot fail.
-        let taken = self.connection.writer().write_vectored(slices);
+        let taken = connection.writer().write_vectored(slices);
         self.sealed = taken.unwrap_or(0);
         self.sealed
     }
@@ -143,7 +217,15 @@ impl Session {
     /// The socket's errors. Nothing was written.
     pub fn write_to(&mut self, socket: &mut dyn Write) -> io::Result<Taken> {
         let mut counted = Counted { socket, offered: 0 };
-        let wire = self.connection.write_tls(&mut counted)?;
+        let wire = match &mut self.stage {
+            Stage::Open(connection) => connection.write_tls(&mut counted)?,
+            Stage::Refused(Refusal { alert, .. }) if !alert.is_empty() => {
+                let wire = counted.write(alert)?;
+                alert.drain(..wire.min(alert.len()));
+                wire
+            }
+            _ => 0,
+        };
         let offered = counted.offered;
         // A partial write counts as the same fraction of the plaintext.
         let link = match offered.saturating_sub(wire) {
@@ -160,7 +242,9 @@ impl Session {
 
     /// Queues `close_notify`.
     pub fn close(&mut self) {
-        self.connection.send_close_notify();
+        if let Stage::Open(connection) = &mut self.stage {
+            connection.send_close_notify();
+        }
     }
 }
 

@@ -15,12 +15,17 @@ use crate::{ALPN, TlsFault, key};
 
 /// The peer of a finished handshake, provided that it has agreed on the protocol.
 pub(crate) fn peer(connection: &CommonState) -> Result<NodeId, TlsFault> {
-    if connection.alpn_protocol() != Some(ALPN) {
-        return Err(TlsFault::WrongAlpn);
-    }
+    check_protocol(connection)?;
     match connection.peer_certificates() {
         Some([shown]) => Ok(key::decode(shown)?.node_id()),
         _ => Err(TlsFault::NoRawKey),
+    }
+}
+
+pub(crate) fn check_protocol(connection: &CommonState) -> Result<(), TlsFault> {
+    match connection.alpn_protocol() {
+        Some(ALPN) => Ok(()),
+        _ => Err(TlsFault::WrongAlpn),
     }
 }
 

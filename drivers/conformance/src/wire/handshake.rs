@@ -17,6 +17,7 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
     let exporter = local.array("binding")?;
     let binding = match optional_id(local, "proved")? {
         Some(peer) => Binding::Proved { exporter, peer },
+        None if local["nodes_only"] == true => Binding::NodesOnly(exporter),
         None => Binding::Exporter(exporter),
     };
     match entry.text("checks")? {

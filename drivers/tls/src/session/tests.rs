@@ -1,5 +1,7 @@
 //! In-memory sessions with valid and faulty peers.
 
+mod certificates;
+
 use std::sync::Arc;
 
 use rustls::client::AlwaysResolvesClientRawPublicKeys;
@@ -31,6 +33,13 @@ fn tls(part: u8) -> Tls {
 fn pair() -> (Session, Session) {
     let (node, station) = (tls(1), tls(2));
     (node.dial(station.id()).unwrap(), station.accept().unwrap())
+}
+
+fn connection(session: &Session) -> &Connection {
+    match &session.stage {
+        Stage::Open(connection) => connection,
+        other => panic!("{other:?}"),
+    }
 }
 
 pub(crate) fn sent(session: &mut Session) -> Vec<u8> {
@@ -160,7 +169,7 @@ fn the_key_exchange_withstands_a_quantum_computer() {
     let (mut node, mut station) = pair();
     carry(&mut node, &mut station);
     for side in [&node, &station] {
-        let group = side.connection.negotiated_key_exchange_group().unwrap();
+        let group = connection(side).negotiated_key_exchange_group().unwrap();
         assert_eq!(group.name(), rustls::NamedGroup::X25519MLKEM768);
     }
 }

@@ -256,8 +256,8 @@ const CONNECTIONS: &[Row] = &[
     ],
     [
         "no_raw_key",
-        "the other side presented no raw public key, so it is no tidings node",
-        "check the address and the port",
+        "the other side showed no raw public key where it had to, or does not support ed25519",
+        "at a node, check the address and the port. at a station, let the dialler accept ed25519, and offer raw public keys in both directions or in neither (WIRE.md section 8.1)",
     ],
     [
         "wrong_alpn",
