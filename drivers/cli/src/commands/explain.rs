@@ -5,12 +5,16 @@ mod remedies;
 
 use std::fmt::Write;
 
-use tidings::code::{self, CodeInfo};
+use tidings::code::{self, CodeInfo, PublishRefusal};
+use tidings::wire::capability::RECORDS;
 
 pub(crate) use self::local::mesh_advice;
 use super::monitor::meanings::meaning;
 use crate::settings::example;
 use crate::terminal::exit::{Exit, Failure, print};
+
+const FALLBACK: &str =
+    "  a node that lacks a capability (WIRE.md section 3.1) also gets this code in place of:\n";
 
 /// The heading for a set of codes.
 fn about(set: &str) -> &str {
@@ -92,11 +96,33 @@ fn describe(code: CodeInfo) -> String {
     if let Some(remedy) = remedies::remedy(&code) {
         writeln!(shown, "  with this command: {remedy}").unwrap_or_default();
     }
+    let hidden = code::all().filter(|other| other.set == set && stands_for(&code, other));
+    for (index, other) in hidden.enumerate() {
+        if index == 0 {
+            shown.push_str(FALLBACK);
+        }
+        let (means, advice) = (plain(other.means), plain(other.advice));
+        writeln!(shown, "    {}: {means}. do: {advice}", other.text).unwrap_or_default();
+    }
     let reasons = code::all().filter(|reason| Some(reason.set) == reasons_of(&code));
     for reason in reasons {
         writeln!(shown, "  reason {}: {}", reason.text, plain(reason.means)).unwrap_or_default();
     }
     shown
+}
+
+/// Whether a station sends `code` in place of `newer` to a node that lacks a capability.
+fn stands_for(code: &CodeInfo, newer: &CodeInfo) -> bool {
+    match code.set {
+        "PublishRefusal" => PublishRefusal::from_text(newer.text).is_some_and(|newer| {
+            // `not_allowed` has a fallback of its own, which `records` turns off.
+            let sent = [0, RECORDS].map(|bits| newer.for_peer(bits));
+            sent.iter()
+                .any(|sent| *sent != newer && sent.text() == code.text)
+        }),
+        "SubscribeRefusal" => (code.text, newer.text) == ("not_allowed", "not_permitted"),
+        _ => false,
+    }
 }
 
 /// The set that holds the reasons which come with `code`.

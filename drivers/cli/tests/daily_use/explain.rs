@@ -49,6 +49,22 @@ fn the_reasons_for_a_rejected_connection_are_explained() {
 }
 
 #[test]
+fn a_fallback_names_the_codes_for_which_it_stands() {
+    for (fallback, hidden) in [
+        ("not_the_publisher", "not_allowed not_permitted not_sealed"),
+        ("not_allowed", "not_permitted not_permitted not_sealed"),
+        ("dedup_full", "topics_full queue_full"),
+        ("draining", "not_stored"),
+        ("too_large", ""),
+    ] {
+        let text = explain(fallback);
+        let rows = text.lines().filter_map(|line| line.strip_prefix("    "));
+        let names = Vec::from_iter(rows.map(|row| row.split(':').next().unwrap()));
+        assert_eq!(names.join(" "), hidden, "{text}");
+    }
+}
+
+#[test]
 fn the_codes_of_a_stations_log_are_explained() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/src/commands/station");
     let files = std::fs::read_dir(folder).unwrap();
