@@ -1,6 +1,7 @@
 //! The output and exit codes of `tidings conformance`.
 
 mod faulty;
+mod planted;
 mod profiles;
 
 use std::path::{Path, PathBuf};
@@ -122,7 +123,7 @@ fn our_subscriber_passes() {
     let (code, report) = test_sub(&flags, "");
     assert_eq!(
         (code, report.matches(" ok\n").count()),
-        (Some(0), 16),
+        (Some(0), 23),
         "{report}"
     );
 }

@@ -7,7 +7,7 @@ use std::net::TcpStream;
 use bytes::{Buf, BytesMut};
 use tidings::WallMs;
 use tidings::code::{CloseReason, OutcomeCode};
-use tidings::crypto::{SecretKey, Signer};
+use tidings::crypto::Signer;
 use tidings::link::{HandshakeStep, Link, LinkSettings};
 use tidings::wire::{
     CreditLimits, DEFAULT_MAX_FRAME, Frame, FrameSplit, PREFIX, Phase, Published, Role, Run,
@@ -16,8 +16,8 @@ use tidings::wire::{
 use tidings_common::{Clock, Socket, Transport, would_block};
 use tidings_tls::Session;
 
-use crate::system;
 use crate::wait::{Checked, PAUSE, Timeout, wait_for};
+use crate::{diagnosis, system};
 
 /// The highest credit that a frame can carry.
 pub(crate) const UNLIMITED: CreditLimits = CreditLimits {
@@ -53,7 +53,7 @@ impl Connection {
     pub(crate) fn open(
         stream: TcpStream,
         session: Option<Session>,
-        key: &SecretKey,
+        key: &dyn Signer,
         role: Role,
         capabilities: u64,
         timeout: Timeout,
@@ -88,7 +88,9 @@ impl Connection {
         };
         wait_for("a handshake", timeout, || {
             if let Some(body) = connection.read_body()?
-                && let HandshakeStep::Verified(_) = link.handle_frame(clock.now(), &body, key)?
+                && let HandshakeStep::Verified(_) = link
+                    .handle_frame(clock.now(), &body, key)
+                    .map_err(|error| diagnosis::handshake(error, role))?
             {
                 link.admit(key)?;
                 if let Ok(Frame::Connect(connect)) = Frame::decode(&body, Phase::Connect) {
@@ -188,6 +190,29 @@ impl Connection {
         })
     }
 
+    /// Waits until the peer has read everything that was queued.
+    pub(crate) fn settle(&mut self) -> Checked {
+        self.queue_ping(0);
+        self.expect_pong(0)
+    }
+
+    /// Waits until the peer closes the connection. Fails on any frame but `goodbye`.
+    pub(crate) fn expect_close(&mut self) -> Checked {
+        wait_for("the connection to close", self.timeout, || {
+            let Ok(body) = self.read_body() else {
+                return Ok(Some(()));
+            };
+            match body
+                .as_ref()
+                .map(|body| Frame::decode_with(body, self.capabilities))
+            {
+                None | Some(Ok(Frame::Goodbye(_))) => Ok(None),
+                Some(Ok(frame)) => Err(format!("received {:.200}", format!("{frame:?}")).into()),
+                Some(Err(fault)) => Err(invalid_frame(fault).into()),
+            }
+        })
+    }
+
     pub(crate) fn queue_ping(&mut self, number: u128) {
         self.queue(&Frame::Ping(&number.to_be_bytes()));
     }
@@ -243,7 +268,7 @@ impl Connection {
 }
 
 fn invalid_frame(fault: impl std::fmt::Display) -> String {
-    format!("received an invalid frame: {fault}")
+    format!("received an invalid frame: {fault}. see WIRE.md sections 3.2 and 9")
 }
 
 struct Stream(TcpStream);

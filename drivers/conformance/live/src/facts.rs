@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 
 use tidings::crypto::{Profile, SecretKey};
-use tidings::wire::{BatchTree, Body, Draft, to_payload};
+use tidings::wire::{BatchTree, Body, Draft, Sealed, to_payload};
 use tidings::{PublicationHash, RealmId, WallMs};
 
 use crate::system;
@@ -43,19 +43,34 @@ pub(crate) struct Facts {
     key: SecretKey,
     pub(crate) topic: String,
     published_at: u64,
+    pub(crate) epoch: u64,
 }
 
 impl Facts {
     pub(crate) fn new(key: SecretKey, topic: String) -> Self {
+        let published_at = system::now();
         Self {
             key,
             topic,
-            published_at: system::now(),
+            published_at,
+            epoch: published_at * 1000,
         }
     }
 
     pub(crate) fn genuine(&self, seq: u64) -> Checked<Vec<u8>> {
         sign(&self.draft(seq, &to_payload(&text(seq))?), &self.key)
+    }
+
+    /// A genuine publication, sealed under a key that nobody has.
+    pub(crate) fn sealed(&self, seq: u64) -> Checked<Vec<u8>> {
+        let mut draft = self.draft(seq, &[]);
+        draft.body = Body::Sealed(Sealed {
+            ct: &[1; 24],
+            nonce: &[2; 12],
+            key_id: &[3; 8],
+            scheme: 2,
+        });
+        sign(&draft, &self.key)
     }
 
     /// The time at which the facts of [`Self::historic`] were published.
@@ -113,7 +128,7 @@ impl Facts {
             realm: realm(),
             topic: &self.topic,
             publisher: self.key.node_id(),
-            epoch: Some(self.published_at * 1000),
+            epoch: Some(self.epoch),
             seq,
             published_at: WallMs::new(self.published_at),
             ttl_ms: None,

@@ -10,6 +10,7 @@
 
 mod connection;
 pub mod credit_cases;
+mod diagnosis;
 mod facts;
 pub mod history_cases;
 pub mod link_cases;
@@ -22,6 +23,7 @@ pub mod run_cases;
 mod runs;
 pub mod station_cases;
 pub mod station_rig;
+pub mod stream_cases;
 pub mod subscriber_cases;
 mod subscription;
 mod system;

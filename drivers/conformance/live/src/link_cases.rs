@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::rig::Rig;
-use crate::wait::{Case, Checked, wait_for};
+use crate::wait::{Case, Checked, citing, wait_for};
 
 /// How long the station refuses connections. A program's first retry falls within this time.
 const OUTAGE: Duration = Duration::from_secs(2);
@@ -18,9 +18,12 @@ pub const ALL: &[Case<Rig>] = &[
     ("refused_dial", refused_dial),
     ("invalid_frame", invalid_frame),
     ("fresh_nonces", fresh_nonces),
+    WRONG_PROOF,
     ("silent_station", silent_station),
     ("idle_link", idle_link),
 ];
+/// A publisher must pass this case too.
+pub const WRONG_PROOF: Case<Rig> = ("wrong_proof", wrong_proof);
 
 fn refused_dial(rig: &mut Rig) -> Checked {
     let link = rig.begin()?;
@@ -51,6 +54,13 @@ fn fresh_nonces(rig: &mut Rig) -> Checked {
         return Err("two runs used the same handshake nonce. give each fresh entropy".into());
     }
     Ok(())
+}
+
+/// The station does not prove its key, so the program must send it no request.
+fn wrong_proof(rig: &mut Rig) -> Checked {
+    rig.offer_lines();
+    let mut connection = rig.connect_with_wrong_proof()?;
+    citing("8.2", || connection.expect_close())
 }
 
 /// The station keeps the connection open, but neither reads nor writes.

@@ -8,24 +8,26 @@ use tidings::wire::capability::RESEND;
 use tidings::wire::{Frame, Publication, ResumeOutcome, SKEW_MS, Subscribed};
 
 use crate::connection::Connection;
-use crate::facts;
+use crate::diagnosis;
 use crate::rig::{Rig, position};
 use crate::system;
-use crate::wait::{Case, Checked, wait_for};
+use crate::wait::{Case, Checked, NotApplicable, wait_for};
 
-/// The number of lines that the program gets on its standard input.
-const LINES: u64 = 3;
 /// How long the station waits for further publications after the first.
 const LINGER: Duration = Duration::from_secs(1);
 
-pub const ALL: &[Case<Rig>] = &[("publish", publish), ("resend", resend)];
+pub const ALL: &[Case<Rig>] = &[
+    ("publish", publish),
+    ("resend", resend),
+    ("new_epoch", new_epoch),
+];
 
 /// Every publication arrives whole, signed, dated and numbered without a hole.
 fn publish(rig: &mut Rig) -> Checked {
     let mut connection = begin(rig)?;
     let mut sequences = Sequences::new();
     let (id, first) = expect_publish(rig, &mut connection)?;
-    check(&first, &mut sequences)?;
+    check(rig, &first, &mut sequences)?;
     connection.queue_routed(id);
     let start = Instant::now();
     wait_for(
@@ -38,7 +40,7 @@ fn publish(rig: &mut Rig) -> Checked {
                 next => next?,
             };
             if let Some((id, object)) = next {
-                check(&object, &mut sequences)?;
+                check(rig, &object, &mut sequences)?;
                 connection.queue_routed(id);
             }
             Ok((start.elapsed() >= LINGER).then_some(()))
@@ -51,7 +53,7 @@ fn resend(rig: &mut Rig) -> Checked {
     let mut connection = begin(rig)?;
     let (_, first) = expect_publish(rig, &mut connection)?;
     if !connection.supports(RESEND) {
-        return Ok(());
+        return Err(NotApplicable("the program does not announce resend").into());
     }
     drop(connection);
     let mut connection = connect(rig)?;
@@ -61,8 +63,34 @@ fn resend(rig: &mut Rig) -> Checked {
     }
 }
 
+/// The program is killed and started again. It must not give a number to a second publication.
+fn new_epoch(rig: &mut Rig) -> Checked {
+    let mut connection = begin(rig)?;
+    let (_, before) = expect_publish(rig, &mut connection)?;
+    let before = open(rig, &before)?;
+    let Some(epoch) = before.epoch else {
+        return Err(NotApplicable("the program publishes without an epoch").into());
+    };
+    rig.restart_program()?;
+    let mut connection = begin(rig)?;
+    let (_, after) = expect_publish(rig, &mut connection)?;
+    let after = open(rig, &after)?;
+    // A program with an outbox continues its numbering, and may repeat a publication.
+    let reused = (after.topic, after.epoch) == (before.topic, before.epoch)
+        && after.seq <= before.seq
+        && after.tbs != before.tbs;
+    match reused {
+        true => Err(format!(
+            "two runs used `seq` {} in the `epoch` {epoch}, so subscribers lose a fact. see \"Numbering\" in WIRE.md section 6",
+            after.seq
+        )
+        .into()),
+        false => Ok(()),
+    }
+}
+
 fn begin(rig: &mut Rig) -> Checked<Connection> {
-    (1..=LINES).for_each(|seq| rig.program.offer_line(&facts::text(seq)));
+    rig.offer_lines();
     connect(rig)
 }
 
@@ -113,12 +141,18 @@ enum Request {
 /// The last number of each topic, epoch and route.
 type Sequences = BTreeMap<(String, Option<u64>, bool), u64>;
 
-fn check(object: &[u8], sequences: &mut Sequences) -> Checked {
-    let (publication, _) = Publication::open(object, Profile::ED25519)
-        .map_err(|fault| format!("a publication is invalid: {fault}"))?;
+fn open<'a>(rig: &Rig, object: &'a [u8]) -> Checked<Publication<'a>> {
+    match Publication::open(object, Profile::ED25519) {
+        Ok((publication, _)) => Ok(publication),
+        Err(fault) => Err(diagnosis::publication(object, fault, &rig.facts.genuine(1)?).into()),
+    }
+}
+
+fn check(rig: &Rig, object: &[u8], sequences: &mut Sequences) -> Checked {
+    let publication = open(rig, object)?;
     let offset = publication.published_at.as_millis().abs_diff(system::now());
     if offset > SKEW_MS {
-        return Err(format!("a publication's time is off by {offset} ms").into());
+        return Err(format!("`published_at` is off by {offset} ms. see WIRE.md section 6").into());
     }
     let Publication {
         topic,
@@ -128,7 +162,9 @@ fn check(object: &[u8], sequences: &mut Sequences) -> Checked {
         ..
     } = publication;
     match sequences.insert((topic.to_owned(), epoch, one), seq) {
-        Some(last) if seq != last + 1 => Err(format!("number {seq} followed {last}").into()),
+        Some(last) if seq != last + 1 => {
+            Err(format!("`seq` {seq} followed {last}. see WIRE.md section 6").into())
+        }
         _ => Ok(()),
     }
 }

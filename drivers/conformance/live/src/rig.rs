@@ -2,11 +2,11 @@
 
 use std::ffi::{OsStr, OsString};
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
 
 use serde_json::{Value, json};
 use tidings::RunId;
-use tidings::crypto::SecretKey;
+use tidings::crypto::{Profile, SecretKey, SignError, Signer};
 use tidings::wire::{Frame, Position, ResumeOutcome, Role, SubscribePaced};
 use tidings_common::would_block;
 
@@ -18,6 +18,8 @@ use crate::system;
 use crate::wait::{Checked, SetupError, Timeout, wait_for};
 
 const TOPIC: &str = "conformance/facts";
+/// The number of lines that a publisher gets on its standard input.
+const LINES: u64 = 3;
 /// A case fails on one of these notices unless it expects it. All other notices are allowed.
 const LOSS_NOTICES: [&str; 5] = ["conflict", "ended", "gap", "lagged", "skipped"];
 
@@ -122,22 +124,30 @@ impl Rig {
 
     /// Waits for a connection and completes its handshake.
     pub(crate) fn connect(&mut self, capabilities: u64) -> Checked<Connection> {
+        let (stream, role) = (self.next_stream()?, Role::Station);
+        Connection::open(stream, None, &self.key, role, capabilities, self.timeout)
+    }
+
+    /// Like [`Self::connect`], but the proof in `hello` is over other bytes.
+    pub(crate) fn connect_with_wrong_proof(&mut self) -> Checked<Connection> {
+        let (stream, key) = (self.next_stream()?, WrongProof(&self.key));
+        Connection::open(stream, None, &key, Role::Station, 0, self.timeout)
+    }
+
+    fn next_stream(&mut self) -> Checked<TcpStream> {
         let listener = self
             .listener
             .as_ref()
             .ok_or("the station is not listening")?;
-        let stream = wait_for("a connection", self.timeout, || match listener.accept() {
+        wait_for("a connection", self.timeout, || match listener.accept() {
             Err(error) if would_block(&error) => self.program.check_running().map(|()| None),
             accepted => Ok(Some(accepted?.0)),
-        })?;
-        Connection::open(
-            stream,
-            None,
-            &self.key,
-            Role::Station,
-            capabilities,
-            self.timeout,
-        )
+        })
+    }
+
+    /// Gives a publisher that reads its standard input something to publish.
+    pub(crate) fn offer_lines(&mut self) {
+        (1..=LINES).for_each(|seq| self.program.offer_line(&facts::text(seq)));
     }
 
     /// Waits for a connection and its request to subscribe from `resume`.
@@ -160,17 +170,20 @@ impl Rig {
         what: &str,
         fits: impl Fn(Option<&SubscribePaced<'_>>) -> bool,
     ) -> Checked<Subscription> {
-        let wanted = (facts::realm(), TOPIC, resume);
+        let wanted = (facts::realm(), TOPIC);
         let expected = format!("{what} to {TOPIC} with the position {resume:?}");
-        let (id, pacing) = connection.expect(&expected, |frame| {
+        let (id, pacing, asked) = connection.expect(&expected, |frame| {
             let (to, paced) = match &frame {
                 Frame::Subscribe(to) => (to, None),
                 Frame::SubscribePaced(to) => (&to.subscribe, Some(to)),
                 _ => return None,
             };
-            let is_wanted = (to.realm, to.filter, to.resume) == wanted && fits(paced);
-            is_wanted.then(|| (to.id, paced.map(Pacing::new)))
+            let is_wanted = (to.realm, to.filter) == wanted && fits(paced);
+            is_wanted.then(|| (to.id, paced.map(Pacing::new), to.resume))
         })?;
+        if asked != resume {
+            return Err(format!("expected {expected}, but its `resume` is {asked:?}").into());
+        }
         Ok(Subscription::new(connection, id, pacing))
     }
 
@@ -198,9 +211,18 @@ impl Rig {
 
     /// Waits for a line that has all the fields of `wanted`.
     pub(crate) fn expect(&mut self, link: &mut Subscription, wanted: &Value) -> Checked {
+        self.expect_line(wanted, || link.poll())
+    }
+
+    /// Like [`Self::expect`]. Calls `idle` while there is no line.
+    pub(crate) fn expect_line(
+        &mut self,
+        wanted: &Value,
+        mut idle: impl FnMut() -> Checked,
+    ) -> Checked {
         wait_for(&wanted.to_string(), self.timeout, || {
             let Some(line) = self.program.poll_line()? else {
-                return link.poll().map(|()| None);
+                return idle().map(|()| None);
             };
             let mut fields = wanted.as_object().into_iter().flatten();
             match line["notice"].as_str() {
@@ -209,6 +231,22 @@ impl Rig {
                 _ => Err(format!("the program printed {:.400}", line.to_string()).into()),
             }
         })
+    }
+}
+
+struct WrongProof<'a>(&'a SecretKey);
+
+impl Signer for WrongProof<'_> {
+    fn profile(&self) -> Profile {
+        self.0.profile()
+    }
+
+    fn public_key(&self) -> [u8; 32] {
+        self.0.public_key()
+    }
+
+    fn sign(&self, parts: &[&[u8]]) -> Result<[u8; 64], SignError> {
+        self.0.sign(&[parts, &[b"x"]].concat())
     }
 }
 

@@ -8,7 +8,7 @@ use tidings::wire::capability::CREDIT;
 
 use crate::facts::Flaw;
 use crate::rig::{Rig, position};
-use crate::wait::{Case, Checked, NotApplicable, wait_for};
+use crate::wait::{Case, Checked, NotApplicable, citing, wait_for};
 
 /// The answers to this many pings take about 10 MB, which is more than socket buffers hold.
 const MAX_PINGS: u128 = 200_000;
@@ -56,10 +56,16 @@ fn duplicates(rig: &mut Rig) -> Checked {
 fn forgeries(rig: &mut Rig) -> Checked {
     use Flaw::*;
     let mut link = rig.begin()?;
-    for (seq, flaw) in (2..).zip([Altered, WrongKey, OtherTopic, OtherRealm]) {
+    let flaws = [Altered, WrongKey, OtherTopic, OtherRealm];
+    for (seq, flaw) in (2..).zip(flaws) {
         link.queue_event(&rig.facts.flawed(seq, flaw)?);
+        // A subscriber that files the flaw under another sequence would only hold that number.
+        // Nothing holds number 1 of a new epoch.
+        rig.facts.epoch += 1;
+        link.queue_event(&rig.facts.flawed(1, flaw)?);
+        rig.facts.epoch -= 1;
         rig.send(&mut link, [seq])?;
-        rig.expect_facts(&mut link, [seq])?;
+        citing("6", || rig.expect_facts(&mut link, [seq]))?;
     }
     Ok(())
 }

@@ -72,6 +72,11 @@ impl Error for NoRoom {}
 /// A named test that runs on a rig of type `R`.
 pub type Case<R> = (&'static str, fn(&mut R) -> Checked);
 
+/// Runs the steps of a case, and adds the `section` of WIRE.md to their failure.
+pub(crate) fn citing(section: &str, steps: impl FnOnce() -> Checked) -> Checked {
+    steps().map_err(|why| format!("{why}. see WIRE.md section {section}").into())
+}
+
 /// The time between two polls.
 pub(crate) const PAUSE: Duration = Duration::from_millis(1);
 

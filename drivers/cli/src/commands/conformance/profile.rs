@@ -3,7 +3,7 @@
 use clap::ValueEnum;
 use tidings_live_cases::{
     Case, credit_cases, history_cases, link_cases, node_history_cases, publisher_cases, rig,
-    run_cases, station_cases, station_rig, subscriber_cases,
+    run_cases, station_cases, station_rig, stream_cases, subscriber_cases,
 };
 
 use crate::terminal::exit::Failure;
@@ -55,14 +55,17 @@ pub(super) fn program_cases(
     Ok(match profile {
         None => [
             subscriber_cases::ALL,
+            stream_cases::ALL,
             subscriber_cases::OPTIONAL,
             run_cases::FOR_SUBSCRIBERS,
             link_cases::ALL,
             if publishes { publisher_cases::ALL } else { &[] },
         ]
         .concat(),
-        Some(Profile::Publisher) => publisher_cases::ALL.to_vec(),
-        Some(Profile::Subscriber) => [subscriber_cases::ALL, link_cases::ALL].concat(),
+        Some(Profile::Publisher) => [publisher_cases::ALL, &[link_cases::WRONG_PROOF]].concat(),
+        Some(Profile::Subscriber) => {
+            [subscriber_cases::ALL, stream_cases::ALL, link_cases::ALL].concat()
+        }
         Some(Profile::History) => node_history_cases::ALL.to_vec(),
         Some(Profile::Station) => {
             return Err(Failure::usage(

@@ -58,7 +58,8 @@ fn a_profile_runs_the_vectors_that_the_specification_lists() {
 fn the_publisher_profile_needs_no_subscription() {
     let program = [BINARY, "pub", "conformance/out", "--station", "{address}"];
     let arguments = [&["--profile=publisher", "--"], &program[..]].concat();
-    assert_eq!(passed(&arguments, "cases", "case"), ["publish", "resend"]);
+    let cases = ["publish", "resend", "new_epoch", "wrong_proof"];
+    assert_eq!(passed(&arguments, "cases", "case"), cases);
 }
 
 #[test]

@@ -1,0 +1,90 @@
+//! A node that shares no code with tidings makes one mistake at a time.
+
+use std::process::Command;
+use std::thread;
+
+use crate::common::skip::skip;
+use crate::common::{run, stderr, stdout};
+
+const NODE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../js/test/from-spec/node.mjs");
+
+/// A mistake, the case that finds it, and a part of that case's failure.
+type Mistake = (&'static str, &'static str, &'static str);
+
+const SUBSCRIBER: &[Mistake] = &[
+    ("ignores_skipped", "station_skipped", "gap"),
+    ("ignores_refused", "withdrawn", "subscription_refused"),
+    ("resumes_after_the_replay", "cut_replay", "offset: 5"),
+    ("ignores_epoch", "epochs", "\"fact 3\""),
+    ("has_one_sequence", "publishers", "\"fact 2\""),
+    ("trusts_the_publisher_field", "forgeries", "WrongKey"),
+    ("ignores_the_topic", "forgeries", "OtherTopic"),
+    ("trusts_any_proof", "wrong_proof", "received Subscribe"),
+    ("drops_sealed_facts", "sealed", "unopened"),
+];
+
+const PUBLISHER: &[Mistake] = &[
+    ("keeps_one_epoch", "new_epoch", "`epoch` 1790000000000000"),
+    ("trusts_any_proof", "wrong_proof", "received Publish"),
+    ("signs_a_wrong_proof", "publish", "`proof` in `connect`"),
+    ("counts_from_0", "publish", "`seq` in `tbs`"),
+    ("names_the_realm", "publish", "`realm` in `tbs`"),
+    ("adds_a_key", "publish", "`sender` in `tbs`"),
+];
+
+fn has_node() -> bool {
+    let found = Command::new("node").arg("--version").output();
+    found.inspect_err(|_| skip("node is not installed")).is_ok()
+}
+
+/// Returns the exit code and the report.
+fn test(profile: &str, cases: &[&str], mistake: &str) -> (Option<i32>, String) {
+    let mut arguments = vec!["conformance", "--parallel", "--profile", profile];
+    arguments.extend(cases.iter().flat_map(|case| ["--case", case]));
+    let output = run(&[
+        &arguments[..],
+        &["--", "node", NODE, profile, "{port}", mistake],
+    ]
+    .concat());
+    (output.status.code(), stdout(&output) + &stderr(&output))
+}
+
+/// Each case passes without a mistake, so only the mistake can make it fail.
+fn finds(profile: &str, mistakes: &[Mistake]) {
+    if !has_node() {
+        return;
+    }
+    let cases = Vec::from_iter(mistakes.iter().map(|(_, case, _)| *case));
+    let (code, report) = test(profile, &cases, "none");
+    assert_eq!(code, Some(0), "{report}");
+    assert!(report.lines().all(|line| line.ends_with(" ok")), "{report}");
+    thread::scope(|scope| {
+        for (mistake, case, part) in mistakes {
+            scope.spawn(move || {
+                let (code, report) = test(profile, &[case], mistake);
+                assert_eq!(code, Some(1), "{mistake}: {report}");
+                assert!(report.contains(part), "{mistake}: {report}");
+                assert!(report.contains("section"), "{mistake}: {report}");
+            });
+        }
+    });
+}
+
+#[test]
+fn each_mistake_of_a_subscriber_fails_its_case() {
+    finds("subscriber", SUBSCRIBER);
+}
+
+#[test]
+fn each_mistake_of_a_publisher_fails_its_case() {
+    finds("publisher", PUBLISHER);
+}
+
+#[test]
+fn resending_does_not_apply_to_a_publisher_that_does_not_announce_it() {
+    if has_node() {
+        let (code, report) = test("publisher", &["resend"], "none");
+        assert_eq!(code, Some(0), "{report}");
+        assert!(report.contains("does not apply"), "{report}");
+    }
+}

@@ -1,0 +1,110 @@
+//! Says which part of a handshake or a publication is wrong, and where WIRE.md has its rule.
+
+use std::collections::BTreeMap;
+
+use tidings::LinkError;
+use tidings::code::ObjectFault;
+use tidings::crypto::Profile;
+use tidings::wire::cbor::{self, Reader, Writer};
+use tidings::wire::object::Object;
+use tidings::wire::{Publication, Role};
+
+/// Describes an error in the handshake of the side that has `role`.
+pub(crate) fn handshake(error: LinkError, role: Role) -> String {
+    let frame = match role {
+        Role::Station => "connect",
+        _ => "hello",
+    };
+    match error {
+        LinkError::ProofInvalid => format!(
+            "`proof` in `{frame}` does not verify ({error}). WIRE.md section 8 lists the signed bytes, and section 14.4 has an example"
+        ),
+        _ => format!(
+            "it failed with {error}: {}. see WIRE.md section 8.2",
+            error.explain()[0]
+        ),
+    }
+}
+
+/// Describes why `object` is no valid publication. `valid` is one that is.
+pub(crate) fn publication(object: &[u8], fault: ObjectFault, valid: &[u8]) -> String {
+    let why = match fault {
+        ObjectFault::Malformed => malformed(object, valid),
+        ObjectFault::BadKeyForm => Some("`key` is no Ed25519 key (WIRE.md section 4)".into()),
+        ObjectFault::AlgMismatch => Some("`alg` is not `Ed25519` (WIRE.md section 4)".into()),
+        ObjectFault::KeyIdMismatch => {
+            Some("`publisher` is not the NodeId of `key` (WIRE.md section 4)".into())
+        }
+        ObjectFault::SignatureInvalid => {
+            Some("`signature` does not cover the signed bytes (WIRE.md section 5)".into())
+        }
+        _ => None,
+    };
+    let why = why.unwrap_or_else(|| "it breaks a rule of WIRE.md section 6".into());
+    format!("a publication is invalid ({fault}): {why}")
+}
+
+/// The encoded values of a map by their encoded keys, which is wire order.
+type Map<'a> = BTreeMap<&'a [u8], &'a [u8]>;
+
+/// The core's parser has the rules, but names no field. So this moves the fields of `object` into
+/// a valid publication one at a time, until the parser refuses it.
+fn malformed(object: &[u8], valid: &[u8]) -> Option<String> {
+    let Ok(object) = Object::parse(object) else {
+        return Some("it needs exactly `key`, `tbs` and `signature` (WIRE.md section 5)".into());
+    };
+    if let Err(fault) = cbor::check(object.tbs, true) {
+        return Some(format!(
+            "`tbs` has the fault {} (WIRE.md section 2)",
+            fault.text()
+        ));
+    }
+    let valid = Object::parse(valid).ok()?;
+    let (given, model) = (map(object.tbs)?, map(valid.tbs)?);
+    let refuses = |fields: &Map<'_>, signature: &[u8]| {
+        let (mut tbs, mut bytes) = (Vec::new(), Vec::new());
+        let mut writer = Writer::new(&mut tbs);
+        writer.map(fields.len());
+        for (key, value) in fields {
+            writer.raw(key).raw(value);
+        }
+        let mut writer = Writer::new(&mut bytes);
+        writer.map(3).text("key").bytes(valid.key);
+        writer.text("tbs").bytes(&tbs);
+        writer.text("signature").bytes(signature);
+        Publication::parse(&bytes, Profile::ED25519).is_err()
+    };
+    if refuses(&model, object.signature) {
+        return Some("`signature` has a wrong length (WIRE.md section 6)".into());
+    }
+    let name = |key| Reader::new(key).text().unwrap_or("?");
+    let is_sealed = given.keys().any(|key| name(key) == "sealed");
+    for key in given.keys().chain(model.keys()) {
+        let mut mixed = model.clone();
+        let what = match given.get(key) {
+            Some(value) => {
+                mixed.insert(key, value);
+                mixed.retain(|other, _| name(key) != "sealed" || name(other) != "payload");
+                "is unknown or has an invalid value"
+            }
+            None if is_sealed && name(key) == "payload" => continue,
+            None => {
+                mixed.remove(key);
+                "is missing"
+            }
+        };
+        if refuses(&mixed, valid.signature) {
+            return Some(format!(
+                "`{:.40}` in `tbs` {what} (WIRE.md section 6)",
+                name(key)
+            ));
+        }
+    }
+    None
+}
+
+fn map(bytes: &[u8]) -> Option<Map<'_>> {
+    let mut reader = Reader::new(bytes);
+    let pairs = 0..reader.map()?;
+    pairs.map(|_| reader.skip().zip(reader.skip())).collect()
+}
