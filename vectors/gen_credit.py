@@ -236,10 +236,10 @@ def uncovered(f: Family) -> None:
 
 
 def parking(f: Family) -> None:
-    def parked() -> PacedScript:
+    def parked(**limits: int) -> PacedScript:
         """The third publication would overwrite the first, which Bob has not been sent."""
         s = connected(f, ring_items=2, any_answers=True)
-        s.paced("subscribed 0:0", "caught_up", items=0)
+        s.paced("subscribed 0:0", "caught_up", by="bob", **({"items": 0} | limits))
         for _ in range(3):
             s.publish()
         return s
@@ -266,3 +266,11 @@ def parking(f: Family) -> None:
     s.wait(501)
     s.credit("skipped overrun", *events(2, 3))
     s.save("the_wait_ends_after_10_s_without_new_credit")
+
+    for spent, raised in (("items", "bytes"), ("bytes", "items")):
+        s = parked(**{spent: 0, raised: 1})
+        s.wait(9_999)
+        s.credit(**{spent: 0, raised: 2})
+        s.wait(501)
+        s.credit("skipped overrun", *events(2, 3))
+        s.save(f"more_{raised}_without_{spent}_do_not_extend_the_wait")

@@ -3,6 +3,7 @@
 from cast import ALICE, EPOCH, NOW, OTHER
 from family import Family
 from gen_credit import BATCH, CREDIT, FLOW_CONTROL, HISTORY, ROUTED, PacedScript, events
+from model import judge
 
 CAPABLE = BATCH | CREDIT | HISTORY
 END = ("replayed", "caught_up")
@@ -29,7 +30,7 @@ def restart(s: PacedScript, store: str = "intact", bob: int = CAPABLE) -> None:
 
 def family() -> Family:
     f = Family("history", "WIRE.md section 9.11: a station that keeps a realm.")
-    for add in (refusals, starts, last_values, expiry, positions):
+    for add in (refusals, starts, last_values, overlapping_runs, expiry, positions, damage):
         add(f)
     return f
 
@@ -50,6 +51,14 @@ def refusals(f: Family) -> None:
             s = stored(f, "a", bob=CAPABLE ^ bit | other)
             s.paced(f"refused {reason}", history="since")
             s.save(f"history_is_refused_on_{link}_without_{name}")
+
+    s = stored(f, "a", bob=CAPABLE ^ CREDIT)
+    s.paced(history="since")
+    s.step({"disk_full": True})
+    s.publish("goodbye draining")
+    s.connect("carol", CAPABLE ^ CREDIT)
+    s.publish("published not_stored", who=OTHER)
+    s.save("history_without_credit_skips_the_request_and_knows_not_stored")
 
     for capabilities, reason in ((CAPABLE, "not_stored"), (CAPABLE ^ HISTORY, "draining")):
         s = stored(f, "a")
@@ -140,6 +149,26 @@ def last_values(f: Family) -> None:
     s.save("a_last_value_that_follows_in_the_stream_is_omitted")
 
 
+def overlapping_runs(f: Family) -> None:
+    old, new = EPOCH - 1, EPOCH
+    # Each publication is its epoch, its number, and its date in ms after `NOW`.
+    for name, publications, last in (
+        ("an_older_run_counts_with_a_later_date", [(new, 1, 5), (old, 7, 6)], 7),
+        ("an_older_run_needs_a_later_date", [(new, 1, 5), (old, 7, 5)], 1),
+        ("an_older_run_goes_on_by_number", [(new, 1, 5), (old, 7, 6), (old, 8, 0)], 8),
+        ("an_older_run_does_not_go_back", [(new, 1, 5), (old, 7, 6), (old, 6, 9)], 7),
+        ("the_newer_run_goes_on_at_any_date", [(new, 1, 5), (old, 7, 9), (new, 2, 6)], 2),
+        ("the_newer_run_does_not_go_back", [(new, 2, 5), (old, 7, 6), (new, 1, 9)], 7),
+        ("only_an_entry_that_counted_is_followed", [(new, 1, 5), (old, 7, 3), (old, 8, 4)], 1),
+    ):
+        s = stored(f, "")
+        for epoch, seq, date in publications:
+            s.publish(ROUTED, epoch=epoch, seq=seq, published_at=NOW + date)
+        s.paced(f"subscribed 0:{len(publications)}", "event", *END, history="last")
+        assert judge(f.name, s.inputs)["steps"][-1]["out"][1]["seq"] == last, name
+        s.save(name)
+
+
 def expiry(f: Family) -> None:
     def expired() -> PacedScript:
         """Offset 2 expired at `NOW` + 901 s, which has passed. Bob's position is offset 1."""
@@ -190,6 +219,13 @@ def positions(f: Family) -> None:
     s.publish(ROUTED, "checkpoint 2:3", "event 4")
     s.save("a_position_survives_restarts")
 
+    s = stored(f, "aa", bob=CAPABLE ^ CREDIT)
+    s.subscribe("subscribed 0:2")
+    restart(s, bob=CAPABLE ^ CREDIT)
+    s.subscribe("subscribed 0:2", "event 2", resume=(0, 1))
+    s.publish(ROUTED, "checkpoint 1:2", "event 3")
+    s.save("history_without_credit_keeps_positions_across_a_restart")
+
     s = stored(f, "aa", bob=BATCH)
     s.subscribe("subscribed 0:2")
     s.unsubscribe()
@@ -209,3 +245,15 @@ def positions(f: Family) -> None:
     replay = ["checkpoint 1:1", *events(2, 3)]
     s.paced("subscribed 0", *replay, "caught_up", resume=(0, 2))
     s.save("a_position_that_a_backup_lacks_is_expired")
+
+
+def damage(f: Family) -> None:
+    for offset, stream in (
+        (2, ["event 1", "skipped overrun", "event 3"]),
+        (3, [*events(1, 2), "skipped overrun"]),
+    ):
+        s = stored(f, "aaa")
+        s.step({"damage": offset})
+        restart(s)
+        s.paced("subscribed 0:0", FIRST_RUN, *stream, *END, history="since")
+        s.save(f"damage_to_entry_{offset}_of_3_is_an_overrun_without_a_count")

@@ -1,4 +1,4 @@
-"""topics.json, positions.json and codes.json: WIRE.md sections 7, 11 and 10."""
+"""topics.json, names.json, positions.json and codes.json: WIRE.md sections 7, 11 and 10."""
 
 from cast import ALICE, BOB, EPOCH, OTHER, STATION
 from family import Family
@@ -7,7 +7,7 @@ from model_frames import closed_sets
 
 
 def topics():
-    f = Family("topics", "WIRE.md section 7: topics, filters, matching, and names parsed and built.")
+    f = Family("topics", "WIRE.md section 7: topics, filters and matching.")
     both = (
         ("one_byte", "a"),
         ("512_bytes", "a" * 512),
@@ -60,6 +60,11 @@ def topics():
         for kind in ("topic", "filter"):
             f.refuse(f"{kind}_{name}", {"kind": kind, "hex": text.encode().hex()}, reason)
     matching(f)
+    return f
+
+
+def names():
+    f = Family("names", 'WIRE.md section 7, "Names": names parsed and built.')
     parsing(f)
     building(f)
     return f

@@ -23,6 +23,7 @@ import gen_mesh
 import gen_node
 import gen_objects
 import gen_order
+import gen_peer_logs
 import gen_permissions
 import gen_records
 import gen_resume
@@ -35,6 +36,7 @@ import gen_sources
 import gen_station
 import gen_terms
 import gen_topics
+import gen_websocket
 import worked
 
 FAMILIES = (
@@ -54,6 +56,7 @@ FAMILIES = (
     gen_permissions.family,
     gen_terms.family,
     gen_topics.topics,
+    gen_topics.names,
     gen_extensions.family,
     gen_frames.links,
     gen_handshake.family,
@@ -76,6 +79,8 @@ FAMILIES = (
     gen_mesh.family,
     gen_credit.family,
     gen_history.family,
+    gen_peer_logs.stations,
+    gen_peer_logs.readers,
     gen_sequences.family,
     gen_rfc.rfc8032,
     gen_rfc.rfc8949,
@@ -84,6 +89,7 @@ FAMILIES = (
 
 def main():
     worked.write()
+    gen_websocket.write()
     for make in FAMILIES:
         make().write()
 

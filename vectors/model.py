@@ -23,6 +23,7 @@ import model_mesh
 import model_node
 import model_outcomes
 import model_paced
+import model_peer_logs
 import model_permissions
 import model_seal
 import model_seal_limits
@@ -177,6 +178,7 @@ TRACES = {"dedup": model_flow.Dedup, "order": model_flow.Order, "guess": model_g
 TRACES |= {"station": model_station.Station, "node": model_node.Node}
 TRACES |= {"hub": model_hub.Topic, "mesh": model_mesh.Mesh}
 TRACES |= {"credit": model_paced.PacedStation, "history": model_paced.PacedStation}
+TRACES |= {"peer_logs": model_peer_logs.Station, "history_reader": model_peer_logs.HistoryReader}
 TRACES |= {"sequences": model_sequences.Subscriber}
 
 FAMILIES = {
@@ -197,6 +199,7 @@ FAMILIES = {
     "permissions": model_permissions.family,
     "terms": model_terms.family,
     "topics": topics,
+    "names": topics,
     "frames": read_frames,
     "links": links,
     "handshake": handshake,

@@ -28,11 +28,14 @@ class Entry:
     size: int
     tbs: Json
 
-    def supersedes(self, later: "Entry") -> bool:
-        """Whether this entry keeps a later one from becoming the last value."""
-        ours, theirs = self.tbs, later.tbs
-        is_same = all(ours[key] == theirs[key] for key in ("publisher", "topic"))
-        return is_same and (ours["epoch"], ours["seq"]) >= (theirs["epoch"], theirs["seq"])
+    def counts(self, counted: list["Entry"]) -> bool:
+        """Whether this entry can be a last value, after the earlier ones that can."""
+        ours, keys = self.tbs, ("publisher", "topic")
+        own = [old.tbs for old in counted if all(old.tbs[key] == ours[key] for key in keys)]
+        if all((old["epoch"], old["seq"]) < (ours["epoch"], ours["seq"]) for old in own):
+            return True
+        order = "seq" if own[-1]["epoch"] == ours["epoch"] else "published_at"
+        return any(old["epoch"] > ours["epoch"] for old in own) and ours[order] > own[-1][order]
 
 
 @dataclass
@@ -84,6 +87,7 @@ class PacedStation:
         self.backup: list[Entry] = []
         # The offsets that their ring has overwritten.
         self.dropped: set[int] = set()
+        self.damaged: set[int] = set()
         self.is_disk_full = self.has_failed = False
         self.listed_runs: list[int] = []
 
@@ -102,6 +106,8 @@ class PacedStation:
         elif "restart" in step:
             self.run, self.links = self.run + 1, {}
             self.log = list(self.backup) if step["restart"] == "backup" else self.log
+        elif "damage" in step:
+            self.damaged.add(step["damage"])
         elif "disk_full" in step:
             self.is_disk_full = True
         self.settle()
@@ -152,9 +158,10 @@ class PacedStation:
         elif kind == "unsubscribe":
             link.subscription = None
         elif kind == "credit" and "paced" in sub.request:
-            for limit in sub.sent:
-                if frame[limit] > sub.request[limit]:
-                    sub.request[limit], sub.active_since = frame[limit], self.now
+            raised = {key: frame[key] for key in sub.sent if frame[key] > sub.request[key]}
+            sub.request |= raised
+            if raised and sub.has_credit():
+                sub.active_since = self.now
 
     # Positions
 
@@ -199,11 +206,11 @@ class PacedStation:
         link.send("subscribed", id=request["id"], resume=resume, position=position)
         sub.replay_end = end if history else None
         if history == "last":
-            last = {
-                entry.tbs["topic"]: entry
-                for entry in filter(sub.matches, self.log)
-                if not any(earlier.supersedes(entry) for earlier in self.log[: entry.offset - 1])
-            }
+            counted: list[Entry] = []
+            for entry in filter(sub.matches, self.log):
+                if entry.counts(counted):
+                    counted.append(entry)
+            last = {entry.tbs["topic"]: entry for entry in counted}
             sub.last_values = [e for e in self.log[: sub.offset] if e in last.values()]
 
     def resume(self, link: Link, sub: Subscription, run: int | None) -> tuple[Json, Json]:
@@ -237,7 +244,9 @@ class PacedStation:
         while not sub.last_values and (unsent := self.unsent(sub)):
             self.end_replay(link, sub)
             entry, history = unsent[0], "history" in sub.request
-            if entry.offset in self.dropped:
+            if entry.offset in self.damaged:
+                link.send("skipped", id=sub.request["id"], count=0, reason="overrun")
+            elif entry.offset in self.dropped:
                 if entry.offset not in sub.reported:
                     if not sub.has_credit():
                         return

@@ -11,7 +11,8 @@ REASONS = {
     "objects": "malformed bad_key_form signature_invalid alg_mismatch",
     "publications": "malformed bad_key_form alg_mismatch key_id_mismatch signature_invalid not_yet_valid expired",
     "seal": "tag_invalid",
-    "topics": "empty too_long too_many_segments empty_segment wildcard structure version tier segment",
+    "topics": "empty too_long too_many_segments empty_segment wildcard",
+    "names": "too_long structure version tier segment",
     "frames": """truncated trailing frame_too_large not_a_map no_frame_type bad_version unknown_field missing_field bad_field
         unexpected_frame""",
     "links": "id_reused unknown_id frame_timeout",

@@ -135,9 +135,34 @@ impl Peer {
         capabilities: u64,
         refusal: Option<HandshakeRefusal>,
     ) -> Result<Self> {
+        Self::accept(client, now, index, refusal, |settings| {
+            settings.capabilities |= capabilities
+        })
+    }
+
+    /// Like [`Self::answer`], for stations that share a mesh.
+    pub(crate) fn in_mesh(
+        client: &mut Client,
+        now: Now,
+        index: u8,
+        capabilities: u64,
+    ) -> Result<Self> {
+        Self::accept(client, now, index, None, |settings| {
+            settings.capabilities |= capabilities;
+            settings.mesh = Some([7; 32]);
+        })
+    }
+
+    fn accept(
+        client: &mut Client,
+        now: Now,
+        index: u8,
+        refusal: Option<HandshakeRefusal>,
+        adjust: impl FnOnce(&mut LinkSettings),
+    ) -> Result<Self> {
         let key = key(index.wrapping_add(100));
         let mut settings = local_settings(&key, Role::Station);
-        settings.capabilities |= capabilities;
+        adjust(&mut settings);
         let link = Link::accept(now.mono, settings, Binding::Local, [8; 32])?;
         let mut peer = Self::open(client, now, Some(StationRef(index.into())))?;
         let result = peer.handshake(client, now, link, &key, refusal);

@@ -20,6 +20,7 @@ const KINDS: &[&str] = &[
     "restart",
     "backup",
     "disk_full",
+    "damage",
 ];
 /// The most rounds of store requests and output in one step.
 const MAX_ROUNDS: usize = 10_000;
@@ -40,6 +41,7 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
             "from" => rig.send(step, &runs)?,
             "backup" => backup = rig.store.clone(),
             "disk_full" => rig.store.is_full = true,
+            "damage" => rig.store.damage(step.int("damage")?),
             "restart" => {
                 let store = match step.text("restart")? {
                     "intact" => rig.store.clone(),
@@ -51,7 +53,7 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
             _ => {}
         }
         let mut out = Vec::new();
-        for (name, bodies) in rig.settle(now)? {
+        for (name, bodies) in settle(&mut rig.station, &mut rig.store, &mut rig.peers, now)? {
             for mut frame in list(&bodies, step.has("progress"), &mut runs)? {
                 frame["to"] = json!(name);
                 out.push(frame);
@@ -66,7 +68,7 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
     Ok(json!({ "frames": frames }))
 }
 
-fn realm() -> RealmId {
+pub(super) fn realm() -> RealmId {
     RealmId::of_name("io.example")
 }
 
@@ -113,33 +115,39 @@ impl Rig {
         peer.ok_or("the link is not up")?
             .send(&mut self.station, step.now()?, &frame)
     }
+}
 
-    /// Serves the store and reads every link, until the station is idle.
-    fn settle(&mut self, now: Now) -> Result<BTreeMap<String, Vec<Vec<u8>>>> {
-        let mut received = BTreeMap::<_, Vec<_>>::new();
-        for _ in 0..MAX_ROUNDS {
-            let mut is_idle = true;
-            advance(&mut self.station, now)?;
-            for (name, peer) in &self.peers {
-                let bodies = peer.receive(&mut self.station, now)?;
-                is_idle &= bodies.is_empty();
-                received.entry(name.clone()).or_default().extend(bodies);
-            }
-            match self.station.poll_store(realm()) {
-                Some(mut request) => {
-                    // One entry per page makes every replay cross pages.
-                    if let Request::Read(read) = &mut request {
-                        read.max_bytes = 1;
-                    }
-                    let event = self.store.serve(request);
-                    self.station.handle_store(now, realm(), event);
-                }
-                None if is_idle => return Ok(received),
-                None => {}
-            }
+/// Serves the store and reads every link, until the station is idle.
+pub(super) fn settle(
+    station: &mut Station,
+    store: &mut MemoryStore,
+    peers: &mut BTreeMap<String, Peer>,
+    now: Now,
+) -> Result<BTreeMap<String, Vec<Vec<u8>>>> {
+    let mut received = BTreeMap::<_, Vec<_>>::new();
+    for _ in 0..MAX_ROUNDS {
+        let mut is_idle = true;
+        advance(station, now)?;
+        for (name, peer) in &mut *peers {
+            let mut bodies = std::mem::take(&mut peer.early);
+            bodies.extend(peer.receive(station, now)?);
+            is_idle &= bodies.is_empty();
+            received.entry(name.clone()).or_default().extend(bodies);
         }
-        Err("the station does not become idle".into())
+        match station.poll_store(realm()) {
+            Some(mut request) => {
+                // One entry per page makes every replay cross pages.
+                if let Request::Read(read) = &mut request {
+                    read.max_bytes = 1;
+                }
+                let event = store.serve(request);
+                station.handle_store(now, realm(), event);
+            }
+            None if is_idle => return Ok(received),
+            None => {}
+        }
     }
+    Err("the station does not become idle".into())
 }
 
 /// Lists the frames of one link without the details that are the station's own choice.

@@ -1,5 +1,7 @@
 //! The WebSocket listener, over real sockets.
 
+mod vectors;
+
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr};
 use std::time::Duration;
@@ -46,11 +48,16 @@ async fn upgrade(at: SocketAddr, lines: &str) -> (Option<u16>, TcpStream) {
 }
 
 async fn status(stream: &mut TcpStream) -> Option<u16> {
+    Some(response(stream).await?[9..12].parse().unwrap())
+}
+
+/// The status line and the headers.
+async fn response(stream: &mut TcpStream) -> Option<String> {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         head.push(timeout(2 * TIMEOUT, stream.read_u8()).await.unwrap().ok()?);
     }
-    Some(str::from_utf8(&head[9..12]).unwrap().parse().unwrap())
+    Some(String::from_utf8(head).unwrap())
 }
 
 async fn eventually(mut holds: impl FnMut() -> bool) {
