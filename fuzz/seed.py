@@ -81,7 +81,7 @@ def publication():
 
 
 def topic():
-    for entry in entries("topics"):
+    for entry in [*entries("topics"), *entries("names")]:
         if "hex" in entry:
             yield bytes.fromhex(entry["hex"])
         elif "filter" in entry:

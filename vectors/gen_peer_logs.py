@@ -161,6 +161,7 @@ def readers() -> Family:
         ("another_station_has_the_part", [5], [6], ["caught_up"]),
         ("both_stations_lack_the_part", [5], [5], []),
         ("a_list_of_7_is_complete", [5], list(range(10, 17)), ["caught_up"]),
+        ("a_list_of_8_may_hide_the_peer", [5], list(range(10, 18)), []),
     ):
         s = reader(f, 2, history="since")
         s.send(0, listing(*one) + end)

@@ -63,7 +63,9 @@ impl UpstreamSubscription {
         let mut lacking = self.lacks(request, |other| other.is_replayed);
         let mut accepted = self.requests.values().filter(|of| of.pending.is_none());
         let is_covered = !request.has_skipped || accepted.all(|other| other.is_replayed);
-        request.is_replayed && (is_empty || is_covered && lacking.next().is_none())
+        // A full list may hide a peer that the other stations lack too.
+        let is_named = request.outstanding.as_ref().map_or(0, Vec::len) < Outstanding::MAX_PEERS;
+        request.is_replayed && (is_empty || is_covered && is_named && lacking.next().is_none())
     }
 
     pub(super) fn peers_memory(&self) -> usize {
