@@ -10,7 +10,7 @@ from model_frames import FRAMES, travels
 from model_station import Json
 
 CREDIT, HISTORY = 128, 256
-RULES, RUNS, PEER_LOGS, TERMS = 512, 1024, 2048, 4096
+RULES, RUNS, PEER_LOGS, TERMS, TALLIES = 512, 1024, 2048, 4096, 8192
 PACED: Json = {
     "id": 1,
     "bytes": 65_536,
@@ -24,6 +24,7 @@ PACED: Json = {
 LATER_CODES = {
     "closed_10.3_not_kept": CREDIT | HISTORY,
     "closed_10.4_not_stored": CREDIT | HISTORY,
+    "closed_10.3_no_tallies": CREDIT | TALLIES,
     "closed_10.3_not_permitted": RULES,
     "closed_10.4_not_permitted": RULES,
     "closed_10.4_not_sealed": RULES,
@@ -43,6 +44,7 @@ EXAMPLES: dict[str, tuple[int, Json]] = {
     "rules": (RULES, {"digest": bytes(range(32))}),
     "checkpoint": (32, {"id": 1, "position": gen_frames.POSITION}),
     "subscribe_paced": (CREDIT, PACED | {"resume": gen_frames.POSITION, "history": "since"}),
+    "subscribe_tallied": (CREDIT | TALLIES, PACED | {"resume": gen_frames.POSITION, "history": "now"}),
     "credit": (CREDIT, {"id": 1, "bytes": 131_072, "items": 128}),
     "caught_up": (CREDIT, {"id": 1}),
     "replayed": (CREDIT | HISTORY, {"id": 1}),
@@ -62,7 +64,7 @@ def family() -> Family:
         body, invalid = enc(frame(kind, **fields)), enc(frame(kind, x=1))
         # An entry has no bit above 5 unless its frame needs one, so that fewer can be omitted.
         all_bits = 63 if bit < CREDIT else 511 | bit
-        without = {CREDIT: 0, CREDIT | HISTORY: CREDIT}.get(bit, 63 & ~bit)
+        without = {CREDIT: 0, CREDIT | HISTORY: CREDIT, CREDIT | TALLIES: CREDIT}.get(bit, 63 & ~bit)
         f.accept(kind, given(bit, "open", body), known=True)
         f.accept(f"{kind}_with_all_bits", given(all_bits, "open", body), known=True)
         f.accept(f"{kind}_without_its_bit", given(without, "open", body), known=False)

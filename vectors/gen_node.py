@@ -71,6 +71,7 @@ def credit_directions(f: Family) -> None:
     """The node's one subscription has the id 1, so it never used the id 2."""
     for kind, capabilities, detail in (
         ("subscribe_paced", 128, "unexpected_frame"),
+        ("subscribe_tallied", 8320, "unexpected_frame"),
         ("credit", 128, "unexpected_frame"),
         ("caught_up", 128, "unknown_id"),
         ("replayed", 384, "unknown_id"),

@@ -312,6 +312,9 @@ def positions():
     yes("expires_for_each_lane", lanes=[lane, second], expires=expiry + bytes(range(8)))
     yes("expires_any_time", lanes=[lane, second], expires=bytes(8) + b"\xff" * 8)
     yes("expires_without_lanes", lanes=[], expires=b"")
+    yes("proofs", proofs=b"only its writer reads this")
+    no("proofs_empty", "bad_field", proofs=b"")
+    no("proofs_as_an_array", "bad_field", proofs=[])
     yes("evicted_and_expires", evicted=[1, 2], expires=expiry)
     for name, value in (
         ("a_number", 1),

@@ -34,6 +34,7 @@ import gen_seal_limits
 import gen_sequences
 import gen_sources
 import gen_station
+import gen_tallies
 import gen_terms
 import gen_topics
 import gen_websocket
@@ -55,6 +56,7 @@ FAMILIES = (
     gen_derived_keys.family,
     gen_permissions.family,
     gen_terms.family,
+    gen_tallies.family,
     gen_topics.topics,
     gen_topics.names,
     gen_extensions.family,

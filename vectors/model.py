@@ -30,6 +30,7 @@ import model_seal_limits
 import model_sequences
 import model_sources
 import model_station
+import model_tallies
 import model_terms
 import model_wire as wire
 from constants import K
@@ -197,6 +198,7 @@ FAMILIES = {
     "key_history": model_key_history.family,
     "derived_keys": model_derived_keys.family,
     "permissions": model_permissions.family,
+    "tallies": model_tallies.family,
     "terms": model_terms.family,
     "topics": topics,
     "names": topics,

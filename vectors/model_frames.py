@@ -227,6 +227,7 @@ FRAMES = {
     "log_sync": {"id": (YES, an_id)},
     "log_end": {"id": (YES, an_id)},
 }
+FRAMES["subscribe_tallied"] = dict(FRAMES["subscribe_paced"])
 FRAMES["interest_single"] = dict(FRAMES["interest"])
 
 CAPABILITY = {"sign_singly": 4, "interest_single": 4, "checkpoint": 32 | 256, "replayed": 256}
@@ -234,6 +235,7 @@ CAPABILITY |= dict.fromkeys(("publish_run", "event_run", "published_run"), 1024)
 CAPABILITY |= dict.fromkeys(("subscribe_paced", "credit", "caught_up"), 128)
 CAPABILITY |= dict.fromkeys(("put_record", "record_stored", "find_records", "records"), 8)
 CAPABILITY["rules"] = 512
+CAPABILITY["subscribe_tallied"] = 8192
 CAPABILITY |= dict.fromkeys(("outstanding", "log_sync", "log_end"), 2048)
 
 
@@ -565,6 +567,8 @@ def read_positions(data):
         elif name == "evicted":
             good = type(value) is list and len(value) == 2 and all(is_uint(one, K.epoch_low) for one in value)
             good = good and value[0] <= value[1]
+        elif name == "proofs":
+            good = type(value) is bytes and len(value) > 0
         elif name == "expires":
             good = type(value) is bytes and len(value) % K.positions_expiry_bytes == 0
         else:

@@ -6,7 +6,7 @@ from model_frames import read_frame
 from model_station import Json
 
 FOR_STATIONS = ("subscribe", "unsubscribe", "publish", "interest", "interest_wanted")
-FOR_STATIONS_WITH_CREDIT = ("subscribe_paced", "credit")
+FOR_STATIONS_WITH_CREDIT = ("subscribe_paced", "subscribe_tallied", "credit")
 
 
 class Node:

@@ -31,6 +31,7 @@ fn it_balances_on_one_screen_within_20_seconds() {
         "40 sealed, 40 opened under 2 keys; without keys 40 unopened",
         "40 published, 40 refused: not a member, and unsealed",
         "the secret 0 times",
+        "a station hid the last 3 of 12; the tally says skipped 10 to 12",
     ] {
         assert!(text.contains(happened), "no {happened}: {text}");
     }

@@ -74,6 +74,7 @@ families![
     ("sequences", traces::sequences::run),
     ("sources", traces::sources::run),
     ("station", traces::station::run),
+    ("tallies", traces::tallies::run),
     ("terms", traces::terms::run),
     ("topics", wire::topics::run),
 ];

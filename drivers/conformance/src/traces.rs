@@ -21,4 +21,5 @@ pub(crate) mod ring;
 pub(crate) mod sequences;
 pub(crate) mod sources;
 pub(crate) mod station;
+pub(crate) mod tallies;
 pub(crate) mod terms;

@@ -2,9 +2,11 @@
 //!
 //! Stations A and B form a mesh, and the publisher reaches B only through A. Station C stands
 //! alone. It has the realm `demo` in memory and keeps a second realm on disk, so its restart shows
-//! a gap beside a resumption. The demo injects outages and then accounts for every record.
+//! a gap beside a resumption. The demo injects outages and then accounts for every record. Beside
+//! that, a fourth station withholds the end of an audit log.
 
 pub(super) mod args;
+mod audit;
 mod data;
 mod error;
 mod faults;
@@ -64,6 +66,7 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
     let pace = Duration::from_secs(args.seconds);
     let sealed_group = SealedGroup::open(&setup.station(), pace, faults.announcer.clone()).await?;
     let mut sealed_group = tokio::spawn(sealed_group.play(pace));
+    let mut audit = tokio::spawn(audit::play());
     let mut faults = tokio::spawn(faults.inject(pace));
     let mut publisher = Publisher::new(&setup.publisher, setup::REALM, &days);
     let mut resender = Publisher::new(&setup.resender, faults::KEPT_REALM, &days);
@@ -82,6 +85,16 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
         sealed_group.abort();
         (Some(restartable), sealed.transpose()?)
     };
+    let audited = match view.failed {
+        None => Shutdown::cancels(view.until(&mut audit, &mut setup, published)).await,
+        Some(_) => None,
+    };
+    // Its folder goes when the task is dropped.
+    if audited.is_none() {
+        audit.abort();
+        audit.await.ok();
+    }
+    let audited = audited.transpose()?;
     let outcomes = publisher.settle().await;
     setup.settle(published).await;
     view.refresh(&mut setup, published);
@@ -107,6 +120,7 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
         ));
     }
     findings.extend(sealed.iter().flat_map(Report::findings));
+    findings.extend(audited.iter().filter_map(audit::Report::finding));
     let balances = findings.is_empty() && rows.iter().all(Row::balances);
     if args.json {
         let ledger = json!({
@@ -119,6 +133,7 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
             "subscribers": in_memory.into_iter().map(Row::json).collect::<Vec<_>>(),
             "kept": kept.first().map(|row| row.json()),
             "sealed": sealed.as_ref().map(Report::json),
+            "audit": audited.as_ref().map(audit::Report::json),
             "findings": findings,
             "silently_lost": rows.iter().map(|row| row.silently_lost).sum::<u64>(),
             "balances": balances,
@@ -133,10 +148,11 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
             format::duration(began.elapsed()),
         );
         let next = next_steps(sabotaged.as_deref());
-        let sealed = sealed.as_ref().map_or_else(String::new, Report::lines);
+        let mut scenes = sealed.as_ref().map_or_else(String::new, Report::lines);
+        scenes.extend(audited.as_ref().map(audit::Report::line));
         let closed = view
             .screen
-            .close(&rows, &sealed, &answers, &findings, &next);
+            .close(&rows, &scenes, &answers, &findings, &next);
         view.keep(closed);
     }
     match view.failed {

@@ -33,6 +33,7 @@ fn about(set: &str) -> &str {
         "ResumeCode" => "the outcome of a resume",
         "SealPolicy" => "what a sealed group asks of facts under its prefix",
         "SkipReason" => "why a station skipped publications",
+        "UnprovenReason" => "why tallies do not prove that a reader has every fact",
         "SourceRefusal" => "why a source does not admit a publisher",
         "SubscribeRefusal" => "why a station refuses a subscription",
         "UnopenedReason" => "why a sealed fact was not opened",

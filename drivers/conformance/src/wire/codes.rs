@@ -25,6 +25,7 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
         "10.15" => ("SourceRefusal", None),
         "10.16" => ("SealPolicy", None),
         "10.17" => ("RecordRefusal", Some("record_stored.reason")),
+        "10.18" => ("UnprovenReason", None),
         other => return unknown("section", other),
     };
     let code = tidings::code::all().find(|code| code.set == set && code.text == text);

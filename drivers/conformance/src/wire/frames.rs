@@ -78,7 +78,7 @@ pub(crate) fn fields(frame: &Frame<'_>) -> Result<Value> {
             "id": frame.id, "realm": frame.realm.to_string(), "filter": frame.filter,
             "resume": frame.resume.map(position), "options": {},
         }),
-        Frame::SubscribePaced(frame) => json!({
+        Frame::SubscribePaced(frame) | Frame::SubscribeTallied(frame) => json!({
             "id": frame.subscribe.id, "realm": frame.subscribe.realm.to_string(),
             "filter": frame.subscribe.filter, "resume": frame.subscribe.resume.map(position),
             "items": frame.limits.items, "bytes": frame.limits.bytes, "paced": frame.paced.text(),

@@ -36,5 +36,6 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
     Ok(without_nulls(json!({
         "lanes": lanes, "version": 1, "stations": stations,
         "evicted": positions.evicted(), "expires": expires,
+        "proofs": Some(positions.proofs()).filter(|it| !it.is_empty()).map(hex),
     })))
 }

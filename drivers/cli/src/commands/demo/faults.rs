@@ -51,7 +51,7 @@ impl RestartableStation {
     }
 }
 
-async fn keeping_station(
+pub(super) async fn keeping_station(
     key: SecretKey,
     listen: &str,
     folder: &Path,

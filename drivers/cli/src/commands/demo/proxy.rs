@@ -1,10 +1,11 @@
-//! TCP proxies between nodes and a station, for cutting and recording links.
+//! TCP proxies between nodes and a station, for cutting, recording and censoring links.
 
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt, copy, copy_bidirectional};
+use tidings::wire::{FrameSplit, next_frame};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy_bidirectional};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
@@ -78,8 +79,9 @@ pub(super) struct RecordingProxy {
 }
 
 impl RecordingProxy {
-    /// Starts a recording proxy to a station.
-    pub(super) async fn start(to: SocketAddr) -> io::Result<Self> {
+    /// Starts a recording proxy to a station. It withholds the station's frames that contain the
+    /// text `hides`.
+    pub(super) async fn start(to: SocketAddr, hides: Option<&'static str>) -> io::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
         let seen = Arc::new(Mutex::new(Vec::new()));
@@ -89,7 +91,7 @@ impl RecordingProxy {
                 if let Ok(far) = TcpStream::connect(to).await {
                     near.set_nodelay(true).ok();
                     far.set_nodelay(true).ok();
-                    tokio::spawn(look(near, far, Arc::clone(&book)));
+                    tokio::spawn(look(near, far, Arc::clone(&book), hides));
                 }
             }
         });
@@ -118,7 +120,7 @@ impl Drop for RecordingProxy {
     }
 }
 
-async fn look(near: TcpStream, far: TcpStream, seen: Arc<Mutex<Vec<u8>>>) {
+async fn look(near: TcpStream, far: TcpStream, seen: Arc<Mutex<Vec<u8>>>, hides: Option<&str>) {
     let ((mut from, mut back), (mut answers, mut to)) = (near.into_split(), far.into_split());
     let sent = async {
         let mut bytes = [0; 4096];
@@ -132,10 +134,26 @@ async fn look(near: TcpStream, far: TcpStream, seen: Arc<Mutex<Vec<u8>>>) {
         to.shutdown().await.ok();
     };
     let answered = async {
-        copy(&mut answers, &mut back).await.ok();
+        let mut unsent = Vec::new();
+        while let Ok(1..) = answers.read_buf(&mut unsent).await {
+            if back.write_all(&take_frames(&mut unsent, hides)).await.is_err() {
+                break;
+            }
+        }
         back.shutdown().await.ok();
     };
     tokio::join!(sent, answered);
+}
+
+/// Takes the whole frames from the front, and returns those without the text `hides`.
+fn take_frames(bytes: &mut Vec<u8>, hides: Option<&str>) -> Vec<u8> {
+    let mut shown = Vec::new();
+    while let Ok(FrameSplit::Frame { body, taken }) = next_frame(bytes, u32::MAX) {
+        let has = |text: &str| body.windows(text.len()).any(|it| it == text.as_bytes());
+        let is_shown = !hides.is_some_and(has);
+        shown.extend(bytes.drain(..taken).filter(|_| is_shown));
+    }
+    shown
 }
 
 fn keep(seen: &Mutex<Vec<u8>>, read: &[u8]) {

@@ -171,7 +171,7 @@ impl SealedGroup {
     ) -> Result<Self, Failure> {
         let (id, at) = address.rsplit_once('@').unwrap_or(("tcp://", address));
         let at = at.parse().map_err(|error| broken(&error))?;
-        let tap = RecordingProxy::start(at)
+        let tap = RecordingProxy::start(at, None)
             .await
             .map_err(|error| broken(&error))?;
         let tapped = format!("{id}@{}", tap.address());

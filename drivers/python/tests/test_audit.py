@@ -1,0 +1,68 @@
+"""Tallies, and the recipe of docs/audit.md."""
+
+import json
+import re
+import subprocess
+import sys
+from datetime import datetime, timedelta, timezone
+from pathlib import Path
+
+import pytest
+
+import tidings
+
+ROOT = Path(__file__).parents[3]
+REPLAY = {"sources": "open", "since": "start", "until_now": True}
+
+
+@pytest.mark.usefixtures("team")
+def test_the_recipe_runs_as_it_is_printed():
+    page = (ROOT / "docs/audit.md").read_text()
+    blocks = re.findall(r"^```(sh|python)\n(.*?)^```", page, re.DOTALL | re.MULTILINE)
+    runners = {"sh": ["sh", "-ec"], "python": [sys.executable, "-c"]}
+    runs = [
+        subprocess.run([*runners[language], code], text=True, capture_output=True, check=False)
+        for language, code in blocks
+    ]
+    assert [run.returncode for run in runs] == [0, 0, 0, 0, 1, 0], [run.stderr for run in runs]
+    offline, short, live = runs[-3:]
+    proof = r"^app \(\w{64}\): complete on \*\* from the beginning until \S+, closed$"
+    assert re.search(proof, offline.stdout, re.MULTILINE), offline.stdout
+    assert "lists numbers 3 to 3 of demo/acme/audit" in short.stderr
+    assert live.stdout.count("is complete until") == 2
+
+    options = {"sources": "invited", "config": "auditor/node.toml"}
+    [proof] = tidings.verify("audit.jsonl", complete=True, **options).proofs
+    assert (proof.from_, proof.closed) == (None, True)
+    assert tidings.verify("short.jsonl", **options).proofs == []
+    with pytest.raises(tidings.VerifyError, match="skipped"):
+        tidings.verify("short.jsonl", complete=True, **options)
+    with pytest.raises(tidings.VerifyError, match="ends_early"):
+        tidings.verify("audit.jsonl", complete=proof.until + timedelta(seconds=1), **options)
+    lines = map(json.loads, Path("audit.jsonl").read_text().splitlines())
+    assert sum(line.get("notice") == "signed_tally" for line in lines) == 4
+
+
+def test_a_reader_that_ends_requires_a_proof_of_each_publisher(station, node, key):
+    with tidings.open(station.address, key=key, outbox="box", tally=timedelta(hours=1)) as app:
+        app.send("demo/t", 1)
+        with pytest.raises(tidings.InvalidArgument, match="takes no ttl"):
+            app.send("demo/t", 2, ttl=5)
+    *_, tally, _ = node.read("demo/**", complete=True, **REPLAY)
+    assert (tally.notice, tally.publisher, tally.closed) == ("tally", app.id, True)
+    assert tally.from_.timestamp() == 0
+    assert tally.until <= datetime.now(timezone.utc)
+    with pytest.raises(tidings.PossibleLoss, match="ends_early"):
+        list(node.read("demo/**", complete=tally.until + timedelta(seconds=1), **REPLAY).facts())
+    node.send("demo/t", "without tallies")
+    with pytest.raises(tidings.PossibleLoss, match="no_tally"):
+        list(node.read("demo/**", complete=True, **REPLAY).facts())
+
+
+def test_options_that_cannot_take_effect_are_refused(station, node, key):
+    with pytest.raises(tidings.FileError, match="without an outbox"):
+        tidings.open(station.address, key=key, tally=60)
+    with pytest.raises(tidings.InvalidArgument, match="until_now"):
+        node.read("demo/**", sources="open", complete=timedelta(hours=1))
+    with pytest.raises(tidings.InvalidArgument, match="complete=True"):
+        node.read("demo/**", complete_from="start", **REPLAY)
