@@ -23,6 +23,7 @@ use std::time::Duration;
 use serde_json::json;
 use tidings::{Outcome, Publish, RealmId, Refusal};
 use tidings_tokio::{Node, Pending};
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -66,7 +67,9 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
     let pace = Duration::from_secs(args.seconds);
     let sealed_group = SealedGroup::open(&setup.station(), pace, faults.announcer.clone()).await?;
     let mut sealed_group = tokio::spawn(sealed_group.play(pace));
-    let mut audit = tokio::spawn(audit::play());
+    // Creating its files blocks a thread. A sabotage concerns only the ledger of the days.
+    let audit = || tokio::task::spawn_blocking(|| Handle::current().block_on(audit::play()));
+    let audit = args.sabotage.is_none().then(audit);
     let mut faults = tokio::spawn(faults.inject(pace));
     let mut publisher = Publisher::new(&setup.publisher, setup::REALM, &days);
     let mut resender = Publisher::new(&setup.resender, faults::KEPT_REALM, &days);
@@ -85,16 +88,10 @@ pub(crate) async fn run(args: DemoArgs) -> Result<Exit, Failure> {
         sealed_group.abort();
         (Some(restartable), sealed.transpose()?)
     };
-    let audited = match view.failed {
-        None => Shutdown::cancels(view.until(&mut audit, &mut setup, published)).await,
-        Some(_) => None,
+    let audited = match audit {
+        Some(mut audit) => Some(view.until(&mut audit, &mut setup, published).await?),
+        None => None,
     };
-    // Its folder goes when the task is dropped.
-    if audited.is_none() {
-        audit.abort();
-        audit.await.ok();
-    }
-    let audited = audited.transpose()?;
     let outcomes = publisher.settle().await;
     setup.settle(published).await;
     view.refresh(&mut setup, published);

@@ -77,7 +77,10 @@ impl Report {
 
     /// One line for the ledger.
     pub(super) fn line(&self) -> String {
-        let ranges = self.skipped.iter().map(|(first, last)| format!("{first} to {last}"));
+        let ranges = self
+            .skipped
+            .iter()
+            .map(|(first, last)| format!("{first} to {last}"));
         format!(
             "  audit log     a station hid the last {HIDDEN} of {}; the tally says skipped {}\n",
             SHOWN + HIDDEN,

@@ -136,7 +136,11 @@ async fn look(near: TcpStream, far: TcpStream, seen: Arc<Mutex<Vec<u8>>>, hides:
     let answered = async {
         let mut unsent = Vec::new();
         while let Ok(1..) = answers.read_buf(&mut unsent).await {
-            if back.write_all(&take_frames(&mut unsent, hides)).await.is_err() {
+            if back
+                .write_all(&take_frames(&mut unsent, hides))
+                .await
+                .is_err()
+            {
                 break;
             }
         }

@@ -1,11 +1,17 @@
 //! A reader of an honest station gets no false alarm, wherever it starts or resumes.
 
+use std::time::Duration;
+
+use tidings::{Item, Notice, Sources, Start};
+use tidings_common::files::NodeConfig;
 use tidings_common::formats::times::utc;
+use tidings_tokio::Node;
+use tokio::time::{sleep, timeout};
 
 use super::hiding::{entries, forge, mesh};
-use super::{REPLAY, Realm, UP};
+use super::{Realm, UP};
 use crate::backbone::nats::Nats;
-use crate::common::{numbers, setting};
+use crate::common::{TIMEOUT, numbers, setting};
 use crate::daily_use::mesh::silent_peer;
 use crate::daily_use::site::{Process, Site};
 
@@ -42,8 +48,8 @@ fn resume(all: &str, reader: impl Fn(&str) -> Process) {
     assert_eq!(read + &ends_quietly(last), all);
 }
 
-#[test]
-fn a_slow_reader_waits_for_a_late_distributor_and_resumes_midway() {
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_reader_waits_for_a_late_distributor_and_resumes_midway() {
     let realm = Realm::start(Site::new());
     let all = publish(|| realm.publisher("app", "a", "--tally 1s"));
     resume(&all, |flags| realm.read(flags));
@@ -53,16 +59,44 @@ fn a_slow_reader_waits_for_a_late_distributor_and_resumes_midway() {
     let station = site
         .start("station --config team/station.toml")
         .awaits("listening");
-    let slowly = "{ sleep 1; cat; }";
-    let read = format!(
-        "$T {} {REPLAY}",
-        super::READ.replace("demo/acme/**", "\"demo/acme/**\"")
-    );
-    let reader = site.shell(&format!("bash -c 'set -o pipefail; {read} | {slowly}'"));
-    let reader = reader.awaits("delayed");
-    station.stops("-TERM", 0);
-    let _up = site.start(UP).awaits("invite team");
-    assert_eq!(ends_quietly(reader.awaits("from the beginning")), all);
+    // A node with an outbox opens without its keys.
+    let mut config = NodeConfig::load(site.folder.join("auditor/node.toml")).unwrap();
+    config.outbox = Some(site.folder.join("auditor/outbox"));
+    let node = Node::open(config).await.unwrap();
+    let read = node
+        .read("demo/acme/**", Sources::Invited)
+        .since(Start::Oldest);
+    let mut reader = read.until_now().complete().await.unwrap();
+    let (mut service, mut is_late, mut lines, mut last) = (station, true, String::new(), None);
+    while let Some(item) = timeout(TIMEOUT, reader.next()).await.unwrap().unwrap() {
+        let notice = match item {
+            Item::Notice(notice) => *notice,
+            Item::Fact(fact) => {
+                lines += &(fact.decode::<String>().unwrap() + "\n");
+                if fact.seq() % 250 == 0 {
+                    sleep(Duration::from_millis(100)).await;
+                }
+                continue;
+            }
+            _ => continue,
+        };
+        assert!(
+            !notice.is_loss() && !matches!(notice, Notice::Overdue { .. }),
+            "{notice}"
+        );
+        match notice {
+            Notice::Tally { proof } => last = Some(proof),
+            Notice::Delayed { .. } if std::mem::take(&mut is_late) => {
+                // The proofs are reviewed twice in that time.
+                sleep(Duration::from_secs(4)).await;
+                service.stops("-TERM", 0);
+                service = site.start(UP).awaits("invite team");
+            }
+            _ => {}
+        }
+    }
+    assert!(!is_late && lines == all);
+    assert!(last.is_some_and(|proof| proof.from.is_none() && proof.is_closed));
 }
 
 #[test]
