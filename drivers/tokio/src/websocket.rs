@@ -82,6 +82,11 @@ impl Upgrader {
         if self.listener.trusts(from.ip()) {
             let moved = permit.transfer(upgrade.client, self.clock.now().mono);
             moved.map_err(|_| Refusal::Limit)?;
+            if !upgrade.is_forwarded
+                && let Ok(mut log) = self.log.lock()
+            {
+                log.warn_of_proxy(self.clock.now().mono, from.ip());
+            }
         }
         let written = stream.write_all(&upgrade.response).await;
         written.map_err(|_| Refusal::Closed)?;

@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 
 use bytes::{Buf, Bytes};
 use tidings_common::Socket;
+use tungstenite::error::ProtocolError;
 use tungstenite::protocol::frame::coding::{CloseCode, Data, OpCode};
 use tungstenite::protocol::frame::{CloseFrame, Frame, FrameHeader};
 use tungstenite::protocol::{Role, WebSocketConfig, WebSocketContext};
@@ -28,7 +29,10 @@ pub(crate) struct Framing {
     messages: WebSocketContext,
     /// What is left of the last message.
     unread: Bytes,
-    has_ended: bool,
+    /// Present once the input has ended: the code of the close frame (RFC 6455 section 7.4.1).
+    end: Option<CloseCode>,
+    /// Whether the close frame is on its way. Nothing may follow it.
+    is_closed: bool,
     output: Output,
     /// The client behind a trusted proxy.
     pub(crate) forwarded: Option<SocketAddr>,
@@ -46,7 +50,8 @@ impl Framing {
         Self {
             messages: WebSocketContext::from_partially_read(rest, Role::Server, Some(config)),
             unread: Bytes::new(),
-            has_ended: false,
+            end: None,
+            is_closed: false,
             output: Output::default(),
             forwarded,
         }
@@ -59,14 +64,19 @@ impl Framing {
             output: &mut self.output,
             budget: READ_BUDGET,
         };
-        while self.unread.is_empty() && !self.has_ended {
+        while self.unread.is_empty() && self.end.is_none() {
             match self.messages.read(&mut wire) {
                 Ok(Message::Binary(bytes)) => self.unread = bytes,
                 Ok(Message::Ping(_) | Message::Pong(_)) => {}
-                Err(Error::Io(error)) => return Err(error),
-                // A close frame, a text message, a violation of RFC 6455 or the end of the socket.
-                Ok(_) | Err(_) => self.has_ended = true,
+                Err(Error::Io(error)) if error.kind() != ErrorKind::InvalidData => {
+                    return Err(error);
+                }
+                last => self.end = Some(close_code(&last)),
             }
+        }
+        // A connection that fails may be dropped without a call of `close`.
+        if self.end.is_some_and(|code| code != CloseCode::Normal) {
+            self.close(socket);
         }
         let count = self.unread.len().min(into.len());
         self.unread.copy_to_slice(&mut into[..count]);
@@ -83,17 +93,37 @@ impl Framing {
         socket: &mut impl Socket,
         slices: &[IoSlice<'_>],
     ) -> io::Result<usize> {
-        self.output.write(socket, slices)
+        match self.is_closed {
+            true => Err(ErrorKind::BrokenPipe.into()),
+            false => self.output.write(socket, slices),
+        }
     }
 
-    /// Sends a close frame, if the socket has room for it.
+    /// Sends the close frame, if the socket has room for it.
     pub(crate) fn close(&mut self, socket: &mut impl Socket) {
-        let (code, reason) = (CloseCode::Normal, "".into());
+        if self.is_closed {
+            return;
+        }
+        let (code, reason) = (self.end.unwrap_or(CloseCode::Normal), "".into());
         let mut frame = Vec::new();
         let formatted = Frame::close(Some(CloseFrame { code, reason })).format(&mut frame);
-        if formatted.is_ok() {
-            self.output.write_control(socket, &frame).ok();
-        }
+        self.is_closed = formatted.is_ok() && self.output.write_control(socket, &frame).is_ok();
+    }
+}
+
+/// The code with which to answer the input that has ended a stream.
+fn close_code(last: &Result<Message, Error>) -> CloseCode {
+    match last {
+        // tungstenite has replaced a code that no endpoint may send.
+        Ok(Message::Close(Some(frame))) => frame.code,
+        Ok(Message::Text(_)) => CloseCode::Unsupported,
+        Err(Error::Capacity(_)) => CloseCode::Size,
+        // The read budget is used up.
+        Err(Error::Io(_)) => CloseCode::Policy,
+        Err(Error::Protocol(ProtocolError::ResetWithoutClosingHandshake)) => CloseCode::Normal,
+        Err(Error::Protocol(_)) => CloseCode::Protocol,
+        Err(Error::Utf8(_)) => CloseCode::Invalid,
+        _ => CloseCode::Normal,
     }
 }
 

@@ -91,6 +91,14 @@ impl RefusalLog {
         tracing::warn!(target: "tidings", %from, origin, count, "WebSocket refused: {reason}");
     }
 
+    /// Warns of an accepted request for which a trusted proxy has named no client.
+    pub(super) fn warn_of_proxy(&mut self, now: Instant, from: IpAddr) {
+        const TEXT: &str = "a trusted proxy sent no X-Forwarded-For, so its visitors have no limits of their own; let the proxy set that header";
+        if let Some(count) = self.count(now, TEXT) {
+            tracing::warn!(target: "tidings", %from, count, "{TEXT}");
+        }
+    }
+
     /// Counts a refusal. Returns the number since the last warning if the next one is due.
     fn count(&mut self, now: Instant, reason: &'static str) -> Option<u64> {
         let (next_at, count) = self.reasons.entry(reason).or_insert((now, 0));

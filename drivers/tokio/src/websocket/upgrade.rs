@@ -12,6 +12,7 @@ use super::refusal::Refusal;
 
 /// The most bytes of a request.
 pub(super) const MAX_REQUEST: u64 = 16 * 1024;
+const FORWARDED_FOR: &str = "x-forwarded-for";
 const SUBPROTOCOL: &str = "tidings.1";
 /// The most characters of a refused origin that are logged.
 const LOGGED_ORIGIN: usize = 200;
@@ -22,6 +23,8 @@ pub(super) struct Upgrade {
     pub(super) response: Vec<u8>,
     /// The address to which the limits apply.
     pub(super) client: IpAddr,
+    /// Whether the request has an `X-Forwarded-For`.
+    pub(super) is_forwarded: bool,
     /// The bytes that followed the request.
     pub(super) rest: Vec<u8>,
 }
@@ -56,6 +59,7 @@ pub(super) fn parse(
     Ok(Some(Upgrade {
         response,
         client: client(listener, from, &request)?,
+        is_forwarded: request.headers().contains_key(FORWARDED_FOR),
         rest: input.get(length..).unwrap_or_default().to_vec(),
     }))
 }
@@ -77,7 +81,7 @@ fn client(
     from: IpAddr,
     request: &Request,
 ) -> Result<IpAddr, Refusal> {
-    let (mut client, mut hops) = (from, entries(request, "x-forwarded-for"));
+    let (mut client, mut hops) = (from, entries(request, FORWARDED_FOR));
     while listener.trusts(client)
         && let Some(hop) = hops.next_back()
     {

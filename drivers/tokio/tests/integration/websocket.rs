@@ -133,6 +133,18 @@ async fn tls_is_required_inside_also_on_loopback() {
 }
 
 #[tokio::test]
+async fn an_invalid_frame_gets_its_close_code_also_before_tls() {
+    let (_station, address) = start(listener(), 64).await;
+    let (_, mut stream) = upgrade(address, "").await;
+    // A client must mask its frames.
+    stream.write_all(&[0x82, 1, 7]).await.unwrap();
+    let mut answer = Vec::new();
+    let read = timeout(TIMEOUT, stream.read_to_end(&mut answer)).await;
+    read.unwrap().unwrap();
+    assert_eq!(answer, [0x88, 2, 0x03, 0xea]);
+}
+
+#[tokio::test]
 async fn an_unlisted_origin_and_an_overlong_request_are_refused() {
     let (station, address) = start(listener(), 64).await;
     let cookie = |total: usize| format!("Cookie: {}\r\n", "a".repeat(total - REQUEST.len() - 12));

@@ -158,12 +158,36 @@ fn a_ping_is_answered_and_a_close_frame_follows() {
 #[test]
 fn endless_pings_end_the_stream() {
     let mut socket = after((0..3000).map(|_| Message::Ping(pattern(125).into())));
-    let read = read_all(
-        &mut Framing::new(Vec::new(), None),
-        &mut socket,
-        &mut Vec::new(),
-    );
-    assert_eq!(read.unwrap_err().kind(), ErrorKind::InvalidData);
+    let mut framing = Framing::new(Vec::new(), None);
+    read_all(&mut framing, &mut socket, &mut Vec::new()).unwrap();
+    assert!(!socket.input.is_empty());
+    assert!(socket.output.ends_with(&[0x88, 2, 0x03, 0xf0]));
+}
+
+#[test]
+fn one_close_frame_has_the_code_of_rfc_6455_for_what_ended_the_stream() {
+    let inputs: [(&[u8], u16); 10] = [
+        (&[0x88, 0x80, 0, 0, 0, 0], 1000),
+        (&[0x88, 0x82, 0, 0, 0, 0, 0x03, 0xe9], 1001),
+        // No mask, a reserved bit, a reserved opcode, a stray continuation and a reserved code.
+        (&[0x82, 0x01, 7], 1002),
+        (&[0xc2, 0x80, 0, 0, 0, 0], 1002),
+        (&[0x83, 0x80, 0, 0, 0, 0], 1002),
+        (&[0x80, 0x80, 0, 0, 0, 0], 1002),
+        (&[0x88, 0x82, 0, 0, 0, 0, 0x03, 0xed], 1002),
+        (&[0x81, 0x81, 0, 0, 0, 0, b'a'], 1003),
+        (&[0x81, 0x81, 0, 0, 0, 0, 0xff], 1007),
+        (&[0x82, 0xff, 0, 0, 0, 0, 0, 2, 0, 1, 0, 0, 0, 0], 1009),
+    ];
+    for (input, code) in inputs {
+        let (mut framing, mut socket) = (Framing::new(input.to_vec(), None), after([]));
+        read_all(&mut framing, &mut socket, &mut Vec::new()).unwrap();
+        framing.close(&mut socket);
+        framing
+            .write(&mut socket, &[IoSlice::new(b"late")])
+            .unwrap_err();
+        assert_eq!(socket.output, [[0x88, 2], code.to_be_bytes()].concat());
+    }
 }
 
 #[test]
