@@ -87,7 +87,7 @@ pub struct Client {
     groups: Groups,
     records: Records<purpose::Purpose>,
     calls: Calls,
-    distribution: Distribution,
+    distribution: Distribution<distribution::Perform>,
     reports: Reports,
 }
 

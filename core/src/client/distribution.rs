@@ -8,15 +8,29 @@ use crate::Instant;
 use crate::call::{CallId, ServiceId};
 use crate::distributor::{Distributor, Procedure};
 
-#[derive(Debug, Default)]
-pub(super) struct Distribution {
+#[derive(Debug)]
+pub(super) struct Distribution<P> {
+    /// What performs a distributor's duties, once one has started. Only the start names that code,
+    /// so the linker leaves it out of a program that hosts none.
+    pub(super) perform: Option<P>,
     pub(super) hosted: Option<(ServiceId, Box<Distributor>)>,
     /// The hosted distributor's second service, if it keeps keys for history.
     pub(super) history: Option<ServiceId>,
     pub(super) pulls: BTreeMap<CallId, KeyPull>,
 }
 
-impl Distribution {
+impl<P> Default for Distribution<P> {
+    fn default() -> Self {
+        Self {
+            perform: None,
+            hosted: None,
+            history: None,
+            pulls: BTreeMap::new(),
+        }
+    }
+}
+
+impl<P> Distribution<P> {
     pub(super) fn distributor(&mut self) -> Option<&mut Distributor> {
         Some(&mut self.hosted.as_mut()?.1)
     }

@@ -20,6 +20,16 @@ use crate::record::{Found, Query, RecordError, Stored};
 use crate::wire::Publication;
 use crate::{Answer, ConfigError, GroupId, KeyPeriods, NodeId, Now};
 
+pub(super) type Perform = fn(&mut Client, Duty);
+
+/// Work for a hosted distributor.
+pub(super) enum Duty {
+    Renew,
+    Serve(ServiceId, Procedure),
+    Found(Waiter, Found),
+    Stored(ServiceId, Stored),
+}
+
 impl Client {
     /// Starts to hand out an organisation's group keys. The driver has no further duties.
     ///
@@ -106,6 +116,7 @@ impl Client {
             self.distribution.history = Some(history);
         }
         self.distribution.hosted = Some((service, Box::new(distributor)));
+        self.distribution.perform = Some(Self::perform);
         self.update_calls();
         Ok(())
     }
@@ -175,6 +186,35 @@ impl Client {
     }
 
     pub(super) fn renew_advertisement(&mut self) {
+        self.assign(Duty::Renew);
+    }
+
+    pub(super) fn serve_pulls(&mut self, service: ServiceId, procedure: Procedure) {
+        self.assign(Duty::Serve(service, procedure));
+    }
+
+    pub(super) fn distribution_stored(&mut self, waiter: &Waiter, stored: Stored) {
+        if let Waiter::Renewal(service) = waiter {
+            self.assign(Duty::Stored(*service, stored));
+        }
+    }
+
+    fn assign(&mut self, duty: Duty) {
+        if let Some(perform) = self.distribution.perform {
+            perform(self, duty);
+        }
+    }
+
+    fn perform(&mut self, duty: Duty) {
+        match duty {
+            Duty::Renew => self.start_renewal(),
+            Duty::Serve(service, procedure) => self.answer_pulls(service, procedure),
+            Duty::Found(waiter, found) => self.distributor_found(waiter, found),
+            Duty::Stored(service, stored) => self.advertisement_stored(service, stored),
+        }
+    }
+
+    fn start_renewal(&mut self) {
         if let Some((service, distributor)) = &mut self.distribution.hosted
             && let Some((query, warning)) = distributor.handle_timeout(self.now, self.id)
         {
@@ -186,7 +226,7 @@ impl Client {
         }
     }
 
-    pub(super) fn serve_pulls(&mut self, service: ServiceId, procedure: Procedure) {
+    fn answer_pulls(&mut self, service: ServiceId, procedure: Procedure) {
         while let Some(request) = self.poll_request(service)
             && let Some(distributor) = self.distribution.distributor()
         {
@@ -220,6 +260,14 @@ impl Client {
                     self.groups.refresh(self.now, group, &mut self.actions);
                 }
             }
+            _ => self.assign(Duty::Found(waiter, found)),
+        }
+        self.update_calls();
+    }
+
+    fn distributor_found(&mut self, waiter: Waiter, found: Found) {
+        match waiter {
+            Waiter::Distributors(_) | Waiter::Restart(_) => {}
             Waiter::Membership(service, request, pull) => {
                 let answer = match self.distribution.behind(service) {
                     Some(own) => {
@@ -250,20 +298,17 @@ impl Client {
                 }
             }
         }
-        self.update_calls();
     }
 
-    pub(super) fn distribution_stored(&mut self, waiter: &Waiter, stored: Stored) {
-        if let Waiter::Renewal(service) = waiter
-            && let Some(Distributor { authority, .. }) = self.distribution.behind(*service)
-        {
+    fn advertisement_stored(&mut self, service: ServiceId, stored: Stored) {
+        if let Some(Distributor { authority, .. }) = self.distribution.behind(service) {
             let superseded = Err(RecordError::Refused(RecordRefusal::Superseded));
             let is_superseded = stored.iter().any(|(_, result)| *result == superseded);
             let results = stored.into_iter().map(|(_, result)| result);
             let anywhere = results.fold(Err(RecordError::NoStation), Result::or);
             authority.finish_renewal(self.now.mono, anywhere.map_err(NotReady::Advertisement));
             if let Some(key) = authority.key.filter(|_| is_superseded) {
-                self.look_up(Query::Key(key), Waiter::Superseded(*service));
+                self.look_up(Query::Key(key), Waiter::Superseded(service));
             }
             self.update_calls();
         }
