@@ -10,6 +10,7 @@ mod credit;
 mod dispatch;
 mod distribution;
 mod host;
+mod network;
 mod purpose;
 mod reading;
 mod receive;

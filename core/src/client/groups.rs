@@ -79,6 +79,10 @@ pub(super) struct Groups {
     /// When the client must next drain `poll_pull` and `poll_lookup`.
     pub(super) pulls_due: Option<Instant>,
     pub(super) unsealed: Unsealed,
+    /// Whether the clock differed from those of all stations when the last pull ended.
+    pub(super) has_wrong_clock: bool,
+    /// Whether the driver is about to replace the tokens.
+    pub(super) expects_token: bool,
     node: NodeId,
     profile: Profile,
     seed: Seed,
@@ -95,6 +99,8 @@ impl Groups {
             timers: Deadlines::default(),
             pulls_due: None,
             unsealed: Unsealed::default(),
+            has_wrong_clock: false,
+            expects_token: false,
             node,
             profile,
             seed,
@@ -307,6 +313,12 @@ impl Groups {
         result
     }
 
+    /// Whether a later pull may succeed where one has failed for this reason.
+    pub(super) fn may_pass(&self, reason: UnopenedReason) -> bool {
+        use UnopenedReason::{NotAMember, NotAuthorized};
+        reason.is_passing() || self.expects_token && matches!(reason, NotAMember | NotAuthorized)
+    }
+
     /// Lets `lane` wait for a distributor whose failure may pass, as far as its `patience` goes.
     /// Returns since when lanes have been waiting.
     pub(super) fn wait_out(
@@ -393,6 +405,7 @@ impl Groups {
     ) -> Option<(KeyUpdate, bool)> {
         let (_, index, generation) = ask.parts_of();
         let request = self.requests.remove(RequestId { index, generation })?;
+        let may_pass = answer.as_ref().is_err_and(|reason| self.may_pass(*reason));
         let joined = self.joined.get_mut(request.group)?;
         let (keyring, in_time) = (&mut joined.keyring, now.mono < request.deadline);
         let failure = match &answer {
@@ -410,7 +423,7 @@ impl Groups {
         {
             keyring.prefer(now, &keys.periods);
         }
-        if failure.is_none() || answer.is_err_and(|reason| !reason.is_passing()) {
+        if failure.is_none() || answer.is_err() && !may_pass {
             joined.outage.end();
         }
         Some((

@@ -14,7 +14,7 @@ use super::types::{Actions, LinkLoad, PublishSink, Signed};
 use crate::api::action::Transmit;
 use crate::api::error::{LinkError, Misuse};
 use crate::base::rng::{Entropy, Seed};
-use crate::base::time::{Duration, Instant, Now, soonest};
+use crate::base::time::{Duration, Instant, Now, WallMs, soonest};
 use crate::code::DiagnosticCode;
 use crate::crypto::Signer;
 use crate::link::answer_timer::ReadClock;
@@ -22,7 +22,7 @@ use crate::link::connection::{Connection, Connections, Ending, PendingOutput};
 use crate::link::dialler::{DialState, Dialler};
 use crate::link::{Binding, LinkSettings};
 use crate::wire::capability::{self, RUNS};
-use crate::wire::{Frame, Role, Route, RunWriter, max_object, publish_head};
+use crate::wire::{Frame, Role, Route, RunWriter, SKEW_MS, max_object, publish_head};
 use crate::{LinkId, StationRef, Ticket};
 
 #[derive(Debug)]
@@ -366,6 +366,22 @@ impl Links {
         }
         self.unresponsive.insert(connection.state.station);
         Some((link, Ending::Unanswered("publish_unanswered")))
+    }
+
+    /// What the clock of each linked station shows, according to its handshake.
+    pub(super) fn station_clocks(&self, now: Instant) -> impl Iterator<Item = WallMs> {
+        let live = self.connections.iter().filter(|(_, c)| c.is_live());
+        live.filter_map(move |(_, connection)| {
+            let age = now.saturating_since(connection.since().mono).as_millis();
+            Some(connection.peer()?.wall?.saturating_add(age as u64))
+        })
+    }
+
+    /// The offset of the nearest station's clock, if it exceeds the tolerated skew.
+    pub(super) fn clock_error(&self, now: Now) -> Option<i64> {
+        let offsets = self.station_clocks(now.mono).map(|it| it.since(now.wall));
+        let nearest = offsets.min_by_key(|offset| offset.unsigned_abs());
+        nearest.filter(|offset| offset.unsigned_abs() > SKEW_MS)
     }
 
     pub(super) fn status(&self) -> Vec<LinkStatus> {

@@ -371,6 +371,7 @@ impl Client {
     }
 
     fn answer_keyring(&mut self, pull: &KeyPull, keys: Result<KeyPeriods, UnopenedReason>) {
+        self.groups.has_wrong_clock = self.clock_error().is_some();
         // This fails if the request has timed out, or the client has left the group.
         self.answer(self.now, pull.ask, Answer::KeyPeriods(keys))
             .ok();

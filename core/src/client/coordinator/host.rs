@@ -92,10 +92,14 @@ impl Host for ClientHost<'_> {
             Err(reason) => reason,
         };
         let waiter = (lane, keys.patience);
-        if let Some(group) = group.filter(|_| reason.is_passing())
+        if let Some(group) = group.filter(|_| self.groups.may_pass(reason))
             && let Some(since) = self.groups.wait_out(now, group, waiter, self.actions)
         {
-            let reason = reason.text();
+            // A node with a wrong clock reaches no distributor, and would blame that.
+            let reason = match self.groups.has_wrong_clock {
+                true => "wrong_clock",
+                false => reason.text(),
+            };
             return Opening::Delayed(Delay { reason, since });
         }
         fact.set_unopened(reason);

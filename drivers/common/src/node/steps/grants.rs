@@ -9,7 +9,7 @@ use tidings::grant::Grant;
 use tidings::{Group, GroupId, NodeId, Refusal, Token, WallMs};
 
 use super::{Context, Driver, Log, Subject, lock};
-use crate::files::{FileError, GrantSource};
+use crate::files::{FileError, GrantSource, NodeConfig};
 use crate::formats::{signedfile, times};
 use crate::{ClientRef, Clock, NodeError, StartError};
 
@@ -70,6 +70,19 @@ pub fn join_with_grants(
     spawned.map_err(|error| StartError::Io { kind: error.kind() })?;
     lock(&node.context().followers).push(Follower { held, _stop: stop });
     Ok(id)
+}
+
+impl NodeConfig {
+    /// Like [`joined_group`](Self::joined_group), for a driver that may not trust the host's clock.
+    /// `None` without grants.
+    #[doc(hidden)]
+    pub fn joined_group_at(&self, node: NodeId, at: WallMs) -> Result<Option<Group>, FileError> {
+        let Some(((realm, prefix), source)) = self.named_group().zip(self.grants()) else {
+            return Ok(None);
+        };
+        let token = Token::new(source.usable(node, at)?.concat());
+        Ok(Some(Group::new(realm, prefix).pull_keys().token(token)))
+    }
 }
 
 /// Warns of a node's grants that end soon, unless that has been done.

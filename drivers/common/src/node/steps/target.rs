@@ -7,7 +7,7 @@ use tidings_json::Invitation;
 use tidings_tls::TlsFault;
 
 use super::wait::{self, Wait};
-use super::{Driver, join_with_grants};
+use super::{Driver, Subject, join_with_grants};
 use crate::files::{FileError, NodeConfig};
 use crate::node::error::link_failure;
 use crate::{NodeError, NodeSettings, StationAddress, WaitError};
@@ -147,6 +147,7 @@ pub fn first_link(node: &impl Driver) -> impl FnMut() -> Option<Result<(), NodeE
     let (mut wait, limit) = (Wait::default(), wait::patience(node));
     move || {
         let Some(error) = wait::unreachable(node) else {
+            warn_of_clock(node);
             return Some(Ok(()));
         };
         if node.is_closed() {
@@ -154,6 +155,18 @@ pub fn first_link(node: &impl Driver) -> impl FnMut() -> Option<Result<(), NodeE
         }
         let is_over = wait.is_over(limit, || wait::log_stations(node, limit));
         (is_over || has_wrong_addresses(node)).then_some(Err(error))
+    }
+}
+
+/// Otherwise, a node with a wrong clock would only report that it gets no keys or no facts.
+fn warn_of_clock(node: &impl Driver) {
+    if let Some(offset) = node.poll_client(|client, _| client.clock_error()) {
+        let minutes = offset.unsigned_abs().saturating_add(30_000) / 60_000;
+        let side = if offset < 0 { "ahead of" } else { "behind" };
+        let text = format_args!(
+            "this host's clock is about {minutes} min {side} the station's, so keys and facts may be refused; set the clock that is wrong"
+        );
+        node.context().log.warn(Subject::Stations, text);
     }
 }
 

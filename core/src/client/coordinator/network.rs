@@ -1,0 +1,53 @@
+//! The methods for a driver whose network, clock or membership can change while it runs.
+//!
+//! They serve the drivers of this project, and are not part of the public interface.
+
+use super::Client;
+use crate::code::CloseReason;
+use crate::link::connection::Ending;
+use crate::{Now, SubscriptionId, WallMs};
+
+impl Client {
+    /// Probes every link as after a suspend, so that a dead one ends within 5 s.
+    #[doc(hidden)]
+    pub fn probe_links(&mut self, now: Now) {
+        let now = self.advance_clock(now);
+        self.links.connections.probe_all(now, &mut self.actions);
+    }
+
+    /// Replaces every link. Each station then states its time again, and decides again on
+    /// everything that it has refused.
+    #[doc(hidden)]
+    pub fn reconnect(&mut self, now: Now) {
+        self.advance_clock(now);
+        for link in self.links.ids() {
+            self.end_link(link, Ending::Local(CloseReason::Normal));
+        }
+    }
+
+    /// While a new token is on its way, facts wait out a distributor's refusal of the present one.
+    #[doc(hidden)]
+    pub fn expect_token(&mut self, is_expected: bool) {
+        self.groups.expects_token = is_expected;
+    }
+
+    /// Whether a station has refused a subscription on a link that still exists.
+    #[doc(hidden)]
+    pub fn is_refused_on_a_link(&self, id: SubscriptionId) -> bool {
+        self.upstream.refusals(id) > 0
+    }
+
+    /// The time that each linked station claims: that of its handshake, plus the monotonic time
+    /// since. It must never set a clock alone, or a station could pass old facts off as new.
+    #[doc(hidden)]
+    pub fn station_clocks(&self, now: Now) -> impl Iterator<Item = WallMs> {
+        self.links.station_clocks(now.mono)
+    }
+
+    /// How many milliseconds a station's clock is ahead of ours, if even the nearest one differs by
+    /// more than the protocol tolerates.
+    #[doc(hidden)]
+    pub fn clock_error(&self) -> Option<i64> {
+        self.links.clock_error(self.now)
+    }
+}
