@@ -41,6 +41,11 @@ export function bytes(name: string, value: unknown): Uint8Array {
   throw invalid(`${name} must be a Uint8Array`);
 }
 
+/** Unlike `instanceof`, this also holds for a date of another frame, or under Jest. */
+export function isDate(value: unknown): value is Date {
+  return Object.prototype.toString.call(value) === "[object Date]";
+}
+
 export function flag(name: string, value: unknown): boolean {
   if (value === undefined || typeof value === "boolean") return value ?? false;
   throw invalid(`${name} must be true or false`);

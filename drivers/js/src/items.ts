@@ -21,9 +21,9 @@ export class Cbor extends Uint8Array {
 }
 
 /** A publication whose signature and publisher were checked. */
-export interface Fact {
+export interface Fact<T = Payload> {
   readonly topic: string;
-  readonly payload: Payload;
+  readonly payload: T;
   /** The payload as it was signed. */
   readonly cbor: Cbor;
   /** The id of the node that signed it. */

@@ -3,9 +3,10 @@
 import { bytes, checkOptions, flag, millis, text } from "./arguments.js";
 import type { Engine } from "./engine.js";
 import { closed } from "./errors.js";
-import { Cbor } from "./items.js";
+import { Cbor, type Payload } from "./items.js";
 import type { StoredKey } from "./key.js";
 import * as native from "./native.js";
+import { Opaque } from "./opaque.js";
 import { Outbox } from "./outbox.js";
 import { Parts } from "./parts.js";
 import { encodable } from "./payload.js";
@@ -43,7 +44,7 @@ export interface Accepted {
 }
 
 /** A running node, from `open`. Under Node, it keeps the process alive until {@link close}. */
-export class Node implements AsyncDisposable {
+export class Node extends Opaque implements AsyncDisposable {
   /** The node's id, as 64 hex digits. */
   readonly id: string;
   readonly #engine: Engine;
@@ -57,6 +58,7 @@ export class Node implements AsyncDisposable {
 
   /** @internal */
   constructor(engine: Engine, store: Store, key: StoredKey | undefined) {
+    super();
     this.id = engine.node.id();
     this.#engine = engine;
     this.#store = store;
@@ -103,7 +105,10 @@ export class Node implements AsyncDisposable {
     await this.#flush(options.signal);
   }
 
+  /** Returns a reader once a station has accepted it. Nothing checks that payloads are a `T`. */
+  read<T = Payload>(filter: string, options: ReadOptions): Promise<Reader<T>>;
   /** Returns a reader once a station has accepted it. */
+  read(filter: string, options: ReadOptions): Promise<Reader>;
   async read(filter: string, options: ReadOptions): Promise<Reader> {
     this.#checkOpen();
     return Reader.start(

@@ -1,5 +1,6 @@
 /** Checks a value before it is sent. `rust/payload.rs` encodes the result. */
 
+import { isDate } from "./arguments.js";
 import { TidingsError } from "./errors.js";
 import { Cbor } from "./items.js";
 
@@ -23,13 +24,18 @@ export function encodable(value: unknown, keys: unknown[] = []): unknown {
   }
   if (value === null || (value instanceof Uint8Array && !(value instanceof Cbor))) return value;
   if (keys.length > MAX_DEPTH) throw refuse([], "it contains itself, or is nested too deeply");
-  if (Array.isArray(value)) return Array.from(value, (item, index) => part(item, keys, index));
+  // `undefined` and dates become what `JSON.stringify` makes of them.
+  if (Array.isArray(value)) return Array.from(value, (item, at) => part(item ?? null, keys, at));
+  if (isDate(value)) {
+    if (!Number.isNaN(value.getTime())) return value.toISOString();
+    throw refuse(keys, "it is an invalid Date; use null or a string");
+  }
   const map = new Map<unknown, unknown>();
   for (const [key, item] of entries(value, keys)) {
     if (typeof key !== "string" && typeof key !== "bigint" && !Number.isSafeInteger(key)) {
       throw refuse(keys, "a key is neither a string nor an integer; convert it");
     }
-    map.set(encodable(key, keys), part(item, keys, key));
+    if (item !== undefined) map.set(encodable(key, keys), part(item, keys, key));
   }
   return map;
 }
@@ -52,8 +58,8 @@ function entries(value: unknown, keys: unknown[]): Iterable<[unknown, unknown]> 
     }
     type = prototype.constructor.name;
   }
-  const allowed = "null, a boolean, number, bigint, string, Uint8Array, array, Map or plain object";
-  throw refuse(keys, `its type is ${type}; use ${allowed}`);
+  const allowed = "boolean, number, bigint, string, Date, Uint8Array, array, Map or plain object";
+  throw refuse(keys, `its type is ${type}; use null, a ${allowed}`);
 }
 
 function refuse(keys: unknown[], why: string): TidingsError {

@@ -1,10 +1,11 @@
 /// <reference lib="esnext.disposable" preserve="true" />
 
-import { bytes, checkOptions, entryName, flag } from "./arguments.js";
+import { bytes, checkOptions, entryName, flag, isDate } from "./arguments.js";
 import type { Engine } from "./engine.js";
 import { closed, invalid, TidingsError } from "./errors.js";
-import type { Fact, Notice } from "./items.js";
+import type { Fact, Notice, Payload } from "./items.js";
 import * as native from "./native.js";
+import { Opaque } from "./opaque.js";
 import { iterate, type Parts } from "./parts.js";
 import { PositionSaver } from "./position.js";
 import { Entry, type Store } from "./store.js";
@@ -36,7 +37,10 @@ export interface ReadOptions {
 const OPTIONS = ["sources", "since", "last", "untilNow", "resume", "resumeFrom", "signal"];
 
 /** The facts of a filter. `for await` yields facts and notices, and {@link facts} only facts. */
-export class Reader implements AsyncIterable<Fact | Notice>, AsyncDisposable {
+export class Reader<T = Payload>
+  extends Opaque
+  implements AsyncIterable<Fact<T> | Notice>, AsyncDisposable
+{
   readonly #engine: Engine;
   readonly #parts: Parts;
   readonly #signal: AbortSignal | undefined;
@@ -101,6 +105,7 @@ export class Reader implements AsyncIterable<Fact | Notice>, AsyncDisposable {
     resumes: boolean,
     options: ReadOptions,
   ) {
+    super();
     this.#engine = engine;
     this.#parts = parts;
     this.#reader = reader;
@@ -113,11 +118,11 @@ export class Reader implements AsyncIterable<Fact | Notice>, AsyncDisposable {
    * Iterates over {@link nextFact}. Leaving the loop early closes the reader. After an error of the
    * reader itself, such as `possible_loss`, a new loop goes on.
    */
-  facts(options: Abortable = {}): AsyncIterableIterator<Fact> {
-    return this.#iterate(true, options) as AsyncIterableIterator<Fact>;
+  facts(options: Abortable = {}): AsyncIterableIterator<Fact<T>> {
+    return this.#iterate(true, options) as AsyncIterableIterator<Fact<T>>;
   }
 
-  [Symbol.asyncIterator](): AsyncIterableIterator<Fact | Notice> {
+  [Symbol.asyncIterator](): AsyncIterableIterator<Fact<T> | Notice> {
     return this.#iterate(false, {});
   }
 
@@ -125,13 +130,13 @@ export class Reader implements AsyncIterable<Fact | Notice>, AsyncDisposable {
    * Returns the next fact, or `undefined` at the end. It passes over harmless notices, and rejects
    * with `possible_loss` for the others. An aborted call takes nothing.
    */
-  async nextFact(options: Abortable = {}): Promise<Fact | undefined> {
+  async nextFact(options: Abortable = {}): Promise<Fact<T> | undefined> {
     checkOptions(options, ["signal"]);
-    return this.#next(true, options.signal) as Promise<Fact | undefined>;
+    return this.#next(true, options.signal) as Promise<Fact<T> | undefined>;
   }
 
   /** Like {@link nextFact}, but returns every notice. The program must check `isLoss`. */
-  async next(options: Abortable = {}): Promise<Fact | Notice | undefined> {
+  async next(options: Abortable = {}): Promise<Fact<T> | Notice | undefined> {
     checkOptions(options, ["signal"]);
     return this.#next(false, options.signal);
   }
@@ -179,14 +184,14 @@ export class Reader implements AsyncIterable<Fact | Notice>, AsyncDisposable {
     return this.#reader;
   }
 
-  #iterate(factsOnly: boolean, options: Abortable): AsyncIterableIterator<Fact | Notice> {
+  #iterate(factsOnly: boolean, options: Abortable): AsyncIterableIterator<Fact<T> | Notice> {
     checkOptions(options, ["signal"]);
     this.#signal?.throwIfAborted();
     this.#open();
     return iterate(this, () => this.#next(factsOnly, options.signal));
   }
 
-  async #next(factsOnly: boolean, signal?: AbortSignal): Promise<Fact | Notice | undefined> {
+  async #next(factsOnly: boolean, signal?: AbortSignal): Promise<Fact<T> | Notice | undefined> {
     try {
       const item = await this.#engine.until(() => this.#take(factsOnly), signal);
       if (item) return item;
@@ -203,10 +208,10 @@ export class Reader implements AsyncIterable<Fact | Notice>, AsyncDisposable {
   }
 
   /** Returns `undefined` if there is no item yet, and `null` at the end. */
-  #take(factsOnly: boolean): Fact | Notice | null | undefined {
+  #take(factsOnly: boolean): Fact<T> | Notice | null | undefined {
     this.#signal?.throwIfAborted();
     if (!this.#reader && this.#isIncomplete) throw closed("node");
-    const item = (this.#reader ? this.#reader.take(factsOnly) : null) as Fact | null | undefined;
+    const item = (this.#reader ? this.#reader.take(factsOnly) : null) as Fact<T> | null | undefined;
     if (item === null) this.#isIncomplete = false;
     return item;
   }
@@ -220,6 +225,6 @@ function start(options: ReadOptions): string | number | undefined {
     return "last";
   }
   if (since === undefined || since === "start") return since;
-  if (since instanceof Date && !Number.isNaN(since.getTime())) return since.getTime();
+  if (isDate(since) && !Number.isNaN(since.getTime())) return since.getTime();
   throw invalid('since must be "start" or a valid Date');
 }

@@ -4,11 +4,12 @@ import { bytes, checkOptions, text } from "./arguments.js";
 import type { Engine } from "./engine.js";
 import { closed, TidingsError } from "./errors.js";
 import type * as native from "./native.js";
+import { Opaque } from "./opaque.js";
 import { iterate, type Parts } from "./parts.js";
 import type { Abortable } from "./types.js";
 
 /** A procedure that a node serves. `for await` yields its requests, and leaving early closes it. */
-export class Service implements AsyncIterable<Request>, AsyncDisposable {
+export class Service extends Opaque implements AsyncIterable<Request>, AsyncDisposable {
   readonly #engine: Engine;
   readonly #parts: Parts;
   readonly #signal: AbortSignal | undefined;
@@ -16,6 +17,7 @@ export class Service implements AsyncIterable<Request>, AsyncDisposable {
 
   /** @internal */
   constructor(engine: Engine, parts: Parts, service: native.Service, signal?: AbortSignal) {
+    super();
     this.#engine = engine;
     this.#parts = parts;
     this.#service = service;
@@ -53,7 +55,7 @@ export class Service implements AsyncIterable<Request>, AsyncDisposable {
 }
 
 /** A call that awaits its answer. Call {@link reply} or {@link fail} once. */
-export class Request {
+export class Request extends Opaque {
   /** The node that signed the request. Any node of the realm can call. */
   readonly caller: string;
   readonly body: Uint8Array;
@@ -62,6 +64,7 @@ export class Request {
 
   /** @internal */
   constructor(engine: Engine, request: native.Request) {
+    super();
     this.caller = request.caller();
     this.body = request.body();
     this.#engine = engine;

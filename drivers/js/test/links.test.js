@@ -73,6 +73,19 @@ describe("links", { concurrency: 4 }, () => {
     assert.match(await eventually(() => reasons.find(Boolean)), /closed/);
   });
 
+  it("a station warns of a trusted proxy that names no client", async (t) => {
+    const server = await station(t, { flags: ["--trusted-proxy", "127.0.0.1"] });
+    class Forwarded extends WebSocket {
+      constructor(url, protocol) {
+        super(url, protocol, { headers: { "X-Forwarded-For": "192.0.2.1" } });
+      }
+    }
+    await opened(t, server.websocket, { WebSocket: Forwarded });
+    assert.doesNotMatch(server.process.output, /X-Forwarded-For/);
+    await opened(t, server.websocket, { WebSocket });
+    await server.process.expect(/a trusted proxy sent no X-Forwarded-For/);
+  });
+
   it("an invitation's WebSocket address serves a node with the option WebSocket", async (t) => {
     const team = await realm(t);
     const invitation = JSON.parse(await team.invite());
@@ -128,5 +141,18 @@ describe("links", { concurrency: 4 }, () => {
       cwd: PACKAGE,
     });
     assert.equal(output, "internal\n");
+  });
+
+  it("an uncaught error prints a short trace, from an import and from require", async () => {
+    const call = 'open("tcp://127.0.0.1:1", { key: "" })';
+    for (const script of [
+      `import("tidings").then((tidings) => tidings.${call})`,
+      `require("./dist/cjs").${call}`,
+    ]) {
+      const failed = run(process.execPath, ["-e", script], { cwd: PACKAGE });
+      const { stderr } = await failed.catch((error) => error);
+      assert.match(stderr, /TidingsError: key is empty/);
+      assert.ok(stderr.length < 2000, stderr);
+    }
   });
 });

@@ -91,18 +91,33 @@ describe("payloads", { concurrency: 4 }, () => {
     );
   });
 
+  it("undefined and dates arrive as JSON.stringify writes them", async (t) => {
+    const node = await opened(t, (await station(t)).address);
+    const values = [{ a: 1, b: undefined }, [undefined, 1], new Date(0), { at: [new Date(1e12)] }];
+    for (const value of values) await node.send("demo/a", value);
+    assert.deepEqual(payloads(await history(node, "demo/a")), JSON.parse(JSON.stringify(values)));
+  });
+
   it("any other value is refused with its path, and uses no number", async (t) => {
     const node = await opened(t, (await station(t)).address);
     const cycle = [];
     cycle.push(cycle, cycle);
-    const parts = [undefined, NaN, -Infinity, 2n ** 63n, -(2n ** 63n) - 1n, "\ud800", Symbol()];
-    parts.push(new Date(), new Set(), new Int8Array(), new ArrayBuffer(1), () => {}, new Cbor([1]));
+    const parts = [NaN, -Infinity, 2n ** 63n, -(2n ** 63n) - 1n, "\ud800", Symbol()];
+    parts.push(
+      new Date(NaN),
+      new Set(),
+      new Int8Array(),
+      new ArrayBuffer(1),
+      () => {},
+      new Cbor([1]),
+    );
     parts.push(...[1.5, 2 ** 53, null, "\udc00"].map((key) => new Map([[key, 0]])));
     for (const part of parts) {
       const refusal = { code: "bad_payload", path: 'payload["a"][1]' };
       await assert.rejects(node.send("demo/a", { a: [0, part] }), refusal);
     }
     for (const whole of [
+      undefined,
       cycle,
       JSON.parse(nested(65, "[", "]")),
       new Map([

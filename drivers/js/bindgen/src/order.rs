@@ -1,7 +1,7 @@
-//! Sorts a module's functions by name, so that the module compresses better.
+//! Puts similar functions of a module side by side, so that the module compresses better.
 //!
 //! The instances of a generic function are nearly equal, and gzip finds only what repeats within
-//! 32 KiB. Side by side, they take about 25 KB less than in wasm-bindgen's order.
+//! 32 KiB.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -9,13 +9,14 @@ use std::convert::Infallible;
 use wasm_encoder::reencode::{Error, Reencode};
 use wasm_encoder::{CodeSection, FunctionSection, Module};
 use wasmparser::{
-    CodeSectionReader, CustomSectionReader, FunctionSectionReader, KnownCustom, Name, Parser,
-    Payload, TypeRef,
+    CodeSectionReader, CustomSectionReader, FunctionSectionReader, Parser, Payload, TypeRef,
 };
+
+use crate::likeness;
 
 /// Returns the module with its functions in order, and without its custom sections.
 pub fn sort_functions(wasm: &[u8]) -> Result<Vec<u8>, Error> {
-    let (mut imported, mut defined, mut keys) = (0, 0, BTreeMap::new());
+    let (mut imported, mut bodies) = (0, Vec::new());
     for payload in Parser::new(0).parse_all(wasm) {
         match payload? {
             Payload::ImportSection(imports) => {
@@ -23,47 +24,16 @@ pub fn sort_functions(wasm: &[u8]) -> Result<Vec<u8>, Error> {
                     imported += u32::from(matches!(import?.ty, TypeRef::Func(_)));
                 }
             }
-            Payload::FunctionSection(functions) => defined = functions.count(),
-            Payload::CustomSection(section) => read_keys(&section, &mut keys)?,
+            Payload::CodeSectionEntry(body) => bodies.push(body.as_bytes()),
             _ => {}
         }
     }
-    let mut order = Vec::from_iter(0..defined);
-    order.sort_by_key(|at| keys.get(&(imported + at)));
+    let order = Vec::from_iter(likeness::order(&bodies).into_iter().map(|at| at as u32));
     let indices = (imported..).zip(&order);
     let indices = indices.map(|(new, at)| (imported + at, new)).collect();
     let mut module = Module::new();
     Sorted { order, indices }.parse_core_module(&mut module, Parser::new(0), wasm)?;
     Ok(module.finish())
-}
-
-fn read_keys(section: &CustomSectionReader, keys: &mut BTreeMap<u32, String>) -> Result<(), Error> {
-    let KnownCustom::Name(subsections) = section.as_known() else {
-        return Ok(());
-    };
-    for subsection in subsections {
-        if let Name::Function(functions) = subsection? {
-            for function in functions {
-                let function = function?;
-                keys.insert(function.index, sort_key(function.name));
-            }
-        }
-    }
-    Ok(())
-}
-
-/// The name without generic arguments: `<Map<K, V>>::get::<Q>` becomes `Map::get::`.
-fn sort_key(name: &str) -> String {
-    let mut depth = 0_usize;
-    let outermost = name.trim_start_matches('<').chars().filter(|letter| {
-        match letter {
-            '<' => depth += 1,
-            '>' => depth = depth.saturating_sub(1),
-            _ => return depth == 0,
-        }
-        false
-    });
-    outermost.collect()
 }
 
 struct Sorted {
