@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use tidings::code::{PublishRefusal, UnopenedReason};
 use tidings::pump::{Pump, Step};
 use tidings::{Action, Client, Instant, Now, Outcome, Publish, Refused, Ticket};
 use tidings_common::node::{self as steps, Context};
@@ -14,6 +15,7 @@ use tidings_tls::TlsFaults;
 use crate::bridge::Sockets;
 use crate::epochs::Epochs;
 use crate::links::{Links, Order, index};
+use crate::renewal::Renewal;
 
 /// How often a link with a full socket tries again. A WebSocket has no event for that.
 const WRITE_RETRY: Duration = Duration::from_millis(4);
@@ -36,6 +38,8 @@ pub(crate) struct State {
     pub(crate) pump: Pump,
     pub(crate) links: Links,
     pub(crate) epochs: Epochs,
+    /// Present if a function supplies the invitations.
+    pub(crate) renewal: Option<Renewal>,
     /// The publications for which a `Pending` exists.
     outcomes: BTreeMap<Ticket, Option<Outcome>>,
     is_closed: bool,
@@ -50,6 +54,7 @@ impl Driver {
             pump: Pump::new(parts.client),
             links: Links::new(parts.targets, parts.tls),
             epochs: Epochs::default(),
+            renewal: None,
             outcomes: BTreeMap::new(),
             is_closed: false,
         });
@@ -65,8 +70,20 @@ impl Driver {
         &self.0.stations
     }
 
+    /// The node's time, which differs from that of the host if its clock is wrong.
     pub(crate) fn now(&self) -> Now {
+        self.lock().corrected(self.host_now())
+    }
+
+    pub(crate) fn host_now(&self) -> Now {
         self.0.clock.now()
+    }
+
+    /// Whether a call must wait for an invitation that is on its way.
+    pub(crate) fn holds_calls(&self) -> bool {
+        let state = self.lock();
+        let mut renewal = state.renewal.iter();
+        !state.is_closed && renewal.any(|renewal| renewal.schedule.holds_calls())
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
@@ -74,9 +91,9 @@ impl Driver {
     }
 
     pub(crate) fn close(&self) {
-        let mut state = self.lock();
+        let (now, mut state) = (self.now(), self.lock());
         if !std::mem::replace(&mut state.is_closed, true) {
-            state.pump.client_mut().close(self.now());
+            state.pump.client_mut().close(now);
         }
     }
 
@@ -84,7 +101,7 @@ impl Driver {
     pub(crate) fn turn(&self, sockets: &Sockets) -> Option<Duration> {
         let backlogs = Vec::from_iter((0..self.stations().len()).map(|at| sockets.backlog(at)));
         let mut state = self.lock();
-        let deadline = state.turn(self.now(), &backlogs);
+        let deadline = state.turn(self.host_now(), &backlogs);
         let orders = state.links.take_orders();
         drop(state);
         for (station, order) in orders {
@@ -102,13 +119,30 @@ impl Driver {
 }
 
 impl State {
-    fn turn(&mut self, now: Now, backlogs: &[usize]) -> Option<Instant> {
-        let Self { pump, links, .. } = self;
-        for station in links.stations() {
-            links.read(pump, now, station, backlogs[index(station)]);
+    fn corrected(&self, host: Now) -> Now {
+        let renewal = self.renewal.as_ref();
+        renewal.map_or(host, |renewal| renewal.correction.apply(host))
+    }
+
+    fn turn(&mut self, host: Now, backlogs: &[usize]) -> Option<Instant> {
+        let now = self.corrected(host);
+        for station in self.links.stations() {
+            let backlog = backlogs[index(station)];
+            self.links.read(&mut self.pump, now, station, backlog);
         }
+        if let Some(renewal) = &mut self.renewal {
+            renewal.watch_clocks(host, self.pump.client_mut());
+        }
+        let now = self.corrected(host);
+        let Self { pump, links, .. } = self;
         let deadline = loop {
-            match pump.poll(now) {
+            let step = pump.poll(now);
+            if let (Step::Other(action), Some(renewal)) = (&step, &mut self.renewal)
+                && refuses_membership(action)
+            {
+                renewal.schedule.handle_refusal(now.mono);
+            }
+            match step {
                 Step::Close(station) => links.hang_up(station),
                 Step::Dial(station) => links.dial(pump, now, station),
                 Step::Other(Action::Settle { ticket, outcome }) => {
@@ -130,13 +164,31 @@ impl State {
             links.stations().for_each(|station| links.hang_up(station));
             return None;
         }
-        tidings::soonest(Some(deadline), links.deadline())
+        let renewal = self.renewal.as_ref().filter(|_| !self.is_closed);
+        let others = [links.deadline(), renewal.map(|it| it.schedule.deadline())];
+        others.into_iter().fold(Some(deadline), tidings::soonest)
     }
+}
+
+/// Whether a new invitation could end this refusal.
+fn refuses_membership(action: &Action) -> bool {
+    matches!(
+        action,
+        Action::Keys {
+            ready: Err(UnopenedReason::NotAMember | UnopenedReason::NotAuthorized),
+            ..
+        } | Action::Settle {
+            outcome: Outcome::Refused(PublishRefusal::NotAllowed),
+            ..
+        }
+    )
 }
 
 impl NodeHandle for Driver {
     fn with_client<R>(&self, call: impl FnOnce(&mut Client, Now) -> R) -> R {
-        call(self.lock().pump.client_mut(), self.now())
+        let mut state = self.lock();
+        let now = state.corrected(self.host_now());
+        call(state.pump.client_mut(), now)
     }
 }
 

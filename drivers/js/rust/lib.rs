@@ -21,5 +21,6 @@ mod links;
 mod node;
 mod payload;
 mod reader;
+mod renewal;
 mod step;
 mod target;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use js_sys::{Array, Uint8Array};
-use tidings::{Accepted, LinkState, Publish, Refusal, StationRef};
+use tidings::{Accepted, Client, LinkState, Publish, Refusal, StationRef};
 use tidings_common::NodeError;
 use tidings_common::files::NodeConfig;
 use tidings_common::node::{self as steps, Driver as _, Log};
@@ -15,25 +15,33 @@ use crate::driver::{Driver, Pending, State};
 use crate::errors::Failure;
 use crate::key::Key;
 use crate::payload::Value;
+use crate::renewal::{Admission, Renewal, latest_station_clock};
 use crate::step::{Step, until};
 use crate::target::Target;
 
 /// `src/engine.ts` drives it.
 #[wasm_bindgen]
-pub struct Node(pub(crate) Driver);
+pub struct Node(
+    pub(crate) Driver,
+    /// The first invitation of a node that renews.
+    Option<Target>,
+);
 
 #[wasm_bindgen]
 impl Node {
-    /// With `keeps_epochs`, the node uses only the epochs that were stored.
+    /// With `keeps_epochs`, the node uses only the epochs that were stored. With `renews`, the
+    /// target has just come from a function, which can supply further ones.
     #[wasm_bindgen(constructor)]
     pub fn new(
         target: &Target,
         key: Key,
         resend_for: Option<f64>,
         keeps_epochs: bool,
+        renews: bool,
     ) -> Result<Self, Failure> {
-        let (settings, group) = target.settings(key.0)?;
-        let settings = settings
+        let id = key.0.node_id();
+        let settings = target
+            .settings(key.0)?
             .resend_for(resend_for.map_or(NodeConfig::RESEND_FOR, duration))
             .configure(|config| match keeps_epochs {
                 true => config.keep_epochs_in_blocks(steps::stored::BLOCK),
@@ -41,24 +49,77 @@ impl Node {
             })
             .log_with(Log::to(|_, text| warn(&text.to_string())));
         let node = Driver::start(settings, target.addresses())?;
-        if let Some(group) = group {
-            let joined = node.with_client(|client, now| client.join_group(now, group));
-            joined.map_err(NodeError::from)?;
+        let now = node.host_now();
+        match target.admission(id, (!renews).then_some(now.wall))? {
+            Some(first) if renews => {
+                node.lock().renewal = Some(Renewal::new(now, first.life));
+                Ok(Self(node, Some(target.clone())))
+            }
+            first => {
+                join(&node, first)?;
+                Ok(Self(node, None))
+            }
         }
-        Ok(Self(node))
     }
 
     pub fn id(&self) -> String {
         self.0.lock_client(|client| client.id()).to_string()
     }
 
-    /// Waits for the first link.
+    /// Waits for the first link. A node that renews knows the time only then, and joins its group.
     pub fn connect(&self) -> Step {
-        let node = self.0.clone();
+        let (node, invitation) = (self.0.clone(), self.1.clone());
         Step::new(async move {
             until(steps::first_link(&node)).await?;
+            let has_renewed = node.lock().renewal.iter().any(|it| it.has_renewed);
+            if let Some(invitation) = invitation.filter(|_| !has_renewed) {
+                let (id, at) = node
+                    .with_client(|client, now| (client.id(), latest_station_clock(client, now)));
+                join(&node, invitation.admission(id, at)?)?;
+            }
             Ok(JsValue::NULL)
         })
+    }
+
+    /// The node's time, in Unix milliseconds.
+    pub fn now(&self) -> f64 {
+        self.0.now().wall.as_millis() as f64
+    }
+
+    /// Checks every link at once, because the network has changed.
+    pub fn probe(&self) {
+        self.0.with_client(Client::probe_links);
+    }
+
+    /// Whether to fetch an invitation now, for `renew` or `renewalFailed`. Ask after every turn.
+    #[wasm_bindgen(js_name = wantsInvitation)]
+    pub fn wants_invitation(&self) -> bool {
+        let (now, is_open) = (self.0.host_now().mono, !self.0.is_closed());
+        let renewal = &mut self.0.lock().renewal;
+        is_open && (renewal.as_mut()).is_some_and(|it| it.schedule.poll_request(now))
+    }
+
+    /// Takes a fetched invitation.
+    pub fn renew(&self, target: &Target) -> Result<(), Failure> {
+        let id = self.0.lock_client(|client| client.id());
+        let is_same = |_: &_| (self.1.iter()).any(|first| first.has_group_of(target));
+        let Some(new) = target.admission(id, None)?.filter(is_same) else {
+            return Err(Failure::invalid(
+                "the answer is no invitation to the same group; open a new node for it",
+            ));
+        };
+        let State { pump, renewal, .. } = &mut *self.0.lock();
+        if let Some(renewal) = renewal {
+            renewal.handle_answer(self.0.host_now(), pump.client_mut(), new);
+        }
+        Ok(())
+    }
+
+    #[wasm_bindgen(js_name = renewalFailed)]
+    pub fn renewal_failed(&self) {
+        if let Some(renewal) = &mut self.0.lock().renewal {
+            renewal.schedule.handle_failure(self.0.host_now().mono);
+        }
     }
 
     /// For each station: its state, and the last failure if it is not up.
@@ -150,12 +211,21 @@ impl Node {
     }
 
     pub fn ended(&self, station: u16, reason: &str) {
+        let now = self.0.now();
         let State { pump, links, .. } = &mut *self.0.lock();
-        links.ended(pump, self.0.now(), StationRef(station), reason);
+        links.ended(pump, now, StationRef(station), reason);
     }
 }
 
+fn join(node: &Driver, admission: Option<Admission>) -> Result<(), NodeError> {
+    if let Some(Admission { group, .. }) = admission {
+        node.with_client(|client, now| client.join_group(now, group))?;
+    }
+    Ok(())
+}
+
 async fn offer(node: Driver, request: Publish, is_submission: bool) -> Result<JsValue, Failure> {
+    until(|| (!node.holds_calls()).then_some(())).await;
     loop {
         let request = request.clone();
         let offered = match is_submission {

@@ -3,7 +3,8 @@
 use std::fmt::Display;
 
 use js_sys::{Array, Uint8Array};
-use tidings::{Delivery, Item, NodeId, Sources, Start, WallMs};
+use tidings::code::SubscribeRefusal::NotAllowed;
+use tidings::{Delivery, Item, NodeId, Notice, Sources, Start, WallMs};
 use tidings_common::formats::parse;
 use tidings_common::node::{Driver as _, Reading, stored};
 use tidings_common::requests::{NodeHandle, SubscriptionReader};
@@ -11,10 +12,11 @@ use tidings_common::{NodeError, Read};
 use wasm_bindgen::prelude::*;
 
 use crate::bridge::{new_fact, notice};
-use crate::driver::Driver;
+use crate::driver::{Driver, State};
 use crate::errors::Failure;
 use crate::node::Node;
 use crate::payload::Value;
+use crate::renewal::Renewal;
 use crate::step::{Step, until};
 
 /// Freeing it unsubscribes.
@@ -22,9 +24,21 @@ use crate::step::{Step, until};
 pub struct Reader {
     node: Driver,
     reading: Reading,
+    /// The notice of a refusal that a new invitation may yet end.
+    withheld: Option<Item>,
     topic: LastText<String>,
     publisher: LastText<NodeId>,
     name: LastText<String>,
+}
+
+/// What has become of a station's refusal.
+#[derive(PartialEq)]
+enum Standing {
+    /// Its link has ended, or the station has accepted the reader since.
+    Past,
+    Refused,
+    /// A new invitation may end it.
+    Renewing,
 }
 
 /// A value of the last fact, and its string. Most facts repeat it, and a new string is costly.
@@ -76,12 +90,23 @@ impl Reader {
         let mut reader = Self {
             node,
             reading,
+            withheld: None,
             topic: LastText::new(),
             publisher: LastText::new(),
             name: LastText::new(),
         };
         Ok(Step::new(async move {
-            until(reader.reading.accepted(&reader.node, None)).await?;
+            loop {
+                match until(reader.reading.accepted(&reader.node, None)).await {
+                    Err(NodeError::StationRefused(NotAllowed))
+                        if !reader.node.is_closed()
+                            && reader.handle_refusal() == Standing::Renewing =>
+                    {
+                        until(|| (!reader.node.holds_calls()).then_some(())).await;
+                    }
+                    accepted => break accepted?,
+                }
+            }
             Ok(reader.into())
         }))
     }
@@ -89,11 +114,25 @@ impl Reader {
     /// Takes the next item. Returns `undefined` if there is none yet, and `null` at the end.
     pub fn take(&mut self, facts_only: bool) -> Result<JsValue, Failure> {
         loop {
-            let Some(next) = self.node.lock_client(|client| self.reading.poll(client)) else {
-                return Ok(JsValue::UNDEFINED);
+            let next = match self.withheld.take_if(|_| !self.node.holds_calls()) {
+                Some(refusal) => Some(refusal),
+                None => match self.node.lock_client(|client| self.reading.poll(client)) {
+                    Some(next) => next?,
+                    None => return Ok(JsValue::UNDEFINED),
+                },
             };
+            if next.as_ref().is_some_and(refuses_membership) {
+                match self.handle_refusal() {
+                    Standing::Past if facts_only => continue,
+                    Standing::Renewing if facts_only && !self.node.is_closed() => {
+                        self.withheld = next;
+                        continue;
+                    }
+                    _ => {}
+                }
+            }
             let stations = self.node.stations();
-            let item = match next? {
+            let item = match next {
                 None => return Ok(JsValue::NULL),
                 Some(Item::Notice(found)) if !facts_only => return Ok(notice(&found, stations)),
                 Some(item) => self.reading.fact(item),
@@ -135,6 +174,22 @@ impl Reader {
 }
 
 impl Reader {
+    /// Lets a node that renews ask for an invitation, because a station has refused this reader.
+    fn handle_refusal(&self) -> Standing {
+        let State { pump, renewal, .. } = &mut *self.node.lock();
+        let Some(Renewal { schedule, .. }) = renewal else {
+            return Standing::Refused;
+        };
+        if !pump.client_mut().is_refused_on_a_link(self.reading.id()) {
+            return Standing::Past;
+        }
+        schedule.handle_refusal(self.node.host_now().mono);
+        match schedule.holds_calls() {
+            true => Standing::Renewing,
+            false => Standing::Refused,
+        }
+    }
+
     fn fact(&mut self, fact: &Delivery) -> Result<JsValue, Failure> {
         let Value(payload) = fact.decode().map_err(NodeError::Payload)?;
         let flags = [fact.late(), fact.historic(), fact.sealed(), fact.anycast()];
@@ -163,6 +218,13 @@ impl Drop for Reader {
         let rest = SubscriptionReader::new(id);
         self.node.with_client(|client, now| rest.close(client, now));
     }
+}
+
+fn refuses_membership(item: &Item) -> bool {
+    let Item::Notice(notice) = item else {
+        return false;
+    };
+    matches!(**notice, Notice::SubscriptionRefused { reason, .. } if reason == NotAllowed)
 }
 
 fn sources(value: &JsValue) -> Result<Sources, Failure> {

@@ -1,7 +1,8 @@
 //! What `open` takes: an invitation, or a station's address.
 
-use tidings::Group;
 use tidings::crypto::SecretKey;
+use tidings::grant::Grant;
+use tidings::{NodeId, WallMs};
 use tidings_common::files::NodeConfig;
 use tidings_common::{NodeError, NodeSettings, StationAddress, WebSocketAddress};
 use tidings_json::Invitation;
@@ -9,14 +10,17 @@ use wasm_bindgen::prelude::*;
 
 use crate::errors::Failure;
 use crate::key::Key;
+use crate::renewal::{Admission, Life};
 
 #[wasm_bindgen]
+#[derive(Clone)]
 pub struct Target {
     config: NodeConfig,
     invitation: Option<Invitation>,
     stations: Vec<Station>,
 }
 
+#[derive(Clone)]
 struct Station {
     /// As the program or the invitation wrote it.
     address: String,
@@ -85,21 +89,35 @@ impl Target {
 }
 
 impl Target {
-    /// The node's settings, and the group that it must join.
-    ///
     /// `NodeConfig::subscriber` would link the readers of files into the module.
-    pub(crate) fn settings(
-        &self,
-        key: SecretKey,
-    ) -> Result<(NodeSettings, Option<Group>), Failure> {
-        let group = self.config.joined_group(key.node_id());
+    pub(crate) fn settings(&self, key: SecretKey) -> Result<NodeSettings, Failure> {
         let mut settings = NodeSettings::new(key).configure(|config| self.config.core(config));
         for station in &self.stations {
             settings = settings
                 .station(&station.link)
                 .map_err(NodeError::Address)?;
         }
-        Ok((settings, group.map_err(NodeError::File)?))
+        Ok(settings)
+    }
+
+    /// What the invitation gives to `node` at the time `at`, or else at its own date. `None` for an
+    /// address.
+    pub(crate) fn admission(
+        &self,
+        node: NodeId,
+        at: Option<WallMs>,
+    ) -> Result<Option<Admission>, NodeError> {
+        let all = self.invitation.iter().flat_map(|it| &it.grants);
+        let grants = all.filter_map(|bytes| Grant::decode_unverified(bytes).ok());
+        let dates = grants.map(|grant| (grant.not_before, grant.expires_at));
+        let (issued, ends) = dates.max().unwrap_or_default();
+        let group = self.config.joined_group_at(node, at.unwrap_or(issued))?;
+        let life = Life { issued, ends };
+        Ok(group.map(|group| Admission { group, life }))
+    }
+
+    pub(crate) fn has_group_of(&self, other: &Self) -> bool {
+        self.config.group == other.config.group && self.config.trust == other.config.trust
     }
 }
 

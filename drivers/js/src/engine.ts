@@ -25,8 +25,8 @@ export class Engine {
   #requestedAt: number | undefined;
   /** The number of waiting steps. They have timeouts, which only a poll notices. */
   #steps = 0;
-  /** Runs after each turn. */
-  onTurn: (() => void) | undefined;
+  /** These run after each turn. */
+  readonly afterTurn: (() => void)[] = [];
 
   /** Takes over `node`. */
   constructor(node: native.Node, target: native.Target, WebSocket?: WebSocketConstructor) {
@@ -39,7 +39,11 @@ export class Engine {
       this.#requestedAt = undefined;
       this.#turn();
     });
-    this.#stopPageEvents = onPageEvents(() => this.#turn());
+    this.#stopPageEvents = onPageEvents(({ type }) => {
+      // A socket of the former network may never report its end.
+      if (type === "online") this.#node?.probe();
+      this.#turn();
+    });
   }
 
   get node(): native.Node {
@@ -117,7 +121,7 @@ export class Engine {
     // A call that has ended may have given credit or have published.
     if (this.#waiters.retry()) this.wake();
     this.#setTimer(this.#steps > 0 ? Math.min(wait, native.tickMs()) : wait);
-    this.onTurn?.();
+    for (const listener of this.afterTurn) listener();
   }
 
   /** An earlier timer stays, because an extra turn costs less than a new timer in every turn. */
@@ -141,7 +145,7 @@ export class Engine {
     this.#sockets.hangUpAll();
     this.#waiters.retry();
     this.#waiters.rejectAll(this.#end());
-    this.onTurn?.();
+    for (const listener of this.afterTurn) listener();
   }
 }
 

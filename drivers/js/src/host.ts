@@ -28,7 +28,7 @@ export class NextTask {
 }
 
 /** Calls `listener` when a page goes online, is hidden or comes back. Returns the undoing. */
-export function onPageEvents(listener: () => void): () => void {
+export function onPageEvents(listener: (event: Event) => void): () => void {
   const { document } = host;
   const events = [
     [host, "online"],

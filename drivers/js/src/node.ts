@@ -71,6 +71,11 @@ export class Node extends Opaque implements AsyncDisposable {
     return this.#engine.links();
   }
 
+  /** The time by which the node dates facts. It differs from `new Date()` if that is wrong. */
+  now(): Date {
+    return new Date(this.#engine.node.now());
+  }
+
   /**
    * Publishes a value, and waits until a station has accepted it. It waits out an absent station.
    *

@@ -6,6 +6,7 @@ import { StoredKey } from "./key.js";
 import { load, type WasmSource } from "./load.js";
 import * as native from "./native.js";
 import { Node } from "./node.js";
+import { renew } from "./renewal.js";
 import type { Store } from "./store.js";
 import { browserStore } from "./stores/browser.js";
 import { fileStore } from "./stores/files.js";
@@ -28,7 +29,7 @@ export interface OpenOptions extends Abortable {
   onLinks?: ((links: Link[]) => void) | undefined;
   /** Default: the global one. Under Node, passing it selects an invitation's WebSocket address. */
   WebSocket?: WebSocketConstructor | undefined;
-  /** The file `tidings.wasm`, if it is not beside the scripts. Only the first `open` uses it. */
+  /** The file `tidings.wasm`, in place of the package's own copy. Only the first `open` uses it. */
   wasm?: WasmSource | undefined;
 }
 
@@ -38,7 +39,8 @@ const OPTIONS = ["key", "store", "resendFor", "onLinks", "WebSocket", "wasm", "s
  * Opens a node, and waits for its first link.
  *
  * A function as the target gets the node's id and returns its invitation, such as the output of
- * `tidings invite --id ID --json`. The key then never leaves this host.
+ * `tidings invite --id ID --json`. The key then never leaves this host. The node calls the function
+ * again at two thirds of the invitation's life, after a sleep and after a refusal.
  */
 export async function open(
   target: Target | ((id: string) => Target | Promise<Target>),
@@ -74,20 +76,24 @@ async function start(
 ): Promise<Engine> {
   const resendFor = millis("resendFor", options.resendFor);
   const overWebSocket = options.WebSocket !== undefined || !nodeProcess();
+  const parse = (answer: unknown) => new native.Target(targetText(answer), overWebSocket);
+  const invite = typeof target === "function" ? target : undefined;
   let key: native.Key | undefined;
   let parsed: native.Target | undefined;
   try {
-    if (typeof target === "function") {
+    if (invite) {
       key = stored ? await stored.load(true) : native.Key.fresh();
-      target = await abortable(target(key.id()), options.signal);
+      target = await abortable(invite(key.id()), options.signal);
     }
-    parsed = new native.Target(targetText(target), overWebSocket);
+    parsed = parse(target);
     key ??= await stored?.load(!parsed.isInvitation());
     // The node takes the key over, also if it fails.
     const own = key ?? parsed.key();
     key = undefined;
-    const node = new native.Node(parsed, own, resendFor, stored !== undefined);
-    return new Engine(node, parsed, options.WebSocket);
+    const node = new native.Node(parsed, own, resendFor, stored !== undefined, !!invite);
+    const [id, engine] = [node.id(), new Engine(node, parsed, options.WebSocket)];
+    if (invite) renew(engine, () => invite(id), parse);
+    return engine;
   } finally {
     key?.free();
     parsed?.free();
@@ -106,13 +112,13 @@ function targetText(target: unknown): string {
 
 function watchLinks(engine: Engine, onLinks: (links: Link[]) => void): void {
   let last = "";
-  engine.onTurn = () => {
+  engine.afterTurn.push(() => {
     const links = engine.links();
     const state = JSON.stringify(links);
     // An exception of the program must not end the turn.
     if (state !== last) queueMicrotask(() => onLinks(links));
     last = state;
-  };
+  });
 }
 
 function abortable<T>(result: T | Promise<T>, signal: AbortSignal | undefined): Promise<T> {

@@ -12,6 +12,7 @@ import { chromium } from "playwright-core";
 import WebSocket from "ws";
 
 import { defer, freePort, PACKAGE, PATIENCE } from "./processes.js";
+import { site } from "./stations.js";
 
 const TYPES = { ".html": "text/html", ".js": "text/javascript", ".wasm": "application/wasm" };
 const FLAGS = ["--disable-gpu", "--disable-quic", "--disable-background-networking"];
@@ -88,6 +89,8 @@ export async function visit(page, origin) {
 }
 
 /** Lets the pages of a profile call `invite(id)`, as they would ask their site. */
-export function admit(context, team, ...flags) {
-  return context.exposeFunction("invite", (id) => team.invite("--id", id, "--for", "8h", ...flags));
+export async function admit(context, team, life) {
+  const invited = site(team, life);
+  await context.exposeFunction("invite", invited.invite);
+  return invited;
 }

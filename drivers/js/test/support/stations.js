@@ -44,6 +44,20 @@ export async function realm(t, { flags = [] } = {}) {
   return server;
 }
 
+/** A site that invites guests. It counts its requests, and fails them while `isDown` is set. */
+export function site(team, life = "8h") {
+  const state = {
+    isDown: false,
+    requests: 0,
+    async invite(id) {
+      state.requests += 1;
+      if (state.isDown) throw new Error("the site is down");
+      return team.invite("--id", id, "--for", life);
+    },
+  };
+  return state;
+}
+
 /** Opens a node that closes with the test. */
 export async function opened(t, target, options = {}) {
   const node = await open(target, { signal: AbortSignal.timeout(PATIENCE), ...options });

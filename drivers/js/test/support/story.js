@@ -17,7 +17,8 @@ async function join() {
     last = Date.now();
   }, 100);
   const onLinks = ([link]) => (watch.links += link.state === "up");
-  const node = (globalThis.node = await tidings.open(invite, { key: "key", onLinks }));
+  const ask = (id) => (globalThis.isThrownOut ? Promise.reject(new Error("403")) : invite(id));
+  const node = (globalThis.node = await tidings.open(ask, { key: "key", onLinks }));
   const reader = await node.read("demo/acme/in", {
     sources: "members",
     since: "start",
@@ -96,6 +97,7 @@ export async function story(t, frozenMs, flags = []) {
   assert.deepEqual(payloads(out), texts);
   assert.ok(out.every((fact) => fact.sealed && !fact.late));
 
+  await page.evaluate(() => (globalThis.isThrownOut = true));
   await team.revoke(id);
   await eventually(() => page.evaluate(() => seen.at(-1) === "refused: not_allowed"));
   const refusal = () => node.send("demo/acme/out", "revoked").catch((error) => error.code);

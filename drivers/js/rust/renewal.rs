@@ -1,0 +1,73 @@
+//! Keeps a node admitted, with the invitations that `src/renewal.ts` fetches.
+
+mod correction;
+mod schedule;
+
+use tidings::{Client, Group, Now, WallMs};
+
+use self::correction::Correction;
+pub(crate) use self::schedule::Life;
+use self::schedule::Schedule;
+
+/// What an invitation gives to one node.
+pub(crate) struct Admission {
+    /// The request that joins its group.
+    pub(crate) group: Group,
+    pub(crate) life: Life,
+}
+
+/// Its methods take the time of the host's clocks, without the correction.
+pub(crate) struct Renewal {
+    pub(crate) schedule: Schedule,
+    pub(crate) correction: Correction,
+    /// Whether a later invitation has replaced the first.
+    pub(crate) has_renewed: bool,
+}
+
+impl Renewal {
+    pub(crate) fn new(host: Now, life: Life) -> Self {
+        let mut correction = Correction::new(host);
+        correction.propose(host, life.issued);
+        Self {
+            schedule: Schedule::new(host.mono, life),
+            correction,
+            has_renewed: false,
+        }
+    }
+
+    /// Follows the clocks of the host and of the stations.
+    pub(crate) fn watch_clocks(&mut self, host: Now, client: &mut Client) {
+        // A link's idea of the station's time does not outlast a sleep, nor a step of our clock.
+        if self.correction.has_slept(host) {
+            self.schedule.handle_sleep(host.mono);
+            client.reconnect(self.correction.apply(host));
+        }
+        if self.correction.confirm(host, client.station_clocks(host)) {
+            client.reconnect(self.correction.apply(host));
+        }
+        if let Some(latest) = latest_station_clock(client, host) {
+            self.schedule.handle_station_clock(host.mono, latest);
+        }
+        client.expect_token(self.schedule.is_wanted(host.mono));
+    }
+
+    /// Takes the answer to a request.
+    pub(crate) fn handle_answer(&mut self, host: Now, client: &mut Client, new: Admission) {
+        let was_refused = self.schedule.is_refused();
+        if !self.schedule.handle_answer(host.mono, new.life) {
+            return;
+        }
+        self.has_renewed = true;
+        self.correction.propose(host, new.life.issued);
+        let now = self.correction.apply(host);
+        if was_refused {
+            client.reconnect(now);
+        }
+        // Only a closed node refuses a group that it has joined.
+        client.join_group(now, new.group).ok();
+    }
+}
+
+pub(crate) fn latest_station_clock(client: &Client, now: Now) -> Option<WallMs> {
+    client.station_clocks(now).max()
+}
