@@ -15,8 +15,8 @@ export class Realm {
   /** @type {import("node:child_process").ChildProcess | undefined} */
   #process;
 
-  /** @param {string} origin The site whose pages may connect. */
-  static async start(origin) {
+  /** @param {string[]} origins The sites whose pages may connect. */
+  static async start(origins) {
     const realm = new Realm();
     process.on("exit", () => {
       realm.#process?.kill("SIGKILL");
@@ -24,7 +24,8 @@ export class Realm {
     });
     // `up` saves these flags, with the ports that it has picked.
     const listen = ["--listen", "tcp://127.0.0.1:0", "--websocket", "127.0.0.1:0"];
-    await realm.#up("--group", "demo/acme", ...listen, "--websocket-origin", origin);
+    const allowed = origins.flatMap((origin) => ["--websocket-origin", origin]);
+    await realm.#up("--group", "demo/acme", ...listen, ...allowed);
     return realm;
   }
 

@@ -38,21 +38,22 @@ const site = new Map([
 const server = createServer().listen(Number(process.argv[2] ?? 8400), "127.0.0.1");
 await once(server, "listening");
 const { port } = /** @type {import("node:net").AddressInfo} */ (server.address());
-const origin = `http://127.0.0.1:${port}`;
+const origins = [`http://127.0.0.1:${port}`, `http://localhost:${port}`];
 
-const realm = await Realm.start(origin);
+const realm = await Realm.start(origins);
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit());
 await publishReadings((name) => realm.invite(name));
 
 /**
- * Admits the page with this id. A real site must check the user's login first.
+ * Admits the page with this id, or extends its time. A real site must check the login each time.
  * @param {import("node:http").IncomingMessage} request
  * @returns {Promise<string | undefined>}
  */
 async function admit(request) {
-  if (request.headers.origin !== origin || request.headers["content-length"] !== "64") return;
+  const { origin = "", "content-length": length } = request.headers;
+  if (!origins.includes(origin) || length !== "64") return;
   const id = await text(request);
-  return /^[0-9a-f]{64}$/.test(id) ? realm.invite("--id", id, "--for", "8h") : undefined;
+  return /^[0-9a-f]{64}$/.test(id) ? realm.invite("--id", id, "--for", "1h") : undefined;
 }
 
 server.on("request", (request, response) => {
@@ -69,4 +70,4 @@ server.on("request", (request, response) => {
     response.writeHead(404).end();
   }
 });
-console.log(`open ${origin}/ in a browser. Ctrl-C stops everything.`);
+console.log(`open ${origins[0]}/ in a browser. Ctrl-C stops everything.`);

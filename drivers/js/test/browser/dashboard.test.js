@@ -4,12 +4,12 @@ import { join } from "node:path";
 import { it } from "node:test";
 
 import { launch, profile } from "../support/browser.js";
-import { defer, PACKAGE, run, start, TIDINGS } from "../support/processes.js";
+import { defer, eventually, PACKAGE, run, start, TIDINGS } from "../support/processes.js";
 import { opened } from "../support/stations.js";
 
 const MARKUP = "<img src=x onerror=alert(1)>";
 
-it("the dashboard shows last values, named publishers, text as text, an outage and a gap", async (t) => {
+it("the dashboard shows its past, named and silent publishers, text as text, an outage and a gap", async (t) => {
   const options = { cwd: PACKAGE, killSignal: "SIGTERM" };
   const server = start(t, process.execPath, ["examples/dashboard/serve.js", "0"], options);
   const browser = await launch();
@@ -23,15 +23,21 @@ it("the dashboard shows last values, named publishers, text as text, an outage a
   await run(TIDINGS, ["invite", folder, "alice", "--revoke"]);
 
   const page = await (await profile(t, browser)).newPage();
-  await page.goto(url);
+  await page.goto(url.replace("127.0.0.1", "localhost"));
   const note = page.locator("article", { hasText: "<b>note" });
-  assert.equal(await note.locator("output").textContent(), MARKUP);
+  await note.getByText(MARKUP, { exact: true }).waitFor();
   assert.equal(await page.locator("img, article b").count(), 0);
   await page.locator('.line[d*="L"]').nth(5).waitFor({ state: "attached" });
   assert.equal(await page.locator("#publishers tr").count(), 3);
   const row = page.locator(`tr[title="${member.id}"] td`);
   assert.equal(await row.nth(0).textContent(), `\u2068alice\u2069 (${member.id.slice(0, 8)})`);
-  assert.equal(await row.nth(1).textContent(), "1");
+  assert.equal(await row.nth(1).textContent(), "2");
+  await note
+    .and(page.locator(".silent"))
+    .getByText(/^\d+ s ago$/)
+    .waitFor();
+  await row.nth(2).getByText(/ago$/).waitFor();
+  await eventually(async () => (await page.locator(".silent").count()) === 2);
   assert.deepEqual(await page.locator(".badge").allTextContents(), ["No loss reported", "Link up"]);
   assert.equal((await fetch(`${url}invitation`, { method: "POST", body: member.id })).status, 403);
 

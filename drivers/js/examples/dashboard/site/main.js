@@ -2,7 +2,8 @@
 
 import { open } from "tidings";
 
-import { showFact, showFailure, showLinks, showNotice } from "./view.js";
+import { SPAN_MS } from "./series.js";
+import { showFact, showFailure, showLinks, showNotice, useClock } from "./view.js";
 
 /** @param {string} id */
 async function invite(id) {
@@ -13,7 +14,18 @@ async function invite(id) {
 
 try {
   const node = await open(invite, { onLinks: showLinks });
-  for await (const item of await node.read("demo/acme/**", { sources: "invited", last: true })) {
+  // The visitor's clock may be wrong.
+  useClock(() => node.now());
+  const since = new Date(node.now().getTime() - SPAN_MS);
+
+  // The topics that have been silent since before the plots begin.
+  const last = await node.read("demo/acme/**", { sources: "invited", last: true, untilNow: true });
+  for await (const item of last) {
+    if (item.notice === undefined && item.publishedAt < since) showFact(item);
+    else if (item.notice !== undefined && item.isLoss) showNotice(item);
+  }
+
+  for await (const item of await node.read("demo/acme/**", { sources: "invited", since })) {
     if (item.notice === undefined) showFact(item);
     else showNotice(item);
   }

@@ -1,6 +1,6 @@
 // The recent values of one topic, and their SVG paths.
 
-export const SPAN_MS = 60_000;
+export const SPAN_MS = 120_000;
 const MAX_POINTS = 2000;
 const [WIDTH, HEIGHT, MARGIN] = [600, 100, 8];
 
@@ -38,7 +38,7 @@ export class Series {
     return {
       line: line.join(""),
       gaps: gaps.map(([from, to]) => `M${x(from)} 0H${x(to)}V${HEIGHT}H${x(from)}Z`).join(""),
-      range: points.length > 1 ? `${low} to ${high} in 60 s` : "",
+      range: points.length > 1 ? `${low} to ${high} in ${SPAN_MS / 60_000} min` : "",
     };
   }
 }

@@ -8,15 +8,23 @@ const MAX_PUBLISHERS = 48;
 const MAX_NOTICES = 50;
 const MAX_TEXT = 80;
 const COLOURS = 6;
+/** The sample publishers send twice a second. After this silence, a value is marked as old. */
+const SILENCE_MS = 5000;
 const LINK_TEXTS = { up: "Link up", connecting: "Connecting", down: "Link down" };
 
-/** @type {Map<string, {card: HTMLElement, series: Series}>} */
+/** @type {Map<string, {card: HTMLElement, series: Series, time: number}>} */
 const topics = new Map();
-/** @type {Map<string, {row: HTMLTableRowElement, count: number}>} */
+/** @type {Map<string, {row: HTMLTableRowElement, count: number, time: number}>} */
 const publishers = new Map();
 /** The times in which facts may be missing. @type {[number, number][]} */
 let gaps = [];
 let losses = 0;
+let now = () => new Date();
+
+/** @param {() => Date} source */
+export function useClock(source) {
+  now = source;
+}
 
 /** @param {import("tidings").Link[]} links */
 export function showLinks(links) {
@@ -34,7 +42,8 @@ export function showFact(fact) {
   // A late fact is older than the one that the card shows.
   if (!topic || fact.late) return;
   const { value, unit } = reading(fact.payload);
-  if (typeof value === "number") topic.series.add(fact.publishedAt.getTime(), value);
+  topic.time = fact.publishedAt.getTime();
+  if (typeof value === "number") topic.series.add(topic.time, value);
   topic.card.dataset.colour = colour;
   find("output", topic.card).textContent = String(value).slice(0, MAX_TEXT);
   find(".unit", topic.card).textContent = unit.slice(0, MAX_TEXT);
@@ -56,7 +65,7 @@ function who({ name, publisher }) {
 export function showNotice(notice) {
   const item = document.createElement("li");
   item.classList.toggle("loss", notice.isLoss);
-  item.append(element("time", clock(new Date())), element("b", notice.notice));
+  item.append(element("time", clock(now())), element("b", notice.notice));
   item.append(element("span", describe(notice)));
   find("#notices").prepend(item);
   find("#notices").children[MAX_NOTICES]?.remove();
@@ -66,7 +75,7 @@ export function showNotice(notice) {
   losses += 1;
   find("#losses").dataset.state = "down";
   find("#losses").textContent = `${losses} possible ${losses === 1 ? "loss" : "losses"}`;
-  const to = notice.to?.getTime() ?? Date.now();
+  const to = notice.to?.getTime() ?? now().getTime();
   gaps.push([notice.from?.getTime() ?? to - 500, to]);
 }
 
@@ -108,7 +117,7 @@ function addTopic(name) {
   const template = /** @type {HTMLTemplateElement} */ (find("#topic"));
   const card = /** @type {HTMLElement} */ (find("article", template.content).cloneNode(true));
   find("h2", card).textContent = name.replace("demo/acme/", "");
-  const topic = { card, series: new Series() };
+  const topic = { card, series: new Series(), time: 0 };
   topics.set(name, topic);
   const sorted = [...topics].sort(([one], [other]) => one.localeCompare(other));
   find("#topics").replaceChildren(...sorted.map(([, { card }]) => card));
@@ -127,23 +136,30 @@ function countPublisher(fact) {
     return "";
   }
   if (!known) {
-    known = { row: document.createElement("tr"), count: 0 };
+    known = { row: document.createElement("tr"), count: 0, time: 0 };
+    known.row.append(...[who(fact), "", ""].map((text) => element("td", text)));
     known.row.title = publisher;
     known.row.dataset.colour = String(publishers.size % COLOURS);
     publishers.set(publisher, known);
     find("#publishers").append(known.row);
   }
   known.count += 1;
-  const texts = [who(fact), String(known.count), clock(publishedAt)];
-  known.row.replaceChildren(...texts.map((text) => element("td", text)));
+  known.time = Math.max(known.time, publishedAt.getTime());
+  find("td:nth-child(2)", known.row).textContent = String(known.count);
   return known.row.dataset.colour;
 }
 
 function draw() {
-  const now = Date.now();
-  gaps = gaps.filter(([, to]) => to > now - SPAN_MS).slice(-MAX_NOTICES);
-  for (const { card, series } of topics.values()) {
-    const plot = series.plot(now, gaps);
+  const end = now().getTime();
+  gaps = gaps.filter(([, to]) => to > end - SPAN_MS).slice(-MAX_NOTICES);
+  for (const { row, time } of publishers.values()) {
+    const isSilent = row.classList.toggle("silent", end - time > SILENCE_MS);
+    find("td:last-child", row).textContent = isSilent ? ago(end - time) : clock(new Date(time));
+  }
+  for (const { card, series, time } of topics.values()) {
+    const isSilent = card.classList.toggle("silent", end - time > SILENCE_MS);
+    find(".age", card).textContent = isSilent ? ago(end - time) : "";
+    const plot = series.plot(end, gaps);
     find(".line", card).setAttribute("d", plot.line);
     find(".gaps", card).setAttribute("d", plot.gaps);
     find(".range", card).textContent = plot.range;
@@ -165,6 +181,13 @@ function find(selector, parent = document) {
  */
 function element(tag, text) {
   return Object.assign(document.createElement(tag), { textContent: text });
+}
+
+/** @param {number} millis */
+function ago(millis) {
+  const [seconds, minutes] = [Math.floor(millis / 1000), Math.floor(millis / 60_000)];
+  if (seconds < 120) return `${seconds} s ago`;
+  return minutes < 120 ? `${minutes} min ago` : `${Math.floor(minutes / 60)} h ago`;
 }
 
 /** @param {Date} time */
