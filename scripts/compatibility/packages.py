@@ -27,6 +27,10 @@ OUTDATED_TESTS = [
     # It counts a `bytearray` among the invalid payloads.
     "test_an_invalid_payload_names_its_path_and_uses_no_number",
 ]
+OUTDATED_JAVASCRIPT_TESTS = {
+    # It counts a `Date`, and `undefined` in an array, among the invalid payloads.
+    "payloads.test.js": "any other value is refused with its path, and uses no number",
+}
 SUITE_TIMEOUT = 600
 
 
@@ -70,6 +74,10 @@ def check_javascript(tree: Path) -> None:
         shutil.copytree(MODULE / "dist", package / "dist")
         shutil.copy(MODULE / "package.json", package)
         (package / "node_modules").symlink_to(MODULE / "node_modules")
+        # Node 20 has no flag that skips a test by its name.
+        for name, title in OUTDATED_JAVASCRIPT_TESTS.items():
+            file = package / "test" / name
+            file.write_text(file.read_text().replace(f'it("{title}"', f'it.skip("{title}"'))
 
         run_suite(package, "node_modules/.bin/tsc", "-p", "tsconfig.scripts.json")
         tests = [*package.glob("test/*.test.js"), package / "test/browser/dashboard.test.js"]
