@@ -228,12 +228,13 @@ impl Subscribe {
         self.reading().committing()
     }
 
-    /// Like [`complete`](Self::complete). Before `CaughtUp`, the stream also gets `Unproven` for
-    /// each listed or seen publisher whose proof falls short of `demand`.
+    /// Like [`complete`](Self::complete). If the reader `ends` after the history, or `demand` names
+    /// a time, the stream also gets `Unproven` before `CaughtUp`, for each listed or seen publisher
+    /// whose proof falls short.
     #[doc(hidden)]
     #[must_use]
-    pub fn demanding(mut self, demand: Demand) -> Self {
-        self.demand = Some(demand);
+    pub fn demanding(mut self, demand: Demand, ends: bool) -> Self {
+        self.demand = (ends || demand != Demand::default()).then_some(demand);
         self.complete()
     }
 

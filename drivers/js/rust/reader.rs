@@ -65,7 +65,8 @@ impl Reader {
     /// The step whose result is a reader that a station has accepted.
     ///
     /// `since` is `"start"`, `"last"` or Unix milliseconds. `position` is `null` in the first run
-    /// of a reader that resumes.
+    /// of a reader that resumes. `proof` has the start and the end that tallies must prove, in Unix
+    /// milliseconds. 0 requires the beginning, and no end.
     pub fn start(
         node: &Node,
         filter: &str,
@@ -73,6 +74,7 @@ impl Reader {
         since: JsValue,
         until_now: bool,
         position: JsValue,
+        proof: Option<Vec<f64>>,
     ) -> Result<Step, Failure> {
         let mut read = Read::new(&node.0, filter, sources(&from)?);
         read = match (since.as_f64(), since.as_string().as_deref()) {
@@ -83,6 +85,13 @@ impl Reader {
         };
         if !position.is_undefined() {
             read = read.resume_from(position.dyn_ref().map(Uint8Array::to_vec).as_deref());
+        }
+        if let Some(&[from, until]) = proof.as_deref() {
+            let time = |millis| match millis as u64 {
+                0 => Start::Oldest,
+                millis => Start::Time(WallMs::new(millis)),
+            };
+            read = read.complete_from(time(from)).complete_until(time(until));
         }
         let starting = if until_now { read.until_now() } else { read }.subscribe()?;
         let (node, reading) = (starting.node, starting.reading);

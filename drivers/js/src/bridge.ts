@@ -40,7 +40,7 @@ export function newFact(
 export function newNotice(line: string, text: string, isLoss: boolean): Notice {
   const fields = Object.entries(JSON.parse(line) as object).map(([name, value]): unknown[] => [
     name.replace(/_(.)/g, (_, letter: string) => letter.toUpperCase()),
-    name === "from" || name === "to" ? date(value as number) : value,
+    name === "from" || name === "to" || name === "until" ? date(value as number) : value,
   ]);
   return { ...(Object.fromEntries(fields) as Notice), isLoss, text };
 }

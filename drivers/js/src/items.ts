@@ -62,7 +62,10 @@ export interface Notice {
   readonly reason?: string;
   readonly from?: Date;
   readonly to?: Date;
-  /** The sequence's publisher, or for `source_refused` the one that `sources` does not admit. */
+  /** The end of a proof. One from the beginning has the Unix epoch as its `from`. */
+  readonly until?: Date;
+  readonly closed?: boolean;
+  /** The publisher of a sequence or a proof. For `source_refused`, the one that is refused. */
   readonly publisher?: string;
   readonly topic?: string;
   readonly epoch?: number;

@@ -26,6 +26,14 @@ export interface ReadOptions {
   last?: boolean | undefined;
   /** Ends the reader when it has had what the stations held at its start. */
   untilNow?: boolean | undefined;
+  /**
+   * Checks the stream against the publishers' tallies, so that no station can hide a fact. With
+   * `untilNow` or a date, each listed or seen publisher needs a proof when the history ends. A date
+   * is the time that the proof must reach.
+   */
+  complete?: boolean | Date | undefined;
+  /** The latest start of such a proof. By default, it must start at the publisher's beginning. */
+  completeFrom?: Date | undefined;
   /** Continues from the position under this name in the store, and saves commits there. */
   resume?: string | undefined;
   /** Continues from a result of {@link Reader.position}. Pass `null` in the first run. */
@@ -34,7 +42,17 @@ export interface ReadOptions {
   signal?: AbortSignal | undefined;
 }
 
-const OPTIONS = ["sources", "since", "last", "untilNow", "resume", "resumeFrom", "signal"];
+const OPTIONS = [
+  "sources",
+  "since",
+  "last",
+  "untilNow",
+  "complete",
+  "completeFrom",
+  "resume",
+  "resumeFrom",
+  "signal",
+];
 
 /** The facts of a filter. `for await` yields facts and notices, and {@link facts} only facts. */
 export class Reader<T = Payload>
@@ -62,6 +80,7 @@ export class Reader<T = Payload>
     checkOptions(options, OPTIONS);
     const { sources, resume, resumeFrom, signal } = options;
     const [since, untilNow] = [start(options), flag("untilNow", options.untilNow)];
+    const ends = proof(options);
     // A database returns `undefined` in the first run.
     let position: Uint8Array | null | undefined = "resumeFrom" in options ? null : undefined;
     if (resume !== undefined && position === null) throw invalid("pass resume or resumeFrom");
@@ -78,7 +97,15 @@ export class Reader<T = Payload>
             ? null
             : native.Reader.storedPosition(engine.node, filter, entry.name, stored);
       }
-      const step = native.Reader.start(engine.node, filter, sources, since, untilNow, position);
+      const step = native.Reader.start(
+        engine.node,
+        filter,
+        sources,
+        since,
+        untilNow,
+        position,
+        ends,
+      );
       const accepted = await engine.run<native.Reader>(step, signal);
       reader = new Reader(engine, parts, accepted, position !== undefined, options);
       if (entry && release) {
@@ -225,6 +252,21 @@ function start(options: ReadOptions): string | number | undefined {
     return "last";
   }
   if (since === undefined || since === "start") return since;
-  if (isDate(since) && !Number.isNaN(since.getTime())) return since.getTime();
-  throw invalid('since must be "start" or a valid Date');
+  return millis(since, 'since must be "start" or a valid Date');
+}
+
+function proof({ complete, completeFrom }: ReadOptions): Float64Array | undefined {
+  if (complete === undefined || complete === false) {
+    if (completeFrom !== undefined) throw invalid("completeFrom needs complete");
+    return undefined;
+  }
+  return Float64Array.of(
+    completeFrom === undefined ? 0 : millis(completeFrom, "completeFrom must be a valid Date"),
+    complete === true ? 0 : millis(complete, "complete must be a boolean or a valid Date"),
+  );
+}
+
+function millis(date: unknown, otherwise: string): number {
+  if (isDate(date) && !Number.isNaN(date.getTime())) return date.getTime();
+  throw invalid(otherwise);
 }

@@ -21,6 +21,24 @@ describe("reading", { concurrency: 4 }, () => {
     assert.deepEqual(payloads(await taken), range(3000));
   });
 
+  it("a reader checks the history against its publishers' tallies", async (t) => {
+    const server = await station(t);
+    const app = (await server.command(["keygen", "app"])).trim();
+    const flags = ["--key", "app", "--outbox", "box", "--tally", "1h", "--station", server.address];
+    await server.command(["pub", "demo/a", "-m", "one", ...flags]);
+    const node = await opened(t, server.address);
+    const options = { ...OPEN, since: "start", untilNow: true, complete: true };
+    const items = [];
+    for await (const item of await node.read("demo/**", options)) items.push(item);
+    const last = items.findLast((item) => item.notice === "tally");
+    assert.deepEqual([last.publisher, last.from, last.closed], [app, new Date(0), true]);
+    const later = new Date(last.until.getTime() + 1);
+    await assert.rejects(history(node, "demo/**", { complete: later }), /ends_early/);
+    await assert.rejects(node.read("demo/**", { ...OPEN, completeFrom: later }), /needs complete/);
+    await node.send("demo/a", "without tallies");
+    await assert.rejects(history(node, "demo/**", { complete: true }), /no_tally/);
+  });
+
   it("a reader that pauses gets more facts than its queue holds", async (t) => {
     const node = await opened(t, (await station(t)).address);
     const reader = await node.read("demo/a", OPEN);

@@ -53,10 +53,6 @@ impl Options<'_> {
             (None, false) => read,
         };
         if let Some(demand) = demand(&self.complete, self.complete_from.as_ref())? {
-            if demand != Demand::default() && !self.until_now {
-                let text = "only a reader that ends can judge those times; pass until_now=True, or complete=True alone";
-                return Err(InvalidArgument::new_err(text));
-            }
             let start = |time: Option<_>| time.map_or(Start::Oldest, Start::Time);
             read = read
                 .complete_from(start(demand.from))

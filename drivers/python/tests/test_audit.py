@@ -62,7 +62,5 @@ def test_a_reader_that_ends_requires_a_proof_of_each_publisher(station, node, ke
 def test_options_that_cannot_take_effect_are_refused(station, node, key):
     with pytest.raises(tidings.FileError, match="without an outbox"):
         tidings.open(station.address, key=key, tally=60)
-    with pytest.raises(tidings.InvalidArgument, match="until_now"):
-        node.read("demo/**", sources="open", complete=timedelta(hours=1))
     with pytest.raises(tidings.InvalidArgument, match="complete=True"):
         node.read("demo/**", complete_from="start", **REPLAY)

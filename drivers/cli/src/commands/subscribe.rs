@@ -12,7 +12,6 @@ mod print;
 mod reader;
 mod template;
 
-use tidings::tally::Demand;
 use tidings::{RealmId, Sources, Subscribe, topic};
 use tidings_common::CheckpointFile;
 use tidings_common::files::SourcesFile;
@@ -46,7 +45,9 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
     let realm = realm::select(args.node.realm.as_deref(), filter)?;
     let sources = args::sources(&args.from)?;
     let demand = args.complete.demand();
-    check_demand(&args, demand).map_err(refuse)?;
+    if demand.is_some() && args.mode != Order::Ordered {
+        return Err(refuse("--complete needs --mode ordered"));
+    }
     let position_file = args
         .resume
         .as_ref()
@@ -63,11 +64,9 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
     if args.signed {
         request = request.with_conflicts();
     }
-    request = match demand {
-        Some(demand) if args.history.until_now => request.demanding(demand),
-        Some(_) => request.complete(),
-        None => request,
-    };
+    if let Some(demand) = demand {
+        request = request.demanding(demand, args.history.until_now);
+    }
     if let Some(file) = &position_file {
         request = file.resume(request)?;
     }
@@ -95,16 +94,6 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
     )
     .run()
     .await
-}
-
-fn check_demand(args: &SubArgs, demand: Option<Demand>) -> Result<(), &'static str> {
-    match demand {
-        Some(_) if args.mode != Order::Ordered => Err("--complete needs --mode ordered"),
-        Some(demand) if demand != Demand::default() && !args.history.until_now => Err(
-            "only a run that ends can judge --complete=WHEN and --complete-from. add --until-now, or write --complete alone",
-        ),
-        _ => Ok(()),
-    }
 }
 
 /// Ends a run that a signal stopped before it could subscribe.

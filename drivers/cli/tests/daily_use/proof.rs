@@ -222,7 +222,7 @@ fn a_listed_or_seen_publisher_without_a_tally_fails_a_replay() {
 }
 
 #[test]
-fn tallies_need_an_outbox_and_a_time_to_judge_needs_an_end() {
+fn flags_that_cannot_take_effect_are_refused() {
     let site = Site::new();
     site.keygen("key");
     for (line, message) in [
@@ -234,7 +234,6 @@ fn tallies_need_an_outbox_and_a_time_to_judge_needs_an_end() {
             "pub demo/a -m x --key key --outbox o --tally 10ms AT",
             "from 1s to 30d",
         ),
-        ("sub demo/a --from open --complete=1h AT", "add --until-now"),
         (
             "sub demo/a --from open --complete --mode latest_only AT",
             "--mode ordered",

@@ -125,6 +125,9 @@ impl fmt::Display for NodeError {
             Self::Delayed("outstanding") => f.write_str(
                 "the history lacks the part of another station (outstanding), which is not lost; check the links between the stations, then read on",
             ),
+            Self::Delayed("wrong_clock") => f.write_str(
+                "facts have waited five minutes for a key, because this host's clock differs from the station's (wrong_clock); set the clock that is wrong, then read on",
+            ),
             Self::Delayed(reason) => write!(
                 f,
                 "facts have waited five minutes for a key or a lookup ({reason}), and are not lost; check the distributor and the stations, then read on"

@@ -135,8 +135,9 @@ class Node(BaseNode):
         `since` and `last`.
 
         `complete` checks the stream against the publishers' tallies, so that no station can hide a
-        fact. With `until_now`, each listed or seen publisher then needs a proof. It must start by
-        `complete_from`, by default at its beginning, and reach `complete` if that is a time.
+        fact. With `until_now` or a time, each listed or seen publisher needs a proof when the
+        history ends. It must start by `complete_from`, by default at its beginning, and reach
+        `complete` if that is a time.
 
         `timeout` limits the wait for the station's acceptance, and not the reads that follow.
         """

@@ -114,8 +114,9 @@ impl<N: Driver> Read<N> {
     /// Checks the stream against its publishers' [tallies](tidings::tally), so that a station
     /// cannot hide a fact. The realm must be kept.
     ///
-    /// With [`until_now`](Self::until_now), it is also a loss if a listed or seen publisher has no
-    /// proof from its beginning.
+    /// With [`until_now`](Self::until_now), or with a time from one of the next two calls, it is
+    /// also a loss if a listed or seen publisher has no proof from its beginning when the history
+    /// ends.
     pub fn complete(mut self) -> Self {
         self.demand.get_or_insert_default();
         self
@@ -127,7 +128,7 @@ impl<N: Driver> Read<N> {
         self
     }
 
-    /// Like [`complete`](Self::complete). With `until_now`, each proof must also reach this time.
+    /// Like [`complete`](Self::complete). Each proof must also reach this time.
     pub fn complete_until(mut self, end: impl Into<Since>) -> Self {
         self.demand.get_or_insert_default().until = end.into().time();
         self
@@ -177,11 +178,9 @@ impl<N: Driver> Read<N> {
         if let Some(file) = &file {
             request = file.resume(request).map_err(file_error)?;
         }
-        request = match self.demand {
-            Some(demand) if self.until_now => request.demanding(demand),
-            Some(_) => request.complete(),
-            None => request,
-        };
+        if let Some(demand) = self.demand {
+            request = request.demanding(demand, self.until_now);
+        }
         log_subscription(&request);
         let id = node.with_client(|client, now| client.subscribe(now, request))?;
         if let Some(hint) = topic::wildcard_hint(&filter) {
