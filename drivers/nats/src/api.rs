@@ -10,16 +10,21 @@ use async_nats::jetstream::publish::PublishAck;
 use async_nats::jetstream::response::Response;
 use async_nats::jetstream::{self, Context};
 use bytes::Bytes;
-use futures_util::StreamExt;
+use futures_util::future::select_ok;
+use futures_util::{FutureExt, StreamExt};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::fault::{Attempt, Fault};
 use crate::link::Link;
 
 /// The time that JetStream has for an answer.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// The interval at which an unanswered request is repeated, if that does no harm.
+const REPEAT_INTERVAL: Duration = Duration::from_millis(250);
+/// The repeats fill the time of the first request.
+const REPEATS: u32 = 7;
 /// How long a station waits for a further stream to answer on one subject.
 const CENSUS_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -120,9 +125,56 @@ impl Api {
     }
 }
 
+/// Makes a request, and repeats it while it has no answer. A repeat counts only if it succeeds.
+///
+/// A cluster drops requests during an election, and may pass one to a server that has died. Waiting
+/// for the timeout of such a request would prolong the outage.
+pub(crate) async fn insist<T, F>(request: impl Fn() -> F) -> Attempt<T>
+where
+    F: Future<Output = Attempt<T>>,
+{
+    let repeats = (1..=REPEATS).map(|repeat| {
+        let request = request();
+        Box::pin(sleep(REPEAT_INTERVAL * repeat).then(|()| request))
+    });
+    tokio::select! {
+        biased;
+        first = request() => first,
+        Ok((answer, _)) = select_ok(repeats) => Ok(answer),
+    }
+}
+
 fn into_result<T>(response: Response<T>) -> Attempt<T> {
     match response {
         Response::Ok(value) => Ok(value),
         Response::Err { error } => Err(error.into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    /// Insists on a request that gets these answers in turn, each after its number of intervals.
+    async fn insist_on(answers: &[(u32, Result<&str, &str>)]) -> Result<String, String> {
+        let sent = Cell::new(0);
+        let request = || async {
+            let Some((delay, answer)) = answers.get(sent.replace(sent.get() + 1)) else {
+                return std::future::pending().await;
+            };
+            sleep(REPEAT_INTERVAL * *delay).await;
+            answer.map(String::from).map_err(Fault::passing)
+        };
+        insist(request).await.map_err(|fault| fault.to_string())
+    }
+
+    #[tokio::test]
+    async fn a_repeat_ends_the_wait_for_a_dropped_request_only_if_it_succeeds() {
+        let dropped = [(100, Err("timeout")), (0, Err("limit")), (0, Ok("third"))];
+        assert_eq!(insist_on(&dropped).await, Ok("third".into()));
+        let refused = [(2, Err("first")), (0, Err("limit"))];
+        assert_eq!(insist_on(&refused).await, Err("first".into()));
     }
 }

@@ -11,14 +11,13 @@ use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, PullConsumer};
 use async_nats::jetstream::stream::ConsumerErrorKind;
 use async_nats::{Message, StatusCode, Subject, Subscriber, jetstream};
 use bytes::Bytes;
-use futures_util::future::select_ok;
-use futures_util::{FutureExt, StreamExt};
+use futures_util::StreamExt;
 use tidings::WallMs;
 use tidings::backbone::Entry;
 use tokio::runtime::Handle;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use crate::api::{Api, REQUEST_TIMEOUT};
+use crate::api::{Api, REQUEST_TIMEOUT, insist};
 use crate::connection::SUBSCRIPTION_CAPACITY;
 use crate::fault::{Attempt, Fault};
 
@@ -30,8 +29,6 @@ const PULL_MESSAGES: usize = SUBSCRIPTION_CAPACITY / 2;
 const PULL_BYTES: usize = 256 * 1024;
 /// The server deletes a consumer that has had no pull for this long.
 pub(crate) const INACTIVE: Duration = Duration::from_secs(10);
-const CREATE_ATTEMPTS: u32 = 4;
-const CREATE_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(crate) struct Consumer {
     api: Api,
@@ -48,12 +45,7 @@ pub(crate) struct Consumer {
 
 impl Consumer {
     pub(crate) async fn create(api: &Api, stream: &Arc<str>, from: u64) -> Attempt<Self> {
-        // A cluster may place a consumer on a server that has died, and then never answers.
-        let attempts = (0..CREATE_ATTEMPTS).map(|attempt| {
-            let create = Self::create_once(api, stream, from);
-            Box::pin(sleep(CREATE_INTERVAL * attempt).then(|()| create))
-        });
-        Ok(select_ok(attempts).await?.0)
+        insist(|| Self::create_once(api, stream, from)).await
     }
 
     async fn create_once(api: &Api, stream: &Arc<str>, from: u64) -> Attempt<Self> {

@@ -6,7 +6,7 @@ use async_nats::jetstream::ErrorCode;
 use async_nats::jetstream::stream::{Config, Info};
 use serde_json::{Value, json};
 
-use crate::api::Api;
+use crate::api::{Api, insist};
 use crate::fault::{Attempt, Fault};
 use crate::layout::Wanted;
 
@@ -24,7 +24,7 @@ pub(crate) async fn get_or_create(api: &Api, wanted: &Wanted) -> Attempt<Info> {
 
 pub(crate) async fn get(api: &Api, wanted: &Wanted) -> Attempt<Option<Info>> {
     let subject = format!("STREAM.INFO.{}", wanted.config.name);
-    match api.request(subject, &Value::Null).await {
+    match insist(|| api.request(subject.clone(), &Value::Null)).await {
         Err(fault) if fault.code == Some(ErrorCode::STREAM_NOT_FOUND) => Ok(None),
         result => result.map(Some),
     }

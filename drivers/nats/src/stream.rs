@@ -275,6 +275,8 @@ impl Stream {
             tracing::error!("{text}");
         } else if self.warnings.is_due() {
             tracing::warn!("{text}; retrying");
+        } else {
+            tracing::debug!("{text}; retrying");
         }
         sleep(if fault.passes() {
             RETRY_PAUSE
