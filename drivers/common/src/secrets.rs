@@ -51,7 +51,8 @@ fn file_in(text: &str) -> Option<&'static str> {
         Some("a distributor's secret file")
     } else if has("tidings-subkeys-v", has_key) {
         Some("a file of saved keys")
-    } else if text.contains("PRIVATE KEY-----") || text.contains("NKEY SEED-----") {
+    } else if text.contains("PRIVATE KEY-----") || text.contains("NKEY SEED-----") || has_nkey(text)
+    {
         Some("a credentials file")
     } else {
         None
@@ -72,6 +73,12 @@ fn starts_with_key(text: &str) -> bool {
 fn has_key(text: &str) -> bool {
     let mut runs = text.split(|c: char| !c.is_ascii_hexdigit());
     runs.any(|run| run.len() >= DIGITS)
+}
+
+/// Whether `text` has the seed of a NATS user, which is all that an `nkey_file` holds.
+fn has_nkey(text: &str) -> bool {
+    let mut runs = text.split(|c| !matches!(c, 'A'..='Z' | '2'..='7'));
+    runs.any(|run| run.len() == 58 && run.starts_with("SU"))
 }
 
 /// Replaces the login of each URL in `text`.
@@ -120,11 +127,12 @@ mod tests {
             ("secret file", format!("tidings-secret-v1 15m start {key}")),
             ("saved keys", format!("tidings-subkeys-v1\nkey {key}\n")),
             ("credentials", format!("-----BEGIN PRIVATE KEY-----\n{key}")),
+            ("credentials", format!("SU{}\n", "5E".repeat(28))),
         ] {
             for message in [format!("no {contents}."), format!("no {contents:?}.")] {
                 let hidden = hide(&message);
                 assert!(
-                    hidden.contains(kind) && !hidden.contains("5e5e"),
+                    hidden.contains(kind) && !hidden.to_lowercase().contains("5e5e"),
                     "{hidden}"
                 );
             }
@@ -149,6 +157,7 @@ mod tests {
             format!("cannot use tls://{id}@a:1,WSS://{id}@b:2/: ask ann@example.org"),
             format!("cannot read /run/secrets/{id} or secret/{id}"),
             format!("demo/secret={id}"),
+            format!("demo/SU{}", "5E".repeat(32)),
             "tidings_invitation.json is no tidings-key-v1 ed25519 file".to_owned(),
         ] {
             assert_eq!(hide(&message), message);

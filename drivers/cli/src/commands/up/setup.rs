@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tidings::WallMs;
 use tidings::record::Statement;
-use tidings_common::{StateFile, StateFileError, StateFileLock};
+use tidings_common::{StateFile, StateFileError, StateFileLock, secrets};
 use tidings_tokio::RemovedFile;
 
 use super::folder::{Folder, Realm, unwritable, write};
@@ -86,6 +86,10 @@ fn claim(folder: &Folder, group: Option<&str>) -> Result<(), Failure> {
             file.display()
         );
         return Err(refuse(folder, &why));
+    }
+    // The log would show the password, as after a forgotten `--backbone`.
+    if secrets::hide(&folder.to_string()) != folder.to_string() {
+        return Err(refuse(folder, "it is an address. name a folder first"));
     }
     if group.is_none() {
         return Err(refuse(

@@ -3,6 +3,7 @@
 use serde_json::Value;
 
 use super::realm;
+use crate::daily_use::site::Site;
 
 #[test]
 fn no_error_quotes_a_secret_that_was_passed_in_place_of_a_path() {
@@ -26,6 +27,23 @@ fn no_error_quotes_a_secret_that_was_passed_in_place_of_a_path() {
             let run = run.logged(&format!("the contents of {kind}"));
             assert!(!(run.err() + &run.out()).contains(&secret[..16]), "{line}");
         }
+    }
+}
+
+#[test]
+fn no_error_quotes_a_login_for_nats() {
+    let site = Site::new();
+    let seed = format!("SU{}", "HUNTER22".repeat(7));
+    site.write(
+        "a.toml",
+        format!("[station.backbone]\nnkey_file = '{seed}'"),
+    );
+    for line in [
+        "config check a.toml",
+        "up nats://ann:HUNTER22@127.0.0.1 --group demo/acme --listen tcp://127.0.0.1:0",
+    ] {
+        let run = site.start(line).exits(2);
+        assert!(!(run.err() + &run.out()).contains("HUNTER22"), "{line}");
     }
 }
 
