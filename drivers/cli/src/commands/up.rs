@@ -152,7 +152,7 @@ fn save_settings(
         warn_of_unserved_log(folder);
         station_file::save_backbone(folder, &settings.backbone, &saved.backbone)?;
     }
-    if ListenAddress::parse(&listen).ok() != listen_address(saved) {
+    if ListenAddress::parse(&listen).ok() != saved.listen_address() {
         station_file::save_listen(folder, &listen)?;
     }
     let mut websocket = settings.websocket.clone();
@@ -215,7 +215,7 @@ fn drill_greeting(realm: &Realm, address: &str) -> String {
 
 /// Replaces port 0 with the port of the last run, which the members' invitations name.
 fn keep_ports(flags: &mut StationArgs, saved: &StationPart) {
-    if let (Some(listen), Some(saved)) = (&mut flags.listen, listen_address(saved))
+    if let (Some(listen), Some(saved)) = (&mut flags.listen, saved.listen_address())
         && let Some(host) = listen.trim().strip_suffix(":0")
     {
         *listen = format!("{host}:{}", saved.socket.port());
@@ -225,10 +225,6 @@ fn keep_ports(flags: &mut StationArgs, saved: &StationPart) {
     {
         address.set_port(saved.port());
     }
-}
-
-fn listen_address(settings: &StationPart) -> Option<ListenAddress> {
-    ListenAddress::parse(settings.listen.as_deref()?).ok()
 }
 
 /// A folder with members and without records comes from a copy that left the data folder out.

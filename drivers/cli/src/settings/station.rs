@@ -99,6 +99,11 @@ impl StationPart {
         part
     }
 
+    /// The address of `listen`, if that is set and valid.
+    pub(crate) fn listen_address(&self) -> Option<ListenAddress> {
+        ListenAddress::parse(self.listen.as_deref()?).ok()
+    }
+
     /// Reads the keys in the order in which an error lists them.
     fn read_keys(&mut self, section: &mut Section<'_>, folder: &Path, context: &mut Context<'_>) {
         let core = &mut self.core;

@@ -37,7 +37,6 @@ const MARKER_TEXT: &str = "\
 /// the organisation's groups. The marker `KEYFILE.derived` turns its loss into an error.
 #[derive(Clone, Debug)]
 pub struct SecretFile {
-    #[cfg(unix)]
     key_file: PathBuf,
     path: PathBuf,
     marker: PathBuf,
@@ -48,7 +47,6 @@ impl SecretFile {
     pub fn beside(key_file: impl AsRef<Path>) -> Self {
         let key_file = key_file.as_ref();
         Self {
-            #[cfg(unix)]
             key_file: key_file.to_owned(),
             path: key_file.with_added_extension("secret"),
             marker: key_file.with_added_extension("derived"),
@@ -167,11 +165,7 @@ impl SecretFile {
         let path = std::fs::canonicalize(&self.path).unwrap_or_else(|_| self.path.clone());
         replace(&path, &path.with_added_extension("new"), "secret", text)?;
         // Root may do this for a service. Anyone else has no right to, and owns the key anyway.
-        #[cfg(unix)]
-        if let Ok(key) = std::fs::metadata(&self.key_file) {
-            use std::os::unix::fs::{MetadataExt, lchown};
-            lchown(&path, Some(key.uid()), Some(key.gid())).ok();
-        }
+        StateFile::copy_owner(&self.key_file, &path).ok();
         Ok(())
     }
 

@@ -3,6 +3,8 @@
 use std::fmt;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, ErrorKind, Write};
+#[cfg(unix)]
+use std::os::unix::fs::{MetadataExt, fchown, lchown};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -93,7 +95,7 @@ impl StateFile {
         let mut temporary = self.temporary()?;
         if let Ok(old) = fs::metadata(&self.path) {
             #[cfg(unix)]
-            copy_owner(&old, temporary.as_file());
+            give(&old, |user, group| fchown(temporary.as_file(), user, group)).ok();
             // Some file systems have no permissions to set.
             temporary.as_file().set_permissions(old.permissions()).ok();
         }
@@ -157,6 +159,23 @@ impl StateFile {
         }
     }
 
+    /// Gives a file or a folder the owner of another, as when root has created it for a service.
+    /// Fails if the owners still differ.
+    #[doc(hidden)]
+    pub fn copy_owner(from: &Path, to: &Path) -> io::Result<()> {
+        #[cfg(unix)]
+        {
+            let from = fs::metadata(from)?;
+            let given = give(&from, |user, group| lchown(to, user, group));
+            if fs::symlink_metadata(to)?.uid() != from.uid() {
+                return given;
+            }
+        }
+        #[cfg(not(unix))]
+        let _ = (from, to);
+        Ok(())
+    }
+
     /// Whether a process holds the lock. It creates nothing, so it works in a read-only folder.
     #[cfg(feature = "data")]
     pub(crate) fn is_locked(&self) -> io::Result<bool> {
@@ -193,14 +212,15 @@ impl StateFile {
     }
 }
 
-/// Gives `file` the owner and the group of another. Only root can give a file away, and for others
-/// this changes at most the group.
+/// Passes the owner and the group of `from` to `chown`. Only root can give a file away, and for
+/// others this changes at most the group.
 #[cfg(unix)]
-fn copy_owner(from: &fs::Metadata, file: &File) {
-    use std::os::unix::fs::{MetadataExt, fchown};
+fn give(
+    from: &fs::Metadata,
+    chown: impl Fn(Option<u32>, Option<u32>) -> io::Result<()>,
+) -> io::Result<()> {
     let group = Some(from.gid());
-    let changed = fchown(file, Some(from.uid()), group);
-    changed.or_else(|_| fchown(file, None, group)).ok();
+    chown(Some(from.uid()), group).inspect_err(|_| drop(chown(None, group)))
 }
 
 /// The lock on a [`StateFile`]. Dropping it releases the lock.
@@ -224,8 +244,6 @@ impl Drop for StateFileLock {
 /// Whether `path` still names the open `file`.
 #[cfg(unix)]
 fn is_at(file: &File, path: &Path) -> io::Result<bool> {
-    use std::os::unix::fs::MetadataExt;
-
     match fs::metadata(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
         named => Ok(named?.ino() == file.metadata()?.ino()),

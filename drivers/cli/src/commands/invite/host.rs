@@ -4,7 +4,7 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
-use tidings_common::{ListenAddress, StationAddress};
+use tidings_common::StationAddress;
 
 use super::addresses::{Addresses, split_host};
 use super::member::Member;
@@ -94,8 +94,7 @@ pub(super) async fn invite(
 
 /// Checks that several hosts can share the realm. Returns where this one listens.
 fn check(folder: &Folder, realm: &Realm, settings: &StationPart) -> Result<SocketAddr, Failure> {
-    let listen = settings.listen.as_deref().map(ListenAddress::parse);
-    let listen = listen.and_then(Result::ok).filter(|listen| listen.secure);
+    let listen = settings.listen_address().filter(|listen| listen.secure);
     let missing = [
         (listen.is_none(), "--listen tls://0.0.0.0:7400"),
         (

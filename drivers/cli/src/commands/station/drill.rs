@@ -2,15 +2,15 @@
 
 use std::net::{Ipv4Addr, SocketAddr};
 
-use tidings_common::ListenAddress;
-
 use crate::settings::backbone::BackboneSettings;
 use crate::settings::keep::KeepSettings;
 use crate::settings::station::StationPart;
 
 /// Gives up the ports of the configuration file, which the original may hold.
 pub(super) fn release_ports(settings: &mut StationPart) {
-    let is_secure = listen_address(settings).is_some_and(|listen| listen.secure);
+    let is_secure = settings
+        .listen_address()
+        .is_some_and(|listen| listen.secure);
     settings.listen = Some(on_loopback(is_secure, 0));
     settings.metrics = None;
     if let Some(address) = &mut settings.websocket.address {
@@ -29,17 +29,16 @@ pub(super) fn isolate(settings: &mut StationPart) {
     // Nodes take stations with the same name for interchangeable.
     settings.mesh_name = None;
     // The start explains an address that does not parse.
-    if let Some(listen) = listen_address(settings).filter(|listen| is_exposed(&listen.socket)) {
+    if let Some(listen) = settings
+        .listen_address()
+        .filter(|listen| is_exposed(&listen.socket))
+    {
         settings.listen = Some(on_loopback(listen.secure, listen.socket.port()));
     }
     let others = [&mut settings.metrics, &mut settings.websocket.address];
     for address in others.into_iter().flatten().filter(|at| is_exposed(at)) {
         address.set_ip(Ipv4Addr::LOCALHOST.into());
     }
-}
-
-fn listen_address(settings: &StationPart) -> Option<ListenAddress> {
-    ListenAddress::parse(settings.listen.as_deref()?).ok()
 }
 
 fn is_exposed(address: &SocketAddr) -> bool {

@@ -111,14 +111,8 @@ impl Folder {
 
     /// Gives a new file or folder to the owner of this folder, as when root has created it.
     pub(crate) fn hand_over(&self, path: &Path) {
-        #[cfg(unix)]
-        if let Ok(folder) = fs::metadata(&self.0) {
-            use std::os::unix::fs::{MetadataExt, lchown};
-            // Other users may not, and need not.
-            lchown(path, Some(folder.uid()), Some(folder.gid())).ok();
-        }
-        #[cfg(not(unix))]
-        let _ = (self, path);
+        // Other users may not, and need not.
+        StateFile::copy_owner(&self.0, path).ok();
     }
 
     /// Opens the keys, and checks that they are the ones which the members trust.

@@ -5,6 +5,7 @@ use std::io::{self, ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use super::{DataError, disk};
+use crate::StateFile;
 use crate::store::handover::{create_private_file, create_private_folder, open_held};
 
 /// A file that marks an unfinished backup. The running backup holds a lock on it.
@@ -141,14 +142,7 @@ impl Destination {
         if !found.is_file() {
             return Err(io::Error::other("it is not a regular file"));
         }
-        #[cfg(unix)]
-        {
-            use std::os::unix::fs::{MetadataExt, lchown};
-            let folder = self.staging.metadata()?;
-            if found.uid() != folder.uid() {
-                lchown(path, Some(folder.uid()), Some(folder.gid()))?;
-            }
-        }
+        StateFile::copy_owner(&self.staging, path)?;
         Ok(found.len())
     }
 
