@@ -83,9 +83,8 @@ impl Member {
                 .map(|node| self.membership(node))
                 .transpose()?
                 .flatten();
-            let lasts =
-                |issued: Issued| issued.renew || node != id && now < issued.record.expires_at();
-            Ok::<_, Failure>(listed.is_some_and(lasts))
+            let blocks = |issued: Issued| issued.lasts(now) && (issued.renew || node != id);
+            Ok::<_, Failure>(listed.is_some_and(blocks))
         };
         if is_taken(self.id()?)? {
             return Err(self.refuse(
@@ -329,7 +328,7 @@ impl Member {
         }
         let (now, mut live) = (WallMs::new(format::now()), Vec::new());
         for node in &nodes {
-            let lasts = |listed: Issued| listed.renew || now < listed.record.expires_at();
+            let lasts = |listed: Issued| listed.lasts(now);
             live.extend(self.membership(*node)?.is_some_and(lasts).then_some(*node));
         }
         if live.len() > 1 {

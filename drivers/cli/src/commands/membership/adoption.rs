@@ -3,8 +3,8 @@
 use tidings::WallMs;
 use tidings::record::{Record, Subject};
 
+use super::issued::{Issued, Listed};
 use super::issuer::Issuer;
-use super::list::{Issued, Listed};
 use super::terms::{Terms, member};
 use crate::terminal::exit::Failure;
 use crate::terminal::format;

@@ -11,8 +11,8 @@ use tidings::grant::{Capability, Grant};
 use tidings::record::{Query, Record, RecordError, Statement, Subject, Term};
 
 use super::args::FindArgs;
+use super::issued::{Issued, Listed};
 use super::issuer::Issuer;
-use super::list::{Issued, Listed};
 use super::stations::Stations;
 use super::terms::Terms;
 use crate::files::signedfile;

@@ -9,8 +9,8 @@ use tidings::record::{Record, RecordDraft, Statement};
 
 use super::args::{DeliveryArgs, StationsArgs};
 use super::inspect;
+use super::issued::Issued;
 use super::issuer::Issuer;
-use super::list::Issued;
 use super::stations::{Answers, Stations};
 use super::term_change::TermChange;
 use super::terms::TermNotes;

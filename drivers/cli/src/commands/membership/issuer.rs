@@ -7,7 +7,8 @@ use tidings::grant::Grant;
 use tidings::record::{Record, RecordDraft, RecordKey, Subject, key_id};
 use tidings::{KeyId, RealmId, WallMs};
 
-use super::list::{Contents, Issued, List, Listed, Owner, unusable};
+use super::issued::{Issued, Listed};
+use super::list::{Contents, List, Owner, Stamp, unusable};
 use crate::files::keyfile;
 use crate::terminal::exit::Failure;
 use crate::terminal::format;
@@ -149,6 +150,11 @@ impl Issuer {
     /// Reads all records, apart from terms.
     pub(crate) fn issued(&self) -> Result<Listed, Failure> {
         self.records.read(Contents::all)
+    }
+
+    /// A value that changes with the lists of the records and of the terms.
+    pub(crate) fn stamps(&self) -> [Option<Stamp>; 2] {
+        [self.records.stamp(), self.terms.stamp()]
     }
 
     /// The latest record about a subject.

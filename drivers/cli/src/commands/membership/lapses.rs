@@ -10,8 +10,8 @@ use tidings::{NodeId, WallMs};
 use tracing::Level;
 
 use super::inspect;
+use super::issued::Issued;
 use super::issuer::Issuer;
-use super::list::Issued;
 use crate::commands::monitor::RenewalMetrics;
 use crate::files::signedfile::is_ending;
 use crate::terminal::format;

@@ -4,8 +4,8 @@ use tidings::WallMs;
 
 use super::args::DeliveryArgs;
 use super::inspect;
+use super::issued::Issued;
 use super::issuer::Issuer;
-use super::list::Issued;
 use super::stations::Stations;
 use super::terms::{Terms, member};
 use crate::startup::node;

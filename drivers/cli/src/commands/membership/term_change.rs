@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use tidings::NodeId;
 use tidings::record::{Record, Statement, Subject, TermDraft};
 
+use super::issued::Issued;
 use super::issuer::Issuer;
-use super::list::Issued;
 use super::stations::Stations;
 use super::terms::{self, TermNotes, Terms, member, refuse_stolen};
 use crate::terminal::exit::{Exit, Failure};

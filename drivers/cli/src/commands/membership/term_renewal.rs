@@ -7,8 +7,8 @@ use tidings::{NodeId, WallMs};
 
 use super::confirmed::Confirmed;
 use super::issue;
+use super::issued::Issued;
 use super::issuer::Issuer;
-use super::list::Issued;
 use super::stations::Stations;
 use super::terms::{self, Terms, is_due, member};
 use crate::settings::node_args::NodeArgs;

@@ -10,8 +10,9 @@ use tidings::code::RecordRefusal;
 use tidings::record::{Query, Record, RecordError, Subject, Term, TermDraft};
 use tidings::{NodeId, WallMs};
 
+use super::issued::{Issued, Listed};
 use super::issuer::Issuer;
-use super::list::{Contents, Issued, Listed};
+use super::list::Contents;
 use super::stations::{Answers, Stations, WINDOW};
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format::{self, count};
@@ -56,8 +57,7 @@ impl<'a> Terms<'a> {
         }
         let (now, mut terms) = (WallMs::new(format::now()), Vec::new());
         for issued in issuer.issued()?.into_values() {
-            let is_present = issued.renew || now < issued.record.expires_at();
-            if let Some(node) = member(&issued.record).filter(|_| is_present) {
+            if let Some(node) = member(&issued.record).filter(|_| issued.lasts(now)) {
                 let mut draft = TermDraft::new(node);
                 draft.reflect(&issued.record, issued.renew);
                 name(&mut draft, names.get(&node).cloned());

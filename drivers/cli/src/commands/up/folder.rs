@@ -78,11 +78,13 @@ impl Folder {
         self.0.join("members")
     }
 
-    /// The name of each invited node. Of several names for one node, the newest counts.
-    ///
-    /// Terms also have the names that other hosts gave, and those that have passed to another node.
+    /// The name of each invited node.
     pub(crate) fn names(&self, issuer: &Issuer) -> BTreeMap<NodeId, String> {
-        let of_terms = Terms::of(issuer).and_then(|terms| terms.names().ok());
+        with_terms(self.filed_names(), issuer)
+    }
+
+    /// The names in [`members`](Self::members). Of several names for one node, the newest counts.
+    pub(super) fn filed_names(&self) -> BTreeMap<NodeId, String> {
         let files = fs::read_dir(self.members()).into_iter().flatten().flatten();
         let mut named = Vec::from_iter(files.filter_map(|file| {
             let name = file.file_name().to_str()?.strip_suffix(".id")?.to_owned();
@@ -93,7 +95,6 @@ impl Folder {
         named
             .into_iter()
             .map(|(_, node, name)| (node, name))
-            .chain(of_terms.into_iter().flatten())
             .collect()
     }
 
@@ -162,6 +163,17 @@ impl Realm {
         let (trust, group) = (quoted(&self.issuer.public_name()), quoted(&self.group));
         format!("[node]\n{stations}trust = [{trust}]\ngroup = {group}\n")
     }
+}
+
+/// Adds the names in the issuer's terms, which take precedence. They include those that other hosts
+/// gave, and those that have passed to another node.
+pub(super) fn with_terms(
+    mut names: BTreeMap<NodeId, String>,
+    issuer: &Issuer,
+) -> BTreeMap<NodeId, String> {
+    let of_terms = Terms::of(issuer).and_then(|terms| terms.names().ok());
+    names.extend(of_terms.into_iter().flatten());
+    names
 }
 
 /// The line of a `[node]` table that lists these stations.

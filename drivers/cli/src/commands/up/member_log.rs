@@ -1,7 +1,6 @@
 //! Logs each admission and revocation in a folder, and keeps the members' names up to date.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::time::Duration;
 
 use serde_json::json;
@@ -9,8 +8,8 @@ use tidings::record::Record;
 use tidings::{NodeId, WallMs};
 use tracing::Level;
 
-use super::folder::Folder;
-use crate::commands::membership::{Issuer, member};
+use super::folder::{Folder, with_terms};
+use crate::commands::membership::{Issuer, Terms, member};
 use crate::files::keyfile;
 use crate::terminal::format;
 use crate::terminal::stderr::log_event;
@@ -22,6 +21,8 @@ pub(super) struct MemberLog<'a> {
     folder: &'a Folder,
     issuer: &'a Issuer,
     names: Names,
+    /// The names in the members' files, when those were last read.
+    filed: BTreeMap<NodeId, String>,
     /// The last known record of each node.
     known: BTreeMap<NodeId, Record>,
 }
@@ -34,7 +35,8 @@ impl<'a> MemberLog<'a> {
         names: Names,
         stored: Vec<Record>,
     ) -> Self {
-        names.replace(folder.names(issuer));
+        let filed = folder.filed_names();
+        names.replace(with_terms(filed.clone(), issuer));
         let known = stored
             .into_iter()
             .filter_map(|record| Some((member(&record)?, record)));
@@ -42,34 +44,47 @@ impl<'a> MemberLog<'a> {
             folder,
             issuer,
             names,
+            filed,
             known: known.collect(),
         }
     }
 
     /// Follows the realm's list for ever. The renewal reports a list that cannot be read.
     pub(super) async fn follow(mut self) {
-        let (key, mut seen) = (self.folder.realm_key(), None);
+        let mut seen = None;
         let distributor = keyfile::load(self.folder.distributor_key());
         let distributor = distributor.ok().map(|key| key.node_id());
         loop {
-            let stamp = Some(["records", "terms"].map(|list| {
-                let list = fs::metadata(key.with_added_extension(list)).ok()?;
-                Some((list.len(), list.modified().ok()))
-            }));
+            let stamp = Some(self.issuer.stamps());
             if stamp != seen
                 && let Ok(listed) = self.issuer.issued()
             {
                 seen = stamp;
-                self.names.replace(self.folder.names(self.issuer));
-                for issued in listed.into_values() {
-                    let node = member(&issued.record).filter(|node| Some(*node) != distributor);
-                    if let Some(node) = node {
-                        self.note(node, issued.record, issued.renew);
-                    }
+                let listed = listed.into_values().filter_map(|issued| {
+                    let node = member(&issued.record).filter(|node| Some(*node) != distributor)?;
+                    Some((node, issued))
+                });
+                let listed = Vec::from_iter(listed);
+                self.update_names(listed.iter().map(|(node, _)| *node));
+                for (node, issued) in listed {
+                    self.note(node, issued.record, issued.renew);
                 }
             }
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
+    }
+
+    /// Reads the members' files only for a node without a term's name that is new, or had one.
+    fn update_names(&mut self, mut nodes: impl Iterator<Item = NodeId>) {
+        let mut names = with_terms(self.filed.clone(), self.issuer);
+        let may_have_name =
+            |node| !self.known.contains_key(&node) || self.names.get(node).is_some();
+        let is_unnamed = |node| !names.contains_key(&node) && may_have_name(node);
+        if Terms::of(self.issuer).is_none() || nodes.any(is_unnamed) {
+            self.filed = self.folder.filed_names();
+            names = with_terms(self.filed.clone(), self.issuer);
+        }
+        self.names.replace(names);
     }
 
     fn note(&mut self, node: NodeId, record: Record, is_renewable: bool) {
