@@ -14,6 +14,21 @@ use crate::terminal::format;
 ///
 /// An issuer without terms adopts only tombstones, because it cannot tell a member from a guest.
 pub(crate) fn adopt(issuer: &Issuer, held: &[Record]) -> Result<(), Failure> {
+    list_newer(issuer, held, None)
+}
+
+/// Adopts the records for which a station has refused the listed ones, and any terms in `held`.
+///
+/// The listed ones must go in any case, so a record that may be a guest's is listed as such.
+pub(super) fn adopt_successors(issuer: &Issuer, held: &[Record]) -> Result<(), Failure> {
+    match held.is_empty() {
+        true => Ok(()),
+        false => list_newer(issuer, held, Some(false)),
+    }
+}
+
+/// `in_doubt` says whether to renew a record of which nothing is known. `None` leaves it out.
+fn list_newer(issuer: &Issuer, held: &[Record], in_doubt: Option<bool>) -> Result<(), Failure> {
     let own = held.iter().filter(|record| issuer.has_signed(record));
     let (held_terms, held): (Vec<_>, Vec<_>) = own.partition(|record| record.term().is_some());
     let terms = Terms::of(issuer).map(|terms| {
@@ -30,10 +45,10 @@ pub(crate) fn adopt(issuer: &Issuer, held: &[Record]) -> Result<(), Failure> {
         let own = listed.get(&record.key());
         let renew = match &terms {
             _ if record.is_tombstone() => own.is_none_or(|own| own.record != *record || own.renew),
-            _ if record.retain_until() <= now => return None,
+            _ if record.retain_until() <= now => in_doubt?,
             _ if own.is_some_and(|own| own.is_renewed_by(record)) => true,
             Some(terms) => is_lasting(issuer, terms, record),
-            None => return None,
+            None => in_doubt?,
         };
         let new = Issued::new(record.clone(), renew);
         own.is_none_or(|own| new.replaces(own)).then_some(new)

@@ -7,13 +7,14 @@ use std::time::Duration;
 use tidings::WallMs;
 use tidings::record::{Record, RecordDraft, Statement};
 
+use super::adoption::adopt_successors;
 use super::args::{DeliveryArgs, StationsArgs};
 use super::inspect;
 use super::issued::Issued;
 use super::issuer::Issuer;
 use super::stations::{Answers, Stations};
 use super::term_change::TermChange;
-use super::terms::TermNotes;
+use super::terms::{TermNotes, Terms, member};
 use crate::files::signedfile;
 use crate::startup::node;
 use crate::terminal::exit::{Exit, Failure, print};
@@ -92,7 +93,7 @@ pub(crate) async fn run(
 
 /// Extends a listed record, and returns the exit code.
 ///
-/// The extension keeps the record's version, so it overrides no tombstone and no shorter
+/// The extension keeps the record's version, so it overrides no tombstone and no guest's
 /// membership. If a station has one of those, that enters the key's list instead. Without a
 /// station, the next renewal sends the extension.
 pub(crate) async fn extend(
@@ -105,23 +106,18 @@ pub(crate) async fn extend(
         issuer.remember(&[Issued::new(record.clone(), true)])?;
         Ok::<_, Failure>(record)
     };
-    let life = |record: &Record| record.expires_at().since(record.issued_at());
     let mut terms = TermChange::new(issuer, &[listed.statement().clone()], delivery.notes)?;
     let mut record = extend(listed)?;
     let stations = Stations::connect(Stations::for_issuer(issuer, delivery.to.load()?)).await?;
     terms.check_admissions(&stations).await?;
     let mut answers = stations.put(&record).await;
-    match stations.successor(&record, &answers).await {
-        Some(newer) if newer.is_tombstone() || life(&newer) < life(&record) => {
+    if let Some(newer) = stations.successor(&record, &answers).await {
+        let Some(lasting) = adopt_if_lasting(issuer, &stations, newer).await.transpose() else {
             node::close(&stations.node).await;
-            let remembered = issuer.remember(&[Issued::new(newer, false)]);
-            return remembered.map(|()| Exit::Done);
-        }
-        Some(newer) => {
-            record = extend(&newer)?;
-            answers = stations.put(&record).await;
-        }
-        None => {}
+            return Ok(Exit::Done);
+        };
+        record = extend(&lasting?)?;
+        answers = stations.put(&record).await;
     }
     let of_terms = terms
         .send(&stations, &[Issued::new(record.clone(), true)])
@@ -134,6 +130,27 @@ pub(crate) async fn extend(
     )
     .await?;
     Ok(exit.max(of_terms))
+}
+
+/// Adopts a station's record with its term. Returns the listed record if that may be extended.
+async fn adopt_if_lasting(
+    issuer: &Issuer,
+    stations: &Stations,
+    newer: Record,
+) -> Result<Option<Record>, Failure> {
+    let (subject, mut held) = (newer.statement().subject(), Vec::new());
+    if let Some((terms, node)) = Terms::of(issuer).zip(member(&newer)) {
+        held.extend(terms.held(stations, node).await.ok().flatten());
+    }
+    held.push(newer);
+    adopt_successors(issuer, &held)?;
+    // Without terms, only its life tells a member's record from a guest's.
+    let is_lasting = |listed: &Issued| {
+        !listed.record.is_tombstone()
+            && (listed.renew || !issuer.has_terms() && listed.may_be_renewed_elsewhere())
+    };
+    let listed = issuer.listed(&subject)?.filter(is_lasting);
+    Ok(listed.map(|listed| listed.record))
 }
 
 /// Lists a statement, and leaves it to the renewal to send it.

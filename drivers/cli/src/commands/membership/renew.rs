@@ -9,10 +9,10 @@ use tidings::code::RecordRefusal;
 use tidings::record::Record;
 use tokio::time::{Instant, sleep_until};
 
+use super::adoption::adopt_successors;
 use super::args::RenewArgs;
 use super::confirmed::Confirmed;
 use super::inspect;
-use super::issued::Issued;
 use super::issuer::Issuer;
 use super::lapses::{Grants, Lapses};
 use super::stations::Stations;
@@ -199,15 +199,14 @@ async fn renew(
     let answers = stations
         .put_all(current.iter().map(|issued| &issued.record))
         .await;
-    let (mut changes, mut renewed) = (Vec::new(), 0);
+    let (mut changes, mut successors) = (Vec::new(), Vec::new());
     for (issued, answers) in current.into_iter().zip(&answers) {
         if let Some(record) = stations.successor(&issued.record, answers).await {
             log(format_args!(
                 "changed elsewhere: {}",
                 inspect::describe(&record)
             ));
-            let renew = issued.is_renewed_by(&record);
-            changes.push(Issued::new(record, renew));
+            successors.push(record);
             continue;
         }
         let name = inspect::name(&issued.record.statement().subject());
@@ -216,15 +215,16 @@ async fn renew(
             confirmed.insert(issued.record.clone());
         }
         if answers.is_applied() && issued.record.issued_at() == now {
-            renewed += 1;
             changes.push(issued);
         } else {
             unchanged += 1;
         }
     }
-    if !changes.is_empty() {
+    let renewed = changes.len();
+    if renewed > 0 {
         issuer.remember(&changes)?;
     }
+    adopt_successors(issuer, &successors)?;
     if verbose || renewed > 0 {
         let name = issuer.public_name();
         log(format_args!(

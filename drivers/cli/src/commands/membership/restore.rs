@@ -2,6 +2,7 @@
 
 use tidings::WallMs;
 
+use super::adoption::adopt_successors;
 use super::args::DeliveryArgs;
 use super::inspect;
 use super::issued::Issued;
@@ -37,8 +38,7 @@ pub(crate) async fn restore_all(issuer: &Issuer, delivery: DeliveryArgs) -> Resu
     let (mut restored, mut replaced) = (Vec::new(), Vec::new());
     for (record, answers) in extended.into_iter().zip(&answers) {
         if let Some(held) = stations.successor(&record, answers).await {
-            let renew = held.is_tombstone();
-            replaced.push(Issued::new(held, renew));
+            replaced.push(held);
             continue;
         }
         exit = exit.max(stations.check(&inspect::name(&record.statement().subject()), answers));
@@ -46,7 +46,8 @@ pub(crate) async fn restore_all(issuer: &Issuer, delivery: DeliveryArgs) -> Resu
     }
     node::close(&stations.node).await;
     let (members, others) = (count(restored.len() as u64), count(replaced.len() as u64));
-    issuer.remember(&[restored, replaced].concat())?;
+    issuer.remember(&restored)?;
+    adopt_successors(issuer, &replaced)?;
     print(&format!(
         "restored {members}, revoked or changed meanwhile {others}\n"
     ))

@@ -254,6 +254,20 @@ fn races_and_restores_make_no_guest_lasting_and_undo_no_theft() {
 }
 
 #[test]
+fn an_outdated_folder_renews_a_member_but_not_one_that_has_become_a_guest() {
+    let (site, _up) = realm(&["alice", "bob"]);
+    site.shell("cp -a team older").exits(0);
+    for (name, life, code) in [("alice", "", 0), ("bob", "--for 30d", 2)] {
+        let id = site.read(&format!("team/members/{name}.id"));
+        site.start(&format!("invite team --revoke {name}")).exits(0);
+        site.start(&format!("invite team {name} --json --id {id} {life}"))
+            .exits(0);
+        site.start(&format!("invite older --renew {name}"))
+            .exits(code);
+    }
+}
+
+#[test]
 fn a_realm_that_cannot_have_several_hosts_names_what_it_lacks() {
     let (site, _up) = realm(&[]);
     let invite = site.start("invite team b --station b.example").exits(2);
