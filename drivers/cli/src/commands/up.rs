@@ -106,14 +106,14 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     };
     let server = station.server();
     let (local, has_backbone) = (local_address(server), settings.backbone.is_requested());
+    let log_age = log_age(&realm, server, &settings);
     let greeting = match flags.alone {
-        true => drill_greeting(&realm, &local),
+        true => drill_greeting(&realm, &local, log_age.is_some()),
         false => {
             save_settings((&folder, &realm), server, &flags, (&settings, &saved))?;
             greeting(&folder, &realm, &listen_text(server))
         }
     };
-    let log_age = log_age(&realm, server, &settings);
     let grants = match settings.extend_grants {
         true => Grants::Extended,
         false => Grants::EndingInFolder,
@@ -205,12 +205,20 @@ fn greeting(folder: &Folder, realm: &Realm, listen: &str) -> String {
 }
 
 /// The folder keeps the original's address, so `invite` would change the real realm.
-fn drill_greeting(realm: &Realm, address: &str) -> String {
+fn drill_greeting(realm: &Realm, address: &str, has_log: bool) -> String {
     let (program, group) = (format::program(), &realm.group);
-    format!(
-        "this is a drill, and group {group} is ready\nCtrl-C stops it. to read its history as a member:\n\n  \
-         {program} sub '{group}/**' --config NAME/node.toml --station {address} --from invited --since start --until-now\n\n"
-    )
+    let member = format!("--config NAME/node.toml --station {address}");
+    let next = match has_log {
+        true => format!(
+            "to read its history as a member:\n\n  \
+             {program} sub '{group}/**' {member} --from invited --since start --until-now"
+        ),
+        false => format!(
+            "it has no history, because the folder keeps no log. to try a member's keys:\n\n  \
+             {program} pub {group}/news {member} -m hello"
+        ),
+    };
+    format!("this is a drill, and group {group} is ready\nCtrl-C stops it. {next}\n\n")
 }
 
 /// Replaces port 0 with the port of the last run, which the members' invitations name.

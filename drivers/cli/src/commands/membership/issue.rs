@@ -60,9 +60,12 @@ pub(crate) async fn run(
     });
     let stations = match stations {
         Ok(stations) => stations,
+        // The renewal sends what is saved, but nothing makes up for a theft that is not.
         Err(failure) => {
-            terms.finish();
-            return Err(failure);
+            return Err(terms.unsaved().map_or(failure, |unsaved| {
+                let line = format!("no station answers, and the terms are not saved: {unsaved}. then repeat the command");
+                Failure::new(unsaved.exit, line)
+            }));
         }
     };
     if !revokes {

@@ -132,6 +132,11 @@ impl<'a> TermChange<'a> {
         exit.max(self.finish())
     }
 
+    /// The failure of the terms' file, if there was one.
+    pub(super) fn unsaved(self) -> Option<Failure> {
+        self.failure
+    }
+
     /// Logs a failure of the terms' file, and returns the exit code.
     pub(super) fn finish(self) -> Exit {
         self.failure.map_or(Exit::Done, |failure| {

@@ -90,7 +90,7 @@ pub(super) fn save_websocket(folder: &Folder, used: &WebSocketSettings) -> Resul
     Ok(())
 }
 
-/// Saves the flags without which a later run would open topics or erase history.
+/// Saves the flags without which a later run would open topics, erase history or lift a quota.
 pub(super) fn save_flags(
     folder: &Folder,
     flags: &StationArgs,
@@ -101,7 +101,9 @@ pub(super) fn save_flags(
     let mut lasting = permissions.missing_from(&saved.admission.permissions);
     let longer = flags.keep.longer_than(&saved.keep);
     lasting.extend(longer.into_iter().map(|entry| ("keep", entry)));
-    if lasting.is_empty() {
+    let quota = flags.keep.quota().filter(|_| saved.keep.quota().is_none());
+    let quota = quota.map(|bytes| i64::try_from(bytes).unwrap_or(i64::MAX));
+    if lasting.is_empty() && quota.is_none() {
         return Ok(());
     }
     edit(folder, |station| {
@@ -114,10 +116,16 @@ pub(super) fn save_flags(
             list.fmt();
             station[key] = value(list);
         }
+        if let Some(bytes) = quota {
+            station["keep_quota"] = value(bytes);
+        }
     })?;
-    for (key, entry) in lasting {
+    let lines = lasting
+        .iter()
+        .map(|(key, entry)| format!("{key} = {entry:?}"));
+    for line in lines.chain(quota.map(|bytes| format!("keep_quota = {bytes}"))) {
         log(format_args!(
-            "saved {key} = {entry:?} in {} for later runs",
+            "saved {line} in {} for later runs",
             file.display()
         ));
     }

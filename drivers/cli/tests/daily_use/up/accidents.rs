@@ -199,3 +199,39 @@ fn a_publication_outside_the_group_causes_one_warning() {
     let log = publish(&site, "alice", "-m hello").exits(0).err();
     assert!(!log.contains("not sealed"), "{log}");
 }
+
+#[test]
+fn a_theft_that_is_neither_saved_nor_sent_is_not_promised_for_the_next_start() {
+    let (site, service) = realm(&["eve"]);
+    service.stops("-TERM", 0);
+    site.write("team/realm.key.terms", "damaged");
+    let revoke = site.start("invite team --revoke eve --stolen").exits(2);
+    let log = revoke.logged("the terms are not saved").err();
+    assert!(!log.contains("takes effect"), "{log}");
+}
+
+#[test]
+fn a_quota_outlasts_its_run_unless_the_file_has_one() {
+    let site = Site::new();
+    for flags in ["--keep-quota 1kB", "--keep-quota 1GiB"] {
+        up(&site, flags).stops("-TERM", 0);
+    }
+    let service = up(&site, "");
+    site.start("invite team alice").exits(0);
+    publish(&site, "alice", &format!("-m {}", "x".repeat(1000))).exits(0);
+    let _refused = publish(&site, "alice", "-m more");
+    service.awaits("quota_used");
+}
+
+#[test]
+fn a_secret_from_before_the_last_rekey_stops_the_start() {
+    let (site, service) = realm(&[]);
+    service.stops("-TERM", 0);
+    let older = site.read("team/distributor.key.secret");
+    site.start("distributor rekey team/distributor.key")
+        .exits(0);
+    site.write("team/distributor.key.secret", older);
+    let cause = "it is from before the last rekey";
+    site.start("up team").exits(2).logged(cause);
+    site.start("data check team").exits(1).awaits(cause);
+}

@@ -268,6 +268,19 @@ fn an_outdated_folder_renews_a_member_but_not_one_that_has_become_a_guest() {
 }
 
 #[test]
+fn a_drill_without_its_backbone_offers_a_command_that_needs_no_history() {
+    let Some(nats) = Nats::start("") else { return };
+    let hosts = Hosts::start(Site::new(), &[nats.url()]);
+    hosts.invite("team alice");
+    hosts.site.shell("cp -a team copy").exits(0);
+    let drill = hosts.site.start("up copy --alone").awaits("no history");
+    let out = drill.out().replace("NAME", "alice");
+    let (_, command) = out.split_once(" pub ").unwrap();
+    let run = hosts.site.start(&format!("pub {command}")).exits(0);
+    run.logged("sealed for group");
+}
+
+#[test]
 fn a_realm_that_cannot_have_several_hosts_names_what_it_lacks() {
     let (site, _up) = realm(&[]);
     let invite = site.start("invite team b --station b.example").exits(2);
