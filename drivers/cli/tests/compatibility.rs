@@ -30,6 +30,8 @@
 //! `secret-v1/` holds the first secret file of a distributor, after a rekey with `--at`. Its key
 //! store says that the clock has fallen back since. Both were written from their formats alone.
 //!
+//! `marker-v1/` holds the first marker that lists those two secrets, beside the older one alone.
+//!
 //! `writing-v1/` holds the first journal of `sub --resume`, and the output of the run that was
 //! killed while it wrote the line `interrupted`.
 //!
@@ -382,6 +384,13 @@ fn a_secret_file_keeps_its_lines_and_its_store_the_fault_of_the_clock() {
     let (mut distributor, _) = distributor(&files, "", Now::new(Instant::ORIGIN, from));
     distributor.set_secrets(expected.into()).unwrap();
     assert!(distributor.status().unwrap().clock_fell_back);
+}
+
+#[test]
+fn a_marker_remembers_a_rekey() {
+    let loaded = SecretFile::beside(Files::of("marker-v1").path("distributor.key")).load();
+    let error = loaded.unwrap_err().to_string();
+    assert!(error.contains("before the last rekey"), "{error}");
 }
 
 #[test]

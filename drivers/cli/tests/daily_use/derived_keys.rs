@@ -138,6 +138,7 @@ fn facts_from_before_the_secret_and_from_before_a_rekey_stay_open() {
     let lines = site.read(SECRET);
     assert_eq!(BTreeSet::from_iter(lines.lines()).len(), 3);
     site.write(SECRET, windows(lines.lines().last().unwrap()));
+    site.shell("rm team/distributor.key.derived").exits(0);
     let _up = up(&site, "team");
     let older = reader(&site, "--since start --until-now")
         .exits(1)

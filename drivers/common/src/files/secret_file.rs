@@ -10,6 +10,9 @@
 //! `FROM` is `start`, or the UTC time from which the line seals. The checksum is the first four
 //! bytes of a SHA-256 over the secret, the rotation and that time. Both times enter it as 8 bytes
 //! of big-endian milliseconds, and `start` as 0. The secret and the checksum are in hex.
+//!
+//! Below its comment, the marker has the checksum of each line that the file has had, the newest
+//! first. A file that begins with any of those but the first is from before a rekey.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -21,11 +24,13 @@ use tidings::distributor::DistributorSecret;
 use zeroize::Zeroizing;
 
 use crate::formats::secret::{hex, random_seed, read_secret, replace, unhex};
-use crate::formats::{FileError, parse, times};
+use crate::formats::{FileError, parse, textfile, times};
 use crate::{StateFile, StateFileError, StateFileLock};
 
 const HEAD: &str = "tidings-secret-v1";
 const MAX_BYTES: u64 = 256 << 10;
+/// The most checksums in a marker.
+const MAX_MARKED: usize = 4 * DistributorSecret::MAX;
 const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
 const MARKER_TEXT: &str = "\
 # This distributor derives its keys. It does not start without the .secret file beside this one.
@@ -34,7 +39,8 @@ const MARKER_TEXT: &str = "\
 /// A distributor's secrets on disk, as in `tidings distributor run --derive-keys`.
 ///
 /// The file is `KEYFILE.secret`. On Unix it has mode 0600. It yields every past and future key of
-/// the organisation's groups. The marker `KEYFILE.derived` turns its loss into an error.
+/// the organisation's groups. The marker `KEYFILE.derived` turns its loss into an error, and
+/// also its replacement by a copy from before a rekey.
 #[derive(Clone, Debug)]
 pub struct SecretFile {
     key_file: PathBuf,
@@ -61,14 +67,16 @@ impl SecretFile {
     /// Reads the secrets for `DistributorConfig::secrets`. There are none if neither file exists.
     ///
     /// # Errors
-    /// The file is damaged, or only its marker exists. On Unix, other users must not have access.
+    /// The file is damaged or older than its marker, or only the marker exists. On Unix, other
+    /// users must not have access.
     pub fn load(&self) -> Result<Vec<DistributorSecret>, FileError> {
         self.read()?
             .map_or(Ok(Vec::new()), |text| self.parse(&text))
     }
 
     /// Creates the file and its marker, unless they exist. Returns whether the secret is new. Its
-    /// keys change every `rotation`, from 1 minute to 24 hours.
+    /// keys change every `rotation`, from 1 minute to 24 hours. The marker takes note of a file
+    /// that was rekeyed elsewhere.
     ///
     /// # Errors
     /// As for [`load`](Self::load), or the rotation is invalid, or a file cannot be written. A
@@ -76,17 +84,18 @@ impl SecretFile {
     pub fn create(&self, rotation: Duration) -> Result<bool, FileError> {
         // A folder that has both files may be read-only.
         if exists(&self.marker) {
-            return self.load().map(|_| false);
+            self.load()?;
+            if self.read()?.is_some_and(|text| !self.has_marked(&text)) {
+                self.lock().and_then(|_lock| self.mark()).ok();
+            }
+            return Ok(false);
         }
         let _lock = self.lock()?;
         let is_new = self.load()?.is_empty();
         if is_new {
             self.write(&self.new_line(rotation, WallMs::new(0))?)?;
         }
-        let marked =
-            StateFile::new(&self.marker).and_then(|file| file.replace(MARKER_TEXT.as_bytes()));
-        marked.map_err(|error| unusable(&self.marker, error))?;
-        Ok(is_new)
+        self.mark().map(|()| is_new)
     }
 
     /// Puts a new secret first. It seals the periods that begin at `from` or later, and at once
@@ -109,22 +118,60 @@ impl SecretFile {
         };
         let from = from.unwrap_or(WallMs::new(0));
         let line = self.new_line(rotation.unwrap_or_else(|| first.rotation()), from)?;
-        self.write(&Zeroizing::new([line.as_str(), &text].concat()))
+        self.write(&Zeroizing::new([line.as_str(), &text].concat()))?;
+        // The rekey is in effect, and the next start repeats this.
+        self.mark().ok();
+        Ok(())
     }
 
     /// Returns `None` if the distributor has never had a secret.
     fn read(&self) -> Result<Option<Zeroizing<String>>, FileError> {
-        match (exists(&self.path), exists(&self.marker)) {
+        // A rekey writes the marker last, so a file that is read after it is not older.
+        let marked = self.marked();
+        let text = match (exists(&self.path), exists(&self.marker)) {
             (true, _) => read_secret(
                 &self.path,
                 "secret",
                 "distributor run --derive-keys",
                 MAX_BYTES,
-            )
-            .map(Some),
-            (false, true) => Err(self.damaged("it is missing")),
-            (false, false) => Ok(None),
+            )?,
+            (false, true) => return Err(self.damaged("it is missing")),
+            (false, false) => return Ok(None),
+        };
+        let place = |first| marked.iter().position(|sum| *sum == first);
+        if let Some(1..) = checksums(&text).next().and_then(place) {
+            // Damage can also hide the first line.
+            self.parse(&text)?;
+            let why = format!(
+                "it is from before the last rekey. copy it from a later backup. if there is none, move {} away, and rekey; facts since that rekey then stay sealed",
+                self.marker.display(),
+            );
+            return Err(unusable(&self.path, why));
         }
+        Ok(Some(text))
+    }
+
+    /// The checksums in the marker. One that cannot be read only says that there is a secret.
+    fn marked(&self) -> Vec<String> {
+        let text = textfile::read(&self.marker, MAX_BYTES).unwrap_or_default();
+        let sums = text.lines().map(str::trim).filter(|line| line.len() == 8);
+        sums.map(str::to_owned).collect()
+    }
+
+    fn has_marked(&self, text: &str) -> bool {
+        self.marked().into_iter().next() == checksums(text).next()
+    }
+
+    /// Puts the file's lines first in the marker. The caller holds the lock.
+    fn mark(&self) -> Result<(), FileError> {
+        let mut sums = Vec::from_iter(checksums(&self.read()?.unwrap_or_default()));
+        let mut earlier = self.marked();
+        earlier.retain(|sum| !sums.contains(sum));
+        sums.append(&mut earlier);
+        sums.truncate(MAX_MARKED);
+        let text = format!("{MARKER_TEXT}{}\n", sums.join("\n"));
+        let marked = StateFile::new(&self.marker).and_then(|file| file.replace(text.as_bytes()));
+        marked.map_err(|error| unusable(&self.marker, error))
     }
 
     fn parse(&self, text: &str) -> Result<Vec<DistributorSecret>, FileError> {
@@ -181,6 +228,12 @@ impl SecretFile {
         );
         unusable(&self.path, format_args!("{why}. {next}"))
     }
+}
+
+/// The checksum of each intact line.
+fn checksums(text: &str) -> impl Iterator<Item = String> {
+    let lines = text.lines().filter(|line| parse_line(line).is_some());
+    lines.filter_map(|line| Some(line.split_whitespace().last()?.to_ascii_lowercase()))
 }
 
 fn parse_line(line: &str) -> Option<DistributorSecret> {
@@ -268,6 +321,26 @@ mod tests {
             all[1],
             all[1].clone().seals_from(WallMs::new(1_800_000_000_123))
         );
+    }
+
+    #[test]
+    fn only_a_file_from_before_a_rekey_is_older_than_its_marker() {
+        let ((_folder, file), (_other, elsewhere)) = (created(), created());
+        let text = |of: &SecretFile| fs::read_to_string(&of.path).unwrap();
+        let is_refused = |text: &str| {
+            fs::write(&file.path, text).unwrap();
+            let started = file.create(ROTATION);
+            started.is_err_and(|error| error.to_string().contains("before the last rekey"))
+        };
+        let first = text(&file);
+        file.rekey(None, None).unwrap();
+        let second = text(&file);
+        assert!(is_refused(&first) && file.rekey(None, None).is_err());
+        assert!(!is_refused(&second.replace(&first, "")));
+        assert!(!is_refused(&text(&elsewhere)));
+        assert!(is_refused(&second) && is_refused(&first));
+        fs::remove_file(&file.marker).unwrap();
+        assert!(!is_refused(&first));
     }
 
     #[test]

@@ -43,7 +43,7 @@ pub(crate) fn secret_files(key_file: &Path) -> Vec<PathBuf> {
     existing.map(Path::to_owned).collect()
 }
 
-/// Loads the secrets at a start. A secret that was copied here by itself gets its marker.
+/// Loads the secrets at a start. The marker takes note of a secret that was copied here.
 pub(super) fn load(file: &SecretFile) -> Result<Vec<DistributorSecret>, Failure> {
     let secrets = file.load()?;
     if let Some(first) = secrets.first() {
