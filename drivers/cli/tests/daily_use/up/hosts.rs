@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use serde_json::Value;
+use tidings_common::files::NodeConfig;
 use tidings_faults::pipeline::reserve_port;
 use tokio::net::TcpSocket;
 
@@ -138,25 +139,53 @@ fn a_sealed_stream_loses_nothing_while_each_host_dies_with_its_server() {
 }
 
 #[test]
-fn the_second_host_serves_invites_and_revokes_60_days_after_the_first_is_lost() {
-    let Some(site) = Site::shifted() else { return };
-    let Some((mut hosts, _nats)) = Hosts::pair(site) else {
+fn two_hosts_serve_invite_and_revoke_60_days_after_the_first_is_lost_with_its_server() {
+    let Some((site, mut cluster)) = Site::shifted().zip(Nats::cluster()) else {
         return;
     };
-    for line in ["alice", "eve", "gone", "guest --for 30d", "--revoke gone"] {
+    let mut hosts = Hosts::start(site, &Vec::from_iter(cluster.iter().map(Nats::url)));
+    for line in [
+        "alice",
+        "eve",
+        "fay",
+        "gone",
+        "guest --for 30d",
+        "--revoke gone",
+    ] {
         hosts.invite(&format!("team {line}"));
     }
-    wait_until(|| hosts.list("b") == hosts.list("team"));
+    wait_until(|| {
+        FOLDERS
+            .iter()
+            .all(|at| hosts.list(at) == hosts.list("team"))
+    });
     hosts.ups[0] = None;
-    for day in [15, 30, 45, 60] {
+    cluster[0].kill();
+    let stations = ["b", "c"].map(|folder| {
+        let operator = NodeConfig::load(hosts.site.folder.join(folder).join("operator.toml"));
+        operator.unwrap().stations.remove(0)
+    });
+    let at_both = |name: &str, code| {
+        let flags = |station| format!("-m hi --wait 60s --station {station}");
+        for station in &stations {
+            publish(&hosts.site, name, &flags(station)).exits(code);
+        }
+    };
+    for day in [0, 15, 30, 45, 60] {
         hosts.site.shift(&format!("+{day}d"));
-        publish(&hosts.site, "alice", "-m hi --wait 60s").exits(0);
+        at_both("alice", 0);
     }
-    hosts.invite("b dave");
-    hosts.invite("b --revoke eve");
-    for (name, code) in [("dave", 0), ("eve", 4), ("gone", 4), ("guest", 4)] {
-        publish(&hosts.site, name, "-m hi").exits(code);
+    for line in ["b dave", "c erin", "b --revoke eve", "c --revoke fay"] {
+        hosts.invite(line);
     }
+    wait_until(|| hosts.list("b") == hosts.list("c"));
+    for name in ["dave", "erin"] {
+        at_both(name, 0);
+    }
+    for name in ["eve", "fay", "gone", "guest"] {
+        at_both(name, 4);
+    }
+    cluster[0].restart(|_| ());
     // The first host returns with lists that are too old to renew.
     hosts.restart(0);
     let states = || ["alice", "dave", "eve", "gone"].map(|name| state(&hosts.site, name));
