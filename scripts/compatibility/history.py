@@ -29,6 +29,7 @@ def file_checks(release: Release) -> Iterator[Check]:
     yield "the folders of up and invite, with periods.keys", partial(check_up, old, "", 1)
     if release.is_at_least(FOURTH):
         yield "periods.keys of form 2", partial(check_up, old, "--keep demo=30d", 2)
+        yield "it opens a refusing log", partial(check_refusing_log, old)
         yield "a backup", partial(check_backup, old)
         for name, one, other in release.directions:
             yield f"invitations of a {name} up", partial(check_invitations, one, other)
@@ -93,6 +94,18 @@ def check_packs(released: Path, end: Callable[[Process], None]) -> None:
         # Unless all three runs have written packs, one of them alone has this many rows.
         if version != 2 or rows >= BURST.count("\n"):
             raise Failure(f"a run wrote no packs: the log has format {version} and {rows} rows")
+
+
+def check_refusing_log(released: Path) -> None:
+    """A release without `keep_full` serves such a log whole, and appends to it."""
+    with Scene() as scene:
+        runs = [(CURRENT, "--keep-full refuse"), (released, ""), (CURRENT, "")]
+        for count, (binary, flags) in enumerate(runs, start=1):
+            station = scene.station(binary, f"{KEEP} {flags}")
+            scene.run(binary, f"pub demo/lines input {station.flag}")
+            sub = scene.start(binary, f"sub demo/lines --from open {EXPORT} {station.flag}")
+            sub.expect(stdout=count * ALL)
+            station.stop()
 
 
 def check_backup(released: Path) -> None:

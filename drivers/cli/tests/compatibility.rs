@@ -21,6 +21,8 @@
 //! `log-v2/` holds that log in the second format. `NODE` then published 4 to 300 on `demo/a` in
 //! batches, which the log has as packs.
 //!
+//! `refusing-v1/` holds the first log with `keep_full = "refuse"`. It has the facts of `log-v1/`.
+//!
 //! `up-v1/` holds the first folder of `tidings up`, without the station's stores. Its member
 //! `alice` pulled one key of `demo/acme`, and six seconds later one of `demo/acme/pay`.
 //!
@@ -298,6 +300,16 @@ fn a_kept_log_keeps_its_entries_and_its_last_values() {
 fn a_kept_log_keeps_its_packs_and_the_entries_before_them() {
     let all = format!("1\n2\n3\nx\n{}", numbers(4, 301));
     assert_log("log-v2", &all, "x\n300\n");
+}
+
+#[test]
+fn a_kept_log_remembers_that_it_refuses_when_it_is_full() {
+    for (set, refuses) in [("refusing-v1", true), ("log-v2", false)] {
+        let store = LogStore::open(&Files::of(set).0, RealmId::of_name("demo")).unwrap();
+        let retention = store.contents().default_retention();
+        assert_eq!(retention.refuses_when_full, refuses, "{set}");
+    }
+    assert_log("refusing-v1", "1\n2\n3\nx\n", "3\nx\n");
 }
 
 /// The station runs on mio, because the command's tests of kept realms all use tokio.
