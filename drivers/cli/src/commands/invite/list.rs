@@ -24,9 +24,13 @@ pub(super) fn run(folder: &Folder, realm: &Realm, as_json: bool) -> Result<Exit,
     let listed = realm.issuer.issued()?.into_values();
     let mut listed =
         BTreeMap::from_iter(listed.filter_map(|issued| Some((member(&issued.record)?, issued))));
-    listed.remove(&keyfile::load(folder.distributor_key())?.node_id());
-
     let (names, mut rows) = (folder.names(&realm.issuer), Vec::new());
+    // The distributor of an invited host has that host's name.
+    let distributor = keyfile::load(folder.distributor_key())?.node_id();
+    if !names.contains_key(&distributor) {
+        listed.remove(&distributor);
+    }
+
     for (node, issued) in &listed {
         let grant_end = grant_ends
             .get(node)

@@ -41,6 +41,8 @@ impl Hosts {
             let up = site.start(&format!("up {name} --backbone {url}"));
             let up = up.awaits("is ready");
             assert!(!up.err().contains("admitted"), "{}", up.err());
+            let list = site.start(&format!("invite {name} --list")).exits(0).out();
+            assert!(!list.contains("ended"), "{list}");
             ups.push(Some(up));
         }
         Self {
