@@ -72,6 +72,9 @@ pub(crate) fn check(dir: &Path, json: bool) -> Result<Exit, Failure> {
     let keys = keys::check(dir, &stores);
     // This also replaces the progress row.
     log(format_args!("checked {}", dir.display()));
+    if stores.is_empty() {
+        log("it has only keys and lists, as on a backbone, and neither records.redb nor a log");
+    }
     let describe = if json { report::json } else { report::text };
     let damaged = keys.iter().map(|damage| report::damaged_keys(damage, json));
     print(

@@ -26,9 +26,11 @@ pub(super) struct Damage {
 
 /// Checks the folder of each store, and those above it within `root`.
 pub(super) fn check(root: &Path, stores: &[StoreReport]) -> Vec<Damage> {
-    let folders = stores
-        .iter()
-        .flat_map(|store| store.file.ancestors().skip(1));
+    let mut files = Vec::from_iter(stores.iter().map(|store| store.file.clone()));
+    if files.is_empty() {
+        files = key_stores(root, Path::new(""));
+    }
+    let folders = files.iter().flat_map(|file| file.ancestors().skip(1));
     let mut found = Findings {
         root,
         damage: Vec::new(),
@@ -42,6 +44,19 @@ pub(super) fn check(root: &Path, stores: &[StoreReport]) -> Vec<Damage> {
         );
     }
     found.damage
+}
+
+/// The distributors' stores at or below `folder`, relative to `root`. The check of the other stores
+/// has refused links that form a loop.
+fn key_stores(root: &Path, folder: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(root.join(folder))
+        .into_iter()
+        .flatten()
+        .flatten();
+    let inner = entries.filter(|entry| entry.path().is_dir());
+    let inner = inner.flat_map(|entry| key_stores(root, &folder.join(entry.file_name())));
+    let own = Some(KeyStore::path_in(folder)).filter(|file| root.join(file).exists());
+    inner.chain(own).collect()
 }
 
 struct Findings<'a> {

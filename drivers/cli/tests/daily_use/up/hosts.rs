@@ -299,16 +299,19 @@ fn an_outdated_folder_renews_a_member_but_not_one_that_has_become_a_guest() {
 }
 
 #[test]
-fn a_drill_without_its_backbone_offers_a_command_that_needs_no_history() {
+fn the_backup_of_a_host_is_checked_and_its_drill_needs_no_history() {
     let Some(nats) = Nats::start("") else { return };
     let hosts = Hosts::start(Site::new(), &[nats.url()]);
     hosts.invite("team alice");
-    hosts.site.shell("cp -a team copy").exits(0);
+    hosts.site.start("data backup team copy").exits(0);
+    hosts.site.start("data check copy").exits(0);
     let drill = hosts.site.start("up copy --alone").awaits("no history");
     let out = drill.out().replace("NAME", "alice");
     let (_, command) = out.split_once(" pub ").unwrap();
     let run = hosts.site.start(&format!("pub {command}")).exits(0);
     run.logged("sealed for group");
+    hosts.site.write("copy/distributor.key.secret", "damaged");
+    hosts.site.start("data check copy").exits(1);
 }
 
 #[test]

@@ -12,6 +12,8 @@ use crate::store::handover::{FOLDER_EXTENSION, REQUEST_EXTENSION};
 use crate::store::{log_store, record_store};
 
 const MAX_NAMES: usize = 200_000;
+/// A distributor's store, which is the only one that a host on a backbone has.
+const KEY_STORE: &str = "periods.keys";
 
 /// All paths but `visited` are relative to the folder. Symbolic links are followed, because a
 /// station that starts on a copy must not reach the original.
@@ -31,7 +33,8 @@ impl Listing {
     pub(super) fn of(root: &Path) -> Result<Self, DataError> {
         let mut listing = Self::default();
         listing.add_folder(root, Path::new(""), &[])?;
-        if listing.logs.is_empty() && listing.records.is_empty() {
+        let has_keys = listing.files.iter().any(|file| file.ends_with(KEY_STORE));
+        if listing.logs.is_empty() && listing.records.is_empty() && !has_keys {
             return Err(DataError(format!(
                 "it has neither {} nor a log. name a station's data folder, or a folder that contains it",
                 record_store::FILE_NAME
