@@ -9,6 +9,9 @@ use super::terms::{Terms, member};
 use crate::terminal::exit::Failure;
 use crate::terminal::format;
 
+/// An issuer sends a member's term within this time after its record.
+const TERM_DELAY_MS: i64 = 10_000;
+
 /// Adopts those of a station's records that this issuer has signed, if they are newer than the
 /// listed ones.
 ///
@@ -47,7 +50,7 @@ fn list_newer(issuer: &Issuer, held: &[Record], in_doubt: Option<bool>) -> Resul
             _ if record.is_tombstone() => own.is_none_or(|own| own.record != *record || own.renew),
             _ if record.retain_until() <= now => in_doubt?,
             _ if own.is_some_and(|own| own.is_renewed_by(record)) => true,
-            Some(terms) => is_lasting(issuer, terms, record),
+            Some(terms) => is_lasting(issuer, terms, record, now).or(in_doubt)?,
             None => in_doubt?,
         };
         let new = Issued::new(record.clone(), renew);
@@ -61,9 +64,16 @@ fn list_newer(issuer: &Issuer, held: &[Record], in_doubt: Option<bool>) -> Resul
 }
 
 /// A guest's record of 30 days looks like a member's, so only its term can say that it lasts.
-fn is_lasting(issuer: &Issuer, terms: &Listed, record: &Record) -> bool {
-    let term = member(record).and_then(|node| terms.get(&issuer.key_of(&Subject::Term(node))));
-    term.is_some_and(|Issued { record: term, .. }| {
-        term.version() == record.version() && term.term().is_some_and(|term| term.lasting)
-    })
+/// Returns `None` while that term may still be on its way.
+fn is_lasting(issuer: &Issuer, terms: &Listed, record: &Record, now: WallMs) -> Option<bool> {
+    let Some(node) = member(record) else {
+        return Some(false);
+    };
+    let term = terms.get(&issuer.key_of(&Subject::Term(node)));
+    match term.map(|listed| &listed.record) {
+        Some(term) if term.version() >= record.version() => {
+            Some(term.version() == record.version() && term.term()?.lasting)
+        }
+        _ => (now.since(record.issued_at()) > TERM_DELAY_MS).then_some(false),
+    }
 }

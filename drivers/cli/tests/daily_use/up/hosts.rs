@@ -315,6 +315,28 @@ fn the_backup_of_a_host_is_checked_and_its_drill_needs_no_history() {
 }
 
 #[test]
+fn a_member_whose_term_is_late_is_not_logged_as_a_nameless_guest() {
+    let (site, service) = realm(&[]);
+    site.shell("cp -a team other").exits(0);
+    let id = site.keygen("alice.key");
+    let signed = site.start(&format!("realm admit other/realm.key {id} --offline"));
+    let signed = signed.exits(0).out();
+    let lines = Vec::from_iter(signed.lines());
+    assert_eq!(lines.len(), 2);
+    let put = |line: &str| {
+        site.write("signed", line);
+        site.start("record put signed --config team/operator.toml")
+            .exits(0);
+    };
+    put(lines[0]);
+    // The adoption of this later member has also seen the record.
+    site.start("invite other bob").exits(0);
+    let service = service.awaits("admitted bob");
+    put(lines[1]);
+    service.awaits(&format!("admitted {id}\n"));
+}
+
+#[test]
 fn a_realm_that_cannot_have_several_hosts_names_what_it_lacks() {
     let (site, _up) = realm(&[]);
     let invite = site.start("invite team b --station b.example").exits(2);
