@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_nats::Subject;
+use async_nats::{Subject, Subscriber};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use sha2::{Digest, Sha256};
@@ -71,11 +71,17 @@ impl Others {
         }
     }
 
+    /// Subscribes to the questions and the announcements of the other stations.
+    pub(crate) async fn listen(&self) -> Result<Subscriber, async_nats::Error> {
+        let messages = self.link.client.subscribe(self.both.clone()).await?;
+        timeout(SILENCE, self.link.client.flush()).await.ok();
+        Ok(messages)
+    }
+
     /// Answers the questions of starting stations, and takes the announced records.
     ///
     /// Calls `on_terms` whenever another station may have created the stream of the terms.
-    pub(crate) async fn serve(&self, on_terms: impl Fn()) -> Result<(), async_nats::Error> {
-        let mut messages = self.link.client.subscribe(self.both.clone()).await?;
+    pub(crate) async fn serve(&self, mut messages: Subscriber, on_terms: impl Fn()) {
         on_terms();
         while let Some(message) = messages.next().await {
             let is_of_terms = message.subject == self.terms;
@@ -88,7 +94,6 @@ impl Others {
                 Some(_) => {}
             }
         }
-        Ok(())
     }
 
     async fn answer(&self, reply: Subject, question: &Bytes) {

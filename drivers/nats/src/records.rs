@@ -113,8 +113,11 @@ impl Records {
         let consulted = async {
             let wait = if has_members { GRACE } else { Duration::ZERO };
             self.others.ask(wait).await?;
+            // A term is announced only once, so the station listens before it is ready.
+            let messages = self.others.listen().await?;
             self.set_current(OTHERS, true);
-            self.others.serve(|| self.terms.doubt()).await
+            self.others.serve(messages, || self.terms.doubt()).await;
+            Ok::<_, async_nats::Error>(())
         };
         if let Err(error) = consulted.await {
             tracing::error!(%error, "cannot reach the other stations; restart this one");
