@@ -146,14 +146,22 @@ pub(crate) fn clock_advice(node: &Node, args: &NodeArgs) -> String {
     }
 }
 
-/// Waits for the first station, then up to a second for the others.
+/// Waits for the first station, then up to a second for those whose dial has not failed.
 pub(crate) async fn connected(node: &Node, args: &NodeArgs) -> Result<(), Failure> {
     let all = args.stations.len();
     wait_for_station(node, args, args.wait.unwrap_or(CONNECT_TIMEOUT)).await?;
     if all > 1 {
-        let reached = match node.connected(all, Duration::from_secs(1)).await {
-            Err(WaitError::TimedOut { reached, .. }) => reached,
-            _ => all,
+        let deadline = tokio::time::Instant::now() + Duration::from_secs(1);
+        let reached = loop {
+            let links = node.status().links;
+            let up = links.iter().filter(|link| link.state == LinkState::Up);
+            let failed = links.iter().filter(|link| link.dial_failure.is_some());
+            let up = up.count();
+            if up + failed.count() >= all || deadline <= tokio::time::Instant::now() {
+                break up;
+            }
+            // A failed dial does not end this wait.
+            node.connected(up + 1, Duration::from_millis(20)).await.ok();
         };
         log(format_args!("connected to {reached} of {all} stations"));
     }

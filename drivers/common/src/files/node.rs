@@ -218,6 +218,7 @@ impl NodeConfig {
                 "cannot use an outbox with a temporary key, because no later run could send its facts. add --key FILE or node.key",
             ));
         }
+        crate::secrets::check(&folder.to_string_lossy()).map_err(FileError::new)?;
         Outbox::open(folder, settings.node_id(), self.outbox_bytes, self.tally).map(Some)
     }
 

@@ -317,7 +317,7 @@ impl<'t> Section<'t> {
 
     /// Reads a whole number. Keys for bytes and milliseconds also accept a string with a unit.
     pub fn number(&mut self, key: &'static str, context: &mut Context<'_>) -> Option<usize> {
-        let sized = key.ends_with("_bytes") || key == "max_frame";
+        let sized = key.ends_with("_bytes") || matches!(key, "max_frame" | "keep_quota");
         self.read(key, context, |value| match value {
             DeValue::Integer(digits) => {
                 usize::from_str_radix(&digits.as_str().replace('_', ""), digits.radix())

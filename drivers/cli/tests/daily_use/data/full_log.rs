@@ -95,6 +95,8 @@ fn mistakes_in_these_settings_name_the_next_step() {
         let station = site.start(&format!("station --listen tcp://127.0.0.1:0 {flags}"));
         station.exits(2).logged(message);
     }
+    site.write("a.toml", "[station]\nkeep_quota = '100MiB'");
+    site.start("config check a.toml").exits(0);
     site.write("a.toml", "[station]\nkeep_full = 'never'");
     let check = site.start("config check a.toml");
     check.exits(2).logged("station.keep_full");
