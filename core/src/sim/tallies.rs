@@ -116,7 +116,9 @@ impl Check<'_> {
         let patience = 2 * self.scenario.tally.unwrap_or(0) + SKEW_MS;
         self.history.tallies.iter().any(|(at, until)| {
             let is_known = wall(*at).saturating_add(60_000) < wall(now);
-            is_known && *until <= wall(*at) && until.saturating_add(patience) >= wall(now)
+            is_known
+                && *until <= wall(*at)
+                && until.saturating_add(patience) >= wall(now).saturating_add(self.slack)
         })
     }
 }

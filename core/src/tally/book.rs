@@ -12,6 +12,7 @@ use super::codec::{read_all, read_flag, read_id, read_time, write_id};
 use super::{Id, Range, Tally};
 use crate::WallMs;
 use crate::inbound::epoch_guess::FIRST_REAL_EPOCH;
+use crate::wire::SKEW_MS;
 use crate::wire::cbor::{Reader, Writer};
 
 /// A tally is due once the ranges have this size, and lists no more.
@@ -32,6 +33,15 @@ pub struct Occasion {
     pub is_held: bool,
     /// Whether the last process is closing the outbox.
     pub is_closing: bool,
+}
+
+impl Occasion {
+    /// Notes when the first waiting fact of a topic was stored, if its row is readable.
+    pub fn add_waiting(&mut self, stored_at: Option<WallMs>) {
+        // A fact that was stored while the clock was ahead may be of any age too.
+        let known = stored_at.filter(|at| *at <= self.now.saturating_add(SKEW_MS));
+        self.oldest = (self.oldest.into_iter().chain([known.unwrap_or_default()])).min();
+    }
 }
 
 /// What the next tally of a chain will say.
@@ -140,13 +150,15 @@ impl Book {
                 self.until = at.oldest.map_or(at.now, |oldest| oldest.min(at.now));
             }
             self.is_closed = is_last && closes;
+            // Facts can overtake both this tally and one that still waits.
+            let may_be_early = at.has_signed || at.is_held;
             let is_overtaken = at.has_signed || !is_last;
             let tally = Tally {
                 prev: self.prev.replace(next),
                 every: at.every,
                 until: self.until,
                 is_closed: self.is_closed,
-                is_early: replace(&mut self.is_overtaken, is_overtaken) || at.has_signed,
+                is_early: replace(&mut self.is_overtaken, is_overtaken) || may_be_early,
                 ranges,
             };
             payloads.push(tally.encode());

@@ -236,6 +236,28 @@ fn a_chain_starts_empty_and_many_ranges_take_several_tallies() {
 }
 
 #[test]
+fn a_tally_is_early_while_the_one_before_it_waits() {
+    let mut book = Book::default();
+    cut(&mut book, &occasion(10), 1);
+    let held = Occasion {
+        is_held: true,
+        is_closing: true,
+        ..occasion(10)
+    };
+    assert!(cut(&mut book, &held, 2)[0].is_early);
+    assert!(!cut(&mut book, &occasion(11), 3)[0].is_early);
+}
+
+#[test]
+fn a_fact_from_a_clock_that_was_ahead_stops_the_proof_while_it_waits() {
+    for (minute, oldest) in [(3, 3), (15, 15), (16, 0)] {
+        let mut at = occasion(10);
+        at.add_waiting(Some(WallMs::new(minute * MINUTE)));
+        assert_eq!(at.oldest, Some(WallMs::new(oldest * MINUTE)));
+    }
+}
+
+#[test]
 fn a_tally_is_due_by_its_interval_and_ends_at_the_oldest_waiting_fact() {
     let mut book = Book::default();
     assert_eq!(cut(&mut book, &occasion(10), 1).len(), 1);

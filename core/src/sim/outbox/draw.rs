@@ -148,8 +148,8 @@ impl Builder {
             self.scenario
                 .add([(at, Op::Outbox(OutboxOp::Tally(closes)))]);
         }
-        let since = Wants::Since(self.draw.between(1, ROUND));
-        for wants in [Wants::Now, Wants::Last, since] {
+        let since = self.draw.between(1, ROUND);
+        for wants in [Wants::Now, Wants::Last, Wants::Since(since)] {
             let (round, reader) = (self.draw.below(rounds), self.scenario.readers.len());
             let plan = ReaderPlan {
                 node: self.add_node(),
@@ -162,7 +162,8 @@ impl Builder {
                 }),
             };
             self.scenario.readers.push(plan);
-            let begins = self.moment(round);
+            // A start in the future would give a gap.
+            let begins = self.moment(round).max((0, since));
             let stops = (round, begins.1 + self.draw.between(20, 200));
             self.scenario.add([(begins, Op::StartReader(reader))]);
             if self.draw.once_in(2) {

@@ -204,14 +204,15 @@ fn tally(state: &mut State, request: &Tallying) {
     let facts = state.queues.iter().filter(|(id, _)| **id != TALLIES);
     let mut rows = facts.clone().flat_map(|(_, queue)| &queue.rows);
     let fronts = facts.filter_map(|(_, queue)| queue.rows.front());
-    let occasion = Occasion {
+    let mut occasion = Occasion {
         now: request.now,
         every: request.every,
-        oldest: fronts.map(|row| row.stored_at).min(),
+        oldest: None,
         has_signed: rows.any(|row| !row.signatures.is_empty()),
         is_held: (state.queues.get(&TALLIES)).is_some_and(|it| !it.rows.is_empty()),
         is_closing: request.is_closing,
     };
+    fronts.for_each(|row| occasion.add_waiting(Some(row.stored_at)));
     if request.is_forced {
         book.handle_opened();
     }

@@ -86,9 +86,7 @@ fn survey(
             let row = rows.first(FACTS, first, |at, it| {
                 decode_fact(it).filter(|_| at == first)
             })?;
-            // A damaged row may be of any age.
-            let stored_at = row.map_or(WallMs::new(0), |row| row.stored_at);
-            found.oldest = found.oldest.into_iter().chain([stored_at]).min();
+            found.add_waiting(row.map(|row| row.stored_at));
             found.has_signed |= rows.first(SIGNED, first, |at, _| Some(at < end))? == Some(true);
         }
     }
