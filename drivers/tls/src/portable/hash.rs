@@ -9,6 +9,9 @@ use sha2::Digest;
 
 const OUTPUT_BYTES: usize = 32;
 
+// An HMAC holds its key as two hash states, so the hash must wipe itself.
+const _: fn(&sha2::Sha256) -> &dyn zeroize::ZeroizeOnDrop = |hash| hash;
+
 pub(super) struct Sha256;
 
 impl Hash for Sha256 {
