@@ -1,4 +1,5 @@
-// The C interface of tidings. The library does no I/O and reads no clock. See docs/embedding.md.
+// The C interface of tidings. The library opens no socket or file, and its caller passes the time.
+// See docs/embedding.md.
 //
 // - Every pointer is NULL or valid for the duration of the call. The library keeps none of them.
 // - Strings are UTF-8 and end with a NUL.
@@ -14,6 +15,15 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+// For `tidings_read`: begin with the oldest fact that the stations keep.
+#define TIDINGS_SINCE_START 0
+
+// For `tidings_read`: begin with the newest fact of each topic.
+#define TIDINGS_SINCE_LAST 9223372036854775806
+
+// For `tidings_read`: begin with the next fact. This also works in a realm that is not kept.
+#define TIDINGS_SINCE_NOW 9223372036854775807
 
 // The kinds of action. Ignore kinds that you do not know.
 typedef enum TidingsActionKind {
@@ -80,6 +90,14 @@ typedef struct TidingsNow {
     uint64_t unix_ms;
 } TidingsNow;
 
+// Where a station listens.
+typedef struct TidingsAddress {
+    // A host name or an IP address without brackets, followed by a NUL.
+    char host[256];
+    // The TCP port.
+    uint16_t port;
+} TidingsAddress;
+
 // Something that the driver must do or should know.
 typedef struct TidingsAction {
     // The kind of action.
@@ -124,6 +142,12 @@ typedef struct TidingsItem {
     char topic[513];
     // Whether the fact arrived after its turn.
     bool late;
+    // Whether the fact arrived encrypted.
+    bool sealed;
+    // Whether the fact had expired, and came from the history of a kept realm.
+    bool historic;
+    // Whether the notice says that facts may be missing.
+    bool loss;
 } TidingsItem;
 
 #ifdef __cplusplus
@@ -141,6 +165,23 @@ enum TidingsStatus tidings_client_new_resending(const struct TidingsConfig *conf
                                                 uint64_t resend_for_ms,
                                                 struct TidingsNow now,
                                                 struct TidingsClient **client);
+
+// Creates a client from the output of `tidings invite --json`, or from one station's address. It
+// joins the invitation's sealed group, runs TLS itself, and resends for five minutes.
+//
+// `secret_key` has 32 bytes. With NULL, the client uses the invitation's key, or a fresh one for
+// an address. `last_epoch` is as in `TidingsConfig`. This call reads the system's date and random
+// bytes, and resolves the name in a `tcp://` address.
+enum TidingsStatus tidings_client_open(const char *target,
+                                       const uint8_t *secret_key,
+                                       uint64_t last_epoch,
+                                       struct TidingsNow now,
+                                       struct TidingsClient **client);
+
+// Gets the address of a station that a client from `tidings_client_open` dials.
+enum TidingsStatus tidings_station_address(struct TidingsClient *client,
+                                           uint64_t station,
+                                           struct TidingsAddress *address);
 
 // Frees a client and wipes its key. The pointer is invalid afterwards. NULL is ignored.
 void tidings_client_free(struct TidingsClient *client);
@@ -163,7 +204,11 @@ enum TidingsStatus tidings_poll_timeout(struct TidingsClient *client, uint64_t *
 // Handles all due deadlines. It may be called at any time.
 enum TidingsStatus tidings_handle_timeout(struct TidingsClient *client, struct TidingsNow now);
 
-// Reports a successful dial. `binding` is NULL for a link without TLS, which needs `allow_local`.
+// Reports a successful dial. `binding` is NULL unless the caller runs TLS.
+//
+// For a `tls://` station of `tidings_client_open`, the library then runs TLS, and the link's input
+// and output are its records. Any other link is then plain, which needs `allow_local` or a
+// `tcp://` address.
 enum TidingsStatus tidings_link_up(struct TidingsClient *client,
                                    struct TidingsNow now,
                                    uint64_t station,
@@ -206,6 +251,9 @@ enum TidingsStatus tidings_handle_written(struct TidingsClient *client,
                                           size_t len);
 
 // Publishes one value of canonical CBOR. A `TIDINGS_ACTION_KIND_SETTLED` reports the outcome.
+//
+// The client seals a topic of its group, and returns `TIDINGS_STATUS_WOULD_BLOCK` until it has the
+// group's keys.
 enum TidingsStatus tidings_publish(struct TidingsClient *client,
                                    struct TidingsNow now,
                                    const char *realm,
@@ -233,6 +281,33 @@ enum TidingsStatus tidings_subscribe_open(struct TidingsClient *client,
                                           const char *filter,
                                           uint64_t *subscription);
 
+// Subscribes as `tidings sub` does: it opens sealed facts, leaves a backlog at the stations, and
+// keeps a position.
+//
+// `from` is `invited`, `members`, `org:NAME`, `open`, or node ids in hex with commas between them.
+// `since_ms` is a Unix time or a `TIDINGS_SINCE_` constant. The notice `caught_up` ends the
+// history. `position` is empty in a first run. Later it is a result of `tidings_position`, and
+// wins over `since_ms`.
+enum TidingsStatus tidings_read(struct TidingsClient *client,
+                                struct TidingsNow now,
+                                const char *realm,
+                                const char *filter,
+                                const char *from,
+                                uint64_t since_ms,
+                                const uint8_t *position,
+                                size_t position_len,
+                                uint64_t *subscription);
+
+// Copies the position behind the items that were polled from a subscription of `tidings_read`.
+// Store it once you have processed them. It has the format of `tidings sub --resume`.
+//
+// With `TIDINGS_STATUS_TOO_SMALL`, `len` is the required capacity.
+enum TidingsStatus tidings_position(struct TidingsClient *client,
+                                    uint64_t subscription,
+                                    uint8_t *buffer,
+                                    size_t capacity,
+                                    size_t *len);
+
 // Gets whether a station currently serves the subscription.
 enum TidingsStatus tidings_is_subscribed(struct TidingsClient *client,
                                          uint64_t subscription,
@@ -245,6 +320,8 @@ enum TidingsStatus tidings_unsubscribe(struct TidingsClient *client,
 
 // Gets the next item and copies its data, or returns `TIDINGS_STATUS_EMPTY`. With
 // `TIDINGS_STATUS_TOO_SMALL` the item stays queued, and `item->data_len` is the required capacity.
+//
+// Polling can cause output and actions, so handle both before you sleep.
 enum TidingsStatus tidings_poll_item(struct TidingsClient *client,
                                      uint64_t subscription,
                                      struct TidingsItem *item,

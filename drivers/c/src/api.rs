@@ -3,14 +3,14 @@
 use std::ffi::c_char;
 use std::mem::MaybeUninit;
 
-use tidings::{Binding, Instant, Misuse, NodeId, Publish, Sources, StationRef, Subscribe, Turn};
+use tidings::{Binding, Instant, Misuse, NodeId, Publish, Sources, StationRef, Subscribe};
 
 use crate::boundary::{LAST_ERROR, array, call, call_into, guard, realm_id, room, text};
-use crate::failure::{NULL, TOO_SMALL};
+use crate::failure::{Failure, NULL, TOO_SMALL};
 use crate::state::State;
 use crate::{
-    TidingsAction, TidingsBinding, TidingsClient, TidingsConfig, TidingsItem, TidingsNodeId,
-    TidingsNow, TidingsStatus,
+    TidingsAction, TidingsAddress, TidingsBinding, TidingsClient, TidingsConfig, TidingsItem,
+    TidingsNodeId, TidingsNow, TidingsStatus, setup, stream,
 };
 
 /// Creates a client. Its first actions dial the stations.
@@ -37,9 +37,53 @@ pub unsafe extern "C" fn tidings_client_new_resending(
         let (config, client) = config.zip(client).ok_or(NULL)?;
         // SAFETY: the header requires valid pointers.
         let stations = unsafe { array(config.stations, config.station_count)? };
-        let state = State::new(config, stations, resend_for_ms, now.into())?;
-        client.write(Box::into_raw(TidingsClient::new(state)));
+        let parts = setup::from_config(config, stations, resend_for_ms, now.into())?;
+        client.write(Box::into_raw(TidingsClient::new(State::new(
+            parts,
+            now.into(),
+        ))));
         Ok(())
+    })
+}
+
+/// Creates a client from the output of `tidings invite --json`, or from one station's address. It
+/// joins the invitation's sealed group, runs TLS itself, and resends for five minutes.
+///
+/// `secret_key` has 32 bytes. With NULL, the client uses the invitation's key, or a fresh one for
+/// an address. `last_epoch` is as in `TidingsConfig`. This call reads the system's date and random
+/// bytes, and resolves the name in a `tcp://` address.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn tidings_client_open(
+    target: *const c_char,
+    secret_key: *const u8,
+    last_epoch: u64,
+    now: TidingsNow,
+    client: Option<&mut MaybeUninit<*mut TidingsClient>>,
+) -> TidingsStatus {
+    guard(|| {
+        let client = client.ok_or(NULL)?;
+        // SAFETY: the header requires valid pointers.
+        let (target, key) = unsafe { (text(target)?, secret_key.cast::<[u8; 32]>().as_ref()) };
+        let parts = setup::from_target(target, key, last_epoch, now.into())?;
+        client.write(Box::into_raw(TidingsClient::new(State::new(
+            parts,
+            now.into(),
+        ))));
+        Ok(())
+    })
+}
+
+/// Gets the address of a station that a client from `tidings_client_open` dials.
+#[unsafe(no_mangle)]
+pub extern "C" fn tidings_station_address(
+    client: Option<&mut TidingsClient>,
+    station: u64,
+    address: Option<&mut MaybeUninit<TidingsAddress>>,
+) -> TidingsStatus {
+    call_into(client, address, |state| {
+        let place = state.stations.place(station_ref(station)?.0.into());
+        let address = place.and_then(TidingsAddress::new);
+        address.ok_or_else(|| Failure::refused("the client has no usable address for this station"))
     })
 }
 
@@ -84,7 +128,7 @@ pub extern "C" fn tidings_close(
     now: TidingsNow,
 ) -> TidingsStatus {
     call(client, |state| {
-        state.client.close(now.into());
+        state.at(now).close();
         Ok(())
     })
 }
@@ -105,10 +149,7 @@ pub extern "C" fn tidings_poll_timeout(
     deadline_us: Option<&mut MaybeUninit<u64>>,
 ) -> TidingsStatus {
     call_into(client, deadline_us, |state| {
-        Ok(state
-            .client
-            .poll_timeout()
-            .map_or(u64::MAX, Instant::as_micros))
+        Ok(state.poll_timeout().map_or(u64::MAX, Instant::as_micros))
     })
 }
 
@@ -119,12 +160,16 @@ pub extern "C" fn tidings_handle_timeout(
     now: TidingsNow,
 ) -> TidingsStatus {
     call(client, |state| {
-        while state.client.handle_timeout(now.into()) == Turn::More {}
+        state.at(now).handle_timeout();
         Ok(())
     })
 }
 
-/// Reports a successful dial. `binding` is NULL for a link without TLS, which needs `allow_local`.
+/// Reports a successful dial. `binding` is NULL unless the caller runs TLS.
+///
+/// For a `tls://` station of `tidings_client_open`, the library then runs TLS, and the link's input
+/// and output are its records. Any other link is then plain, which needs `allow_local` or a
+/// `tcp://` address.
 #[unsafe(no_mangle)]
 pub extern "C" fn tidings_link_up(
     client: Option<&mut TidingsClient>,
@@ -138,7 +183,7 @@ pub extern "C" fn tidings_link_up(
         peer: NodeId::new(tls.peer.bytes),
     });
     call_into(client, link, |state| {
-        state.link_up(now.into(), station_ref(station)?, binding)
+        state.at(now).link_up(station_ref(station)?, binding)
     })
 }
 
@@ -150,9 +195,7 @@ pub extern "C" fn tidings_dial_failed(
     station: u64,
 ) -> TidingsStatus {
     call(client, |state| {
-        Ok(state
-            .client
-            .handle_dial_failed(now.into(), station_ref(station)?, "io")?)
+        state.at(now).dial_failed(station_ref(station)?)
     })
 }
 
@@ -163,7 +206,7 @@ pub extern "C" fn tidings_link_down(
     now: TidingsNow,
     link: u64,
 ) -> TidingsStatus {
-    call(client, |state| state.link_down(now.into(), link))
+    call(client, |state| state.at(now).link_down(link))
 }
 
 /// Gets whether the link accepts input. If it does not, stop reading and keep writing.
@@ -188,7 +231,9 @@ pub unsafe extern "C" fn tidings_handle_input(
 ) -> TidingsStatus {
     call(client, |state| {
         // SAFETY: the header requires valid pointers.
-        state.handle_input(now.into(), link, unsafe { array(bytes, len)? })
+        state
+            .at(now)
+            .handle_input(link, unsafe { array(bytes, len)? })
     })
 }
 
@@ -216,10 +261,13 @@ pub extern "C" fn tidings_handle_written(
     link: u64,
     len: usize,
 ) -> TidingsStatus {
-    call(client, |state| state.handle_written(now.into(), link, len))
+    call(client, |state| state.at(now).handle_written(link, len))
 }
 
 /// Publishes one value of canonical CBOR. A `TIDINGS_ACTION_KIND_SETTLED` reports the outcome.
+///
+/// The client seals a topic of its group, and returns `TIDINGS_STATUS_WOULD_BLOCK` until it has the
+/// group's keys.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn tidings_publish(
     client: Option<&mut TidingsClient>,
@@ -233,10 +281,9 @@ pub unsafe extern "C" fn tidings_publish(
     call_into(client, ticket, |state| {
         // SAFETY: the header requires valid pointers.
         let (realm, topic, payload) = unsafe { (text(realm)?, text(topic)?, array(payload, len)?) };
-        state.publish(
-            now.into(),
-            Publish::raw(realm_id(realm)?, topic, payload.to_vec()),
-        )
+        state
+            .at(now)
+            .publish(Publish::raw(realm_id(realm)?, topic, payload.to_vec()))
     })
 }
 
@@ -265,10 +312,9 @@ pub unsafe extern "C" fn tidings_subscribe(
         let (realm, filter, ids) =
             unsafe { (text(realm)?, text(filter)?, array(publishers, count)?) };
         let sources = Sources::Nodes(ids.iter().map(|id| NodeId::new(id.bytes)).collect());
-        state.subscribe(
-            now.into(),
-            Subscribe::new(realm_id(realm)?, filter, sources),
-        )
+        state
+            .at(now)
+            .subscribe(Subscribe::new(realm_id(realm)?, filter, sources))
     })
 }
 
@@ -284,10 +330,62 @@ pub unsafe extern "C" fn tidings_subscribe_open(
     call_into(client, subscription, |state| {
         // SAFETY: the header requires valid pointers.
         let (realm, filter) = unsafe { (text(realm)?, text(filter)?) };
-        state.subscribe(
-            now.into(),
-            Subscribe::new(realm_id(realm)?, filter, Sources::Open),
-        )
+        state
+            .at(now)
+            .subscribe(Subscribe::new(realm_id(realm)?, filter, Sources::Open))
+    })
+}
+
+/// Subscribes as `tidings sub` does: it opens sealed facts, leaves a backlog at the stations, and
+/// keeps a position.
+///
+/// `from` is `invited`, `members`, `org:NAME`, `open`, or node ids in hex with commas between them.
+/// `since_ms` is a Unix time or a `TIDINGS_SINCE_` constant. The notice `caught_up` ends the
+/// history. `position` is empty in a first run. Later it is a result of `tidings_position`, and
+/// wins over `since_ms`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn tidings_read(
+    client: Option<&mut TidingsClient>,
+    now: TidingsNow,
+    realm: *const c_char,
+    filter: *const c_char,
+    from: *const c_char,
+    since_ms: u64,
+    position: *const u8,
+    position_len: usize,
+    subscription: Option<&mut MaybeUninit<u64>>,
+) -> TidingsStatus {
+    call_into(client, subscription, |state| {
+        // SAFETY: the header requires valid pointers.
+        let (realm, filter, from) = unsafe { (text(realm)?, text(filter)?, text(from)?) };
+        // SAFETY: the header requires valid pointers.
+        let position = unsafe { array(position, position_len)? };
+        let request = stream::reading(realm_id(realm)?, filter, from, since_ms, position)?;
+        state.at(now).subscribe(request)
+    })
+}
+
+/// Copies the position behind the items that were polled from a subscription of `tidings_read`.
+/// Store it once you have processed them. It has the format of `tidings sub --resume`.
+///
+/// With `TIDINGS_STATUS_TOO_SMALL`, `len` is the required capacity.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn tidings_position(
+    client: Option<&mut TidingsClient>,
+    subscription: u64,
+    buffer: *mut u8,
+    capacity: usize,
+    len: Option<&mut MaybeUninit<usize>>,
+) -> TidingsStatus {
+    call(client, |state| {
+        // SAFETY: the header requires valid pointers.
+        let (buffer, len) = (unsafe { room(buffer, capacity)? }, len.ok_or(NULL)?);
+        let position = state.position(subscription)?;
+        let buffer = buffer
+            .get_mut(..*len.write(position.len()))
+            .ok_or(TOO_SMALL)?;
+        buffer.write_copy_of_slice(position.as_bytes());
+        Ok(())
     })
 }
 
@@ -311,15 +409,13 @@ pub extern "C" fn tidings_unsubscribe(
     now: TidingsNow,
     subscription: u64,
 ) -> TidingsStatus {
-    call(client, |state| {
-        Ok(state
-            .client
-            .unsubscribe(now.into(), state.subscription(subscription)?)?)
-    })
+    call(client, |state| state.at(now).unsubscribe(subscription))
 }
 
 /// Gets the next item and copies its data, or returns `TIDINGS_STATUS_EMPTY`. With
 /// `TIDINGS_STATUS_TOO_SMALL` the item stays queued, and `item->data_len` is the required capacity.
+///
+/// Polling can cause output and actions, so handle both before you sleep.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn tidings_poll_item(
     client: Option<&mut TidingsClient>,

@@ -131,8 +131,8 @@ mod tests {
             last_epoch: 0,
             allow_local: true,
         };
-        let client =
-            &mut *TidingsClient::new(State::new(&config, &stations, 0, now.into()).ok().unwrap());
+        let parts = crate::setup::from_config(&config, &stations, 0, now.into());
+        let client = &mut *TidingsClient::new(State::new(parts.ok().unwrap(), now.into()));
         assert_eq!(tidings_handle_timeout(Some(client), now), TidingsStatus::Ok);
         assert_eq!(
             call(Some(client), |_| panic!("a bug")),

@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-use tidings::{Misuse, Refusal, Refused};
+use tidings::{Misuse, Refused};
+use tidings_common::secrets;
 
 use crate::TidingsStatus;
 
@@ -28,7 +29,8 @@ impl Failure {
     }
 
     pub(crate) fn refused(reason: impl ToString) -> Self {
-        Self(TidingsStatus::Refused, reason.to_string().into())
+        let text = secrets::hide(&reason.to_string());
+        Self(TidingsStatus::Refused, text.into())
     }
 }
 
@@ -43,9 +45,9 @@ impl From<Misuse> for Failure {
 
 impl<T> From<Refused<T>> for Failure {
     fn from(refused: Refused<T>) -> Self {
-        let status = match refused.reason {
-            Refusal::NoStation | Refusal::WouldBlock => TidingsStatus::WouldBlock,
-            _ => TidingsStatus::Refused,
+        let status = match refused.reason.is_passing() {
+            true => TidingsStatus::WouldBlock,
+            false => TidingsStatus::Refused,
         };
         Self(status, refused.to_string().into())
     }

@@ -11,7 +11,10 @@
 mod api;
 mod boundary;
 mod failure;
+mod link;
+mod setup;
 mod state;
+mod stream;
 mod types;
 
 pub use api::*;

@@ -4,6 +4,13 @@ use std::ffi::c_char;
 
 use tidings::{Delivery, Instant, NodeId, Notice, Now, WallMs};
 
+/// For `tidings_read`: begin with the oldest fact that the stations keep.
+pub const TIDINGS_SINCE_START: u64 = 0;
+/// For `tidings_read`: begin with the newest fact of each topic.
+pub const TIDINGS_SINCE_LAST: u64 = 0x7fff_ffff_ffff_fffe;
+/// For `tidings_read`: begin with the next fact. This also works in a realm that is not kept.
+pub const TIDINGS_SINCE_NOW: u64 = 0x7fff_ffff_ffff_ffff;
+
 /// The result of a call. Errors are negative, and `tidings_last_error` describes them.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +77,15 @@ pub struct TidingsConfig {
     pub allow_local: bool,
 }
 
+/// Where a station listens.
+#[repr(C)]
+pub struct TidingsAddress {
+    /// A host name or an IP address without brackets, followed by a NUL.
+    pub host: [c_char; 256],
+    /// The TCP port.
+    pub port: u16,
+}
+
 /// The channel binding of a TLS connection (WIRE.md section 8.1).
 #[repr(C)]
 pub struct TidingsBinding {
@@ -131,6 +147,20 @@ pub struct TidingsItem {
     pub topic: [c_char; 513],
     /// Whether the fact arrived after its turn.
     pub late: bool,
+    /// Whether the fact arrived encrypted.
+    pub sealed: bool,
+    /// Whether the fact had expired, and came from the history of a kept realm.
+    pub historic: bool,
+    /// Whether the notice says that facts may be missing.
+    pub loss: bool,
+}
+
+impl TidingsAddress {
+    /// Returns `None` if the host is longer than any name in the DNS.
+    pub(crate) fn new((host, port): (String, u16)) -> Option<Self> {
+        let (fits, host) = (host.len() < 256, c_text(&host));
+        fits.then_some(Self { host, port })
+    }
 }
 
 impl TidingsAction {
@@ -159,6 +189,9 @@ impl TidingsItem {
             topic_len: topic.len(),
             topic: c_text(topic),
             late: false,
+            sealed: false,
+            historic: false,
+            loss: false,
         }
     }
 
@@ -167,6 +200,8 @@ impl TidingsItem {
             seq: fact.seq(),
             time_ms: fact.published_at().as_millis(),
             late: fact.late(),
+            sealed: fact.sealed(),
+            historic: fact.historic(),
             ..Self::of_sequence(fact.publisher(), fact.topic(), fact.epoch().unwrap_or(0))
         }
     }
@@ -177,6 +212,7 @@ impl TidingsItem {
             None => Self::of_sequence(NodeId::new([0; 32]), "", 0),
         };
         item.notice = c_text(notice.code().text());
+        item.loss = notice.is_loss();
         (item.seq, item.last_seq) = match *notice {
             Notice::Conflict { first, last, .. } | Notice::Skipped { first, last, .. } => {
                 (first, last)

@@ -1,11 +1,20 @@
 // Wrong calls return error codes and change nothing.
 
 #include <assert.h>
+#include <stddef.h>
 #include <string.h>
 
 #include "tidings.h"
 
 #define EXPECT(status, call) assert(tidings_##call == TIDINGS_STATUS_##status)
+
+#define SIXTEEN "abababababababab"
+#define ID SIXTEEN SIXTEEN SIXTEEN SIXTEEN
+
+// The library must not write beyond the item of a program that was compiled for a release.
+_Static_assert(sizeof(size_t) != 8 ||
+                   (sizeof(TidingsItem) == 640 && offsetof(TidingsItem, late) == 633),
+               "the layout of TidingsItem has changed");
 
 static const TidingsNow now = {0, 1790000000000};
 static const TidingsNodeId any = {{0}};
@@ -48,6 +57,7 @@ static void use_id(TidingsClient *client, uint64_t bad, TidingsStatus expected) 
     assert(tidings_handle_written(client, now, bad, 0) == expected);
     assert(tidings_is_subscribed(client, bad, &flag) == expected);
     assert(tidings_unsubscribe(client, now, bad) == expected);
+    assert(tidings_position(client, bad, buffer, 1, &len) == expected);
     assert(tidings_poll_item(client, bad, &item, buffer, 1) == expected);
 }
 
@@ -129,15 +139,123 @@ static void resending_needs_no_link_and_ends_in_time(void) {
     tidings_client_free(client);
 }
 
+static bool error_has(const char *part) {
+    char text[512];
+    EXPECT(OK, last_error(text, sizeof text));
+    return strstr(text, part) != NULL;
+}
+
+static void a_bad_target_is_refused_and_never_shows_a_key(void) {
+    TidingsClient *client = NULL;
+    const uint8_t zeros[32] = {0};
+    EXPECT(NULL_POINTER, client_open(NULL, NULL, 0, now, &client));
+    EXPECT(NULL_POINTER, client_open("127.0.0.1:1", NULL, 0, now, NULL));
+    EXPECT(REFUSED, client_open("127.0.0.1:1", zeros, 0, now, &client));
+    EXPECT(REFUSED, client_open("tls://127.0.0.1:1", NULL, 0, now, &client));
+    const char *damaged[] = {
+        "{\"tidings_invitation\":1,\"key\":\"tidings-key-v1 ed25519 " ID,
+        "\"key\":\"tidings-key-v1 ed25519 " ID "\"}",
+        "key: tidings-key-v1 ed25519 " ID,
+        "tidings-key-v1 ed25519 " ID,
+    };
+    for (size_t i = 0; i < sizeof damaged / sizeof *damaged; i++) {
+        EXPECT(REFUSED, client_open(damaged[i], NULL, 0, now, &client));
+        assert(client == NULL && !error_has(SIXTEEN));
+    }
+}
+
+// Takes the actions up to one of this kind.
+static void await(TidingsClient *client, TidingsActionKind kind) {
+    do {
+        EXPECT(OK, poll_action(client, &action));
+    } while (action.kind != kind);
+}
+
+// Returns a client whose link `id` has written the start of a TLS handshake.
+static TidingsClient *start_tls(void) {
+    TidingsClient *client;
+    TidingsAddress address;
+    uint64_t second;
+    EXPECT(OK, client_open("tls://" ID "@[::1]:7400", NULL, 0, now, &client));
+    EXPECT(OK, station_address(client, 0, &address));
+    assert(strcmp(address.host, "::1") == 0 && address.port == 7400);
+    EXPECT(REFUSED, station_address(client, 1, &address));
+    await(client, TIDINGS_ACTION_KIND_DIAL);
+    EXPECT(OK, link_up(client, now, 0, NULL, &id));
+    EXPECT(REFUSED, link_up(client, now, 0, NULL, &second));
+    EXPECT(OK, peek_output(client, id, buffer, 3, &len));
+    assert(len == 3 && memcmp(buffer, "\x16\x03\x01", 3) == 0);
+    EXPECT(REFUSED, handle_written(client, now, id, 4));
+    EXPECT(OK, handle_written(client, now, id, 1));
+    EXPECT(OK, peek_output(client, id, buffer, 2, &len));
+    assert(len == 2 && memcmp(buffer, "\x03\x01", 2) == 0);
+    return client;
+}
+
+static void expect_close(TidingsClient *client, const char *code) {
+    await(client, TIDINGS_ACTION_KIND_CLOSE);
+    assert(action.id == id && strcmp(action.code, code) == 0);
+    EXPECT(EMPTY, poll_action(client, &action));
+    EXPECT(OK, link_down(client, now, id));
+}
+
+static void a_tls_handshake_ends_with_its_reason(void) {
+    TidingsClient *client = start_tls();
+    EXPECT(OK, handle_input(client, now, id, (const uint8_t *)"HTTP/1.1", 8));
+    expect_close(client, "not_tls");
+    await(client, TIDINGS_ACTION_KIND_REPORT);
+    assert(strcmp(action.reason, "not_tls") == 0);
+    EXPECT(REFUSED, link_up(client, now, 0, NULL, &id));
+    tidings_client_free(client);
+
+    client = start_tls();
+    uint64_t deadline;
+    EXPECT(OK, poll_timeout(client, &deadline));
+    assert(deadline <= 20000000);
+    EXPECT(OK, handle_timeout(client, (TidingsNow){20000000, 1790000020000}));
+    expect_close(client, "handshake_timeout");
+    tidings_client_free(client);
+
+    client = start_tls();
+    EXPECT(OK, close(client, now));
+    expect_close(client, "normal");
+    tidings_client_free(client);
+}
+
+static void a_position_serves_only_its_own_reader(TidingsClient *client) {
+    const uint64_t since = TIDINGS_SINCE_NOW;
+    EXPECT(REFUSED, read(client, now, "a", "a/*", "everyone", since, NULL, 0, &id));
+    EXPECT(REFUSED, read(client, now, "a", "a/*", "members", since, NULL, 0, &id));
+    assert(error_has("invitation"));
+    EXPECT(OK, subscribe_open(client, now, "a", "a/*", &id));
+    EXPECT(REFUSED, position(client, id, buffer, sizeof buffer, &len));
+
+    EXPECT(OK, read(client, now, "a", "a/*", ID "," ID, since, NULL, 0, &id));
+    EXPECT(TOO_SMALL, position(client, id, NULL, 0, &len));
+    EXPECT(OK, position(client, id, buffer, len, &len));
+    EXPECT(REFUSED, read(client, now, "a", "a/b", "open", since, buffer, len, &id));
+    EXPECT(REFUSED, read(client, now, "a", "a/*", "open", since, buffer, len / 2, &id));
+    EXPECT(OK, read(client, now, "a", "a/*", "open", since, buffer, len, &id));
+
+    // A position must not cover an item that the caller has not got.
+    EXPECT(OK, unsubscribe(client, now, id));
+    EXPECT(TOO_SMALL, poll_item(client, id, &item, NULL, 0));
+    EXPECT(REFUSED, position(client, id, buffer, sizeof buffer, &len));
+    assert(error_has("larger buffer"));
+}
+
 int main(void) {
     TidingsClient *client;
     bad_settings();
+    a_bad_target_is_refused_and_never_shows_a_key();
+    a_tls_handshake_ends_with_its_reason();
     resending_needs_no_link_and_ends_in_time();
     EXPECT(OK, client_new(&valid, now, &client));
     null_pointers(client);
     bad_requests(client);
     life_of_a_link(client);
     life_of_a_subscription(client);
+    a_position_serves_only_its_own_reader(client);
     use_id(client, 0, TIDINGS_STATUS_STALE_ID);
     use_id(client, UINT64_MAX, TIDINGS_STATUS_STALE_ID);
     EXPECT(OK, handle_timeout(client, (TidingsNow){UINT64_MAX, UINT64_MAX}));
