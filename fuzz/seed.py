@@ -7,6 +7,7 @@ import pathlib
 import sys
 
 import seed_backbone
+import seed_drivers
 import seed_extensions
 import seed_mesh
 import seed_paced
@@ -241,7 +242,8 @@ def seal():
 def main():
     into = pathlib.Path(sys.argv[1])
     for target in (cbor, client, frame, keyring, order, positions, publication, seal, sources, station, topic,
-                   seed_extensions.batch, seed_extensions.call, seed_extensions.record, seed_extensions.term):
+                   seed_extensions.batch, seed_extensions.call, seed_extensions.record, seed_extensions.term,
+                   *seed_drivers.TARGETS):
         name = target.__name__
         folder = into / name
         folder.mkdir(parents=True, exist_ok=True)

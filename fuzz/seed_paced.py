@@ -23,6 +23,7 @@ STALL, GO_ON, FILL, FREE, SLOW, SERVE, RESTART = 0, 1, 2, 3, 4, 5, 7
 # A station's steps, and the application's.
 EVENTS, ACCEPT, CONTROL, APPETITE, LOCAL = 0xC9, 0xCB, 0xCC, 0x6F, 0xF9
 REPLAYED, CAUGHT_UP, CHECKPOINT, PROGRESS, SKIPPED, NOT_KEPT = 0, 2, 3, 4, 6, 7
+PEER_LOGS, PEER_LOG = b"\x9a\x01\x05", 0xCD
 LAST_VALUE, PAUSE = 128, 64
 
 
@@ -65,6 +66,9 @@ def station() -> Iterator[bytes]:
     for frames in histories():
         yield feeds + reading + step(WAIT, 2) + both(ACK) + frames + step(0x8C, TWO) + grants
     yield feeds + step(ACCEPT) + step(STORE, FILL) + step(EVENTS, FIVE) + step(STORE, RESTART, 1)
+    for choice in range(3):
+        frames = next(histories()) + step(PEER_LOG, choice) + step(CONTROL, REPLAYED)
+        yield PEER_LOGS + feeds[3:] + reading + step(WAIT, 2) + frames + grants + step(WAIT, 4)
     yield from seed_extensions.frames(KEPT, capabilities=511)
 
 
@@ -86,6 +90,9 @@ def client() -> Iterator[bytes]:
         subscribe = step(LOCAL, 0, policy, 2 * start)
         for frames in histories():
             yield IN_MEMORY + subscribe + frames + step(WAIT, 3)
+        for count in range(3):
+            waiting = step(ACCEPT) + step(PEER_LOG, 2, count) + step(CONTROL, REPLAYED)
+            yield PEER_LOGS + subscribe + waiting + step(WAIT, 4) + step(PEER_LOG, 2)
         slowly = (step(APPETITE, 3, 1) + step(WAIT, 3)) * 3
         overrun = step(EVENTS, TWELVE, 0, EPOCH) + step(EVENTS, TWELVE, 0, EPOCH + 12)
         yield IN_MEMORY + subscribe + step(APPETITE, 0, 1) + step(ACCEPT) + overrun + slowly

@@ -2,11 +2,13 @@
 
 use tidings::code::{SkipReason, SubscribeRefusal};
 use tidings::wire::{
-    Checkpoint, Event, Frame, Progress, Refused, ResumeOutcome, Skipped, Subscribed, Via,
+    Checkpoint, Event, Frame, Outstanding, Progress, Refused, ResumeOutcome, Skipped, Subscribed,
+    Via,
 };
 
-use crate::draft::PublicationSpec;
+use crate::draft::{PublicationSpec, node};
 use crate::hostile::Harness;
+use crate::peer::key_of;
 use crate::steps::{burst, link, position, signed_at, spec};
 
 const BEHIND_MS: [u64; 4] = [0, 1, 1_000_000, 1 << 52];
@@ -15,7 +17,17 @@ const BEHIND_MS: [u64; 4] = [0, 1, 1_000_000, 1 << 52];
 pub fn step(harness: &mut Harness<'_>, kind: u8, [a, b, c]: [u8; 3]) -> Option<()> {
     let at = link(kind);
     let (id, events) = harness.credits.pick_stated(at, a >> 5 & 3)?;
+    let peers = [*node(key_of(usize::from(c % 4))).as_bytes(), [c; 32]];
     let frame = match (kind % 16, a % 8) {
+        (13, choice) if harness.setup.peer_logs => match choice % 4 {
+            0 => Frame::LogEnd(id),
+            // This one concerns a subscription of the peer.
+            1 => Frame::LogSync(harness.credits.pick_granted(at, b).map_or(id, |(id, _)| id)),
+            _ => Frame::Outstanding(Outstanding {
+                id,
+                peers: &peers[..usize::from(b % 3)],
+            }),
+        },
         (9 | 10, _) => {
             let first = spec(harness, 10 + u64::from(b / 64), b, c);
             for (seq, offset) in (first.seq..).zip(events + 1..).take(burst(a)) {

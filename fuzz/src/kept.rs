@@ -32,6 +32,8 @@ struct Stream {
     /// The topics whose last value was sent.
     last_values: BTreeSet<String>,
     is_replayed: bool,
+    /// The `log_sync` frames that no `replayed` has answered.
+    syncs: u64,
 }
 
 #[derive(Debug)]
@@ -61,6 +63,10 @@ impl Kept {
             Frame::SubscribePaced(request) => {
                 let history = request.history.map(|start| (start, request.since));
                 self.subscribe(at, &request.subscribe, history);
+            }
+            Frame::LogSync(id) => {
+                let stream = self.streams.entry((at, *id));
+                stream.and_modify(|stream| stream.syncs += 1);
             }
             Frame::Publish(publish) => {
                 let must_store = publish.route == Route::All && is_genuine(publish.publication);
@@ -94,6 +100,7 @@ impl Kept {
             skipped: 0,
             last_values: BTreeSet::new(),
             is_replayed: false,
+            syncs: 0,
         });
     }
 
@@ -130,7 +137,9 @@ impl Kept {
             }
             Frame::Replayed(id) => {
                 let stream = streams.get_mut(&(at, *id))?;
-                assert!(stream.owes_replayed(), "`replayed` was not owed");
+                if !stream.owes_replayed() {
+                    stream.syncs = stream.syncs.checked_sub(1).expect("`replayed` is owed");
+                }
                 assert!(stream.confirmed >= stream.end, "`replayed` comes early");
                 stream.is_replayed = true;
             }

@@ -9,6 +9,7 @@ pub mod batch;
 pub mod cbor;
 pub mod credit;
 pub mod cuts;
+pub mod device;
 pub mod disk;
 pub mod draft;
 pub mod expiry;

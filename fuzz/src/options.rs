@@ -1,7 +1,7 @@
 //! Decodes the first byte of a script for a client or station.
 
 use tidings::wire::capability::{
-    BATCH, CALLS, CHECKED_POSITIONS, CREDIT, FLOW_CONTROL, HISTORY, RECORDS, RESEND,
+    BATCH, CALLS, CHECKED_POSITIONS, CREDIT, FLOW_CONTROL, HISTORY, PEER_LOGS, RECORDS, RESEND,
 };
 
 /// Options from the first input byte, shared by both runs.
@@ -25,21 +25,24 @@ pub struct Options {
     pub paced: bool,
     /// Makes a station keep the realm.
     pub kept: bool,
+    /// Negotiates `peer_logs`, and enables the steps for it.
+    pub peer_logs: bool,
 }
 
 impl Options {
     pub fn new(first: u8) -> Self {
-        let paced = matches!(first, 0x60..=0x7f | 0x90..=0x97);
+        let paced = matches!(first, 0x60..=0x7f | 0x90..=0x9f);
         Self {
             tight: first & 8 == 0,
             guarded: matches!(first >> 4, 1 | 4),
             answered: first >> 4 == 4,
-            mesh: matches!(first, 0x80..=0x87 | 0x90..=0x97 | 0xf0..=0xf7),
+            mesh: matches!(first, 0x80..=0x87 | 0x90..=0x9f | 0xf0..=0xf7),
             backbone: matches!(first, 0xa0..=0xa7 | 0xb0..=0xb7 | 0xd4..=0xd7),
             extended: matches!(first, 0xb0..=0xb7 | 0xd0..=0xd7 | 0xe0..=0xe7 | 0xf0..=0xf7),
             resending: paced || matches!(first, 0xc0..=0xc7 | 0xd0..=0xd7),
             paced,
             kept: paced && first >= 0x70,
+            peer_logs: matches!(first, 0x98..=0x9f),
         }
     }
 
@@ -53,6 +56,7 @@ impl Options {
     pub fn capabilities(self, is_station: bool, flips: u8) -> u64 {
         let bit = |is_set, bits| if is_set { bits } else { 0 };
         let mut bits = bit(self.extended, BATCH | RECORDS | CALLS | CHECKED_POSITIONS)
+            | bit(self.peer_logs, PEER_LOGS)
             | bit(self.resending, RESEND);
         if self.paced {
             let choices = [

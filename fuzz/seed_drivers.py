@@ -1,0 +1,82 @@
+"""Inputs for the targets of the embedded node, of permissions, and of the drivers' parsers."""
+
+from collections.abc import Iterator
+
+from seed_mesh import step
+
+RAW, WAIT, CUT, PUBLISH, REBOOT, CONTROL, EVENT = 0, 1, 2, 3, 4, 5, 8
+ACCEPT, RESUMED, EXPIRED, PROGRESS, SKIPPED, REFUSED, PING, ROUTED, DRAINING = 0, 8, 16, *range(2, 8)
+OTHER, FORGED = 64, 128
+REQUEST = (
+    b"GET / HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
+    b"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n"
+    b"Sec-WebSocket-Protocol: other, tidings.1\r\n"
+)
+
+
+def embedded() -> Iterator[bytes]:
+    def events(*numbers: int, flags: int = 0) -> bytes:
+        return b"".join(step(EVENT, flags, number, 7 * number) for number in numbers)
+
+    start = step(CONTROL, ACCEPT) + events(0, 1)
+    yield start + events(3, 2, 2, 7, 9, 8) + step(WAIT, 1) + events(4) + events(10, flags=FORGED)
+    yield start + events(1, flags=OTHER) + b"".join(events(0, flags=lane) for lane in range(16))
+    for answer in (RESUMED, EXPIRED):
+        for outage in (step(CUT) + step(WAIT, 2), step(REBOOT), step(WAIT, 3) * 4):
+            yield start + outage + step(CONTROL, answer, 2) + events(1, 2, 5) + step(WAIT, 1)
+    for frame in (PROGRESS, SKIPPED, REFUSED, PING, ROUTED, DRAINING):
+        yield start + step(PUBLISH) * 2 + step(CONTROL, frame, 1) + step(WAIT, 2) + events(4)
+    yield start + step(RAW, 5) + b"\0\0\0\1\xff" + step(WAIT, 2) + start
+
+
+def embedded_tls() -> Iterator[bytes]:
+    for piece in (0, 25, 255):
+        yield step(piece)
+    for write in range(6):
+        for place in (0, 3, 4, 9, 200):
+            yield step(255, write, 0, place) + b"\x15\xff"
+
+
+def export_terms() -> Iterator[bytes]:
+    for mode in range(8):
+        for start, length, theft in ((100, 100, 129), (133, 0, 128), (134, 9, 0), (0, 244, 255)):
+            yield bytes([mode, start, length, theft, 0, 0, 0])
+    for place in (0, 10, 30, 60, 120, 200):
+        yield bytes([0, 100, 100, 0, 0, place, 1]) + b"b"
+
+
+def files() -> Iterator[bytes]:
+    for kind in range(8):
+        yield step(kind)
+        yield step(kind) + "\ufeff".encode()
+        for place in (3, 40, 150):
+            yield step(kind, 0, place, 1) + b"\n" * 4
+            yield step(kind, 0, place, 255)
+
+
+def packs() -> Iterator[bytes]:
+    yield b"\0" + bytes(8) + b"\0\1ab"
+    yield b"\2" + bytes(8) + b"\xff\xff\2" + b"\0\0\6\0\1a\xff\xff" + b"\0\0\x09" + bytes(8) + b"\0\1b"
+    for flags in (0, 1, 12, 64, 128, 192):
+        yield b"\1" + b"".join(step(flags * (n % 2), n, 5 * n % 256, n) for n in range(140))
+
+
+def permissions() -> Iterator[bytes]:
+    requests = bytes(byte for n in range(24) for byte in (5 + n % 2 * 2, n % 3 << 6 | n // 3))
+    for index in range(8):
+        rules = [1, 3 << 3 | index, 2, 5 << 3 | index, 3, 7 - index, 0, index % 2 << 3, 4, 0]
+        yield bytes(rules) + requests
+
+
+def upgrade() -> Iterator[bytes]:
+    for lines in (
+        b"",
+        b"Origin: https://example.com\r\n",
+        b"Origin: https://example.com\r\nOrigin: null\r\n",
+        b"X-Forwarded-For: 192.0.2.9, [2001:db8::1]:443, 10.0.0.2\r\n",
+    ):
+        for piece in (0, 1, 41):
+            yield bytes([piece]) + REQUEST + lines + b"\r\nrest"
+
+
+TARGETS = (embedded, embedded_tls, export_terms, files, packs, permissions, upgrade)
