@@ -242,7 +242,7 @@ def seal():
 def main():
     into = pathlib.Path(sys.argv[1])
     for target in (cbor, client, frame, keyring, order, positions, publication, seal, sources, station, topic,
-                   seed_extensions.batch, seed_extensions.call, seed_extensions.record, seed_extensions.term,
+                   seed_extensions.batch, seed_extensions.call, seed_extensions.record, seed_extensions.tally, seed_extensions.term,
                    *seed_drivers.TARGETS):
         name = target.__name__
         folder = into / name

@@ -53,6 +53,14 @@ def record() -> Iterator[bytes]:
         yield bytes([seeds.get(value["key"], 0), 3, 0]) + value["tbs"]
 
 
+def tally() -> Iterator[bytes]:
+    """The vectors' payloads, and then a chain that arrives in part and out of order."""
+    for value in objects("tallies"):
+        fields = walk(value["tbs"], "payload")[0]
+        yield b"\x00" + enc(fields.get("payload"))
+    yield bytes([1, 0, 1, 3, 0, 2, 7, 1, 1, 3, 0, 9, 5, 3, 15, 21, 13, 7, 19])
+
+
 def term() -> Iterator[bytes]:
     """The vectors' encodings, and then every kind of change to short and to full terms."""
     yield from (b"\x00" + value["tbs"] for value in objects("terms"))

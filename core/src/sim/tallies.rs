@@ -82,7 +82,7 @@ impl Check<'_> {
                         });
                     }
                 }
-                if is_honest && notice.is_loss() {
+                if is_honest && notice.is_loss() && !is_from_the_future(notice, *at) {
                     found.add("cause", describe);
                 }
                 if is_honest && matches!(notice, Notice::Overdue { .. }) && self.is_alive(*at) {
@@ -121,6 +121,12 @@ impl Check<'_> {
                 && until.saturating_add(patience) >= wall(now).saturating_add(self.slack)
         })
     }
+}
+
+/// A reader that joins a run expects its start if the epoch is far ahead (docs/guarantees.md).
+fn is_from_the_future(notice: &Notice, now: Instant) -> bool {
+    let limit = wall(now).saturating_add(SKEW_MS).as_millis();
+    matches!(notice, Notice::Skipped { of, first: 1, .. } if of.epoch / 1000 > limit)
 }
 
 fn wall(at: Instant) -> WallMs {

@@ -139,6 +139,10 @@ impl Checker {
         self.notices.pop_front()
     }
 
+    pub(crate) fn has_proof(&self, publisher: &NodeId) -> bool {
+        self.chains.contains_key(publisher)
+    }
+
     /// The proof of each publisher that has tallied.
     pub fn proofs(&self) -> impl Iterator<Item = Proof> {
         self.chains.values().map(Chain::proof)

@@ -12,7 +12,7 @@ use super::shared::{Context, Shared, Timer};
 use super::types::LaneKey;
 use crate::api::delivery::Delivery;
 use crate::api::notice::{Item, Notice};
-use crate::api::request::{Sources, Subscribe};
+use crate::api::request::{Sources, Start, Subscribe};
 use crate::base::time::{Duration, Instant, WallMs};
 use crate::tally::{Checker, Demand, Fate, MAX_CHAINS, Range, Received, Signed};
 use crate::{NodeId, RealmId, SubscriptionId};
@@ -39,6 +39,9 @@ pub(super) struct Proofs {
     listed: Vec<NodeId>,
     /// Whether the reader gets the tallies themselves, for an export.
     shows_tallies: bool,
+    /// An earlier tally starts no proof. A second station may begin a live stream before the first
+    /// one, but a position does not cover that part.
+    began: WallMs,
     review: Option<Review>,
     /// Whether the demand is judged after the notices of the final review.
     must_judge: bool,
@@ -54,7 +57,7 @@ pub(super) struct Had<'a> {
 }
 
 impl Proofs {
-    pub(super) fn new(id: SubscriptionId, request: &Subscribe) -> Self {
+    pub(super) fn new(now: WallMs, id: SubscriptionId, request: &Subscribe) -> Self {
         let mut checker = Checker::new(&request.filter, MAX_CHAINS);
         checker.restore(request.resume.as_ref().map_or(&[], |it| it.proofs()));
         Self {
@@ -66,6 +69,10 @@ impl Proofs {
                 _ => Vec::new(),
             },
             shows_tallies: request.wants_conflicts,
+            began: match request.history {
+                Some(Start::Now | Start::Last) if !request.has_saved_stations() => now,
+                _ => WallMs::new(0),
+            },
             review: None,
             must_judge: false,
             timer: None,
@@ -88,10 +95,12 @@ impl Proofs {
             return true;
         }
         let signed = Signed::of_delivery(taken);
-        signed
-            .iter()
-            .for_each(|it| self.checker.handle_tally(it, had));
-        signed.is_some() && self.shows_tallies
+        let signed =
+            signed.filter(|it| it.date >= self.began || self.checker.has_proof(&it.publisher));
+        let is_judged = signed
+            .map(|it| self.checker.handle_tally(&it, had))
+            .is_some();
+        is_judged && self.shows_tallies
     }
 
     /// Returns a notice that precedes the item at the queue position `next`.

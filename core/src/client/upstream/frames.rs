@@ -72,6 +72,9 @@ impl Upstream {
         let starts_at_level = replays_since.is_some()
             && accepted.resume == Resume::None
             && continuity.latest_level(now, Some(&accepted.mesh)).is_some();
+        // That level, and the position of another station of a backbone, lie beyond what earlier
+        // checkpoints cover.
+        let starts_ahead = starts_at_level || predecessor.is_some();
         let event = match predecessor {
             Some(predecessor) => continuity.handle_accepted_after(now, accepted, *predecessor),
             None if replays_since.is_some() && accepted.resume == Resume::None => {
@@ -97,8 +100,7 @@ impl Upstream {
             continuity.forget_covered(mesh);
         }
         let start = subscription.continuity.carrier(from.link).map(offset);
-        // The level of the mesh lies beyond what earlier checkpoints cover.
-        let start = start.filter(|_| !subscription.awaits_last_values() && !starts_at_level);
+        let start = start.filter(|_| !subscription.awaits_last_values() && !starts_ahead);
         let replaying = subscription.continuity.is_replaying();
         self.events.push_back((id, UpstreamEvent::Accepted(start)));
         self.continuity_changed(id, event);
