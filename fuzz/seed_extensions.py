@@ -55,9 +55,10 @@ def record() -> Iterator[bytes]:
 
 def tally() -> Iterator[bytes]:
     """The vectors' payloads, and then a chain that arrives in part and out of order."""
-    for value in objects("tallies"):
-        fields = walk(value["tbs"], "payload")[0]
-        yield b"\x00" + enc(fields.get("payload"))
+    for entry in entries("tallies"):
+        if entry["kind"] == "tally":
+            tbs = walk(bytes.fromhex(entry["hex"]))[0]["tbs"]
+            yield b"\x00" + enc(walk(tbs, "payload")[0]["payload"])
     yield bytes([1, 0, 1, 3, 0, 2, 7, 1, 1, 3, 0, 9, 5, 3, 15, 21, 13, 7, 19])
 
 

@@ -200,6 +200,7 @@ fn saved_keys(bytes: &[u8]) -> bool {
         keys: Some(file.path().into()),
         save_keys: None,
         wait: None,
+        complete: None,
     };
     if let Err(error) = Audit::new(options) {
         return refused(error);

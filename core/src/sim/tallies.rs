@@ -82,7 +82,7 @@ impl Check<'_> {
                         });
                     }
                 }
-                if is_honest && notice.is_loss() && !is_from_the_future(notice, *at) {
+                if is_honest && notice.is_loss() && !self.is_from_the_future(notice) {
                     found.add("cause", describe);
                 }
                 if is_honest && matches!(notice, Notice::Overdue { .. }) && self.is_alive(*at) {
@@ -111,6 +111,17 @@ impl Check<'_> {
         })
     }
 
+    /// A reader that joins a run expects its start if the epoch is far ahead (docs/guarantees.md).
+    fn is_from_the_future(&self, notice: &Notice) -> bool {
+        let Notice::Skipped { of, first: 1, .. } = notice else {
+            return false;
+        };
+        self.history.publications.iter().any(|made| {
+            let limit = wall(made.at).saturating_add(SKEW_MS).as_millis();
+            made.place == Some((of.epoch, 1)) && of.epoch / 1000 > limit
+        })
+    }
+
     /// Whether the stations have had a recent tally for a minute.
     fn is_alive(&self, now: Instant) -> bool {
         let patience = 2 * self.scenario.tally.unwrap_or(0) + SKEW_MS;
@@ -121,12 +132,6 @@ impl Check<'_> {
                 && until.saturating_add(patience) >= wall(now).saturating_add(self.slack)
         })
     }
-}
-
-/// A reader that joins a run expects its start if the epoch is far ahead (docs/guarantees.md).
-fn is_from_the_future(notice: &Notice, now: Instant) -> bool {
-    let limit = wall(now).saturating_add(SKEW_MS).as_millis();
-    matches!(notice, Notice::Skipped { of, first: 1, .. } if of.epoch / 1000 > limit)
 }
 
 fn wall(at: Instant) -> WallMs {

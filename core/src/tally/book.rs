@@ -147,7 +147,10 @@ impl Book {
             let ranges = self.prev.map_or_else(Vec::new, |_| self.take_ranges());
             let is_last = self.ranges.is_empty();
             if is_last {
-                self.until = at.oldest.map_or(at.now, |oldest| oldest.min(at.now));
+                // What the last tally has said still holds, unless the clock was ahead then.
+                let earlier = Some(self.until).filter(|until| *until <= at.now);
+                let until = at.oldest.map_or(at.now, |oldest| oldest.min(at.now));
+                self.until = until.max(earlier.unwrap_or_default());
             }
             self.is_closed = is_last && closes;
             // Facts can overtake both this tally and one that still waits.

@@ -189,9 +189,7 @@ impl Chain {
     pub(super) fn overdue_at(&self) -> Option<WallMs> {
         let is_watched = self.overdue == Overdue::No && !self.head.is_closed;
         let patience = self.head.every.saturating_mul(2).saturating_add(SKEW_MS);
-        // A publisher gives 0 while it cannot tell how old its waiting facts are.
-        let until = Some(self.proof.until.max(self.head.until)).filter(|it| it.as_millis() > 0);
-        let until = until.or(self.proof.from).unwrap_or_default();
+        let until = self.proof.until.max(self.head.until);
         is_watched.then(|| until.saturating_add(patience + 1))
     }
 

@@ -273,7 +273,7 @@ fn a_tally_is_due_by_its_interval_and_ends_at_the_oldest_waiting_fact() {
         ),
         vec![]
     );
-    let oldest = Some(WallMs::new(3));
+    let oldest = Some(WallMs::new(10 * MINUTE + 3));
     let waiting = cut(
         &mut book,
         &Occasion {

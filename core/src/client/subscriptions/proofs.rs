@@ -40,8 +40,8 @@ pub(super) struct Proofs {
     /// Whether the reader gets the tallies themselves, for an export.
     shows_tallies: bool,
     /// An earlier tally starts no proof. A second station may begin a live stream before the first
-    /// one, but a position does not cover that part.
-    began: WallMs,
+    /// one, but a position does not cover that part. `None` until such a stream is accepted.
+    began: Option<WallMs>,
     review: Option<Review>,
     /// Whether the demand is judged after the notices of the final review.
     must_judge: bool,
@@ -57,7 +57,7 @@ pub(super) struct Had<'a> {
 }
 
 impl Proofs {
-    pub(super) fn new(now: WallMs, id: SubscriptionId, request: &Subscribe) -> Self {
+    pub(super) fn new(id: SubscriptionId, request: &Subscribe) -> Self {
         let mut checker = Checker::new(&request.filter, MAX_CHAINS);
         checker.restore(request.resume.as_ref().map_or(&[], |it| it.proofs()));
         Self {
@@ -70,13 +70,17 @@ impl Proofs {
             },
             shows_tallies: request.wants_conflicts,
             began: match request.history {
-                Some(Start::Now | Start::Last) if !request.has_saved_stations() => now,
-                _ => WallMs::new(0),
+                Some(Start::Now | Start::Last) if !request.has_saved_stations() => None,
+                _ => Some(WallMs::new(0)),
             },
             review: None,
             must_judge: false,
             timer: None,
         }
+    }
+
+    pub(super) fn handle_accepted(&mut self, now: WallMs) {
+        self.began.get_or_insert(now);
     }
 
     /// Whether an item is a tally that the reader does not get.
@@ -95,8 +99,8 @@ impl Proofs {
             return true;
         }
         let signed = Signed::of_delivery(taken);
-        let signed =
-            signed.filter(|it| it.date >= self.began || self.checker.has_proof(&it.publisher));
+        let signed = signed
+            .filter(|it| Some(it.date) >= self.began || self.checker.has_proof(&it.publisher));
         let is_judged = signed
             .map(|it| self.checker.handle_tally(&it, had))
             .is_some();

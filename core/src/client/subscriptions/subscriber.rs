@@ -89,7 +89,7 @@ impl Subscriber {
             blocked: VecDeque::new(),
             checkpoints: saved.map(|saved| Box::new(Checkpoints::new(now, saved))),
             marks: marked.map(|saved| Box::new(Marks::new(now, saved, request.wants_tallies))),
-            proofs: (request.wants_tallies).then(|| Box::new(Proofs::new(now.wall, id, request))),
+            proofs: (request.wants_tallies).then(|| Box::new(Proofs::new(id, request))),
             holes: has_holes.then(|| Holes::new(saved.map_or(&[], |saved| saved.lanes()))),
             withheld: Withheld::new(request.history.is_some()),
             delays: DelayNotices::default(),
@@ -109,6 +109,9 @@ impl Subscriber {
     pub(super) fn handle_accepted(&mut self, now: Now, offset: Option<StationOffset>) {
         self.lanes.start.handle_accepted(now.wall);
         self.refused = None;
+        if let Some(proofs) = &mut self.proofs {
+            proofs.handle_accepted(now.wall);
+        }
         if let (Some(checkpoints), Some(offset)) = (&mut self.checkpoints, offset) {
             checkpoints.add_station(offset);
         }
