@@ -3,6 +3,7 @@
 //! This file holds the methods for publishing, subscribing and driving. `receive` is the path of an
 //! incoming publication, and `dispatch` routes frames and timers. `credit` paces the stations by
 //! the readers, `reading` serves the drivers' `read` and `submit`, and `stored` serves the outbox.
+//! `network` serves a driver whose network, clock or membership changes.
 //! `calls`, `distribution`, `records` and `subscriptions` connect the part of the same name.
 
 mod calls;
