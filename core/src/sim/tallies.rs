@@ -82,7 +82,11 @@ impl Check<'_> {
                         });
                     }
                 }
-                if is_honest && notice.is_loss() && !self.is_from_the_future(notice) {
+                if is_honest
+                    && notice.is_loss()
+                    && !self.is_from_the_future(notice)
+                    && !self.is_hole_at_the_start(stream, &had, notice)
+                {
                     found.add("cause", describe);
                 }
                 if is_honest && matches!(notice, Notice::Overdue { .. }) && self.is_alive(*at) {
@@ -120,6 +124,26 @@ impl Check<'_> {
             let limit = wall(made.at).saturating_add(SKEW_MS).as_millis();
             made.place == Some((of.epoch, 1)) && of.epoch / 1000 > limit
         })
+    }
+
+    /// A live reader can get a fact from before its start from one station, and then resume at
+    /// another station that had the next fact before that start. It does lack that fact.
+    fn is_hole_at_the_start(
+        &self,
+        stream: &Stream,
+        had: &BTreeSet<usize>,
+        notice: &Notice,
+    ) -> bool {
+        let Notice::Skipped { of, first, last } = notice else {
+            return false;
+        };
+        let made = &self.history.publications;
+        let find = |seq| made.iter().position(|it| it.place == Some((of.epoch, seq)));
+        let start = stream.runs.iter().find_map(|run| run.accepted);
+        let is_lacking_and_early = |it: usize| !had.contains(&it) && Some(made[it].at) < start;
+        stream.plan.wants == Wants::Now
+            && find(first - 1).is_some_and(|it| had.contains(&it))
+            && (*first..=*last).all(|seq| find(seq).is_some_and(is_lacking_and_early))
     }
 
     /// Whether the stations have had a recent tally for a minute.

@@ -190,7 +190,9 @@ impl Chain {
         let is_watched = self.overdue == Overdue::No && !self.head.is_closed;
         let patience = self.head.every.saturating_mul(2).saturating_add(SKEW_MS);
         let until = self.proof.until.max(self.head.until);
-        is_watched.then(|| until.saturating_add(patience + 1))
+        // A proof that starts after its end is empty, and has only just begun.
+        let since = until.max(self.proof.from.unwrap_or_default());
+        is_watched.then(|| since.saturating_add(patience + 1))
     }
 
     pub(super) fn handle_overdue(&mut self) {
