@@ -66,10 +66,15 @@ impl Received for Reader {
 fn play(script: &[u8]) {
     let (publishing, arriving) = script.split_at(script.len() / 2);
     let log = publish(publishing);
-    let chosen = arriving.iter().map(|byte| (&log[usize::from(byte >> 1) % log.len()], byte & 1 == 1));
+    let chosen = arriving
+        .iter()
+        .map(|byte| (&log[usize::from(byte >> 1) % log.len()], byte & 1 == 1));
     read(&log, chosen);
     let (losses, last) = read(&log, log.iter().map(|sent| (sent, true)));
-    assert_eq!((losses, last), (0, Some((None, time(publishing.len() + 1)))));
+    assert_eq!(
+        (losses, last),
+        (0, Some((None, time(publishing.len() + 1))))
+    );
 }
 
 fn time(step: usize) -> WallMs {
@@ -83,15 +88,32 @@ fn publish(script: &[u8]) -> Vec<Sent> {
         if let Some(topic) = TOPICS.get(at) {
             numbers[at] += 1;
             let (topic, seq) = (*topic, numbers[at]);
-            book.add(Range { topic: topic.into(), epoch: 5, first: seq, last: seq });
+            book.add(Range {
+                topic: topic.into(),
+                epoch: 5,
+                first: seq,
+                last: seq,
+            });
             log.push(Sent::Fact(topic, seq, now));
             continue;
         }
-        let occasion = Occasion { now, every: 1, oldest: None, has_signed: false, is_held: false, is_closing: byte & 4 != 0 };
+        let occasion = Occasion {
+            now,
+            every: 1,
+            oldest: None,
+            has_signed: false,
+            is_held: false,
+            is_closing: byte & 4 != 0,
+        };
         for payload in book.cut(&occasion, (9, tallies + 1)) {
             tallies += 1;
             let tally = Tally::decode(&payload).unwrap();
-            log.push(Sent::Tally(Signed { publisher: NODE, id: (9, tallies), date: now, tally }));
+            log.push(Sent::Tally(Signed {
+                publisher: NODE,
+                id: (9, tallies),
+                date: now,
+                tally,
+            }));
         }
     }
     log
@@ -117,7 +139,9 @@ fn read<'a>(
         }
         while let Some(notice) = checker.poll(&reader) {
             losses += usize::from(notice.is_loss());
-            let Notice::Tally { proof } = notice else { continue };
+            let Notice::Tally { proof } = notice else {
+                continue;
+            };
             last = Some((proof.from, proof.until));
             for sent in log {
                 if let Sent::Fact(topic, seq, at) = *sent
@@ -125,7 +149,10 @@ fn read<'a>(
                     && proof.from < Some(at)
                     && at < proof.until
                 {
-                    assert!(reader.had.contains(&(topic, seq)), "{proof:?} lacks {topic} {seq}");
+                    assert!(
+                        reader.had.contains(&(topic, seq)),
+                        "{proof:?} lacks {topic} {seq}"
+                    );
                 }
             }
         }

@@ -4,7 +4,7 @@ from typing import Any, Generic, TypeVar, final
 
 from ._errors import TimedOut
 from ._notice import Notice
-from ._types import Default, Duration, LinkState, Path, ReadOptions, Sources
+from ._types import Default, Duration, LinkState, Path, ReadOptions
 
 __all__ = [
     "FINISH",

@@ -7,7 +7,7 @@ use tidings::wire::cbor::CborFault;
 pub(super) type Row = [&'static str; 3];
 
 /// Each set with its heading.
-const SETS: [(&str, &[Row]); 7] = [
+const SETS: [(&str, &[Row]); 8] = [
     (
         "what a signed export has besides facts and notices",
         EXPORTS,
@@ -16,6 +16,7 @@ const SETS: [(&str, &[Row]); 7] = [
     ("what a station logs about its input and storage", STATION),
     ("why a connection was not established", CONNECTIONS),
     ("what a distributor counts", PULLS),
+    ("why facts are delayed", DELAYS),
     ("why a call failed", CALLS),
     ("why a node's own publish call fails", PUBLISHING),
 ];
@@ -40,10 +41,23 @@ pub(crate) fn mesh_advice(reason: &str) -> Option<&'static str> {
     found.map(|[.., advice]| *advice)
 }
 
-const EXPORTS: &[Row] = &[[
-    "term",
-    "the realm key's record of a publisher's name and of when it was a member; it is no loss",
-    "keep the line, because tidings verify --from invited needs it",
+const EXPORTS: &[Row] = &[
+    [
+        "term",
+        "the realm key's record of a publisher's name and of when it was a member; it is no loss",
+        "keep the line, because tidings verify --from invited needs it",
+    ],
+    [
+        "signed_tally",
+        "a publisher's signed list of the facts that it has sent; it is no loss",
+        "keep the line, because tidings verify --complete needs it",
+    ],
+];
+
+const DELAYS: &[Row] = &[[
+    "wrong_clock",
+    "this host's clock is more than five minutes from the station's, so it gets no keys",
+    "set the clock that is wrong",
 ]];
 
 const MESH: &[Row] = &[
