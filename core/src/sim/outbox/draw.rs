@@ -69,7 +69,7 @@ impl Builder {
         if builder.scenario.tally.is_some() {
             builder.add_tallies(rounds);
         }
-        let Builder {
+        let Self {
             mut draw,
             mut scenario,
         } = builder;
