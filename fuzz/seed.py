@@ -243,8 +243,8 @@ def main():
     into = pathlib.Path(sys.argv[1])
     for target in (cbor, client, frame, keyring, order, positions, publication, seal, sources, station, topic,
                    seed_extensions.batch, seed_extensions.call, seed_extensions.record, seed_extensions.tally, seed_extensions.term,
-                   *seed_drivers.TARGETS):
-        name = target.__name__
+                   seed_extensions.pass_, *seed_drivers.TARGETS):
+        name = target.__name__.removesuffix("_")
         folder = into / name
         folder.mkdir(parents=True, exist_ok=True)
         found = [bytes.fromhex(text) for text in FOUND.get(name, [])]

@@ -40,7 +40,7 @@ def batch() -> Iterator[bytes]:
 def objects(*families: str) -> Iterator[Any]:
     for entry in (entry for family in families for entry in entries(family)):
         try:
-            value, _ = walk(bytes.fromhex(entry["hex"]))
+            value, _ = walk(bytes.fromhex(entry.get("hex", "")))
         except Refused:
             continue
         if "tbs" in value:
@@ -64,11 +64,15 @@ def tally() -> Iterator[bytes]:
 
 def term() -> Iterator[bytes]:
     """The vectors' encodings, and then every kind of change to short and to full terms."""
-    yield from (b"\x00" + value["tbs"] for value in objects("terms"))
+    yield from (b"\x00" + value["tbs"] for value in objects("terms", "passes"))
     changes = [(4, 0, 0, 0), (24, 200, 200, 9), (2, 205, 205, 0), (4, 0, 0, 0), (3, 0, 99, 0)]
     for count in (0, 3, 128):
         terms = [bytes([flags, 40 + flags, count] + [flags] * count) for flags in (0x05, 0x10)]
         yield b"".join([b"\x01", *terms, *map(bytes, changes)])
+
+
+def pass_() -> Iterator[bytes]:
+    yield from (value["tbs"] for value in objects("passes"))
 
 
 def call() -> Iterator[bytes]:

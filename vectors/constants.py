@@ -38,6 +38,7 @@ class K:
     request_label = b"TIDINGS-REQUEST-V1"
     reply_label = b"TIDINGS-REPLY-V1"
     grant_label = b"TIDINGS-GRANT-V1"
+    pass_label = b"TIDINGS-PASS-V1"
     object_hash = "sha384"
 
     # Section 6: publications.
@@ -179,6 +180,12 @@ class K:
     terms_name_max = 128
     terms_skew_ms = 300_000
     terms_pause_ms = 1
+    # Section 16: passes.
+    passes_bytes = 4096
+    passes_name_max = 256
+    passes_life_ms = 86_400_000
+    passes_filters = 16
+    passes_inviter_bytes = 1024
 
     # Section 13.3: grants.
     grants_bytes = 4096

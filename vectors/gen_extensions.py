@@ -10,7 +10,7 @@ from model_frames import FRAMES, travels
 from model_station import Json
 
 CREDIT, HISTORY = 128, 256
-RULES, RUNS, PEER_LOGS, TERMS, TALLIES = 512, 1024, 2048, 4096, 8192
+RULES, RUNS, PEER_LOGS, TERMS, TALLIES, PASSES = 512, 1024, 2048, 4096, 8192, 16384
 PACED: Json = {
     "id": 1,
     "bytes": 65_536,
@@ -51,6 +51,7 @@ EXAMPLES: dict[str, tuple[int, Json]] = {
     "outstanding": (PEER_LOGS, {"id": 1, "peers": bytes(range(32))}),
     "log_sync": (PEER_LOGS, {"id": 2}),
     "log_end": (PEER_LOGS, {"id": 2}),
+    "pass": (PASSES, {"pass": b"checked later"}),
 }
 
 

@@ -113,7 +113,7 @@ def wrong_values(name, good):
             out.append(("256", 256))
         if name == "max_frame":
             out += [("511", 511), ("16777216", 0x1000000), ("0", 0)]
-    elif name in ("record", "records", "publications"):
+    elif name in ("pass", "record", "records", "publications"):
         out = [one for one in out if one[0] != "bytes"]
     elif name == "accepted":
         out = [one for one in out if one[0] != "bytes"] + [("513_bytes", bytes(513))]

@@ -23,6 +23,7 @@ import gen_mesh
 import gen_node
 import gen_objects
 import gen_order
+import gen_passes
 import gen_peer_logs
 import gen_permissions
 import gen_records
@@ -57,6 +58,7 @@ FAMILIES = (
     gen_permissions.family,
     gen_terms.family,
     gen_tallies.family,
+    gen_passes.family,
     gen_topics.topics,
     gen_topics.names,
     gen_extensions.family,

@@ -23,6 +23,7 @@ import model_mesh
 import model_node
 import model_outcomes
 import model_paced
+import model_passes
 import model_peer_logs
 import model_permissions
 import model_seal
@@ -199,6 +200,7 @@ FAMILIES = {
     "derived_keys": model_derived_keys.family,
     "permissions": model_permissions.family,
     "tallies": model_tallies.family,
+    "passes": model_passes.family,
     "terms": model_terms.family,
     "topics": topics,
     "names": topics,

@@ -226,6 +226,7 @@ FRAMES = {
     },
     "log_sync": {"id": (YES, an_id)},
     "log_end": {"id": (YES, an_id)},
+    "pass": {"pass": (YES, lambda v: type(v) is bytes)},
 }
 FRAMES["subscribe_tallied"] = dict(FRAMES["subscribe_paced"])
 FRAMES["interest_single"] = dict(FRAMES["interest"])
@@ -235,6 +236,7 @@ CAPABILITY |= dict.fromkeys(("publish_run", "event_run", "published_run"), 1024)
 CAPABILITY |= dict.fromkeys(("subscribe_paced", "credit", "caught_up"), 128)
 CAPABILITY |= dict.fromkeys(("put_record", "record_stored", "find_records", "records"), 8)
 CAPABILITY["rules"] = 512
+CAPABILITY["pass"] = 16384
 CAPABILITY["subscribe_tallied"] = 8192
 CAPABILITY |= dict.fromkeys(("outstanding", "log_sync", "log_end"), 2048)
 

@@ -18,7 +18,7 @@ from model_layout import (
     with_hex,
 )
 from model_station import Json
-from model_wire import is_uint, key_id, node_id, verify_object
+from model_wire import check_filter, is_topic, is_uint, key_id, node_id, verify_object
 
 COMMON_KEYS = {"alg", "type", "realm", "version", "issued_at"}
 KEYS = {
@@ -28,7 +28,7 @@ KEYS = {
     "delegation": {"org", "node", "role"},
     "advertisement": {"org", "directory", "delegation"},
 }
-OPTIONAL_KEYS = {"term": {"name", "lasting", "stolen_at"}}
+OPTIONAL_KEYS = {"term": {"name", "lasting", "stolen_at", "group", "filters"}}
 BEYOND_ASCII = "[^\x00-\xa9\xad\u061c\u2000-\u206f\ufeff]"
 NAME = re.compile(f"([A-Za-z0-9]|{BEYOND_ASCII})([-_.@A-Za-z0-9]|{BEYOND_ASCII})*")
 
@@ -45,7 +45,20 @@ def are_spans(value: Any) -> bool:
     return len(value) in range(0, 2 * K.terms_spans + 1, 2) and value == sorted(set(value))
 
 
+def are_filters(value: Any) -> bool:
+    if type(value) is not list or not all(type(one) is str for one in value):
+        return False
+    try:
+        for one in value:
+            check_filter(one.encode())
+    except Refused:
+        return False
+    return 1 <= len(value) <= K.passes_filters and not any(one[0] == "_" for one in value)
+
+
 VALUES: dict[str, Check] = {
+    "group": lambda value: is_topic(value) and "/" in value and value[0] != "_",
+    "filters": are_filters,
     "name": is_name,
     "spans": are_spans,
     "lasting": lambda value: type(value) is int and value == 1,
@@ -86,6 +99,9 @@ def read(data: bytes) -> tuple[Json, bytes]:
     else:
         required = set(fields) - OPTIONAL_KEYS.get(fields["type"], set())
         require(required == COMMON_KEYS | KEYS[fields["type"]] | {"expires_at"})
+    require(("group" in fields) == ("filters" in fields))
+    inviter = "".join([fields.get("group", ""), *fields.get("filters", [])])
+    require(len(inviter.encode()) <= K.passes_inviter_bytes)
     if "stolen_at" in fields:
         require("lasting" not in fields and max(fields["spans"], default=0) <= fields["stolen_at"])
     require(fields["issued_at"] < fields["expires_at"], "window_reversed")

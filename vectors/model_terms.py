@@ -23,17 +23,22 @@ class Term:
     name: str | None
     lasting: bool
     stolen_at: int | None
+    # The group and the filters of section 16.1.
+    inviter: tuple[str, list[str]] | None
 
     @classmethod
     def of(cls, fields: Json) -> "Term":
         name, stolen_at = fields.get("name"), fields.get("stolen_at")
-        return cls(fields["version"], fields["spans"], name, "lasting" in fields, stolen_at)
+        inviter = (fields["group"], fields["filters"]) if "group" in fields else None
+        lasting = "lasting" in fields
+        return cls(fields["version"], fields["spans"], name, lasting, stolen_at, inviter)
 
     def fields(self) -> Json:
         optional = {"name": self.name, "lasting": int(self.lasting) or None}
         optional["stolen_at"] = self.stolen_at
         present = {key: value for key, value in optional.items() if value is not None}
-        return {"version": self.version, "spans": self.ends, **present}
+        inviter = dict(zip(("group", "filters"), self.inviter or (), strict=False))
+        return {"version": self.version, "spans": self.ends, **present, **inviter}
 
     def spans(self) -> list[tuple[int, int]]:
         return list(zip(self.ends[::2], self.ends[1::2], strict=True))
@@ -65,7 +70,8 @@ def reflect(term: Term, record: Json, renews: bool) -> Term:
     if record["type"] == "tombstone":
         if version < term.version:
             return term
-        return replace(term, version=version, lasting=False, ends=until(term, changed_at))
+        ends = until(term, changed_at)
+        return replace(term, version=version, lasting=False, ends=ends, inviter=None)
     if version <= term.version:
         if not (term.lasting and renews and term.ends):
             return term
@@ -75,7 +81,7 @@ def reflect(term: Term, record: Json, renews: bool) -> Term:
     start = max([changed_at, *(end + K.terms_pause_ms for end in term.final_ends())])
     edges = [*term.ends, start, expiry]
     ends = outline(lambda time: (term.holds(time) or start <= time) and time < expiry, edges)
-    return replace(term, version=version, lasting=renews, ends=ends)
+    return replace(term, version=version, lasting=renews, ends=ends, inviter=None)
 
 
 def theft(term: Term, since: int) -> Term:
@@ -105,12 +111,14 @@ def merge(one: Term, other: Term) -> Term:
         return not is_stolen and (contributes(one, other, time) or contributes(other, one, time))
 
     names = sorted((term.version, term.name.encode()) for term in both if term.name)
+    inviters = [term.inviter for term in both if term.inviter and term.version == version]
     return Term(
         version=version,
         ends=outline(holds, [*one.ends, *other.ends, one.version, other.version, *thefts]),
         name=names[-1][1].decode() if names else None,
         lasting=not thefts and all(term.lasting for term in both if term.version == version),
         stolen_at=min(thefts, default=None),
+        inviter=min(inviters, default=None),
     )
 
 

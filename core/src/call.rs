@@ -218,6 +218,17 @@ pub(crate) fn answer_topic(caller: NodeId, inbox: &[u8]) -> String {
     format!("{ROOT}/{caller}/{:x}", base16ct::HexDisplay(inbox))
 }
 
+/// The node that receives requests on this topic.
+pub(crate) fn target(name: &str) -> Option<NodeId> {
+    let node = name.strip_prefix(ROOT)?.strip_prefix('/')?.parse().ok()?;
+    (request_topic(node) == name).then_some(node)
+}
+
+/// Whether a filter is a topic on which this node receives answers.
+pub(crate) fn is_inbox(node: NodeId, filter: &str) -> bool {
+    is_call_topic(filter) && may_subscribe(node, filter) && target(filter).is_none()
+}
+
 pub(crate) fn is_call_topic(name: &str) -> bool {
     topic::is_under(name, ROOT)
 }

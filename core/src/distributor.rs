@@ -2,7 +2,8 @@
 //!
 //! The distributor runs inside a [`Client`](crate::Client), so every driver can host one. See
 //! [`Client::start_distributor`](crate::Client::start_distributor). It checks a member's grant and
-//! looks up its membership on every pull. Any failure refuses the pull.
+//! looks up its membership on every pull. Any failure refuses the pull. For the holder of a
+//! [pass](crate::pass), it checks the inviter.
 //!
 //! It draws each key at random, unless it has a [`DistributorSecret`] to derive the keys from.
 
@@ -14,6 +15,7 @@ mod pull;
 mod secret;
 mod storage;
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -36,7 +38,8 @@ use crate::code::{DiagnosticCode, SealPolicy, UnopenedReason};
 use crate::crypto::Profile;
 use crate::grant::{Capability, Grant, split_token};
 use crate::keyring::{KeyPeriod, KeySelector, Terms, write_answer_with};
-use crate::record::{Query, RecordError};
+use crate::pass::Pass;
+use crate::record::{Found, Query, Record, RecordError};
 use crate::{ConfigError, Duration, Entropy, KeyId, NodeId, Now};
 
 /// The refusal of a pull that is malformed or names another organisation.
@@ -104,6 +107,8 @@ impl core::error::Error for NotReady {}
 #[derive(Clone, Debug)]
 pub(crate) struct AuthorizedPull {
     caller: NodeId,
+    /// With a pass, the grant and the membership are those of its inviter.
+    pass: Option<Box<Pass>>,
     procedure: Procedure,
     which: KeySelector,
     prefix: String,
@@ -220,19 +225,30 @@ impl Distributor {
         let Some(pull) = Pull::decode(body).filter(|pull| self.config.owns(pull.prefix)) else {
             return Err(self.count("", UNKNOWN_GROUP));
         };
+        let realm = self.config.realm;
+        let is_own = |pass: &Pass| (pass.contents().node, pass.contents().realm) == (caller, realm);
+        let (pass, token) = match Pass::of_token(self.profile, pull.token) {
+            Some((pass, grants)) if is_own(&pass) => (Some(Box::new(pass)), grants),
+            _ => (None, pull.token),
+        };
+        let (member, query) = match pass.as_deref().map(Pass::inviter) {
+            Some(inviter) => (inviter, Query::Term(realm, inviter)),
+            None => (caller, Query::Member(realm, caller)),
+        };
         let (outcome, has_realm_grant) = self
-            .check_access(now, caller, &pull)
+            .check_access(now, member, &Pull { token, ..pull })
             .map_err(|reason| self.count(pull.prefix, reason.text()))?;
         let (which, prefix) = (pull.which, pull.prefix.into());
         let pull = AuthorizedPull {
             caller,
+            pass,
             procedure,
             which,
             prefix,
             has_realm_grant,
             outcome,
         };
-        Ok((Query::Member(self.config.realm, caller), pull))
+        Ok((query, pull))
     }
 
     /// Returns the outcome to count, and whether the caller has shown the realm's grant.
@@ -280,7 +296,7 @@ impl Distributor {
         now: Now,
         request: RequestId,
         pull: &AuthorizedPull,
-        membership: Result<(), RecordError>,
+        membership: Found,
         entropy: &mut Entropy,
     ) -> Result<Option<Secret>, &'static str> {
         use UnopenedReason::{MembershipUnknown, NoDistributor, NotAMember};
@@ -290,7 +306,10 @@ impl Distributor {
             _ if self.config.removed.contains(&pull.caller) => Err(NotAMember),
             Err(RecordError::Denied(_)) => Err(NotAMember),
             Err(_) => Err(MembershipUnknown),
-            Ok(()) => self.periods(now, pull, entropy),
+            Ok(found) => match &pull.pass {
+                Some(pass) => self.periods_of_holder(now, pull, (pass, &found), entropy),
+                None => self.periods(now, pull, entropy),
+            },
         };
         let periods = periods.map_err(|reason| self.count(prefix, reason.text()))?;
         let answer = self.encode_answer(prefix, &periods);
@@ -305,6 +324,36 @@ impl Distributor {
         };
         self.count(prefix, pull.outcome);
         Ok(answer)
+    }
+
+    /// `found` has the inviter's term and member record, if both exist.
+    fn periods_of_holder(
+        &mut self,
+        now: Now,
+        pull: &AuthorizedPull,
+        (pass, found): (&Pass, &[Record]),
+        entropy: &mut Entropy,
+    ) -> Result<Vec<KeyPeriod>, UnopenedReason> {
+        let inviter = match found {
+            _ if self.config.removed.contains(&pass.inviter()) => None,
+            [term, member] => pass.authority(now.wall, term, member),
+            // The lookup yields a member record alone also if that of the term has failed.
+            [only] if only.term().is_none() => return Err(UnopenedReason::MembershipUnknown),
+            _ => None,
+        };
+        if inviter.ok_or(UnopenedReason::NotAMember)?.group() != pull.prefix {
+            return Err(UnopenedReason::NotAuthorized);
+        }
+        // An inviter's clock that is ahead must not withhold the current key.
+        let since = pass.contents().since.map(|since| since.min(now.wall));
+        let is_allowed = |period: &KeyPeriod| since < Some(period.publish_until);
+        let is_asked = |period: &KeyPeriod| pull.which == KeySelector::One(*period.key().id());
+        let mut periods = self.periods(now, pull, entropy)?;
+        if periods.iter().any(|it| is_asked(it) && !is_allowed(it)) {
+            return Err(UnopenedReason::PeriodExpired);
+        }
+        periods.retain(is_allowed);
+        Ok(periods)
     }
 
     /// With a secret, no further random key is drawn. The earlier ones still open.

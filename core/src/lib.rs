@@ -237,6 +237,8 @@ pub mod manual;
 #[doc(hidden)]
 pub mod outbox;
 #[cfg(feature = "alloc")]
+pub mod pass;
+#[cfg(feature = "alloc")]
 pub mod pump;
 #[cfg(feature = "alloc")]
 #[doc(hidden)]

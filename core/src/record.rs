@@ -21,6 +21,7 @@
 //! ```
 
 mod codec;
+mod inviter;
 mod request;
 mod statement;
 mod term;
@@ -30,6 +31,8 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+pub use self::inviter::Inviter;
+pub(crate) use self::inviter::{are_filters, parse_filters};
 pub use self::request::{Found, Query, RecordError, RecordRequest, Stored};
 pub use self::statement::{Statement, Subject};
 pub use self::term::Term;

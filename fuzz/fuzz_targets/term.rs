@@ -12,8 +12,9 @@ use libfuzzer_sys::fuzz_target;
 use tidings::crypto::{Profile, SecretKey, Signer};
 use tidings::record::{Record, RecordDraft, Statement, Subject, TermDraft};
 use tidings::wire::object::{RECORD_LABEL, sign_tbs, write_object};
-use tidings::{NodeId, RealmId, WallMs};
+use tidings::{NodeId, RealmId, WallMs, topic};
 use tidings_fuzz::cbor::{self, Tree};
+use tidings_fuzz::fields::{are_filters, number};
 
 const NODE: NodeId = NodeId::new([2; 32]);
 const REALM: RealmId = RealmId::new([3; 32]);
@@ -43,7 +44,7 @@ fn decode(tbs: &[u8], signer: &SecretKey) {
     }
 }
 
-/// The rules of WIRE.md sections 12 and 12.4.
+/// The rules of WIRE.md sections 12, 12.4 and 16.1.
 fn is_term(tbs: &[u8]) -> Option<bool> {
     let Tree::Map(mut fields) = cbor::parse(tbs, false).ok()? else {
         return None;
@@ -67,19 +68,21 @@ fn is_term(tbs: &[u8]) -> Option<bool> {
         ends.len().is_multiple_of(2) && ends.len() <= 256,
         ends.windows(2).all(|pair| pair[0] < pair[1]),
         take("name").is_none_or(|name| matches!(name, Tree::Text(name) if is_name(&name))),
+        match (take("group"), take("filters")) {
+            (Some(Tree::Text(group)), Some(filters)) => {
+                topic::check_topic(&group).is_ok()
+                    && group.contains('/')
+                    && !group.starts_with('_')
+                    && are_filters(&filters, 1024 - group.len())
+            }
+            other => other == (None, None),
+        },
         matches!(lasting, None | Some(Tree::Integer(1))),
         take("stolen_at").is_none_or(|at| {
             lasting.is_none() && number(at).is_some_and(|at| ends.iter().all(|end| *end <= at))
         }),
     ];
     Some(fields.is_empty() && !rules.contains(&false))
-}
-
-fn number(value: Tree) -> Option<i64> {
-    match value {
-        Tree::Integer(number) if (0..1 << 53).contains(&number) => Some(number),
-        _ => None,
-    }
 }
 
 fn is_name(name: &str) -> bool {

@@ -13,6 +13,7 @@ pub mod device;
 pub mod disk;
 pub mod draft;
 pub mod expiry;
+pub mod fields;
 pub mod history_steps;
 pub mod hostile;
 pub mod kept;

@@ -12,6 +12,7 @@ mod dispatch;
 mod distribution;
 mod host;
 mod network;
+mod passes;
 mod purpose;
 mod reading;
 mod receive;
@@ -349,7 +350,8 @@ impl Client {
     /// Joins a sealed group. The client requests its keys now and as they rotate, and refuses to
     /// publish unsealed under its prefix. [`Action::Keys`] reports the result and later changes.
     ///
-    /// Joining a group again replaces its token and retries refused requests.
+    /// Joining a group again replaces its token and retries refused requests. If the token begins
+    /// with a [pass](crate::pass), the client shows that to its stations from now on.
     ///
     /// # Errors
     /// Returns the request with `Closed`, `BadGroup` or `TooManyGroups`.
@@ -357,6 +359,7 @@ impl Client {
         let (now, request) = (self.advance_clock(now), group);
         self.check_open()
             .and_then(|()| self.groups.join(now, &request, &self.config.limits))
+            .inspect(|_| self.take_pass(&request))
             .inspect(|id| self.groups.refresh(now, *id, &mut self.actions))
             .map_err(|reason| Refused { reason, request })
     }

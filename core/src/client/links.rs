@@ -86,6 +86,8 @@ pub(super) struct Links {
     /// Stations that lost a link over an unanswered publication and have answered none since.
     unresponsive: BTreeSet<StationRef>,
     resend_for: Option<Duration>,
+    /// The encoded pass that every link begins with.
+    pub(super) pass: Option<Bytes>,
 }
 
 /// How long a client that is held back waits for the answer to a probe.
@@ -124,7 +126,8 @@ impl Links {
                 | capability::HISTORY
                 | capability::PEER_LOGS
                 | capability::TERMS
-                | capability::TALLIES,
+                | capability::TALLIES
+                | capability::PASSES,
             max_frame: config.max_frame,
             allow_local: config.allow_local,
             probe_every: config.probe_every,
@@ -136,6 +139,7 @@ impl Links {
             dialler: Dialler::new(now, &config.stations, seed, actions)
                 .with_max_wait(config.max_retry_wait),
             resend_for: config.resend_for,
+            pass: None,
         }
     }
 

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use super::statement::TOMBSTONE_LIFE_MS;
-use super::{Record, RecordDraft, Statement, Subject, Term};
+use super::{Inviter, Record, RecordDraft, Statement, Subject, Term, parse_filters};
 use crate::code::RecordRefusal;
 use crate::crypto::Profile;
 use crate::wire::NUMBER_LIMIT;
@@ -23,8 +23,9 @@ pub(super) fn encode(draft: &RecordDraft, profile: Profile) -> Vec<u8> {
         Bytes(&'a [u8]),
         Number(u64),
         Spans(&'a [Range<WallMs>]),
+        Texts(&'a [String]),
     }
-    use Field::{Bytes, Number, Spans, Text};
+    use Field::{Bytes, Number, Spans, Text, Texts};
 
     let subject = draft.statement.subject();
     let (node, type_name) = (subject.node(), Text(subject.type_name()));
@@ -64,6 +65,10 @@ pub(super) fn encode(draft: &RecordDraft, profile: Profile) -> Vec<u8> {
             fields.extend(term.lasting.then_some(("lasting", Number(1))));
             let stolen_at = term.stolen_at.map(|at| Number(at.as_millis()));
             fields.extend(stolen_at.map(|at| ("stolen_at", at)));
+            if let Some(inviter) = &term.inviter {
+                fields.push(("group", Text(inviter.group())));
+                fields.push(("filters", Texts(inviter.filters())));
+            }
         }
     }
     fields.sort_unstable_by_key(|(name, _)| (name.len(), *name));
@@ -77,6 +82,10 @@ pub(super) fn encode(draft: &RecordDraft, profile: Profile) -> Vec<u8> {
             Text(text) => writer.text(text),
             Bytes(bytes) => writer.bytes(bytes),
             Number(number) => writer.unsigned(number),
+            Texts(texts) => {
+                let array = writer.array(texts.len());
+                texts.iter().fold(array, |array, text| array.text(text))
+            }
             Spans(spans) => {
                 let ends = spans.iter().flat_map(|span| [span.start, span.end]);
                 let array = writer.array(2 * spans.len());
@@ -126,8 +135,10 @@ fn parse(tbs: &[u8], open_carried: &dyn Fn(&[u8]) -> Option<Record>) -> Option<P
     let node = fields.optional("node", id)?.map(NodeId::new);
     let mut role = fields.optional("role", Strict::text)?;
     let type_name = fields.required("type", Strict::text)?;
+    let mut group = fields.optional("group", Strict::text)?;
     let realm = RealmId::new(fields.required("realm", id)?);
     let mut spans = fields.optional("spans", parse_spans)?;
+    let mut filters = fields.optional("filters", parse_filters)?;
     let mut lasting = fields.optional("lasting", |value| value.uint().filter(|one| *one == 1))?;
     let mut org_key = fields.optional("org_key", id)?.map(KeyId::new);
     let version = fields.required("version", number)?;
@@ -177,13 +188,18 @@ fn parse(tbs: &[u8], open_carried: &dyn Fn(&[u8]) -> Option<Record>) -> Option<P
                 lasting: lasting.take().is_some(),
                 spans: spans.take()?,
                 stolen_at: stolen_at.take().map(WallMs::new),
+                inviter: match group.take() {
+                    Some(group) => Some(Inviter::new(group.into(), filters.take()?)?),
+                    None => None,
+                },
             };
             Some(Statement::Term(Some(term).filter(Term::is_valid)?))
         }
     };
     // A field that remains belongs to another type.
     let exact = (role, org_key, directory, delegation) == (None, None, None, None)
-        && (name, spans, lasting, stolen_at) == (None, None, None, None);
+        && (name, spans, lasting, stolen_at) == (None, None, None, None)
+        && (group, filters) == (None, None);
     exact.then_some(Parsed {
         realm,
         statement,

@@ -4,6 +4,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::Range;
 
+use super::Inviter;
 use crate::code::SourceRefusal;
 use crate::wire::SKEW_MS;
 use crate::{NodeId, WallMs};
@@ -35,6 +36,8 @@ pub struct Term {
     pub spans: Vec<Range<WallMs>>,
     /// The time from which a thief may have had the node's key. No span ends later.
     pub stolen_at: Option<WallMs>,
+    /// What the node may pass on during its present membership.
+    pub inviter: Option<Inviter>,
 }
 
 impl Term {
@@ -46,6 +49,7 @@ impl Term {
             lasting: false,
             spans: Vec::new(),
             stolen_at: None,
+            inviter: None,
         }
     }
 

@@ -74,6 +74,7 @@ impl TermDraft {
     /// A new membership opens a span, a renewal extends it, and a tombstone closes it. The call
     /// ignores an outdated tombstone, a record about another subject, and the admission of a stolen
     /// key. It takes an outdated member record for a renewal, which only a lasting term accepts.
+    /// A new membership and a tombstone both remove the [`inviter`](Term::inviter).
     pub fn reflect(&mut self, record: &Record, lasting: bool) {
         if record.statement().subject() != Subject::Member(self.term.node) {
             return;
@@ -87,6 +88,7 @@ impl TermDraft {
         if record.is_tombstone() {
             if record.version() >= self.version {
                 (term.lasting, self.version) = (false, record.version());
+                term.inviter = None;
                 self.end_at(changed_at);
             }
         } else if record.version() <= self.version {
@@ -95,6 +97,7 @@ impl TermDraft {
                 .for_each(|span| span.end = span.end.max(end));
         } else if term.stolen_at.is_none() {
             (term.lasting, self.version) = (lasting, record.version());
+            term.inviter = None;
             term.spans.push(start..end);
             self.end_at(end);
         }
@@ -123,12 +126,18 @@ impl TermDraft {
         let version = self.version.max(other.version);
         let lasts = |draft: &Self| draft.term.lasting || draft.version < version;
         let stolen_at = own.stolen_at.into_iter().chain(theirs.stolen_at).min();
+        // An issuer that has only reflected the admission does not know that it made an inviter.
+        let latest = [&*self, other]
+            .into_iter()
+            .filter(|it| it.version == version);
+        let inviter = latest.filter_map(|it| it.term.inviter.clone()).min();
         self.term = Term {
             node: own.node,
             name: name.and_then(|(_, name)| name.clone()),
             lasting: lasts(self) && lasts(other),
             spans,
             stolen_at: None,
+            inviter,
         };
         self.version = version;
         match stolen_at {

@@ -215,6 +215,7 @@ pub(super) fn summarize(frame: Frame<'_>, profile: Profile, topics: &Topics) -> 
         Frame::Outstanding(list) if list.peers.is_empty() => FrameSummary::Other("outstanding 0"),
         Frame::Outstanding(_) => FrameSummary::Other("outstanding"),
         Frame::LogSync(_) => FrameSummary::Other("log_sync"),
+        Frame::Pass(_) => FrameSummary::Other("pass"),
         Frame::LogEnd(_) => FrameSummary::Other("log_end"),
         Frame::FeedOpen(_) => FrameSummary::Other("feed_open"),
         Frame::FeedSync(_) => FrameSummary::Other("feed_sync"),

@@ -313,6 +313,7 @@ impl StationConfig {
             | capability::RULES
             | capability::TERMS
             | capability::TALLIES
+            | capability::PASSES
             | bit(self.has_credit, capability::CREDIT)
             | bit(self.batch_signatures, capability::BATCH | capability::RUNS)
             | bit(!self.kept.is_empty(), capability::PEER_LOGS)

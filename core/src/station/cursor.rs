@@ -6,10 +6,10 @@ use alloc::vec::Vec;
 use super::types::{FilterKey, Hole};
 use crate::base::time::{Instant, Now, WallMs};
 use crate::rules::credit::Credit;
-use crate::wire::{EventStart, History, Pace, SubscribePaced};
+use crate::wire::{EventStart, Freshness, History, MAX_TTL_MS, Pace, SKEW_MS, SubscribePaced};
 use crate::{LinkId, NodeId, RealmId, topic};
 
-/// What the link of a subscription supports, and whether it asks for tallies.
+/// What the link of a subscription supports, whether it asks for tallies, and what its pass limits.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Support {
     /// Whether the link lacks the capability `batch` at a station that has it.
@@ -20,6 +20,10 @@ pub(super) struct Support {
     /// Whether another station reads the log of a kept realm.
     pub(super) is_peer: bool,
     pub(super) has_tallies: bool,
+    /// Whether it gets no anycast, because the holder of a pass must not take a worker's jobs.
+    pub(super) only_reads: bool,
+    /// The `since` of the pass under which the subscription began.
+    pub(super) not_before: Option<WallMs>,
 }
 
 /// What a `subscribe_paced` asks for beyond a `subscribe`.
@@ -31,11 +35,13 @@ pub(super) struct Pacing {
     pub(super) history: Option<History>,
 }
 
-impl From<&SubscribePaced<'_>> for Pacing {
-    fn from(request: &SubscribePaced<'_>) -> Self {
+impl Pacing {
+    pub(super) fn new(request: &SubscribePaced<'_>, support: Support) -> Self {
         Self {
             pace: request.paced,
-            since: request.since,
+            since: request
+                .since
+                .max(support.not_before.unwrap_or(request.since)),
             history: request.history,
         }
     }
@@ -120,6 +126,24 @@ impl Cursor {
     pub(super) fn floor(&self) -> Option<WallMs> {
         let pacing = self.pacing?;
         pacing.history.map(|_| pacing.since)
+    }
+
+    /// Whether a publication is older than the subscriber's pass allows. A peer's backlog is stored
+    /// late, so its expiry counts too.
+    #[inline]
+    pub(super) fn is_too_old(
+        &self,
+        stored_at: impl FnOnce() -> WallMs,
+        expires_at: WallMs,
+    ) -> bool {
+        let limit = self.support.not_before;
+        limit.is_some_and(|at| stored_at() < at || Freshness::at(at).is_expired(expires_at))
+    }
+
+    /// Whether a log without stored times could still replay such a publication.
+    pub(super) fn may_meet_too_old(&self, now: WallMs) -> bool {
+        let limit = self.support.not_before;
+        limit.is_some_and(|at| now <= at.saturating_add(u64::from(MAX_TTL_MS) + 2 * SKEW_MS))
     }
 
     /// Records a turn on the link. Returns whether to send `caught_up` now.

@@ -6,6 +6,7 @@
 mod access;
 mod admission;
 mod config;
+mod holders;
 mod rules;
 mod sharing;
 mod storage;
@@ -16,6 +17,7 @@ use alloc::vec::Vec;
 
 use self::access::{Access, Evidence, Wanted};
 pub(super) use self::config::RecordsConfig;
+use self::holders::{Held, Holders};
 pub use self::rules::{AccessRules, Admission};
 use self::sharing::Sharing;
 pub use self::storage::RecordWrites;
@@ -26,11 +28,12 @@ use crate::api::limits::MemoryReport;
 use crate::base::time::{Instant, Now};
 use crate::code::{PublishRefusal, RecordRefusal, SubscribeRefusal};
 use crate::crypto::Profile;
+use crate::pass::Pass;
 use crate::record::{self, Record, RecordKey, RecordSlot, Statement, Subject};
 use crate::wire::Publication;
-use crate::{LinkId, NodeId, RealmId};
+use crate::{LinkId, NodeId, RealmId, WallMs};
 
-/// The number of records that a node's link may submit per window.
+/// The number of records and passes that a node's link may submit per window.
 const RATE_LIMIT: u32 = 64;
 const RATE_WINDOW_MS: u64 = 60_000;
 
@@ -47,6 +50,7 @@ struct Counts {
 #[derive(Debug)]
 pub(super) struct Records {
     access: Access,
+    holders: Holders,
     profile: Profile,
     table: Table,
     storage: Storage,
@@ -68,6 +72,7 @@ impl Records {
         let initial = core::mem::take(&mut config.initial);
         let mut records = Self {
             access: Access::new(core::mem::take(&mut config.rules)),
+            holders: Holders::default(),
             profile,
             table: Table::new(now, capacity),
             storage: Storage::new(config.durable),
@@ -109,6 +114,9 @@ impl Records {
         bytes: &[u8],
         is_served: impl FnOnce(&RealmId) -> bool,
     ) -> Result<RecordSlot, RecordRefusal> {
+        if self.is_holder(link) {
+            return Err(RecordRefusal::NotAllowed);
+        }
         if !self.available || self.storage.is_full() {
             return Err(RecordRefusal::Unavailable);
         }
@@ -189,6 +197,9 @@ impl Records {
         let (realm, subject) = (record.realm(), record.statement().subject());
         self.table.insert(now, record, priority)?;
         self.access.members.recheck(now.mono, realm, &subject);
+        if let Subject::Member(node) | Subject::Term(node) = subject {
+            self.holders.recheck(now.mono, node);
+        }
         Ok(())
     }
 
@@ -231,7 +242,7 @@ impl Records {
         &mut self,
         now: Now,
         key: &RecordKey,
-        term_reader: Option<NodeId>,
+        term_reader: Option<(LinkId, NodeId)>,
         max_len: usize,
     ) -> Result<Vec<u8>, RecordRefusal> {
         self.counts.lookups += 1;
@@ -241,17 +252,73 @@ impl Records {
         let (table, mut found) = (Some(&self.table), Vec::new());
         let evidence = Evidence { now, table };
         for record in self.table.under(key) {
-            match (record.term(), term_reader) {
-                (Some(_), None) => {}
-                (Some(_), Some(node)) if !self.access.may_read(&evidence, node, record) => {
+            if record.term().is_some() {
+                let Some((link, node)) = term_reader else {
+                    continue;
+                };
+                let may_read = match self.holders.get(link) {
+                    Some(holder) => {
+                        (self.access.pass_for(&evidence, holder, record.realm())).is_some()
+                    }
+                    None => self.access.may_read(&evidence, node, record),
+                };
+                if !may_read {
                     return Err(RecordRefusal::NotAllowed);
                 }
-                _ => found.extend_from_slice(record.as_bytes()),
             }
+            found.extend_from_slice(record.as_bytes());
         }
         (found.len() <= max_len)
             .then_some(found)
             .ok_or(RecordRefusal::TooLarge)
+    }
+
+    /// Makes a link a holder's link, and takes the pass if it is better than the present one. The
+    /// caller must then collect the due holders.
+    ///
+    /// # Errors
+    /// What the operator is told about a pass that does not count.
+    pub(super) fn show_pass(
+        &mut self,
+        now: Now,
+        (link, node): (LinkId, NodeId),
+        bytes: &[u8],
+    ) -> Result<(), &'static str> {
+        if !self.is_holder(link) {
+            self.holders.insert(now.mono, link, None);
+        }
+        self.charge(now.mono, link).or(Err("pass_rate_limited"))?;
+        let pass = Pass::verify(self.profile, bytes).or(Err("pass_invalid"))?;
+        if pass.contents().node != node {
+            return Err("pass_of_another_node");
+        }
+        pass.check_time(now.wall).or(Err("pass_out_of_date"))?;
+        let (table, new) = (Some(&self.table), Held::new(now, pass));
+        let mut rank = |held: &Held| {
+            let authority = self.access.authority(&Evidence { now, table }, held);
+            authority.map(|_| held.pass.contents().issued_at)
+        };
+        let old = self.holders.get(link).and_then(|old| old.held.as_ref());
+        let (old_rank, new_rank) = (old.and_then(&mut rank), rank(&new));
+        // The inviter's records may still be on their way.
+        if new_rank >= old_rank {
+            self.holders.insert(now.mono, link, Some(new));
+        }
+        new_rank.map(drop).ok_or("pass_without_inviter")
+    }
+
+    pub(super) fn is_holder(&self, link: LinkId) -> bool {
+        self.holders.get(link).is_some()
+    }
+
+    /// The `since` of a link's pass.
+    pub(super) fn pass_since(&self, link: LinkId) -> Option<WallMs> {
+        self.holders.get(link)?.held.as_ref()?.pass.contents().since
+    }
+
+    /// Returns a holder's link whose subscriptions must be reviewed.
+    pub(super) fn next_due_holder(&mut self, now: Instant) -> Option<LinkId> {
+        self.holders.pop_due(now)
     }
 
     /// Checks the access of a publication's sender and publisher.
@@ -259,25 +326,28 @@ impl Records {
     pub(super) fn check_publish(
         &mut self,
         now: Now,
-        sender: NodeId,
+        (link, sender): (LinkId, NodeId),
         publication: &Publication<'_>,
     ) -> Result<(), PublishRefusal> {
         let table = self.available.then_some(&self.table);
-        self.access
-            .check_publish(&Evidence { now, table }, sender, publication)
-            .inspect_err(|_| self.counts.not_admitted += 1)
+        let evidence = &Evidence { now, table };
+        match self.holders.get(link) {
+            Some(holder) => self
+                .access
+                .check_holder_publish(evidence, holder, publication),
+            None => self.access.check_publish(evidence, sender, publication),
+        }
+        .inspect_err(|_| self.counts.not_admitted += 1)
     }
 
     /// Checks the access of a new subscription.
     pub(super) fn check_subscribe(
         &mut self,
         now: Now,
-        node: NodeId,
+        from: (LinkId, NodeId),
         wanted: Wanted<'_>,
     ) -> Result<(), SubscribeRefusal> {
-        let table = self.available.then_some(&self.table);
-        self.access
-            .check_subscribe(&Evidence { now, table }, node, wanted)
+        self.judge_subscription(now, from, wanted, self.available)
             .inspect_err(|_| self.counts.not_admitted += 1)
     }
 
@@ -285,17 +355,32 @@ impl Records {
     pub(super) fn review(
         &mut self,
         now: Now,
-        node: NodeId,
+        from: (LinkId, NodeId),
         wanted: Wanted<'_>,
     ) -> Result<(), SubscribeRefusal> {
-        let table = Some(&self.table);
-        self.access
-            .check_subscribe(&Evidence { now, table }, node, wanted)
+        self.judge_subscription(now, from, wanted, true)
+    }
+
+    fn judge_subscription(
+        &mut self,
+        now: Now,
+        (link, node): (LinkId, NodeId),
+        wanted: Wanted<'_>,
+        trusts_table: bool,
+    ) -> Result<(), SubscribeRefusal> {
+        let table = trusts_table.then_some(&self.table);
+        let evidence = &Evidence { now, table };
+        match self.holders.get(link) {
+            Some(holder) => self.access.check_holder_subscribe(evidence, holder, wanted),
+            None => self.access.check_subscribe(evidence, node, wanted),
+        }
     }
 
     /// Returns a node whose membership or delegation in a realm has ended.
     pub(super) fn next_ended_membership(&mut self, now: Now) -> Option<(RealmId, NodeId)> {
-        self.access.next_lapsed(now, &self.table)
+        let (realm, node) = self.access.next_lapsed(now, &self.table)?;
+        self.holders.recheck(now.mono, node);
+        Some((realm, node))
     }
 
     /// Replaces the rules. The caller must then review every subscription.
@@ -353,6 +438,7 @@ impl Records {
 
     pub(super) fn remove_link(&mut self, link: LinkId) {
         self.rates.remove(&link);
+        self.holders.remove(link);
         self.sharing.remove_link(link);
     }
 
@@ -362,6 +448,7 @@ impl Records {
             self.storage.poll_timeout(),
             self.sharing.poll_timeout(),
             self.access.members.poll_timeout(),
+            self.holders.poll_timeout(),
         ];
         timers.into_iter().flatten().min()
     }

@@ -3,7 +3,7 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use super::cursor::{CatchUp, Cursor, Support};
+use super::cursor::{CatchUp, Cursor, Pacing, Support};
 use super::types::CursorId;
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Duration, Instant};
@@ -38,7 +38,7 @@ impl Subscriptions {
             node,
             key: (request.realm, request.filter.into()),
             support,
-            pacing: paced.map(Into::into),
+            pacing: paced.map(|paced| Pacing::new(paced, support)),
             credit: paced.map_or(Credit::UNLIMITED, |paced| Credit::new(paced.limits)),
             catch_up: paced.map_or(CatchUp::Done, |_| CatchUp::Behind),
             is_starved: false,
@@ -78,6 +78,10 @@ impl Subscriptions {
 
     pub(super) fn is_accepted(&self, id: CursorId) -> bool {
         self.get(id).is_some_and(|cursor| cursor.is_accepted)
+    }
+
+    pub(super) fn only_reads(&self, id: CursorId) -> bool {
+        self.get(id).is_some_and(|cursor| cursor.support.only_reads)
     }
 
     pub(super) fn needs_single(&self, id: CursorId) -> bool {

@@ -31,3 +31,5 @@ pub const PEER_LOGS: u64 = 1 << 11;
 pub const TERMS: u64 = 1 << 12;
 /// The frame `subscribe_tallied`, and the refusal `no_tallies`.
 pub const TALLIES: u64 = 1 << 13;
+/// The frame `pass`.
+pub const PASSES: u64 = 1 << 14;

@@ -508,6 +508,8 @@ pub enum Frame<'a> {
     LogSync(u64),
     /// The sender leaves, and has sent all of the log that the request with this id reads.
     LogEnd(u64),
+    /// The encoded pass of the sending node. Decoding the frame does not validate it.
+    Pass(&'a [u8]),
 }
 
 #[cfg(feature = "alloc")]

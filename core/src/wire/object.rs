@@ -25,6 +25,8 @@ pub const REQUEST_LABEL: &str = "TIDINGS-REQUEST-V1";
 pub const REPLY_LABEL: &str = "TIDINGS-REPLY-V1";
 /// The signature label for grants.
 pub const GRANT_LABEL: &str = "TIDINGS-GRANT-V1";
+/// The signature label for passes.
+pub const PASS_LABEL: &str = "TIDINGS-PASS-V1";
 
 /// A signed object's three parts, not yet verified.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,6 +4,7 @@ mod access;
 mod bursts;
 mod derived;
 mod outages;
+mod passes;
 mod periods;
 mod restarts;
 mod storage;

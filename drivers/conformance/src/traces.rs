@@ -14,6 +14,7 @@ pub(crate) mod order;
 pub(crate) mod outcomes;
 pub(crate) mod paced;
 mod party;
+pub(crate) mod passes;
 pub(crate) mod peer_logs;
 pub(crate) mod permissions;
 pub(crate) mod resume;

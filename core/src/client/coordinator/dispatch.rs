@@ -203,6 +203,7 @@ impl Client {
     fn handle_handshake(&mut self, link: LinkId, body: &[u8]) -> Result<(), LinkError> {
         let signer = &*self.config.signer.0;
         if self.links.handshake(self.now, link, body, signer)? {
+            self.show_pass(link);
             for id in self.upstream.ids() {
                 self.request_upstream(id, link);
             }
@@ -289,6 +290,7 @@ impl Client {
             | Frame::InterestWanted
             | Frame::LogEnd(_)
             | Frame::LogSync(_)
+            | Frame::Pass(_)
             | Frame::Publish(_)
             | Frame::PutRecord(_)
             | Frame::Subscribe(_)

@@ -272,7 +272,7 @@ impl Client {
                 let answer = match self.distribution.behind(service) {
                     Some(own) => {
                         let (now, entropy) = (self.now, &mut self.entropy);
-                        own.handle_membership(now, request, &pull, found.map(drop), entropy)
+                        own.handle_membership(now, request, &pull, found, entropy)
                     }
                     None => Err(UnopenedReason::NoDistributor.text()),
                 };

@@ -1,4 +1,4 @@
-//! How the access rules change, end subscriptions, and are compared with those of the peers.
+//! How the access rules and passes change, end subscriptions, and are compared with those of the peers.
 
 use alloc::vec::Vec;
 
@@ -6,7 +6,7 @@ use super::Station;
 use super::submission::Checked;
 use crate::api::error::ConfigError;
 use crate::base::time::Now;
-use crate::code::PublishRefusal;
+use crate::code::{DiagnosticCode, PublishRefusal};
 use crate::station::records::AccessRules;
 use crate::wire::{Frame, Publication, capability};
 use crate::{LinkId, NodeId, RealmId};
@@ -29,6 +29,23 @@ impl Station {
         Ok(self.review_subscriptions(now, |_, _| true))
     }
 
+    pub(super) fn handle_pass(&mut self, now: Now, link: LinkId, node: NodeId, pass: &[u8]) {
+        if let Err(reason) = self.records.show_pass(now, (link, node), pass) {
+            self.reports.name_topic(None);
+            self.report_refusal(now, link, DiagnosticCode::RegistrationRefused, reason);
+        }
+        self.review_holders(now);
+    }
+
+    /// Reviews the subscriptions of the holders whose pass or inviter may have changed.
+    pub(super) fn review_holders(&mut self, now: Now) {
+        while let Some(link) = self.records.next_due_holder(now.mono) {
+            let cursors = self.links.cursors(link);
+            let ids = cursors.filter_map(|id| Some((link, self.subscriptions.get(id)?.id)));
+            self.review(now, Vec::from_iter(ids));
+        }
+    }
+
     /// Checks a publication that `sender` has submitted to this station.
     #[inline]
     pub(super) fn check_access(
@@ -37,7 +54,7 @@ impl Station {
         (link, sender): (LinkId, NodeId),
         publication: &Publication<'_>,
     ) -> Checked<()> {
-        let checked = self.records.check_publish(now, sender, publication);
+        let checked = self.records.check_publish(now, (link, sender), publication);
         self.links
             .set_shut_out(link, checked == Err(PublishRefusal::NotAllowed));
         checked.map_err(|reason| {
@@ -52,13 +69,17 @@ impl Station {
         now: Now,
         select: impl FnMut(NodeId, RealmId) -> bool,
     ) -> usize {
+        self.review(now, Vec::from_iter(self.subscriptions.select(select)))
+    }
+
+    fn review(&mut self, now: Now, subscriptions: Vec<(LinkId, u64)>) -> usize {
         let mut withdrawn = 0;
-        for (link, id) in self.subscriptions.select(select) {
+        for (link, id) in subscriptions {
             if let Some(cursor) = self.links.cursor(link, id)
                 && let Some(cursor) = self.subscriptions.get(cursor)
                 && let Err(reason) = self.records.review(
                     now,
-                    cursor.node,
+                    (link, cursor.node),
                     (*cursor.realm(), cursor.filter(), cursor.support.has_tallies),
                 )
             {

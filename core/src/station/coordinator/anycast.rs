@@ -44,9 +44,16 @@ impl Station {
         is_full.then_some(Wait::Worker)
     }
 
-    /// The matching subscriptions that have received `subscribed`.
-    pub(super) fn accepted_subscribers(&self, publication: &Publication<'_>) -> Vec<CursorId> {
+    /// The matching subscriptions that take anycast publications.
+    fn workers(&self, publication: &Publication<'_>) -> Vec<CursorId> {
         let mut cursors = self.realms.cursors(&publication.realm, publication.topic);
+        cursors.retain(|cursor| !self.subscriptions.only_reads(*cursor));
+        cursors
+    }
+
+    /// The workers that have received `subscribed`.
+    pub(super) fn accepted_subscribers(&self, publication: &Publication<'_>) -> Vec<CursorId> {
+        let mut cursors = self.workers(publication);
         cursors.retain(|cursor| self.subscriptions.is_accepted(*cursor));
         cursors
     }
@@ -132,8 +139,7 @@ impl Station {
 
     /// The subscriptions that can take an anycast. One may receive its `subscribed` for that.
     fn answered_subscribers(&mut self, now: Now, input: &Submission<'_>) -> Checked<Vec<CursorId>> {
-        let (realm, topic) = (&input.publication.realm, input.publication.topic);
-        let mut cursors = self.realms.cursors(realm, topic);
+        let mut cursors = self.workers(&input.publication);
         if input.publication.batch.is_some() {
             cursors.retain(|cursor| !self.subscriptions.needs_single(*cursor));
         }

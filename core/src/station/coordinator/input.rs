@@ -233,6 +233,7 @@ impl Station {
                     has_tallies,
                 );
             }
+            Frame::Pass(pass) => self.handle_pass(now, link, node, pass),
             Frame::Credit(credit) => self.handle_credit(now, link, credit),
             Frame::Unsubscribe(id) => self.handle_unsubscribe(now, link, *id),
             Frame::FindRecords(find) => self.handle_find_records(now, link, find),

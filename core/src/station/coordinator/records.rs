@@ -103,6 +103,7 @@ impl Station {
 
     pub(super) fn handle_find_records(&mut self, now: Now, link: LinkId, find: &FindRecords) {
         let term_reader = self.links.peer(link).filter(|_| self.carries_terms(link));
+        let term_reader = term_reader.map(|node| (link, node));
         let max_len = self.links.max_object(link);
         let found = self.records.find(now, &find.key, term_reader, max_len);
         let answer = Records {
@@ -146,6 +147,7 @@ impl Station {
         if !ended.is_empty() {
             self.review_subscriptions(now, |node, realm| ended.contains(&(realm, node)));
         }
+        self.review_holders(now);
         self.send_records(now);
     }
 

@@ -26,6 +26,9 @@ impl Station {
     ) {
         let support = Support {
             has_tallies,
+            only_reads: self.records.is_holder(link) && !call::is_call_topic(request.filter),
+            // An inviter's clock that is ahead must not hide live publications.
+            not_before: self.records.pass_since(link).map(|at| at.min(now.wall)),
             ..self.support(link)
         };
         match self.check_subscribe(now, link, node, (request, paced), support) {
@@ -80,7 +83,7 @@ impl Station {
             return Err(Draining.into());
         }
         let wanted = (request.realm, request.filter, support.has_tallies);
-        let access = self.records.check_subscribe(now, node, wanted);
+        let access = self.records.check_subscribe(now, (link, node), wanted);
         self.links.set_shut_out(link, access == Err(NotAllowed));
         access?;
         if support.has_tallies && !durable.is_some_and(|log| log.has_history()) {
@@ -109,6 +112,8 @@ impl Station {
             peer_logs: supports(capability::PEER_LOGS),
             is_peer: self.links.station(link).is_some(),
             has_tallies: false,
+            only_reads: false,
+            not_before: None,
         }
     }
 
@@ -137,7 +142,9 @@ impl Station {
         }
         self.links
             .subscribe(link, request.id, id, topic::has_wildcard(request.filter));
-        self.relay.add_filter(&cursor.key);
+        if !support.only_reads {
+            self.relay.add_filter(&cursor.key);
+        }
         self.realms.subscribe(node, request, id, &mut self.entropy);
         if support.has_tallies {
             self.realms.add_tallied(&request.realm, id);
@@ -273,7 +280,9 @@ impl Station {
                 return;
             }
             self.pending.remove(id);
-            self.relay.remove_filter(&cursor.key);
+            if !cursor.support.only_reads {
+                self.relay.remove_filter(&cursor.key);
+            }
             if cursor.support.needs_single
                 && let Some(ended) = self.fallback.remove_reader(now.mono, cursor.key.clone())
             {

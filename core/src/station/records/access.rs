@@ -1,5 +1,7 @@
 //! Decides whether a node may publish or subscribe, from the rules and the records.
 
+mod passes;
+
 use alloc::vec::Vec;
 
 use super::admission::ActiveMembers;
@@ -7,7 +9,7 @@ use super::rules::{AccessRules, Admission, Permission};
 use super::table::Table;
 use crate::base::time::{Instant, Now};
 use crate::code::{PublishRefusal, SubscribeRefusal};
-use crate::record::{self, Record, Subject};
+use crate::record::{self, Record, RecordSlot, Subject};
 use crate::wire::{Body, Publication};
 use crate::{KeyId, NodeId, RealmId, call, topic};
 
@@ -199,20 +201,30 @@ impl Judge<'_> {
     }
 
     fn endorsed_until(&self, org: Option<&str>, node: NodeId) -> Option<Now> {
+        if let Some(org) = org {
+            return Some(self.delegation(org, node)?.1);
+        }
+        let realm_key = *self.rules.realm_keys.get(&self.realm)?;
+        let slot = self.slot(Subject::Member(node), realm_key);
+        self.evidence.table?.valid_until(self.evidence.now, &slot)
+    }
+
+    /// A node's live delegation, and when that or the organisation's directory ends.
+    fn delegation(&self, org: &str, node: NodeId) -> Option<(&Record, Now)> {
         let (now, table) = (self.evidence.now, self.evidence.table?);
         let realm_key = *self.rules.realm_keys.get(&self.realm)?;
-        let slot =
-            |subject: Subject, signer| record::slot(&subject.key(self.realm, signer), signer);
-        let Some(org) = org else {
-            return table.valid_until(now, &slot(Subject::Member(node), realm_key));
-        };
-        let directory = slot(Subject::Directory(org.into()), realm_key);
+        let directory = self.slot(Subject::Directory(org.into()), realm_key);
         let org_key = table.get(&directory)?.org_key()?;
-        let delegation = slot(Subject::Delegation(org.into(), node), org_key);
+        let delegation = self.slot(Subject::Delegation(org.into(), node), org_key);
         let (a, b) = (
             table.valid_until(now, &directory)?,
             table.valid_until(now, &delegation)?,
         );
-        Some(Now::new(a.mono.min(b.mono), a.wall.min(b.wall)))
+        let end = Now::new(a.mono.min(b.mono), a.wall.min(b.wall));
+        Some((table.get(&delegation)?, end))
+    }
+
+    fn slot(&self, subject: Subject, signer: KeyId) -> RecordSlot {
+        record::slot(&subject.key(self.realm, signer), signer)
     }
 }

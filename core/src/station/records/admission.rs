@@ -10,7 +10,7 @@ use crate::record::Subject;
 use crate::{NodeId, RealmId};
 
 /// The longest time between two checks. It limits how long a jump of the wall clock goes unnoticed.
-const CHECK_INTERVAL_MS: u64 = 60_000;
+pub(super) const CHECK_INTERVAL_MS: u64 = 60_000;
 
 /// A member of a realm, or a delegate of the organisation `Org`.
 type Member<Org> = (RealmId, Option<Org>, NodeId);

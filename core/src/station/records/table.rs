@@ -10,7 +10,9 @@ use crate::base::deadlines::Deadlines;
 use crate::base::settled_clock::SettledClock;
 use crate::base::time::{Instant, Now, WallMs};
 use crate::code::RecordRefusal;
-use crate::record::{self, MAX_PER_KEY, MAX_RECORD, Record, RecordKey, RecordSlot, Subject};
+use crate::record::{
+    self, Inviter, MAX_PER_KEY, MAX_RECORD, Record, RecordKey, RecordSlot, Subject,
+};
 
 /// The estimated memory for a record with its index entries, in bytes.
 const RECORD_COST: usize = 1280;
@@ -218,7 +220,9 @@ impl Table {
 fn cost(record: &Record) -> usize {
     let subject = record.statement().subject();
     let of_term = record.term().map_or(0, |term| {
-        size_of_val(&term.spans[..]) + term.name.as_ref().map_or(0, |name| name.len())
+        size_of_val(&term.spans[..])
+            + term.inviter.as_ref().map_or(0, Inviter::memory)
+            + term.name.as_ref().map_or(0, |name| name.len())
     });
     let one = RECORD_COST + 2 * (subject.org().map_or(0, str::len) + of_term);
     match subject {
@@ -236,7 +240,7 @@ fn fingerprint(bytes: &[u8]) -> Fingerprint {
 }
 
 /// Converts a wall time to the monotonic clock. A past time becomes `now`.
-fn instant_of(now: Now, wall: WallMs) -> Instant {
+pub(super) fn instant_of(now: Now, wall: WallMs) -> Instant {
     let remaining = wall.as_millis().saturating_sub(now.wall.as_millis());
     now.mono.saturating_add_millis(remaining)
 }

@@ -12,7 +12,7 @@ use crate::api::error::LinkError;
 use crate::code::{OutcomeCode, SkipReason};
 use crate::wire::NUMBER_LIMIT;
 use crate::wire::capability::{
-    BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PEER_LOGS, RECORDS, RULES, RUNS, TALLIES,
+    BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PASSES, PEER_LOGS, RECORDS, RULES, RUNS, TALLIES,
 };
 use crate::wire::cbor::{self, Entries, Reader, Value};
 use crate::wire::fields::{self as read, fields};
@@ -129,6 +129,10 @@ fn established<'a>(
         "record_stored" if has(RECORDS) => record_stored(entries),
         "find_records" if has(RECORDS) => find_records(entries),
         "records" if has(RECORDS) => records(entries),
+        "pass" if has(PASSES) => {
+            fields!(entries; pass: b"pass" => Value::bytes);
+            Ok(Frame::Pass(required(pass)?))
+        }
         "rules" if has(RULES) => {
             fields!(entries; digest: b"digest" => read::bytes);
             Ok(Frame::Rules(required(digest)?))

@@ -35,6 +35,7 @@ impl Frame<'_> {
             Self::LogSync(_) => "log_sync",
             Self::Opener(_) => "opener",
             Self::Outstanding(_) => "outstanding",
+            Self::Pass(_) => "pass",
             Self::Ping(_) => "ping",
             Self::Pong(_) => "pong",
             Self::Progress(_) => "progress",
@@ -180,6 +181,10 @@ impl Frame<'_> {
             }
             Self::RecordStored(frame) => {
                 record_answer(w, 3, frame.id, frame.reason);
+                base(w, self.frame_type());
+            }
+            Self::Pass(pass) => {
+                w.map(3).text("pass").bytes(pass);
                 base(w, self.frame_type());
             }
             Self::Rules(digest) => {

@@ -3,7 +3,7 @@
 use super::{folder, path, read};
 use crate::{BUILTIN, decompress_json, json_files, run_file};
 
-fn passes(family: &str) {
+fn check_family(family: &str) {
     let report = run_file(&folder(), &path(family));
     assert!(report.failed.is_empty(), "{}", report.failed.join("\n"));
     assert!(report.accepted > 0);
@@ -16,7 +16,7 @@ macro_rules! families {
         $($(
             #[test]
             fn $name() {
-                passes(concat!($folder, stringify!($name)));
+                check_family(concat!($folder, stringify!($name)));
             }
         )+)+
 
@@ -33,7 +33,7 @@ families! {
     "": cbor codes frames handshake ids keys objects positions publications seal seal_limits topics
         backoff continuity dedup guess hub links liveness mesh node order outcomes resume ring
         sources station batches runs calls grants records credit history key_history permissions
-        sequences tallies terms derived_keys names peer_logs history_reader;
+        sequences tallies terms derived_keys names peer_logs history_reader passes;
     "rfc/": rfc8032 rfc8949;
 }
 

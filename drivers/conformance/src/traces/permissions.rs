@@ -24,7 +24,7 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
     ))
 }
 
-/// Starts the entry's station, and sends it the frame in `hex`.
+/// Starts the entry's station, and sends it any `pass` and then the frame in `hex`.
 pub(super) fn send_request(entry: &Value) -> Result<(Station, Peer, Now)> {
     let now = Now::new(Instant::ORIGIN, WallMs::new(entry.int("now")?));
     let node = key(entry.int("seed")?);
@@ -35,6 +35,11 @@ pub(super) fn send_request(entry: &Value) -> Result<(Station, Peer, Now)> {
     }
     let mut station = peer::station_at(config, 0, now)?;
     let mut link = Peer::node(&mut station, now, &node, entry.int("capabilities")?)?;
+    if entry.has("pass") {
+        let mut frame = Vec::new();
+        Frame::Pass(&entry.bytes("pass")?).encode_framed(&mut frame);
+        link.send_bytes(&mut station, now, &frame)?;
+    }
     link.send_bytes(&mut station, now, &framed(&entry.bytes("hex")?))?;
     Ok((station, link, now))
 }

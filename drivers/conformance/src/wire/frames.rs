@@ -146,6 +146,7 @@ pub(crate) fn fields(frame: &Frame<'_>) -> Result<Value> {
             "mesh": frame.mesh.map(|id| hex(id)), "resume": frame.resume.map(position),
         }),
         Frame::FeedSync(offset) => json!({ "offset": offset }),
+        Frame::Pass(pass) => json!({ "pass": hex(pass) }),
         Frame::PutRecord(frame) => json!({ "id": frame.id, "record": hex(frame.record) }),
         Frame::RecordStored(frame) => json!({
             "id": frame.id, "reason": frame.reason.map(|reason| reason.text()),

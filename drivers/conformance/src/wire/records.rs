@@ -87,5 +87,8 @@ pub(crate) fn add_term(out: &mut Value, term: &Term) {
     out["name"] = term.name.as_deref().into();
     out["lasting"] = term.lasting.then_some(1).into();
     out["stolen_at"] = term.stolen_at.map(WallMs::as_millis).into();
+    if let Some(inviter) = &term.inviter {
+        (out["group"], out["filters"]) = (inviter.group().into(), inviter.filters().into());
+    }
     *out = without_nulls(out.take());
 }

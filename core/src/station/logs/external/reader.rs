@@ -239,6 +239,9 @@ impl Reader {
         item: &Item,
         out: &mut Output<'_>,
     ) -> bool {
+        if to.is_too_old(|| place.stored_at, item.expires_at) {
+            return false;
+        }
         let loss = match item.verify(out.verifier) {
             Ok(()) if item.object.len() <= out.max_object => {
                 self.losses.write(to, out);

@@ -320,6 +320,11 @@ impl Reader {
             self.since = self.time_of(entry, &content, log);
         }
         match content.kind {
+            Kind::Publication(publication)
+                if to.is_too_old(
+                    || log.times.wall_of(entry.stored_at),
+                    publication.expires_at,
+                ) => {}
             Kind::Publication(publication) if self.wants(to, entry, &publication) => {
                 match self.floor_above(to, &publication, out.now.wall) {
                     None => self.write_publication(to, entry, &publication, log, out),

@@ -29,7 +29,10 @@ impl Log for Rings {
         self.readers
             .insert(id, Reader::new(now.mono, single, is_always_paced));
         let (mut resume, mut after) = (ResumeOutcome::None, position.offset);
-        if let Some(from) = from {
+        if from.is_some() && cursor.may_meet_too_old(now.wall) {
+            let oldest = position.offset + 1;
+            resume = ResumeOutcome::Expired { oldest };
+        } else if let Some(from) = from {
             let floor = self
                 .complete_after(now.wall, single, topics)
                 .max(recording.floor);

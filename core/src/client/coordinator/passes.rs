@@ -1,0 +1,39 @@
+//! Shows the node's pass to its stations.
+
+use super::Client;
+use crate::pass::Pass;
+use crate::wire::{Frame, capability};
+use crate::{Group, LinkId};
+
+impl Client {
+    /// Adopts the pass with which a group's token begins, if there is one.
+    pub(super) fn take_pass(&mut self, group: &Group) {
+        let (profile, token) = (self.config.signer.0.profile(), group.token.as_ref());
+        let Some((pass, _)) = token.and_then(|token| Pass::of_token(profile, token.as_bytes()))
+        else {
+            return;
+        };
+        self.links.pass = Some(pass.as_bytes().to_vec().into());
+        for link in self.links.ids() {
+            self.show_pass(link);
+            // The station may have refused or withdrawn subscriptions for lack of this pass.
+            for id in self.upstream.ids() {
+                self.request_upstream(id, link);
+            }
+        }
+    }
+
+    /// Queues the pass, if the station knows passes and accepts a frame of its length.
+    pub(super) fn show_pass(&mut self, link: LinkId) {
+        let connections = &self.links.connections;
+        if let Some(pass) = self.links.pass.clone()
+            && connections.supports(link, capability::PASSES)
+            && let Some(connection) = connections.get(link).filter(|found| found.is_live())
+            && let Some(station) = connection.peer()
+            && pass.len() <= crate::wire::max_object(station.max_frame)
+        {
+            self.links
+                .send_frame(link, &Frame::Pass(&pass), &mut self.actions);
+        }
+    }
+}

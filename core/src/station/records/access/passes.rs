@@ -1,0 +1,118 @@
+//! What the holder of a pass may do (WIRE.md section 16.3). Everything else is refused.
+
+use alloc::string::String;
+
+use super::{Access, Evidence, Wanted};
+use crate::call::{self, Message};
+use crate::code::{PublishRefusal, SubscribeRefusal};
+use crate::distributor::{Procedure, org_of};
+use crate::pass::Pass;
+use crate::record::{self, Inviter, Statement, Subject};
+use crate::station::records::holders::{Held, Holder};
+use crate::wire::{Body, Publication};
+use crate::{NodeId, RealmId, topic};
+
+impl Access {
+    /// What a pass's inviter may pass on, if the pass counts now.
+    pub(in super::super) fn authority<'a>(
+        &mut self,
+        evidence: &Evidence<'a>,
+        held: &Held,
+    ) -> Option<&'a Inviter> {
+        let (now, table) = (evidence.now, evidence.table?);
+        let (realm, inviter) = (held.pass.contents().realm, held.pass.inviter());
+        let realm_key = self.realm_key(&realm)?;
+        let live = |subject: Subject| {
+            let slot = record::slot(&subject.key(realm, realm_key), realm_key);
+            table.valid_until(now, &slot).and_then(|_| table.get(&slot))
+        };
+        let (term, member) = (Subject::Term(inviter), Subject::Member(inviter));
+        let authority = held.pass.authority(now.wall, live(term)?, live(member)?)?;
+        let (rules, mut judge) = self.judge(evidence, realm);
+        // The endorsement also schedules a check for the end of the membership.
+        let counts = now.mono < held.ends
+            && judge.is_endorsed(None, inviter)
+            && judge.is_among(rules.admission(&realm), inviter);
+        counts.then_some(authority)
+    }
+
+    /// A link's pass with its authority, if the pass counts in this realm now.
+    pub(in super::super) fn pass_for<'a, 'h>(
+        &mut self,
+        evidence: &Evidence<'a>,
+        holder: &'h Holder,
+        realm: RealmId,
+    ) -> Option<(&'h Pass, &'a Inviter)> {
+        let held = holder.held.as_ref()?;
+        (held.pass.contents().realm == realm).then_some(())?;
+        Some((&held.pass, self.authority(evidence, held)?))
+    }
+
+    pub(in super::super) fn check_holder_subscribe(
+        &mut self,
+        evidence: &Evidence<'_>,
+        holder: &Holder,
+        wanted @ (realm, filter, has_tallies): Wanted<'_>,
+    ) -> Result<(), SubscribeRefusal> {
+        let found = self.pass_for(evidence, holder, realm);
+        let (pass, inviter) = found.ok_or(SubscribeRefusal::NotAllowed)?;
+        let is_read = |own: &String| topic::covers(own, filter);
+        let is_within = call::is_inbox(pass.contents().node, filter)
+            || pass.contents().read.iter().any(is_read) && inviter.covers(filter);
+        match is_within && !has_tallies {
+            true => self.check_subscribe(evidence, pass.inviter(), wanted),
+            false => Err(SubscribeRefusal::NotPermitted),
+        }
+    }
+
+    pub(in super::super) fn check_holder_publish(
+        &mut self,
+        evidence: &Evidence<'_>,
+        holder: &Holder,
+        publication: &Publication<'_>,
+    ) -> Result<(), PublishRefusal> {
+        let found = self.pass_for(evidence, holder, publication.realm);
+        let (pass, inviter) = found.ok_or(PublishRefusal::NotAllowed)?;
+        let is_pull = org_of(inviter.group())
+            .zip(call::target(publication.topic))
+            .is_some_and(|(org, target)| {
+                publication.publisher == pass.contents().node
+                    && asks_for_keys(publication, org)
+                    && self.is_distributor(evidence, publication.realm, org, target)
+            });
+        is_pull.then_some(()).ok_or(PublishRefusal::NotPermitted)
+    }
+
+    fn is_distributor(
+        &mut self,
+        evidence: &Evidence<'_>,
+        realm: RealmId,
+        org: &str,
+        node: NodeId,
+    ) -> bool {
+        let (_, judge) = self.judge(evidence, realm);
+        judge.delegation(org, node).is_some_and(|(record, _)| {
+            matches!(
+                record.statement(),
+                Statement::Delegation {
+                    distributor: true,
+                    ..
+                }
+            )
+        })
+    }
+}
+
+/// Whether a publication asks for a target's public key, or calls a distributor's procedure.
+fn asks_for_keys(publication: &Publication<'_>, org: &str) -> bool {
+    let (Body::Payload(payload), true) = (publication.body, publication.one) else {
+        return false;
+    };
+    match Message::decode(payload) {
+        Some(Message::KeyRequest { .. }) => true,
+        Some(Message::Request { procedure, .. }) => [Procedure::Keys, Procedure::History]
+            .iter()
+            .any(|known| known.name(org) == procedure),
+        _ => false,
+    }
+}
