@@ -20,6 +20,8 @@ mod grants;
 #[cfg(feature = "files")]
 mod group_keys;
 #[cfg(feature = "files")]
+pub(crate) mod invite;
+#[cfg(feature = "files")]
 pub(crate) mod key;
 #[cfg(feature = "files")]
 mod key_store;

@@ -31,6 +31,8 @@ pub use error::{StartError, WaitError};
 #[cfg(feature = "checkpoint-file")]
 pub use files::checkpoint_file::{CheckpointFile, CheckpointFileError};
 pub use files::epoch::{EpochFile, EpochFileError};
+#[cfg(feature = "files")]
+pub use files::invite::{PassOptions, invite};
 pub use files::removed_file::RemovedFile;
 pub use files::state_file::{StateFile, StateFileError, StateFileLock};
 pub use net::address::{AddressError, ListenAddress, StationAddress};

@@ -2,14 +2,25 @@
 
 use std::fmt;
 
-use serde_json::Value;
-use tidings::crypto::SecretKey;
+use serde_json::{Map, Value};
+use tidings::crypto::{Profile, SecretKey};
+use tidings::pass::Pass;
 use tidings::{KeyId, RealmId};
 use zeroize::Zeroizing;
 
 const FORMAT_FIELD: &str = "tidings_invitation";
 const KEY_HEAD: &str = "tidings-key-v1 ed25519 ";
 const GRANT_HEAD: &str = "tidings-grant-v1 ";
+const PASS_HEAD: &str = "tidings-pass-v1 ";
+/// The fields that an inviter passes on. No other one may reach a holder.
+const SHARED_FIELDS: [&str; 6] = [
+    FORMAT_FIELD,
+    "stations",
+    "websocket",
+    "trust",
+    "group",
+    "grant",
+];
 
 /// What a node needs to join a realm of `tidings up`. `Debug` output hides the key.
 #[derive(Clone)]
@@ -25,6 +36,11 @@ pub struct Invitation {
     pub group: String,
     /// The encoded grants. They are not verified.
     pub grants: Vec<Vec<u8>>,
+    /// The filters that the node may pass on, if it is an inviter.
+    pub inviter: Vec<String>,
+    /// The pass of a node that is no member. The grants are then those of its inviter.
+    pub pass: Option<Pass>,
+    shared: Map<String, Value>,
     seed: Option<Zeroizing<[u8; 32]>>,
 }
 
@@ -55,18 +71,33 @@ impl Invitation {
                 .then_some(None)
                 .or_else(|| seed(key).map(Some))
         };
-        let addresses = |all: &Value| list(all, |one| Some(one.to_owned()));
+        let texts = |all: &Value| list(all, |one| Some(one.to_owned()));
+        let texts_if_any = |all: &Value| all.is_null().then(Vec::new).or_else(|| texts(all));
+        let shared = |name: &str| Some((name.to_owned(), json.get(name)?.clone()));
         Ok(Self {
-            stations: field(&json, "stations", addresses)?,
-            websocket: field(&json, "websocket", |all| match all.is_null() {
-                true => Some(Vec::new()),
-                false => addresses(all),
-            })?,
+            stations: field(&json, "stations", texts)?,
+            websocket: field(&json, "websocket", texts_if_any)?,
             trust: field(&json, "trust", |all| list(all, trust))?,
             group: field(&json, "group", |group| group.as_str().map(str::to_owned))?,
             grants: field(&json, "grant", grants)?,
+            inviter: field(&json, "inviter", texts_if_any)?,
+            pass: field(&json, "pass", |text| match text.is_null() {
+                true => Some(None),
+                false => pass(text).map(Some),
+            })?,
+            shared: SHARED_FIELDS.into_iter().filter_map(shared).collect(),
             seed: field(&json, "key", key)?,
         })
+    }
+
+    /// The invitation for the holder of a pass that this invitation's key has signed.
+    pub fn for_holder(&self, pass: &Pass) -> String {
+        let (mut fields, digits) = (
+            self.shared.clone(),
+            base16ct::lower::encode_string(pass.as_bytes()),
+        );
+        fields.insert("pass".into(), format!("{PASS_HEAD}{digits}").into());
+        Value::Object(fields).to_string()
     }
 
     /// The node's key. An invitation for a key that stays with its owner has none.
@@ -119,6 +150,11 @@ fn grants(value: &Value) -> Option<Vec<Vec<u8>>> {
     let lines = value.as_str()?.trim().lines();
     let grants = lines.map(decode).collect::<Option<Vec<_>>>()?;
     (!grants.is_empty()).then_some(grants)
+}
+
+fn pass(value: &Value) -> Option<Pass> {
+    let digits = value.as_str()?.trim().strip_prefix(PASS_HEAD)?;
+    Pass::verify(Profile::ED25519, &base16ct::mixed::decode_vec(digits).ok()?).ok()
 }
 
 fn seed(value: &Value) -> Option<Zeroizing<[u8; 32]>> {
@@ -186,7 +222,15 @@ mod tests {
     #[test]
     fn an_error_names_the_field_and_never_shows_the_key() {
         let secret = example()["key"].as_str().unwrap().trim()[..60].to_owned();
-        for name in ["stations", "websocket", "trust", "grant", "key"] {
+        for name in [
+            "stations",
+            "websocket",
+            "trust",
+            "grant",
+            "key",
+            "inviter",
+            "pass",
+        ] {
             for wrong in [json!(secret), json!([]), json!(""), json!(7)] {
                 let mut edited = example();
                 edited[name] = wrong;

@@ -69,6 +69,7 @@ pub use reader::Reader;
 pub use server::StationServer;
 pub use subscription::Subscription;
 pub use tidings::crypto::SecretKey;
+pub use tidings::pass::segment;
 pub use tidings::store::Retention;
 pub use tidings::{
     self, Accepted, ClientConfig, ClientLimits, Delivery, Group, GroupId, Item, KeyId, Mode,
@@ -89,7 +90,9 @@ pub use tidings_common::{
     generate_key,
 };
 #[cfg(feature = "files")]
-pub use tidings_common::{CheckpointFile, CheckpointFileError, Read, Since, Target};
+pub use tidings_common::{
+    CheckpointFile, CheckpointFileError, PassOptions, Read, Since, Target, invite,
+};
 #[cfg(feature = "log-store")]
 pub use tidings_common::{LogStore, LogStoreError};
 pub use tidings_tls::{TlsFault, TlsFaults};

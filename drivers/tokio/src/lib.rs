@@ -78,6 +78,7 @@ pub use reader::Reader;
 pub use server::{StationHandle, StationServer, StationServerBuilder};
 pub use subscription::Subscription;
 pub use tidings::crypto::SecretKey;
+pub use tidings::pass::segment;
 pub use tidings::store::Retention;
 pub use tidings::{
     self, Accepted, ClientConfig, ClientLimits, Delivery, Group, GroupId, Item, KeyId, Mode,
@@ -102,7 +103,7 @@ pub use tidings_common::{CheckpointFile, CheckpointFileError};
 #[cfg(feature = "log-store")]
 pub use tidings_common::{LogStore, LogStoreError};
 #[cfg(feature = "files")]
-pub use tidings_common::{Read, Since, Target};
+pub use tidings_common::{PassOptions, Read, Since, Target, invite};
 #[cfg(feature = "store")]
 pub use tidings_common::{RecordStore, RecordStoreError};
 pub use tidings_tls::{TlsFault, TlsFaults};

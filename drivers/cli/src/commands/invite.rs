@@ -5,13 +5,15 @@ mod grant_file;
 mod host;
 mod list;
 mod member;
+mod pass;
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use tidings::NodeId;
 use tidings::grant::MAX_LIFE_MS;
+use tidings::{NodeId, Start, WallMs};
+use tidings_common::PassOptions;
 use tidings_common::files::NodeConfig;
 use tokio::time::{Instant, sleep};
 use unicode_normalization::char::is_combining_mark;
@@ -24,6 +26,7 @@ use crate::settings::config::Config;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
 use crate::values::parse;
+use crate::values::time::parse_since;
 
 /// How long to wait for a first `up` that has only just been started.
 const START_TIMEOUT: Duration = Duration::from_secs(3);
@@ -31,11 +34,11 @@ const START_TIMEOUT: Duration = Duration::from_secs(3);
 #[derive(Debug, Args)]
 #[command(mut_arg("stolen", |arg| arg.requires("revoke").conflicts_with_all(["id", "host", "life", "json", "list", "renew"])))]
 pub(crate) struct InviteArgs {
-    /// The folder of tidings up
+    /// The folder of tidings up, or with --read an inviter's invitation
     #[arg(value_parser = parse::path_flag())]
     dir: PathBuf,
     /// The member's name; its files go into a new folder of this name
-    #[arg(value_parser = parse_name, required_unless_present_any = ["list", "json", "all"])]
+    #[arg(value_parser = parse_name, required_unless_present_any = ["list", "json", "all", "read"])]
     name: Option<String>,
     /// Admit this node, whose key stays with its owner [default: create a key]
     #[arg(long, value_name = "NODEID", value_parser = parse::node)]
@@ -48,12 +51,22 @@ pub(crate) struct InviteArgs {
     /// up with --backbone
     #[arg(long, value_name = "HOST[:PORT]", requires = "name", conflicts_with_all = ["id", "life", "json", "list", "renew", "revoke", "all", "stolen"])]
     station: Option<String>,
-    /// End the invitation after this time, at most 30d; it cannot be renewed
+    /// End the invitation after this time, at most 30d; it cannot be renewed. A pass lasts 15m by
+    /// default, and at most 24h
     #[arg(long = "for", value_name = "TIME", value_parser = parse_life)]
     life: Option<Duration>,
     /// Print the invitation or the list as JSON, and write no folder; the name is then optional
     #[arg(long)]
     json: bool,
+    /// Let the member sign passes that read within this filter; repeatable
+    #[arg(long, value_name = "FILTER", requires_all = ["name", "json"], conflicts_with_all = ["id", "station", "list", "renew", "revoke", "all", "stolen"])]
+    inviter: Vec<String>,
+    /// Print an invitation with a pass, with which --id can only read within this filter; repeatable
+    #[arg(long, value_name = "FILTER", requires = "id", conflicts_with_all = ["host", "inviter", "station", "list", "renew", "revoke", "all", "stolen"])]
+    read: Vec<String>,
+    /// With --read, give no history from before this age or time
+    #[arg(long, value_name = "WHEN", requires = "read", conflicts_with_all = ["host", "inviter", "station", "list", "renew", "revoke", "all", "stolen"], value_parser = parse_earliest)]
+    since: Option<WallMs>,
     /// Show each member's name, id, state and end
     #[arg(long, conflicts_with_all = ["name", "id", "host", "life", "renew", "revoke"])]
     list: bool,
@@ -72,6 +85,16 @@ pub(crate) struct InviteArgs {
 
 /// Runs `tidings invite`.
 pub(crate) async fn run(args: InviteArgs) -> Result<Exit, Failure> {
+    if let Some(node) = args.id.filter(|_| !args.read.is_empty()) {
+        let mut options = PassOptions::new(args.read);
+        (options.name, options.since, options.life) = (args.name, args.since, args.life);
+        return pass::run(&args.dir, node, &options);
+    }
+    if args.dir.is_file() {
+        return Err(Failure::usage(
+            "cannot invite from a file without --id and --read. add them for a pass, or name the folder of tidings up",
+        ));
+    }
     let folder = Folder::new(args.dir);
     let operator = await_address(&folder).await?;
     let realm = folder.realm(&operator)?;
@@ -86,7 +109,7 @@ pub(crate) async fn run(args: InviteArgs) -> Result<Exit, Failure> {
         .await;
     }
     let station_file = folder.station_file();
-    let member = Member::new(folder, realm, args.name, args.json)?;
+    let member = Member::new(folder, realm, args.name, args.json)?.passing_on(args.inviter)?;
     // A revocation must also work on a full disk, where no lock file can be created.
     let lock = member.lock();
     if args.revoke {
@@ -142,6 +165,13 @@ fn parse_name(text: &str) -> Result<String, String> {
         true => Ok(name.to_owned()),
         false => Err("a name is no path. start with a letter or a digit, add those and - _ . @, and stay within 128 bytes".into()),
     }
+}
+
+fn parse_earliest(text: &str) -> Result<WallMs, String> {
+    Ok(match parse_since(text, format::now())? {
+        Start::Time(time) => time,
+        _ => WallMs::new(0),
+    })
 }
 
 fn parse_life(text: &str) -> Result<Duration, String> {

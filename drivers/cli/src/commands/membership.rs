@@ -62,8 +62,8 @@ pub(crate) async fn realm(command: RealmCommand) -> Result<Exit, Failure> {
                 ));
             }
             let delivery = delivery.noting(TermNotes {
-                name: None,
                 stolen_at,
+                ..TermNotes::default()
             });
             let tombstones = who.into_iter().map(Statement::Tombstone).collect();
             issue::run(&Issuer::open_realm(&file)?, tombstones, None, delivery).await

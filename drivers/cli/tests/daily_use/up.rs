@@ -4,6 +4,7 @@ mod accidents;
 mod hosts;
 mod invitations;
 mod operator;
+mod passes;
 mod secrets;
 mod sources;
 mod terms;

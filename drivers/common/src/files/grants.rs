@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use tidings::grant::Grant;
+use tidings::pass::Pass;
 use tidings::{NodeId, WallMs};
 
 use crate::formats::{FileError, signedfile};
@@ -16,11 +17,13 @@ pub enum GrantSource {
     File(PathBuf),
     /// The grants of an invitation.
     Invitation(Vec<Vec<u8>>),
+    /// The pass of an invitation, and the grants of its inviter.
+    Pass(Box<Pass>, Vec<Vec<u8>>),
 }
 
 impl GrantSource {
     /// Returns the grants that `node` may be able to use now. Only the distributor knows whether it
-    /// extends an expired one.
+    /// extends an expired one. A pass comes first.
     pub(crate) fn usable(&self, node: NodeId, now: WallMs) -> Result<Vec<Vec<u8>>, FileError> {
         self.select(node, now, true)
     }
@@ -44,7 +47,7 @@ impl GrantSource {
     fn read(&self) -> Result<Vec<Vec<u8>>, FileError> {
         match self {
             Self::File(file) => signedfile::read(file, signedfile::GRANT),
-            Self::Invitation(grants) => Ok(grants.clone()),
+            Self::Invitation(grants) | Self::Pass(_, grants) => Ok(grants.clone()),
         }
     }
 
@@ -54,8 +57,24 @@ impl GrantSource {
         now: WallMs,
         may_extend: bool,
     ) -> Result<Vec<Vec<u8>>, FileError> {
-        let grants = signedfile::select_grants(&self.read()?, node, now, may_extend);
+        let all = self.read()?;
+        let select = |node| signedfile::select_grants(&all, node, now, may_extend);
+        let grants = match self {
+            Self::Pass(pass, _) => check_pass(pass, node, now)
+                .and_then(|()| select(pass.inviter()))
+                .map(|grants| [vec![pass.as_bytes().to_vec()], grants].concat()),
+            _ => select(node),
+        };
         grants.map_err(|why| FileError::new(format!("cannot use {self}: {why}")))
+    }
+}
+
+fn check_pass(pass: &Pass, node: NodeId, now: WallMs) -> Result<(), String> {
+    match pass.contents().node {
+        holder if holder == node => pass.check_time(now).map_err(|error| error.to_string()),
+        holder => Err(format!(
+            "the pass is for node {holder}. use that node's key"
+        )),
     }
 }
 
@@ -63,7 +82,7 @@ impl fmt::Display for GrantSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::File(file) => file.display().fmt(f),
-            Self::Invitation(_) => f.write_str("the invitation"),
+            Self::Invitation(_) | Self::Pass(..) => f.write_str("the invitation"),
         }
     }
 }

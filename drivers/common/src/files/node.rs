@@ -177,9 +177,11 @@ impl NodeConfig {
     #[doc(hidden)]
     pub fn grants(&self) -> Option<GrantSource> {
         let invited = || {
-            Some(GrantSource::Invitation(
-                self.invitation.as_ref()?.grants.clone(),
-            ))
+            let Invitation { pass, grants, .. } = self.invitation.clone()?;
+            Some(match pass {
+                Some(pass) => GrantSource::Pass(Box::new(pass), grants),
+                None => GrantSource::Invitation(grants),
+            })
         };
         self.grant.clone().map(GrantSource::File).or_else(invited)
     }

@@ -48,6 +48,11 @@ pub fn first(faults: &[Fault]) -> String {
     }
 }
 
+/// Like [`read_config`], for a file that is not parsed as TOML.
+pub fn read_text(file: &Path) -> Result<String, FileError> {
+    read_config(file).map_err(|faults| config_error(file, &faults))
+}
+
 /// Reads the text of a configuration file.
 pub fn read_config(file: &Path) -> Result<String, Vec<Fault>> {
     match textfile::read(file, MAX_CONFIG_BYTES) {

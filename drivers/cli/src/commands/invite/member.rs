@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde_json::json;
 use tempfile::TempDir;
 use tidings::crypto::SecretKey;
-use tidings::record::{Statement, Subject};
+use tidings::record::{Inviter, Statement, Subject};
 use tidings::{NodeId, WallMs};
 use tidings_common::StateFile;
 use tidings_common::files::key_text;
@@ -37,6 +37,8 @@ pub(super) struct Member {
     /// Stays after a revocation, so that the command can be repeated. `None` without a name.
     id_file: Option<PathBuf>,
     as_json: bool,
+    /// What an admission lets the node pass on.
+    inviter: Option<Inviter>,
 }
 
 impl Member {
@@ -63,7 +65,23 @@ impl Member {
             id_file: name.as_deref().map(id_file),
             name: name.unwrap_or_else(|| "a node".into()),
             as_json,
+            inviter: None,
         })
+    }
+
+    /// Makes the node an inviter, if there are filters.
+    pub(super) fn passing_on(mut self, filters: Vec<String>) -> Result<Self, Failure> {
+        if filters.is_empty() {
+            return Ok(self);
+        }
+        if Terms::of(&self.realm.issuer).is_none() {
+            let why = "an inviter needs terms. first add --terms to tidings up";
+            return Err(self.refuse("invite", why));
+        }
+        let why = "--inviter takes up to 16 valid filters, such as 'demo/acme/**'. none may begin with _, and with the group they may have 1024 bytes";
+        let inviter = Inviter::new(self.realm.group.clone(), filters);
+        self.inviter = Some(inviter.ok_or_else(|| self.refuse("invite", why))?);
+        Ok(self)
     }
 
     /// Keeps other commands away from this name, until the result is dropped.
@@ -116,6 +134,9 @@ impl Member {
         });
         if let Some(address) = addresses.websocket {
             invitation["websocket"] = json!([address.to_string()]);
+        }
+        if let Some(inviter) = &self.inviter {
+            invitation["inviter"] = json!(inviter.filters());
         }
         if id.is_none() {
             invitation["key"] = key_text(&seed).as_str().into();
@@ -247,8 +268,8 @@ impl Member {
             vec![tombstone],
             None,
             delivery.lasting(!is_guest).noting(TermNotes {
-                name: None,
                 stolen_at,
+                ..TermNotes::default()
             }),
         )
         .await;
@@ -276,6 +297,7 @@ impl Member {
         let notes = TermNotes {
             name: self.id_file.is_some().then(|| self.name.clone()),
             stolen_at: None,
+            inviter: self.inviter.clone(),
         };
         let delivery = self.delivery().noting(notes.clone());
         match membership::send(issuer, vec![member.clone()], life, delivery).await {

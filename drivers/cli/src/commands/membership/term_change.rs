@@ -91,6 +91,7 @@ impl<'a> TermChange<'a> {
         let change = |issued: &Issued| {
             let mut draft = self.before.get(&member(&issued.record)?)?.clone();
             draft.reflect(&issued.record, issued.renew);
+            draft.term.inviter = self.notes.inviter.clone().or(draft.term.inviter);
             terms::name(&mut draft, self.notes.name.clone());
             self.notes
                 .stolen_at

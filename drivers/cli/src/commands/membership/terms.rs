@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use futures_util::{StreamExt, stream};
 use tidings::code::RecordRefusal;
-use tidings::record::{Query, Record, RecordError, Subject, Term, TermDraft};
+use tidings::record::{Inviter, Query, Record, RecordError, Subject, Term, TermDraft};
 use tidings::{NodeId, WallMs};
 
 use super::issued::{Issued, Listed};
@@ -24,6 +24,7 @@ use crate::terminal::stderr::log;
 pub(crate) struct TermNotes {
     pub(crate) name: Option<String>,
     pub(crate) stolen_at: Option<WallMs>,
+    pub(crate) inviter: Option<Inviter>,
 }
 
 /// The terms of an issuer that has the file `KEY.terms`.

@@ -42,7 +42,7 @@ pub fn join_with_grants(
     // A pipe cannot be read twice.
     let reloads = match &source {
         GrantSource::File(file) => file.is_file(),
-        GrantSource::Invitation(_) => grants.is_err(),
+        GrantSource::Invitation(_) | GrantSource::Pass(..) => grants.is_err(),
     };
     let mut held = Held {
         client,
