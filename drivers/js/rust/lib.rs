@@ -16,6 +16,7 @@ mod calls;
 mod driver;
 mod epochs;
 mod errors;
+mod invite;
 mod key;
 mod links;
 mod node;

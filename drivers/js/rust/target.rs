@@ -110,7 +110,9 @@ impl Target {
         let all = self.invitation.iter().flat_map(|it| &it.grants);
         let grants = all.filter_map(|bytes| Grant::decode_unverified(bytes).ok());
         let dates = grants.map(|grant| (grant.not_before, grant.expires_at));
-        let (issued, ends) = dates.max().unwrap_or_default();
+        let pass = self.invitation.as_ref().and_then(|it| it.pass.as_ref());
+        let of_pass = pass.map(|pass| (pass.contents().issued_at, pass.contents().expires_at));
+        let (issued, ends) = of_pass.or_else(|| dates.max()).unwrap_or_default();
         let group = self.config.joined_group_at(node, at.unwrap_or(issued))?;
         let life = Life { issued, ends };
         Ok(group.map(|group| Admission { group, life }))

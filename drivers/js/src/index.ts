@@ -1,6 +1,7 @@
 /** Signed publish/subscribe for browsers and Node. Start with {@link open}. */
 
 export { TidingsError, type ErrorCode } from "./errors.js";
+export { invite, type InviteOptions, segment } from "./invite.js";
 export { Cbor, type Fact, type Notice, type Payload } from "./items.js";
 export type { Accepted, CallOptions, CloseOptions, Node, SendOptions } from "./node.js";
 export { open, type OpenOptions, type Target } from "./open.js";

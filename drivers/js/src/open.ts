@@ -38,8 +38,8 @@ const OPTIONS = ["key", "store", "resendFor", "onLinks", "WebSocket", "wasm", "s
 /**
  * Opens a node, and waits for its first link.
  *
- * A function as the target gets the node's id and returns its invitation, such as the output of
- * `tidings invite --id ID --json`. The key then never leaves this host. The node calls the function
+ * A function as the target gets the node's id and returns its invitation, such as the result of
+ * `invite` at its site. The key then never leaves this host. The node calls the function
  * again at two thirds of the invitation's life, after a sleep and after a refusal.
  */
 export async function open(
@@ -100,7 +100,8 @@ async function start(
   }
 }
 
-function targetText(target: unknown): string {
+/** @internal */
+export function targetText(target: unknown): string {
   if (typeof target === "string") return target;
   if (target instanceof Uint8Array) return new TextDecoder().decode(target);
   // A promise, a `Response` or a `URL` would look like an empty invitation.

@@ -11,6 +11,7 @@ mod calls;
 mod errors;
 mod fact;
 mod files;
+mod invite;
 mod logs;
 mod node;
 mod notice;
@@ -36,6 +37,7 @@ mod native {
         calls::{Request, Service},
         fact::Fact,
         files::{create_group_keys, create_key, node_id},
+        invite::{invite, segment},
         logs::{has_logs, take_logs},
         node::{Node, after_fork, before_fork, open},
         reader::Reader,

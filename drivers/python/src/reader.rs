@@ -87,7 +87,7 @@ pub(crate) fn demand(
     Ok(Some(Demand { from, until }))
 }
 
-fn since(name: &str, value: &Bound<'_, PyAny>) -> PyResult<Since> {
+pub(crate) fn since(name: &str, value: &Bound<'_, PyAny>) -> PyResult<Since> {
     if value.is_instance_of::<PyDelta>() {
         Ok(arguments::duration(name, value)?.into())
     } else if value.is_instance_of::<PyDateTime>() {

@@ -7,6 +7,8 @@ import { createServer } from "node:http";
 import { extname } from "node:path";
 import { text } from "node:stream/consumers";
 
+import { invite } from "tidings";
+
 import { Realm } from "./realm.js";
 import { publishReadings } from "./sensors.js";
 
@@ -43,9 +45,11 @@ const origins = [`http://127.0.0.1:${port}`, `http://localhost:${port}`];
 const realm = await Realm.start(origins);
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit());
 await publishReadings((name) => realm.invite(name));
+// It has a secret key, and stays in this process.
+const inviter = await realm.invite("site", "--inviter", "demo/acme/**");
 
 /**
- * Admits the page with this id, or extends its time. A real site must check the login each time.
+ * Signs a pass for the page with this id. A real site must check the login each time.
  * @param {import("node:http").IncomingMessage} request
  * @returns {Promise<string | undefined>}
  */
@@ -53,7 +57,7 @@ async function admit(request) {
   const { origin = "", "content-length": length } = request.headers;
   if (!origins.includes(origin) || length !== "64") return;
   const id = await text(request);
-  return /^[0-9a-f]{64}$/.test(id) ? realm.invite("--id", id, "--for", "1h") : undefined;
+  return /^[0-9a-f]{64}$/.test(id) ? invite(inviter, id, { read: ["demo/acme/**"] }) : undefined;
 }
 
 server.on("request", (request, response) => {

@@ -8,6 +8,8 @@ import { admit, launch, profile, serveFiles, visit } from "../support/browser.js
 import { defer, eventually, range } from "../support/processes.js";
 import { history, opened, realm, station } from "../support/stations.js";
 
+import { invite as sign } from "tidings";
+
 /* global tidings, invite, node, seen, shift, states */
 
 const [MINUTE, HOUR] = [60_000, 3_600_000];
@@ -73,6 +75,23 @@ describe("a page that stays open", { concurrency: 3 }, () => {
     }
     await sees(range(100));
     assert.ok(site.requests <= 2 + (Date.now() - began) / 5000, `${site.requests} requests`);
+  });
+
+  it("reads for two minutes with passes of 10 s, across a killed station", async (t) => {
+    const origin = await serveFiles(t);
+    const team = await realm(t, { flags: ["--websocket-origin", origin] });
+    const [sender, context] = [await opened(t, await team.invite()), await profile(t, browser)];
+    const inviter = await team.invite("site", "--inviter", "demo/acme/**");
+    const options = { read: ["demo/acme/in"], life: 10_000 };
+    await context.exposeFunction("invite", (id) => sign(inviter, id, options));
+    const page = await visit(await context.newPage(), origin);
+    await page.evaluate(follow);
+    for (const number of range(600)) {
+      if (number === 300) await team.kill().then(() => team.start());
+      await Promise.all([sender.submit("demo/acme/in", number), sleep(200)]);
+    }
+    await page.waitForFunction(() => seen.length >= 600);
+    assert.deepEqual(await page.evaluate(() => seen), range(600));
   });
 
   for (const shift of [6 * MINUTE, -6 * MINUTE, 5 * HOUR, -5 * HOUR]) {

@@ -32,7 +32,16 @@ from ._errors import (
 )
 from ._handles import Link
 from ._native import VERSION as _VERSION
-from ._native import Accepted, Fact, Request, create_group_keys, create_key, node_id
+from ._native import (
+    Accepted,
+    Fact,
+    Request,
+    create_group_keys,
+    create_key,
+    invite,
+    node_id,
+    segment,
+)
 from ._notice import Notice
 from ._verify import Proof, Range, Report, Term, verify
 
@@ -69,8 +78,10 @@ __all__ = [
     "aio",
     "create_group_keys",
     "create_key",
+    "invite",
     "node_id",
     "open",
+    "segment",
     "testing",
     "verify",
 ]

@@ -1,4 +1,5 @@
-from datetime import datetime
+from collections.abc import Sequence
+from datetime import datetime, timedelta
 from types import GenericAlias
 from typing import Any, Generic, TypeVar, final
 
@@ -24,10 +25,12 @@ __all__ = [
     "create_group_keys",
     "create_key",
     "has_logs",
+    "invite",
     "node_id",
     "open",
     "park",
     "seconds",
+    "segment",
     "take_logs",
     "verify",
 ]
@@ -106,6 +109,16 @@ class Request:
 def create_key(file: Path) -> str: ...
 def node_id(file: Path) -> str: ...
 def create_group_keys(file: Path, prefix: str) -> None: ...
+def invite(
+    site: Path,
+    id: str,
+    *,
+    read: Sequence[str],
+    name: str | None = None,
+    since: datetime | timedelta | None = None,
+    life: Duration | None = None,
+) -> str: ...
+def segment(text: str) -> str: ...
 
 # The package does not export the rest.
 
