@@ -4,6 +4,7 @@ mod clients;
 mod cluster;
 mod frames;
 mod history;
+mod passes;
 
 use tidings::{StationConfig, StationLimits};
 
