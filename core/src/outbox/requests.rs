@@ -49,8 +49,8 @@ pub enum Request {
     Load(Load),
     /// The answer is `Done`.
     Commit(Commit),
-    /// Take the lock. Then store the tallies that [`Book::cut`](crate::tally::Book::cut) returns, as
-    /// rows of their topic. The answer is `Tallied` or `Locked`.
+    /// Take the lock. Then store the tallies that [`Book::cut`](crate::tally::Book::cut) returns,
+    /// as rows of their topic. The answer is `Tallied` or `Locked`.
     Tally,
     /// Release the lock. The answer is `Done`.
     Unlock,

@@ -6,7 +6,7 @@
 //! | `proof` | A reader has every fact of each span that a notice calls complete. |
 //! | `cause` | With honest stations, no reader reports a loss. |
 //! | `overdue` | With honest stations, a publisher is overdue only if they lack a recent tally. |
-//! | `reach` | With honest stations, a reader of the whole history ends with a proof of all of it. |
+//! | `reach` | With honest stations, a reader of the whole history ends with a proof of it. |
 
 use alloc::collections::BTreeSet;
 use alloc::format;

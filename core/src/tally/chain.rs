@@ -1,8 +1,8 @@
 //! The reader's side of one publisher's chain.
 //!
 //! Tallies and facts may arrive in any order. What a tally names and the reader lacks is a *debt*.
-//! The proof advances only while there is none. A debt that is given up moves the start of the proof
-//! to the date of its tally.
+//! The proof advances only while there is none. A debt that is given up moves the start of the
+//! proof to the date of its tally.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

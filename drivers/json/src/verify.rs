@@ -141,8 +141,8 @@ impl Verifier {
     }
 
     /// Requires [tallies](tidings::tally) which prove that the file has every fact on the topics of
-    /// `filter`. Each publisher that is [listed](Self::publishers) or in the file needs a proof from
-    /// its beginning. The file must hold one realm.
+    /// `filter`. Each publisher that is [listed](Self::publishers) or in the file needs a proof
+    /// from its beginning. The file must hold one realm.
     pub fn complete(mut self, filter: &str) -> Self {
         self.complete = Some(filter.into());
         self

@@ -1,8 +1,8 @@
 //! The proofs of a subscription that asks for tallies.
 //!
-//! A tally passes through the queue, and is judged against the [`Marks`] when the reader reaches it.
-//! A position therefore covers both alike. A *review* gives up on what is still missing. It waits at
-//! a place in the queue, behind everything that had arrived when nothing else was under way.
+//! A tally passes through the queue, and is judged against the [`Marks`] when the reader reaches
+//! it. A position therefore covers both alike. A *review* gives up on what is still missing. It
+//! waits in the queue, behind everything that had arrived when nothing else was under way.
 
 use alloc::vec::Vec;
 

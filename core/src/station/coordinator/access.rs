@@ -1,4 +1,4 @@
-//! How the access rules and passes change, end subscriptions, and are compared with those of the peers.
+//! How access rules and passes change and end subscriptions, and how peers compare their rules.
 
 use alloc::vec::Vec;
 

@@ -61,7 +61,7 @@ pub(crate) struct InviteArgs {
     /// Let the member sign passes that read within this filter; repeatable
     #[arg(long, value_name = "FILTER", requires_all = ["name", "json"], conflicts_with_all = ["id", "station", "list", "renew", "revoke", "all", "stolen"])]
     inviter: Vec<String>,
-    /// Print an invitation with a pass, with which --id can only read within this filter; repeatable
+    /// Print an invitation with a pass, with which --id can only read this filter; repeatable
     #[arg(long, value_name = "FILTER", requires = "id", conflicts_with_all = ["host", "inviter", "station", "list", "renew", "revoke", "all", "stolen"])]
     read: Vec<String>,
     /// With --read, give no history from before this age or time

@@ -9,7 +9,7 @@
 //! | `outbox.spare` | Reserves disk space for draining, and holds no data. |
 //! | `outbox.synced` | The last count of stored facts that was synced, and its CRC-32. |
 //! | `open.lock` | Each process that has the outbox open holds a shared lock on it. |
-//! | `active.lock` | So does each node that has not begun to close. The last one closes the tallies. |
+//! | `active.lock` | So does each node until it begins to close. The last closes the tallies. |
 //! | `send.lock` | The sending process holds the exclusive lock on it. |
 //!
 //! Tables, checksums, integers and texts are as in a [log](super::log_store).
@@ -36,9 +36,9 @@
 //!
 //! # Damage
 //!
-//! `queues`, `busy` and `books` are the header. They say which facts must exist, so a missing one counts as
-//! damaged. SQLite discards a damaged write-ahead log without an error, which `outbox.synced`
-//! reveals. A lost signature only lets readers take the next one for a conflict.
+//! `queues`, `busy` and `books` are the header. They say which facts must exist, so a missing one
+//! counts as damaged. SQLite discards a damaged write-ahead log without an error, which
+//! `outbox.synced` reveals. A lost signature only lets readers take the next one for a conflict.
 
 mod append;
 mod books;

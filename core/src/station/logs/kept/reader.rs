@@ -178,7 +178,7 @@ impl Reader {
             }
         }
         let after = after.max(extent.removed);
-        // A store takes one filter, so this reader picks the tallies itself. They have no last value.
+        // A store takes one filter, so this reader picks the tallies. They have no last value.
         let selection = self.selection.as_ref();
         let selection = selection.filter(|it| !it.has_tallies || self.last_values.is_some());
         (after < until).then(|| Read {

@@ -50,8 +50,8 @@ pub(crate) struct PubArgs {
     /// lasting key [default: node.outbox of --config]
     #[arg(long, value_name = "DIR", value_parser = parse::path_flag(), conflicts_with = "one")]
     pub(crate) outbox: Option<PathBuf>,
-    /// With an outbox, sign a list of the sent facts this often, so that readers can prove that they
-    /// have all; the outbox remembers this [default: node.tally of --config]
+    /// With an outbox, sign a list of the sent facts this often, so that readers can prove that
+    /// they have all; the outbox remembers this [default: node.tally of --config]
     #[arg(long, value_name = "TIME", value_parser = parse::duration, conflicts_with_all = ["one", "ttl"])]
     pub(crate) tally: Option<Duration>,
     #[command(flatten)]
