@@ -126,8 +126,8 @@ impl Check<'_> {
         })
     }
 
-    /// A live reader can get a fact from before its start from one station, and then resume at
-    /// another station that had the next fact before that start. It does lack that fact.
+    /// A reader can get one fact from before its start, as a late copy. If it then lacks the next
+    /// ones, which are as old, its order reports a true hole (docs/guarantees.md).
     fn is_hole_at_the_start(
         &self,
         stream: &Stream,
@@ -139,10 +139,14 @@ impl Check<'_> {
         };
         let made = &self.history.publications;
         let find = |seq| made.iter().position(|it| it.place == Some((of.epoch, seq)));
-        let start = stream.runs.iter().find_map(|run| run.accepted);
-        let is_lacking_and_early = |it: usize| !had.contains(&it) && Some(made[it].at) < start;
-        stream.plan.wants == Wants::Now
-            && find(first - 1).is_some_and(|it| had.contains(&it))
+        let start = match stream.plan.wants {
+            Wants::Now => stream.runs.iter().find_map(|run| run.accepted).map(wall),
+            Wants::Since(since) => Some(START.saturating_add(since)),
+            _ => None,
+        };
+        let is_lacking_and_early =
+            |it: usize| !had.contains(&it) && Some(wall(made[it].at)) < start;
+        find(first - 1).is_some_and(|it| had.contains(&it))
             && (*first..=*last).all(|seq| find(seq).is_some_and(is_lacking_and_early))
     }
 

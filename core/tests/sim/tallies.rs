@@ -43,3 +43,13 @@ fn a_position_from_the_middle_of_a_replay_ignores_where_a_second_station_of_a_ba
 fn a_tally_from_before_a_live_reader_starts_no_proof() {
     passes(&[1062, 2506]);
 }
+
+#[test]
+fn a_tally_from_before_the_start_of_a_replay_starts_no_proof() {
+    passes(&[17_220]);
+}
+
+#[test]
+fn a_proof_that_starts_while_its_publisher_has_a_wrong_clock_is_not_overdue() {
+    passes(&[6402, 7576, 8296]);
+}

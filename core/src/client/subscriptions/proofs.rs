@@ -39,8 +39,8 @@ pub(super) struct Proofs {
     listed: Vec<NodeId>,
     /// Whether the reader gets the tallies themselves, for an export.
     shows_tallies: bool,
-    /// An earlier tally starts no proof. A second station may begin a live stream before the first
-    /// one, but a position does not cover that part. `None` until such a stream is accepted.
+    /// An earlier tally starts no proof, because the reader may have got it without the facts that
+    /// followed it. This is `None` until a live stream is accepted.
     began: Option<WallMs>,
     review: Option<Review>,
     /// Whether the demand is judged after the notices of the final review.
@@ -70,7 +70,9 @@ impl Proofs {
             },
             shows_tallies: request.wants_conflicts,
             began: match request.history {
-                Some(Start::Now | Start::Last) if !request.has_saved_stations() => None,
+                _ if request.has_saved_stations() => Some(WallMs::new(0)),
+                Some(Start::Now | Start::Last) => None,
+                Some(Start::Time(since)) => Some(since),
                 _ => Some(WallMs::new(0)),
             },
             review: None,
