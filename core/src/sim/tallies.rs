@@ -1,4 +1,4 @@
-//! Runs of an [outbox](super::outbox) that makes tallies. In odd seeds, the stations lie to the
+//! Runs of an [`outbox`] that makes tallies. In odd seeds, the stations lie to the
 //! readers.
 //!
 //! | Rule | What must hold |
