@@ -29,11 +29,12 @@ def test_the_recipe_runs_as_it_is_printed():
     proof = r"^app \(\w{64}\): complete on \*\* from the beginning until \S+, closed$"
     assert re.search(proof, offline.stdout, re.MULTILINE), offline.stdout
     assert "lists numbers 3 to 3 of demo/acme/audit" in short.stderr
-    assert live.stdout.count("is complete until") == 2
 
     options = {"sources": "invited", "config": "auditor/node.toml"}
     [proof] = tidings.verify("audit.jsonl", complete=True, **options).proofs
     assert (proof.from_, proof.closed) == (None, True)
+    # The first run's tally gets no notice of its own if its facts still wait for their key.
+    assert live.stdout.splitlines()[-1] == f"{proof.publisher} is complete until {proof.until}"
     assert tidings.verify("short.jsonl", **options).proofs == []
     with pytest.raises(tidings.VerifyError, match="skipped"):
         tidings.verify("short.jsonl", complete=True, **options)

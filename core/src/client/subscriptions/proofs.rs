@@ -42,6 +42,8 @@ pub(super) struct Proofs {
     /// An earlier tally starts no proof, because the reader may have got it without the facts that
     /// followed it. This is `None` until a live stream is accepted.
     began: Option<WallMs>,
+    /// Whether the reader starts at a time. An earlier closing tally then starts a proof.
+    starts_at_time: bool,
     review: Option<Review>,
     /// Whether the demand is judged after the notices of the final review.
     must_judge: bool,
@@ -75,6 +77,7 @@ impl Proofs {
                 Some(Start::Time(since)) => Some(since),
                 _ => Some(WallMs::new(0)),
             },
+            starts_at_time: matches!(request.history, Some(Start::Time(_))),
             review: None,
             must_judge: false,
             timer: None,
@@ -101,8 +104,11 @@ impl Proofs {
             return true;
         }
         let signed = Signed::of_delivery(taken);
-        let signed = signed
-            .filter(|it| Some(it.date) >= self.began || self.checker.has_proof(&it.publisher));
+        let signed = signed.filter(|it| {
+            Some(it.date) >= self.began
+                || self.starts_at_time && it.tally.is_closed
+                || self.checker.has_proof(&it.publisher)
+        });
         let is_judged = signed
             .map(|it| self.checker.handle_tally(&it, had))
             .is_some();
