@@ -12,8 +12,8 @@ use libfuzzer_sys::fuzz_target;
 use tidings::crypto::{Profile, SecretKey, Signer};
 use tidings::pass::{Pass, segment};
 use tidings::wire::object::{GRANT_LABEL, PASS_LABEL, sign_tbs, write_object};
-use tidings_fuzz::cbor::{self, Tree};
-use tidings_fuzz::fields::{are_filters, number};
+use tidings_fuzz::cbor::Tree;
+use tidings_fuzz::fields::{Fields, are_filters, is_id, number, text};
 
 fuzz_target!(|tbs: &[u8]| {
     let signer = SecretKey::from_seed([3; 32]);
@@ -39,15 +39,8 @@ fuzz_target!(|tbs: &[u8]| {
 
 /// The rules of WIRE.md section 16.2.
 fn is_pass(tbs: &[u8]) -> Option<bool> {
-    let Tree::Map(mut fields) = cbor::parse(tbs, false).ok()? else {
-        return None;
-    };
-    let text = |text: &str| Tree::Text(text.into());
-    let mut take = |key| {
-        let at = fields.iter().position(|(found, _)| *found == text(key))?;
-        Some(fields.remove(at).1)
-    };
-    let is_id = |value| matches!(value, Tree::Bytes(id) if id.len() == 32);
+    let mut fields = Fields::parse(tbs)?;
+    let mut take = |key| fields.take(key);
     let date = number(take("issued_at")?)?;
     let rules = [
         take("alg")? == text("Ed25519"),

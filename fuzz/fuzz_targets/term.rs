@@ -13,8 +13,8 @@ use tidings::crypto::{Profile, SecretKey, Signer};
 use tidings::record::{Record, RecordDraft, Statement, Subject, TermDraft};
 use tidings::wire::object::{RECORD_LABEL, sign_tbs, write_object};
 use tidings::{NodeId, RealmId, WallMs, topic};
-use tidings_fuzz::cbor::{self, Tree};
-use tidings_fuzz::fields::{are_filters, number};
+use tidings_fuzz::cbor::Tree;
+use tidings_fuzz::fields::{Fields, are_filters, is_id, number, text};
 
 const NODE: NodeId = NodeId::new([2; 32]);
 const REALM: RealmId = RealmId::new([3; 32]);
@@ -46,15 +46,8 @@ fn decode(tbs: &[u8], signer: &SecretKey) {
 
 /// The rules of WIRE.md sections 12, 12.4 and 16.1.
 fn is_term(tbs: &[u8]) -> Option<bool> {
-    let Tree::Map(mut fields) = cbor::parse(tbs, false).ok()? else {
-        return None;
-    };
-    let text = |text: &str| Tree::Text(text.into());
-    let mut take = |key| {
-        let at = fields.iter().position(|(found, _)| *found == text(key))?;
-        Some(fields.remove(at).1)
-    };
-    let is_id = |value| matches!(value, Tree::Bytes(id) if id.len() == 32);
+    let mut fields = Fields::parse(tbs)?;
+    let mut take = |key| fields.take(key);
     let Tree::Array(ends) = take("spans")? else {
         return None;
     };

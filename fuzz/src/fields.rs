@@ -2,7 +2,41 @@
 
 use tidings::topic;
 
-use crate::cbor::Tree;
+use crate::cbor::{self, Tree};
+
+/// The entries of a map with text keys that nobody has taken yet.
+pub struct Fields(Vec<(Tree, Tree)>);
+
+impl Fields {
+    /// Returns `None` unless the bytes are one map.
+    pub fn parse(bytes: &[u8]) -> Option<Self> {
+        match cbor::parse(bytes, false).ok()? {
+            Tree::Map(entries) => Some(Self(entries)),
+            _ => None,
+        }
+    }
+
+    /// Removes an entry, and returns its value.
+    pub fn take(&mut self, key: &str) -> Option<Tree> {
+        let at = self.0.iter().position(|(found, _)| *found == text(key))?;
+        Some(self.0.remove(at).1)
+    }
+
+    /// Whether every entry was taken.
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+/// A text value.
+pub fn text(text: &str) -> Tree {
+    Tree::Text(text.into())
+}
+
+/// Whether a value is the id of a node or a realm.
+pub fn is_id(value: Tree) -> bool {
+    matches!(value, Tree::Bytes(id) if id.len() == 32)
+}
 
 /// An unsigned integer below 2^53.
 pub fn number(value: Tree) -> Option<i64> {
