@@ -67,7 +67,7 @@ pub(crate) struct InviteArgs {
     /// With --read, give no history from before this age or time
     #[arg(long, value_name = "WHEN", requires = "read", conflicts_with_all = ["host", "inviter", "station", "list", "renew", "revoke", "all", "stolen"], value_parser = parse_earliest)]
     since: Option<WallMs>,
-    /// Show each member's name, id, state and end
+    /// Show each member's name, id, state and end, and an inviter's filters
     #[arg(long, conflicts_with_all = ["name", "id", "host", "life", "renew", "revoke"])]
     list: bool,
     /// Restore a lapsed membership, and write a new NAME/node.grant

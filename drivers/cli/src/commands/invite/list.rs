@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 use tidings::grant::Grant;
+use tidings::record::Inviter;
 use tidings::{NodeId, WallMs};
 
-use crate::commands::membership::{Issued, member};
+use crate::commands::membership::{Issued, Terms, member};
 use crate::commands::up::folder::{Folder, Realm};
 use crate::files::keyfile;
 use crate::settings::config::Config;
@@ -60,6 +61,8 @@ pub(super) fn run(folder: &Folder, realm: &Realm, as_json: bool) -> Result<Exit,
     });
     rows.sort();
 
+    let inviters = Terms::of(&realm.issuer).map(Terms::inviters).transpose()?;
+    let inviters = inviters.unwrap_or_default();
     let width = names
         .values()
         .map(|name| name.chars().count())
@@ -67,15 +70,21 @@ pub(super) fn run(folder: &Folder, realm: &Realm, as_json: bool) -> Result<Exit,
         .unwrap_or(1);
     let lines = rows.into_iter().map(|(name, id, state, end)| {
         let end = end.map(WallMs::as_millis);
+        let filters = inviters.get(&id).map(Inviter::filters);
         if as_json {
-            let row = json!({ "name": name, "id": id.to_string(), "state": state, "end": end });
+            let mut row = json!({ "name": name, "id": id.to_string(), "state": state, "end": end });
+            if let Some(filters) = filters {
+                row["inviter"] = json!(filters);
+            }
             return format::printable_json(&row.to_string()) + "\n";
         }
         let (name, end) = (
             name.map_or("-", String::as_str),
             end.map_or_else(|| "-".into(), format::utc),
         );
-        format::printable(&format!("{name:width$}  {id}  {state:7}  {end}")) + "\n"
+        let mark =
+            filters.map_or_else(String::new, |all| format!("  inviter of {}", all.join(" ")));
+        format::printable(&format!("{name:width$}  {id}  {state:7}  {end}{mark}")) + "\n"
     });
     print(&lines.collect::<String>())
 }

@@ -89,11 +89,21 @@ impl<'a> Terms<'a> {
 
     /// The name of each node that has one.
     pub(crate) fn names(self) -> Result<BTreeMap<NodeId, String>, Failure> {
-        let named = |listed: Issued| {
+        self.each(|term| term.name.clone())
+    }
+
+    /// What each inviter may pass on.
+    pub(crate) fn inviters(self) -> Result<BTreeMap<NodeId, Inviter>, Failure> {
+        self.each(|term| term.inviter.clone())
+    }
+
+    /// One part of each term that has it.
+    fn each<T>(self, part: fn(&Term) -> Option<T>) -> Result<BTreeMap<NodeId, T>, Failure> {
+        let with_node = |listed: Issued| {
             let term = listed.record.term()?;
-            Some((term.node, term.name.clone()?))
+            Some((term.node, part(term)?))
         };
-        Ok(self.all()?.into_values().filter_map(named).collect())
+        Ok(self.all()?.into_values().filter_map(with_node).collect())
     }
 
     /// Returns each node's listed term, which also reflects its listed record. A release without

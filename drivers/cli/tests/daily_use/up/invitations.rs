@@ -9,7 +9,7 @@ use super::{publish, realm, sub, up};
 use crate::common::{setting, wait_until};
 use crate::daily_use::site::Site;
 
-fn list(site: &Site) -> Vec<Value> {
+pub(super) fn list(site: &Site) -> Vec<Value> {
     let out = site.start("invite team --list --json").exits(0).out();
     out.lines().map(|line| line.parse().unwrap()).collect()
 }

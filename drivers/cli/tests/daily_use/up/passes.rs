@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::invitations::list;
 use super::{realm, up};
 use crate::daily_use::site::{Process, Site};
 
@@ -96,6 +97,20 @@ fn no_replay_resume_or_last_value_has_a_fact_from_before_since() {
             "{flags}: {facts}"
         );
     }
+}
+
+#[test]
+fn the_list_shows_the_filters_of_an_inviter_until_it_is_revoked() {
+    let (site, _up, _) = with_inviter();
+    let filters = || Vec::from_iter(list(&site).iter().map(|row| row["inviter"].to_string()));
+    assert_eq!(filters(), ["null", r#"["demo/acme/users/**"]"#]);
+    let text = site.start("invite team --list").exits(0).out();
+    assert!(
+        text.ends_with("-  inviter of demo/acme/users/**\n"),
+        "{text}"
+    );
+    site.start("invite team --revoke site").exits(0);
+    assert_eq!(filters(), ["null", "null"]);
 }
 
 #[test]
