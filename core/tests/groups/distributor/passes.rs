@@ -2,6 +2,8 @@
 
 mod station;
 
+use std::collections::BTreeSet;
+
 use proptest::prelude::*;
 use tidings::code::UnopenedReason;
 use tidings::distributor::{DistributorConfig, DistributorSecret};
@@ -22,8 +24,16 @@ fn site() -> Deployment {
 }
 
 fn site_with(configure: impl FnOnce(DistributorConfig) -> DistributorConfig) -> Deployment {
+    mesh_of(1, configure)
+}
+
+/// The stranger uses the last of these stations, and all other nodes use the first.
+fn mesh_of(
+    stations: usize,
+    configure: impl FnOnce(DistributorConfig) -> DistributorConfig,
+) -> Deployment {
     let mut site = Deployment::new(1, false);
-    site.add_mesh(1, |config| {
+    site.add_mesh(stations, |config| {
         config.admit(Deployment::realm(), Admission::Members)
     });
     for node in [DISTRIBUTOR, WRITER] {
@@ -32,7 +42,7 @@ fn site_with(configure: impl FnOnce(DistributorConfig) -> DistributorConfig) -> 
     }
     site.delegate(DISTRIBUTOR);
     site.distribute(DISTRIBUTOR, configure);
-    site.add_node(PAGE, &[0]);
+    site.add_node(PAGE, &[stations - 1]);
     make_inviter(&mut site, &[ALL]);
     site
 }
@@ -90,6 +100,29 @@ fn key_refusal(site: &mut Deployment, prefix: &str, token: Vec<u8>) -> Option<Un
     site.with(PAGE, |client, now| client.leave_group(now, group))
         .unwrap();
     status.failed
+}
+
+#[test]
+fn a_holder_reads_through_a_peer_across_rotations_until_its_inviter_is_revoked() {
+    let mut site = mesh_of(2, |config| config.rotation(Duration::from_secs(60)));
+    let writer = Member::join(&mut site, WRITER);
+    let pass = draft(&site, &[ALL]);
+    let page = open_page(&mut site, &pass);
+    for _ in 0..3 {
+        writer.publish(&mut site).unwrap();
+        site.run_ms(MINUTE);
+    }
+    let items = site.net.items(site.index(PAGE), page.stream);
+    let keys = BTreeSet::from_iter(items.iter().filter_map(|item| match item {
+        Item::Fact(fact) => fact.seal_key_id(),
+        _ => None,
+    }));
+    assert_eq!((keys.len(), items.len()), (3, 3), "{items:?}");
+
+    site.revoke(SITE);
+    writer.publish(&mut site).unwrap();
+    site.run_ms(1000);
+    assert_eq!(page.read(&mut site).0.len(), 0);
 }
 
 #[test]

@@ -9,6 +9,7 @@ use std::time::Duration;
 use tidings::crypto::SecretKey;
 use tidings_tokio::Node;
 
+use crate::common::usage::{resident, ticks};
 use crate::common::{Station, setting};
 
 /// The most memory that a station may use per link.
@@ -18,23 +19,6 @@ const WARM: u64 = 100;
 /// Handshakes at a time.
 const TOGETHER: usize = 64;
 const TIMEOUT: Duration = Duration::from_secs(60);
-
-/// The resident memory of a process, in KiB.
-fn resident(process: u32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap();
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
-    let words = line.unwrap().split_whitespace().next();
-    words.unwrap().parse().unwrap()
-}
-
-/// The processor time of a process, in ticks of 10 ms.
-fn ticks(process: u32) -> u64 {
-    let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).unwrap();
-    // The process name may contain spaces. User and system time are fields 12 and 13 after it.
-    let fields = stat.rsplit_once(')').unwrap().1.split_whitespace();
-    let times = fields.skip(11).take(2);
-    times.map(|field| field.parse::<u64>().unwrap()).sum()
-}
 
 /// Connects `more` further nodes.
 async fn join(nodes: &mut Vec<Node>, station: &str, more: u64) {

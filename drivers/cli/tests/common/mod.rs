@@ -6,6 +6,7 @@ pub(crate) mod raw_publisher;
 pub(crate) mod shifted_clock;
 #[path = "../../../../core/tests/common/skip.rs"]
 pub(crate) mod skip;
+pub(crate) mod usage;
 
 use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;

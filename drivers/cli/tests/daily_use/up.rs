@@ -1,6 +1,7 @@
 //! A realm in one folder: `tidings up` and `tidings invite`.
 
 mod accidents;
+mod holders;
 mod hosts;
 mod invitations;
 mod operator;
