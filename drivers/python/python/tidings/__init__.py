@@ -9,6 +9,11 @@
 
 These calls block. `tidings.aio` has the same ones for asyncio, and `tidings.testing` has a station
 for your tests. Waits and warnings go to the logger `tidings`.
+
+Up to 1,024 log messages wait until a thread calls the package, and later ones are only counted. A
+log handler may publish. While it handles one of the package's own messages, its blocking calls wait
+for half a second at most, and a node that is closing refuses them. If the handler then raises a
+`tidings.Error`, a warning or an error goes to standard error instead.
 """
 
 from . import aio, testing

@@ -43,7 +43,12 @@ def open(
 
 
 class Node(BaseNode):
-    """A running node, from `open`. Close it, or use it in a `with` block."""
+    """A running node, from `open`. Close it, or use it in a `with` block.
+
+    If that block ends with an exception other than `sys.exit(0)`, a failure of `close` is logged
+    and not raised. A node that is dropped gives a `ResourceWarning` and closes in the background,
+    unless its readers, services or requests are still in use.
+    """
 
     def send(
         self,
@@ -60,7 +65,8 @@ class Node(BaseNode):
         A payload is None, a bool, a 64-bit signed int, a finite float, a str, bytes, a list or
         tuple, or a dict with str or int keys. Dataclasses, pydantic models, dates, times, decimals,
         UUIDs, enums, byte buffers and numpy values are converted to those. `default` gets each
-        value of another type, and returns what to send instead or raises `TypeError`.
+        value of another type, except keys, and returns what to send instead or raises `TypeError`.
+        A numpy `datetime64` becomes ISO 8601 text, a record a dict, and a masked item None.
 
         It is sealed if a joined group covers the topic. With `anycast`, only one subscriber gets
         it. `ttl` is 10 minutes by default, at most 1 hour.

@@ -8,6 +8,11 @@
 
 A cancelled read loses nothing, a cancelled `submit` has sent nothing, and a cancelled `flush`
 leaves its failures to the next one. A cancelled `send` may have sent, so prefer its `timeout`.
+A cancelled `close` closes the node at once, and logs the publications that have no answer.
+
+Small files are read and written on the calling thread, so a slow disk can delay the event loop.
+That happens in `open`, at a node's first publication, and when a reader with `resume` starts or
+closes. An outbox also writes there, but `send` waits for the sync without blocking the loop.
 """
 
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator
