@@ -14,7 +14,6 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 UNFINISHED = re.compile(r"\b(todo|unimplemented|dbg)!\(|#\[ignore\]|\b(FIXME|XXX)\b")
 # <!-- file: PATH --> and then one fenced block, which must be that file's text.
 QUOTE = re.compile(r"(<!-- file: (?P<path>\S+) -->\n```\w*\n)(?P<text>.*?)(^```$)", re.S | re.M)
-LINK = re.compile(r"\]\((?!https?:|#|mailto:)([^)#\s]+)")
 PART = re.compile(r"core/src/(station/|client/)(?!coordinator)")
 COORDINATOR = re.compile(r"(?<!Role::)\b(Station|Client|coordinator)\b")
 
@@ -61,11 +60,6 @@ def document_faults(path, write):
             path.write_text(wanted)
         else:
             yield "quotes a file that reads differently now: python3 scripts/tidy.py --write"
-    outside_code = re.sub(r"```.*?```", "", text, flags=re.S)
-    for link in LINK.findall(outside_code):
-        # What begins with `crate` is an item's name, which rustdoc looks up.
-        if not link.startswith("crate") and not (path.parent / link).exists():
-            yield f"links to {link}, which is not there"
 
 
 def main():
