@@ -4,6 +4,16 @@
 //! the target's id for [`Client::call`](crate::Client::call). Stations see who calls which
 //! procedure, but cannot read or alter the request or the reply.
 //!
+//! A driver calls `poll_reply` after `Ready::Call`, or gives up with `cancel_call`. After each
+//! `Ready::Service`, it calls `poll_request` until that returns `None`, and answers with `reply`.
+//! Calls need an allocator, and the default key exchange needs about 49 KB of stack.
+//!
+//! Stations treat call messages as anycast publications, with the same limits. Every `max_frame` on
+//! the way must exceed the body by 3 KiB. A node retries for 2.5 s while a station's queue is full.
+//!
+//! The first call also subscribes to its answers and fetches the target's key, which adds two round
+//! trips. If a target's link has failed silently, calls to it time out until its station notices.
+//!
 //! [`Message`], [`CallKey`], [`CallContext`] and [`ReplyKey`] implement the wire format.
 //! Applications do not need them.
 
