@@ -1,4 +1,4 @@
-//! Topics, aliases and routes from YAML or TOML. `docs/hub.md` lists the keys.
+//! Topics, aliases and routes from YAML or TOML. `docs/hub.md` has an example with routes.
 //!
 //! ```
 //! use tidings_hub::{Hub, config::Config};
@@ -8,6 +8,40 @@
 //! assert_eq!(wiring.global["jobs"].topic().options().balanced_capacity, 8);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! # Keys
+//!
+//! A file has the sections `topics`, `exporters`, `receivers` and `routes`. `groups.NAME` can hold
+//! the same four. It is a namespace whose topics hide global ones, and is unrelated to balanced
+//! groups. The hub names the topics `global::TOPIC` and `group::NAME::TOPIC`.
+//!
+//! | Key of a topic | Default | Other values |
+//! |---|---|---|
+//! | `description` | | any text |
+//! | `backend` | `in_memory` | a registered name |
+//! | `impl_selection` | `engine.topics.impl_selection`, or `auto` | `force_mixed` |
+//! | `policies.balanced.queue_capacity` | 128 (1,024 in code) | |
+//! | `policies.balanced.on_full` | `block` | `drop_newest` |
+//! | `policies.balanced.max_unacked` | 65,536 | |
+//! | `policies.broadcast.queue_capacity` | 128 (1,024 in code) | |
+//! | `policies.broadcast.on_lag` | `drop_oldest` | `disconnect` |
+//! | `policies.broadcast.ack_mode` | `first` | `all`, `{ at_least: K }` |
+//! | `policies.ack_propagation.mode` | `disabled` | `auto`, which tracks messages |
+//! | `policies.ack_propagation.max_in_flight` | 1,024 | |
+//! | `policies.ack_propagation.timeout` | `30s` | |
+//! | `policies.redelivery.delay` | `100ms` | |
+//! | `policies.redelivery.max_attempts` | 3 | |
+//! | `policies.redelivery.dead_letter_capacity` | 128 | |
+//!
+//! - `impl_selection: auto` picks the narrowest mode that fits the declared receivers, or mixed if
+//!   there are none.
+//! - The ack modes `all` and `at_least` need a broadcast topic with `disconnect` and ack
+//!   propagation.
+//! - An exporter's `config` can override its topic with `queue_on_full` and `ack_propagation`.
+//! - A receiver without a `subscription` uses broadcast.
+//! - A section without a value has its defaults.
+//! - The duration `2M` means two months, and `#`, `+` and `>` are plain names in a filter. `apply`
+//!   logs a warning for each of these.
 
 mod check;
 mod cycles;

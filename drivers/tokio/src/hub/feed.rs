@@ -24,6 +24,10 @@ pub(super) const LAG_ADVICE: &str =
 ///
 /// No checkpoint passes a [`Notice::Lagged`] of the subscription. After one, the feed still
 /// forwards facts, but its position stays. [`tidings::OnFull::Pause`] prevents the lag.
+///
+/// The feed reads at most `max_in_flight` facts ahead, and the subscription's own queue then fills.
+/// The subscription gives no checkpoint while received facts wait outside that full queue, so a
+/// crash during a backlog can repeat more than one interval of work.
 #[derive(Debug)]
 pub struct Feed {
     /// `None` after the subscription has ended.

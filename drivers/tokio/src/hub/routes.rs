@@ -23,6 +23,25 @@ type Cause = Box<dyn std::error::Error + Send + Sync>;
 /// their groups.
 ///
 /// Routes log their failures, losses and ends with `tracing`, under the target `tidings`.
+///
+/// # Kinds of route
+///
+/// - From a subscription to an exporter, a route runs a feed. The exporter needs `block` and ack
+///   propagation. A lag ends the route, and so does a fact that fails or times out. With
+///   `on_failure: skip`, it continues past a fact that a worker has rejected or whose attempts are
+///   used up. It counts other losses, such as a gap, in `failed` and continues.
+/// - From a receiver to an exporter, a route with ack propagation passes the destination's outcome
+///   upstream, and otherwise acks on acceptance. The wait for that outcome counts towards the
+///   source topic's timeout, so make that one the longer. The route forwards notices.
+/// - From a receiver to a publisher, a route signs each payload with the node's own key, and only
+///   the outcome `Routed` is an ack. It rejects sealed facts, and shows notices only in its status.
+///
+/// A route releases a message when its destination is closed, full, unreachable, too slow or
+/// without subscribers. A fact from a subscription is then retried until the destination takes it,
+/// so an outage does not move the position.
+///
+/// A worker that panics uses one attempt of every message that it holds, and the application must
+/// replace that worker.
 #[derive(Debug)]
 #[must_use = "dropping the value stops the routes"]
 pub struct Routes {
