@@ -33,6 +33,18 @@
 //!
 //! `drivers/firmware` is a complete driver. `docs/embedding.md` lists the differences from
 //! `Client`.
+//!
+//! # Behaviour at the limits
+//!
+//! - The node grants no credit. It stops reading while a fact or notice waits for the application,
+//!   and the backlog then stays at the station.
+//! - A publication that waits for its key delays the whole link, for up to 15 s per key request.
+//! - A call is refused beyond `SUBSCRIPTIONS`, `TOPICS` or four unsettled publications, and if its
+//!   topic or frame is too long.
+//! - While the node resends, a passing refusal pauses all its topics.
+//! - Anycast publications take a separate lane, and are not replayed.
+//! - A checkpoint holds up to two epochs of a lane.
+//! - A gap's window can start early by about one keepalive interval.
 
 mod checkpoint;
 mod config;

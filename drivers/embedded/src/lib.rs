@@ -25,8 +25,8 @@
 //! }
 //! ```
 //!
-//! Without the feature `tls`, the crate needs no allocator. `docs/embedding.md` has a whole task
-//! for embassy.
+//! Without the feature `tls`, the crate needs no allocator. The repository has a whole task for
+//! embassy in `drivers/firmware/examples/embassy.rs`.
 
 #![no_std]
 
