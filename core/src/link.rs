@@ -12,6 +12,11 @@
 //!
 //! Any error ends the link, and later calls repeat it. [`Link::poll_transmit`] may still hold a
 //! refusal then, which should be sent.
+//!
+//! A gateway or a test peer can answer with a bare link, without a `Station`. It splits its input
+//! with `wire::next_frame` and the link's `frame_cap`, and answers each `ping` itself. It also
+//! reports all written bytes with `handle_written` and an incomplete frame with `handle_partial`,
+//! and calls `handle_timeout` when `poll_timeout` is due.
 
 pub(crate) mod answer_timer;
 pub(crate) mod backoff;
