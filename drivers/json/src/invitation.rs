@@ -1,4 +1,14 @@
-//! The output of `tidings invite --json`.
+//! The output of `tidings invite --json`, which is one JSON object with these fields:
+//!
+//! | Field | Content |
+//! |---|---|
+//! | `tidings_invitation` | The version of the format, 1 |
+//! | `stations`, `trust`, `group` | As in `node.toml` |
+//! | `websocket` | A list with the address of the WebSocket listener, if there is one |
+//! | `grant` | The text of `node.grant`. With a pass, it is the grant of the inviter. |
+//! | `key` | The text of `node.key`, which is secret. It is absent with `--id`. |
+//! | `inviter` | With `--inviter`, the filters that the member may pass on |
+//! | `pass` | With `--read`, the pass |
 
 use std::fmt;
 

@@ -1,4 +1,8 @@
 //! `tidings invite --list`.
+//!
+//! With `--json`, each line has `name`, `id`, `state` and `end`. The state is `active`, `lapsed`,
+//! `revoked`, or `ended` for a guest whose time is over. `end` says when the node's access ends or
+//! has ended, in Unix milliseconds, and is `null` if there is no such time.
 
 use std::collections::BTreeMap;
 
