@@ -40,8 +40,8 @@ def main() -> None:
     if unlisted := set(DOCS.glob("*.md")) - {*pages, DOCS / "SUMMARY.md"}:
         sys.exit(f"add to docs/SUMMARY.md: {', '.join(sorted(page.name for page in unlisted))}")
     for file, chapter in pages.items():
-        chapter["path"] = "index.md" if file == ROOT / "README.md" else file.name
-        chapter["source_path"] = chapter["path"]
+        stem = "index" if file == ROOT / "README.md" else file.stem
+        chapter["path"] = chapter["source_path"] = f"{stem}.md"
         chapter["content"] = with_title(chapter["content"], chapter["name"])
 
     listed = set(pages)
