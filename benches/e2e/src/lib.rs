@@ -1,7 +1,7 @@
 //! Measures tidings end to end beside NATS and Mosquitto. Linux only.
 //!
 //! The program starts the servers, and runs itself again as each publisher and subscriber.
-//! `docs/performance.md` describes the method.
+//! `benches/README.md` describes the method.
 
 mod backbone;
 mod client;

@@ -1,4 +1,4 @@
-//! Compares the hub's handles with other channels. `docs/performance.md` describes the method.
+//! Compares the hub's handles with other channels. `benches/README.md` describes the method.
 
 use std::hint::black_box;
 use std::thread;
