@@ -1,4 +1,19 @@
 //! What `tidings data check` prints for one store, or for one damaged file of keys.
+//!
+//! With `--json`, each is one object. Times are Unix milliseconds, and an unknown value is `null`.
+//!
+//! | Field | Content |
+//! |---|---|
+//! | `file` | The path within the checked folder |
+//! | `kind` | `log`, `records` or `keys` |
+//! | `intact` | Whether `damage` is empty |
+//! | `damage` | A list of objects with `why`, and for entries also `first`, `last`, `from`, `to` |
+//! | `realm`, `name` | A log's realm in hex, and its name if an entry shows it |
+//! | `entries`, `first`, `last` | How many entries the log has, and their numbers |
+//! | `from`, `to` | When the first and the last entry were stored |
+//! | `bytes` | The log's size |
+//! | `keep_ms`, `keep_bytes` | The retention of its last run, where `forever` is 2^64 - 1 |
+//! | `records` | The number of records in a record store |
 
 use bytesize::ByteSize;
 use serde_json::{Value, json};
