@@ -57,6 +57,10 @@ pub(super) type Permission = (String, Admission);
 ///
 /// A station checks only its own nodes, so give every station of a mesh or a backbone the same
 /// rules. [`PeerStatus::same_rules`](crate::PeerStatus::same_rules) shows whether a peer has them.
+///
+/// A publisher that announces a series also publishes on `pubsub.publish_started_v1` and
+/// `pubsub.publish_completed_v1`, and needs a permission for those topics. The command's flags
+/// cannot give one, because their filters must begin with the realm's name. These rules can.
 #[derive(Clone, Debug, Default)]
 pub struct AccessRules {
     pub(super) realm_keys: BTreeMap<RealmId, KeyId>,

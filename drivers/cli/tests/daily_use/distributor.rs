@@ -70,7 +70,8 @@ impl Org {
 
 #[test]
 fn the_commands_of_the_manual_do_what_it_says() {
-    assert_eq!(follow_manual("distributor.md")[3].out(), "for members\n");
+    let background = follow_manual("membership.md", "Group keys");
+    assert_eq!(background[3].out(), "for members\n");
 }
 
 #[test]

@@ -19,10 +19,10 @@ fn the_names_in_the_tables_of_the_manual_are_explained() {
     for page in [
         "calls",
         "concepts",
-        "distributor",
+        "membership",
         "mesh",
         "operations",
-        "permissions",
+        "security",
     ] {
         let file = format!("{}/../../docs/{page}.md", env!("CARGO_MANIFEST_DIR"));
         let text = std::fs::read_to_string(file).unwrap();
@@ -37,6 +37,19 @@ fn the_names_in_the_tables_of_the_manual_are_explained() {
             .collect();
         assert!(!names.is_empty(), "{page}");
         names.into_iter().for_each(|name| drop(explain(name)));
+    }
+}
+
+#[test]
+fn the_reasons_of_a_mesh_and_the_metrics_outside_the_manual_are_explained() {
+    let reasons = "mesh_unsupported too_many_claims rules_differ rules_unknown no_subscriber \
+                   misrouted_anycast unknown_frame";
+    let metrics = "build_info skipped_total batch_signed_total turned_back_total faults_total \
+                   table_bytes peer_rules_differ peer_backlog_bytes peer_backlog_capacity \
+                   peer_backlog_capacity_bytes kept_commits_total kept_commit_seconds_total \
+                   kept_damaged_reads_total kept_failed_reads_total";
+    for name in reasons.split(' ').chain(metrics.split(' ')) {
+        explain(name);
     }
 }
 

@@ -114,18 +114,23 @@ fn shows(text: &str, pattern: &str) -> bool {
 
 #[test]
 fn the_commands_of_the_manual_do_what_it_says() {
-    let background = follow_manual("membership.md");
+    let background = follow_manual("membership.md", "Members");
     assert_eq!(background[1].out(), "hello from Bob\n");
 }
 
-/// Runs the `console` blocks of a page, and returns the processes that still run.
-pub(crate) fn follow_manual(name: &str) -> Vec<Process> {
+/// Runs the `console` blocks under a second-level heading of a page, in an empty folder. Returns
+/// the processes that still run.
+pub(crate) fn follow_manual(name: &str, heading: &str) -> Vec<Process> {
     const CONNECTS: [&str; 9] = [
         "pub", "sub", "admit", "revoke", "delegate", "find", "renew", "put", "run",
     ];
     let page =
         fs::read_to_string(format!("{}/../../docs/{name}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-    let blocks = page.split("```console\n").skip(1);
+    let section = page
+        .split("\n## ")
+        .find(|section| section.lines().next() == Some(heading))
+        .unwrap();
+    let blocks = section.split("```console\n").skip(1);
     let lines = blocks.flat_map(|block| block.lines().take_while(|line| *line != "```"));
     let mut site = Site::new();
     let (mut foreground, mut background) = (None, Vec::new());

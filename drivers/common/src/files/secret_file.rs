@@ -13,6 +13,14 @@
 //!
 //! Below its comment, the marker has the checksum of each line that the file has had, the newest
 //! first. A file that begins with any of those but the first is from before a rekey.
+//!
+//! The file is `KEYFILE.secret`, and the marker is `KEYFILE.derived`. The file holds up to 256
+//! lines. The rotation of each line replaces the distributor's own setting. An operator can make
+//! these changes by hand:
+//!
+//! - To make old facts unreadable, delete their line from the file and from its backups.
+//! - To withdraw a rekey, delete the first line and the marker.
+//! - To go back to random keys, move both files away. Facts under derived keys then stay sealed.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};

@@ -8,7 +8,7 @@ use crate::daily_use::site::Site;
 
 #[test]
 fn the_commands_of_the_manual_do_what_it_says() {
-    let background = follow_manual("permissions.md");
+    let background = follow_manual("security.md", "Permissions");
     assert_eq!(background[1].out(), "from the writer\n");
 }
 
