@@ -66,7 +66,7 @@ impl ExternalLog {
         self.entries = self.entries.split_off(&first);
     }
 
-    /// Returns the publications of a well-formed entry, in the layout of `docs/backbone.md`.
+    /// Returns the publications of a well-formed entry, in the layout of `tidings-nats`.
     pub fn publications(entry: &Entry) -> impl Iterator<Item = &[u8]> {
         let mut rest = entry.bytes.get(24..).unwrap_or_default();
         core::iter::from_fn(move || {

@@ -1,4 +1,59 @@
 //! The names and settings of a backbone's streams and subjects.
+//!
+//! `NAME` is the backbone's name, and `REALM` is a realm's id in hex.
+//!
+//! # Streams
+//!
+//! | Subject | Each message holds | `max_age` |
+//! |---|---|---|
+//! | `tidings.NAME.log.REALM` | One entry | 65 minutes, or the age of `keep` |
+//! | `tidings.NAME.records.short` | One directory, delegation or advertisement | 7 hours |
+//! | `tidings.NAME.records.long` | One membership or tombstone | 32 days |
+//! | `tidings.NAME.records.terms` | One term | 32 days |
+//!
+//! A stream's name is its subject with `_` in place of each dot. Its description is
+//! `tidings layout 1`, to which a log with batch signatures adds `, batch signatures`. A station
+//! refuses any other description. An empty message in a record stream asks the stations to read
+//! that stream again.
+//!
+//! Streams use file storage, the retention policy `limits` and the discard policy `old`. Stations
+//! keep an operator's changes to a log's limits, unless `keep`, `keep_bytes` or `keep_full` replace
+//! them. They refuse a record stream that could discard a revocation: one in memory, with
+//! `persist_mode: async`, with a lower `max_age`, or with a limit that removes old messages.
+//!
+//! # Entries
+//!
+//! ```text
+//! entry  = "TIDINGS" ‖ 01 ‖ writer (8) ‖ number (8) ‖ up to 1023 × ( length (4) ‖ publication )
+//! offset = 1024 × the entry's sequence number + the publication's index, from 1
+//! marker = "ROLLBACK" ‖ stored time of the last lost entry in Unix ms (8)
+//! hash   = the first 8 bytes of SHA-256( stored time in Unix ms (8) ‖ the entry's first 24 bytes )
+//! ```
+//!
+//! Numbers are big-endian. A station draws `writer` when it starts, and counts its entries in
+//! `number`. When it notices a rollback, it appends an entry with a marker in place of a
+//! publication. A subscriber's position includes the hash, because JetStream reuses the numbers of
+//! lost messages.
+//!
+//! A station has one append in flight per realm, and the publications that arrive meanwhile share
+//! the next entry, up to 256 KiB. Readers drop copies, so nothing depends on `Nats-Msg-Id` or the
+//! duplicate window. A station appends an empty entry when a log has been silent for 4 to 5 s, and
+//! before it accepts a subscription.
+//!
+//! # Subjects without a stream
+//!
+//! An anycast is a request to the queue group `stations` on `tidings.NAME.one.REALM.KIND.TOPIC`.
+//! `KIND` is `system` for a system topic, and otherwise `user`. `TOPIC` has one token per segment,
+//! in hex. The reply is `routed`, `no_subscriber` or the code of a refusal.
+//!
+//! On `tidings.NAME.one.records`, a message without a reply subject holds a record that its sender
+//! could not write. A request holds the SHA-256 of the sender's sorted tombstones. Each station
+//! whose tombstones differ answers with all of its own, one per message.
+//!
+//! On `tidings.NAME.one.terms`, a message holds a term that its sender could not write, and an
+//! empty one says that the stream of the terms exists. A starting station does not ask the others
+//! for terms. After a rollback, it may therefore serve an earlier term until another station has
+//! written the latest one back.
 
 use std::time::Duration;
 
