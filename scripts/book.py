@@ -40,8 +40,7 @@ def main() -> None:
     if unlisted := set(DOCS.glob("*.md")) - {*pages, DOCS / "SUMMARY.md"}:
         sys.exit(f"add to docs/SUMMARY.md: {', '.join(sorted(page.name for page in unlisted))}")
     for file, chapter in pages.items():
-        stem = "index" if file == ROOT / "README.md" else file.stem
-        chapter["path"] = chapter["source_path"] = f"{stem}.md"
+        chapter["path"] = chapter["source_path"] = f"{name_in_book(file)}.md"
         chapter["content"] = with_title(chapter["content"], chapter["name"])
 
     listed = set(pages)
@@ -54,6 +53,12 @@ def main() -> None:
     linked = [pages[file] for file in sorted(pages.keys() - listed)]
     book["items"].append({"Chapter": appendix(linked)})
     json.dump(book, sys.stdout)
+
+
+def name_in_book(file: Path) -> str:
+    if file.stem != "README":
+        return file.stem
+    return "index" if file.parent == ROOT else file.parent.name
 
 
 def with_title(text: str, title: str) -> str:
@@ -102,7 +107,9 @@ def appendix(linked: list[Chapter]) -> Chapter:
     rows = "".join(f"- [{page['name']}]({posixpath.basename(page['path'])})\n" for page in linked)
     text = f"# Linked files\n\nThe manual links to these files of the repository.\n\n{rows}"
     chapter = new_chapter("Linked files", f"{APPENDIX}/index.md", text)
-    chapter["sub_items"] = [{"Chapter": page} for page in linked]
+    # The sidebar nests and folds pages by their numbers, which it does not show.
+    chapter["number"] = [0]
+    chapter["sub_items"] = [{"Chapter": page | {"number": [0, 0]}} for page in linked]
     return chapter
 
 
