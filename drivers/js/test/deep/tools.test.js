@@ -1,13 +1,14 @@
 // The tarball in $TARBALL, under the tools of its users. None of them gets a setting for it.
 
 import assert from "node:assert/strict";
-import { mkdirSync, writeFileSync } from "node:fs";
-import { dirname, join } from "node:path";
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { delimiter, dirname, join } from "node:path";
 import { after, before, describe, it } from "node:test";
 
 import { launch, profile, serveFiles } from "../support/browser.js";
-import { freePort, PACKAGE, run, scratch, start } from "../support/processes.js";
-import { station } from "../support/stations.js";
+import { blocks, RECIPE } from "../support/manual.js";
+import { freePort, PACKAGE, run, scratch, start, TIDINGS } from "../support/processes.js";
+import { realm, station } from "../support/stations.js";
 
 const SLOW = 600_000;
 const BIN = join(PACKAGE, "node_modules/.bin");
@@ -89,6 +90,31 @@ describe("the package connects", () => {
     await start(t, bin("next"), flags, options).expect(/Ready in/);
     assert.equal(await (await fetch(`${origin}/echo`)).text(), "hello");
     await showsHello(t, origin);
+  });
+
+  it("in the React page of the recipe for dashboards, until its site is revoked", async (t) => {
+    const { cwd, write, options } = await project(t, "react", "react-dom", "esbuild");
+    const port = await freePort();
+    const origin = `http://localhost:${port}`;
+    const team = await realm(t, { flags: ["--websocket-origin", origin] });
+    symlinkSync(join(team.folder, "team"), join(cwd, "team"));
+    options.env.PATH = dirname(TIDINGS) + delimiter + options.env.PATH;
+    const shell = (lines) => run("sh", ["-ec", lines], options);
+    const [invites, last] = blocks("sh", RECIPE).map(({ code }) => code.trim().split("\n"));
+    await shell(invites.join("\n"));
+    write("server.mjs", blocks("js", RECIPE)[0].code.replaceAll("5173", port));
+    write("page.jsx", blocks("jsx", RECIPE)[0].code);
+    await shell(last[0]);
+    await start(t, "sh", ["-c", `exec ${last[1]}`], options).expect(/open http/);
+
+    const page = await (await profile(t, browser)).newPage();
+    await page.goto(origin);
+    await page.getByText("demo/acme/sensors/pressure: 3.6 bar from pump").waitFor();
+    await shell(invites.at(-1).replace("3.6", "3.7"));
+    await page.getByText("3.7 bar").waitFor();
+    assert.equal(await page.locator("p").count(), 1);
+    await team.revoke("site");
+    await page.getByText(/not_allowed/).waitFor();
   });
 
   it("from esbuild's iife and esm in a page, and its cjs under Node", async (t) => {

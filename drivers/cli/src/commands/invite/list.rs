@@ -2,7 +2,8 @@
 //!
 //! With `--json`, each line has `name`, `id`, `state` and `end`. The state is `active`, `lapsed`,
 //! `revoked`, or `ended` for a guest whose time is over. `end` says when the node's access ends or
-//! has ended, in Unix milliseconds, and is `null` if there is no such time.
+//! has ended, in Unix milliseconds, and is `null` if there is no such time. An inviter's line also
+//! has `inviter`, the array of its filters.
 
 use std::collections::BTreeMap;
 
