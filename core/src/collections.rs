@@ -2,6 +2,8 @@
 
 #[cfg(feature = "alloc")]
 pub(crate) mod arena;
+#[cfg(feature = "alloc")]
+pub(crate) mod btree;
 pub(crate) mod cache;
 pub(crate) mod growth;
 pub(crate) mod hash_index;

@@ -1,8 +1,7 @@
 //! An ordered set of deadlines, for parts that time many objects.
 
-use alloc::collections::BTreeSet;
-
 use crate::base::time::{Instant, soonest};
+use crate::collections::btree::BTreeSet;
 
 /// Deadlines, ordered by time and then by key.
 #[derive(Debug)]

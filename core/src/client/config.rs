@@ -1,13 +1,13 @@
 //! The settings of a [`crate::Client`] and their validation.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use crate::StationRef;
 use crate::api::error::ConfigError;
 use crate::api::limits::{ClientLimits, MOST, MOST_BYTES, MUST_MOST, MUST_MOST_BYTES};
+use crate::collections::btree::BTreeMap;
 use crate::crypto::Signer;
 use crate::crypto::SignerBox;
 use crate::inbound::verdicts::{SourceLimits, SourceLimitsFault};

@@ -1,11 +1,11 @@
 //! The distributor that a client hosts, and the key pulls that it has started.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 
 use super::groups::KeyPull;
 use crate::Instant;
 use crate::call::{CallId, ServiceId};
+use crate::collections::btree::BTreeMap;
 use crate::distributor::{Distributor, Procedure};
 
 #[derive(Debug)]

@@ -7,7 +7,7 @@ mod unsealed;
 mod watch;
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -29,6 +29,7 @@ use crate::base::rng::Seed;
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::collections::arena::{Arena, Handle, inner_handle};
+use crate::collections::btree::BTreeMap;
 use crate::crypto::{PeriodKey, Profile, Subkey};
 use crate::distributor::{Procedure, Pull, org_of};
 use crate::keyring::KeySelector;

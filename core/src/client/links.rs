@@ -2,7 +2,7 @@
 
 mod window;
 
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -16,6 +16,7 @@ use crate::api::error::{LinkError, Misuse};
 use crate::base::rng::{Entropy, Seed};
 use crate::base::time::{Duration, Instant, Now, WallMs, soonest};
 use crate::code::DiagnosticCode;
+use crate::collections::btree::BTreeSet;
 use crate::crypto::Signer;
 use crate::link::answer_timer::ReadClock;
 use crate::link::connection::{Connection, Connections, Ending, PendingOutput};

@@ -5,7 +5,7 @@
 
 mod chain;
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use self::chain::{Chain, Evidence, Halt};
@@ -14,6 +14,7 @@ use crate::api::limits::{MemoryReport, RECORD_REQUEST_BYTES, RECORD_REQUESTS};
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::RecordRefusal;
+use crate::collections::btree::BTreeMap;
 use crate::crypto::Profile;
 use crate::record::{Found, Query, Record, RecordError, RecordKey, RecordRequest, Stored};
 use crate::{KeyId, LinkId, RealmId, StationRef, wire};

@@ -9,7 +9,7 @@
 //! History leaves in the order of its arrival, however the driver answers. Its lanes start at their
 //! first fact, so an overtaken one would be late.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use super::config::{ClientConfig, Verification};
@@ -21,6 +21,7 @@ use crate::base::rng::Rng;
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::ObjectFault;
 use crate::collections::arena::Arena;
+use crate::collections::btree::BTreeMap;
 use crate::crypto::Profile;
 use crate::rules::verifier::Verifier;
 use crate::wire::{Object, Publication, SignedRoot};

@@ -14,7 +14,7 @@ mod peers;
 mod request;
 mod station;
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec;
 use alloc::vec::Vec;
@@ -33,6 +33,7 @@ use crate::base::rng::Rng;
 use crate::base::time::{Duration, Instant, Now};
 use crate::code::{CloseReason, SubscribeRefusal};
 use crate::collections::arena::Arena;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::inbound::continuity::{Carrier, Continuity, ContinuityEvent};
 use crate::link::answer_timer::{ReadClock, station_timeout};
 use crate::link::backoff::Backoff;

@@ -4,12 +4,12 @@
 //! the cache. This table finds a name by its hash instead. The hash has no key, so the order is
 //! repeatable. Names that a peer has chosen to collide go to a tree of strings.
 
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
 
 use super::key::fold;
+use crate::collections::btree::BTreeMap;
 
 /// The most slots that a lookup examines.
 const MAX_PROBES: usize = 32;

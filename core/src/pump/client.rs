@@ -1,10 +1,10 @@
 //! A client with the buffers of its links, behind one `poll`.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::link_io::LinkIo;
 use crate::code::{CloseReason, UnopenedReason};
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::inbound::verdicts::SourceAnswer;
 use crate::{
     Action, Answer, Binding, Client, Duration, Instant, Item, LinkEvent, Misuse, Now, Question,

@@ -7,12 +7,12 @@
 //! of epochs near the clock for each of them, and a process takes its new epochs from its block.
 
 use alloc::borrow::ToOwned;
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 
 use crate::RealmId;
 use crate::api::error::Refusal;
 use crate::base::time::WallMs;
+use crate::collections::btree::BTreeMap;
 use crate::collections::name_map::NameMap;
 
 /// A block serves until the clock is this many microseconds past its end.

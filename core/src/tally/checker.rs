@@ -1,13 +1,14 @@
 //! Judges the tallies of one realm against the facts that a reader has had. Subscriptions and the
 //! check of an export both use it.
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::chain::{Chain, Received};
 use super::{Demand, Proof, Signed};
 use crate::code::UnprovenReason;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::wire::cbor::{Reader, Writer};
 use crate::{NodeId, Notice, WallMs, topic};
 
@@ -110,7 +111,7 @@ impl Checker {
     /// final review, once there is no further notice.
     pub fn judge(&mut self, demand: &Demand, listed: &[NodeId], received: &dyn Received) {
         let mut all = BTreeSet::from_iter(received.publishers());
-        all.extend(listed.iter().chain(self.chains.keys()));
+        all.extend(listed.iter().chain(self.chains.keys()).copied());
         for publisher in all {
             let proof = self.chains.get(&publisher).map(Chain::proof);
             let reason = match proof {

@@ -3,7 +3,6 @@
 //! All facts of a publisher wait for the same lookup and leave in arrival order. A fact enters its
 //! lane only when it leaves. If the lane has skipped its number by then, it is delivered late.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::holds::HoldKey;
@@ -12,6 +11,7 @@ use crate::base::deadlines::Deadlines;
 use crate::base::time::{Instant, Now, WallMs};
 use crate::client::types::{Fact, Load};
 use crate::collections::arena::{Arena, inner_handle};
+use crate::collections::btree::BTreeMap;
 use crate::inbound::verdicts::LookupId;
 use crate::wire::Freshness;
 

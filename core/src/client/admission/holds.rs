@@ -6,12 +6,12 @@
 //! A *stranger* is a publisher that the reader has never admitted. Strangers must not use up the
 //! credit, so this part also keeps their load.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::base::deadlines::Deadlines;
 use crate::base::time::Instant;
 use crate::client::types::Load;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::inbound::verdicts::LookupId;
 use crate::{LinkId, NodeId, SubscriptionId};
 

@@ -1,6 +1,5 @@
 //! The sources of each subscription, and the lookups that each realm may still start.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use sha2::{Digest, Sha256};
@@ -9,6 +8,7 @@ use crate::api::action::{Source, SourceQuestion};
 use crate::api::request::{Sources, Subscribe};
 use crate::code::SourceRefusal;
 use crate::collections::TableKey;
+use crate::collections::btree::BTreeMap;
 use crate::inbound::verdicts::{LinkShare, LookupRateLimit};
 use crate::rules::patience::Patience;
 use crate::{LinkId, NodeId, Notice, RealmId, SubscriptionId};

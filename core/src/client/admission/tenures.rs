@@ -2,12 +2,12 @@
 //!
 //! A verdict says that a publisher has a term. Each fact's date must also lie within that term.
 
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 
 use super::policies::VerdictKey;
 use crate::base::time::{Instant, Now, WallMs};
 use crate::code::SourceRefusal;
+use crate::collections::btree::BTreeMap;
 use crate::inbound::verdicts::SourceAnswer;
 use crate::record::{Record, Term, TermDraft};
 

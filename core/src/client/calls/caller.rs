@@ -1,6 +1,6 @@
 //! Outgoing calls: fetching the target's key, sealing the request and awaiting the reply.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use zeroize::Zeroizing;
@@ -11,6 +11,7 @@ use crate::call::{
     self, Call, CallContext, CallError, CallId, Message, MessageId, ReplyKey, Response, Suite,
 };
 use crate::collections::arena::Arena;
+use crate::collections::btree::BTreeMap;
 use crate::wire::Publication;
 use crate::{Entropy, Instant, NodeId, Now, soonest};
 

@@ -2,13 +2,14 @@
 //!
 //! A key and its requests are dropped together, so a replayed request never decrypts twice.
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use zeroize::Zeroizing;
 
 use super::types::KEY_LIFE;
 use crate::call::{CallContext, CallKey, MessageId, ReplyKey, Suite};
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::{Entropy, Instant, NodeId};
 
 /// The most requests that one generation of keys decrypts.

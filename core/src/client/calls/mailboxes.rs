@@ -1,12 +1,12 @@
 //! The subscriptions through which call messages reach this node.
 
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use core::task::Poll;
 
 use super::types::FrameSink;
 use crate::call::CallError;
 use crate::code::SubscribeRefusal;
+use crate::collections::btree::BTreeMap;
 use crate::wire::{Frame, Subscribe};
 use crate::{Duration, Instant, LinkId, RealmId, soonest};
 

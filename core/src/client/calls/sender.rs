@@ -1,12 +1,13 @@
 //! Sends each call message to every station, and retries while a station's queue is full.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::task::Poll;
 
 use super::types::{Envelope, FrameSink, MAX_OPEN};
 use crate::call::{CallError, MessageId};
 use crate::code::{OutcomeCode, PublishRefusal};
+use crate::collections::btree::BTreeMap;
 use crate::crypto::Signer;
 use crate::wire::{Body, Draft, Frame, Publish, Published, Route};
 use crate::{Duration, Instant, LinkId};

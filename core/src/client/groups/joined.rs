@@ -1,6 +1,5 @@
 //! One joined group: its keys, and the lanes that wait for them.
 
-use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::iter::repeat_with;
@@ -19,6 +18,7 @@ use crate::base::time::{Instant, Now, WallMs};
 use crate::client::status::GroupStatus;
 use crate::client::types::LaneRef;
 use crate::code::{SealPolicy, UnopenedReason};
+use crate::collections::btree::BTreeSet;
 use crate::crypto::{PeriodKey, Profile, Subkey};
 use crate::distributor::{Procedure, RANGE_PERIODS};
 use crate::keyring::{

@@ -1,11 +1,11 @@
 //! The links that have given a passing refusal, and the sequences that wait to try them again.
 
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use crate::LinkId;
 use crate::base::time::Instant;
 use crate::client::types::LinkLoad;
+use crate::collections::btree::BTreeSet;
 use crate::rules::resend::RETRY_AFTER;
 
 /// A link, and the epoch that identifies a sequence.

@@ -3,8 +3,6 @@
 //! An *ordered* publication goes to every carrier, so that none of them gets a newer one first. Any
 //! other publication gets one link for each that it has lost.
 
-use alloc::collections::BTreeSet;
-
 use super::pauses::Pauses;
 use super::unsettled::Unsettled;
 use super::{Publishing, SendContext};
@@ -12,6 +10,7 @@ use crate::Ticket;
 use crate::api::action::Outcome;
 use crate::client::types::LinkLoad;
 use crate::code::PublishRefusal;
+use crate::collections::btree::BTreeSet;
 
 impl Publishing {
     /// Queues a publication for one more link. An ordered one is queued at most once.

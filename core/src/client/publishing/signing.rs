@@ -1,6 +1,5 @@
 //! Encodes publications and signs them, singly or in batches.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::ops::Range;
 
@@ -10,6 +9,7 @@ use super::buffers::Buffers;
 use crate::RealmId;
 use crate::base::time::{Duration, Instant};
 use crate::client::types::Signed;
+use crate::collections::btree::BTreeMap;
 use crate::crypto::{Seal, SealError, SignError, Signer, hash_all};
 use crate::wire::object::{PUBLICATION_LABEL, sign_object};
 use crate::wire::{BatchTree, Draft, MAX_BATCH, Object, Route};

@@ -1,10 +1,10 @@
 //! Follows the records from the realm key to the answer of a query.
 
-use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::code::{RecordRefusal, SourceRefusal};
+use crate::collections::btree::BTreeMap;
 use crate::crypto::Profile;
 use crate::record::{MAX_PER_KEY, Query, Record, RecordError, RecordKey, Statement, Subject};
 use crate::wire::cbor::Reader;

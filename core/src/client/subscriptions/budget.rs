@@ -1,8 +1,7 @@
 //! Accounting for `ClientLimits::held_bytes`.
 
-use alloc::collections::BTreeMap;
-
 use crate::NodeId;
+use crate::collections::btree::BTreeMap;
 
 /// The bytes of all publications in memory, and each publisher's share of those not yet queued.
 #[derive(Debug)]

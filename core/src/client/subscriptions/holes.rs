@@ -5,7 +5,6 @@
 //! then arrive twice, but no hole closes without its fact.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -13,6 +12,7 @@ use super::types::Sequence;
 use crate::NodeId;
 use crate::api::delivery::Delivery;
 use crate::api::notice::{Item, Notice};
+use crate::collections::btree::BTreeMap;
 use crate::wire::LanePosition;
 
 /// The most holes of one subscription. They fit into one position, beside its sequences.

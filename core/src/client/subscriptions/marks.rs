@@ -5,7 +5,6 @@
 //! first changes after that.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::eviction::{self, Candidate, Evicted, LIFETIME_MS};
@@ -16,6 +15,7 @@ use crate::NodeId;
 use crate::api::delivery::Delivery;
 use crate::api::notice::{Item, Notice, SequenceId};
 use crate::base::time::{Now, WallMs};
+use crate::collections::btree::BTreeMap;
 use crate::wire::Positions;
 
 /// The most ranges of passed numbers per sequence. Further numbers stay open as holes.

@@ -4,12 +4,12 @@
 //! A sequence stays until it continues or the table is full, so a hole shows after any silence. All
 //! subscriptions share the table, so that one with many brief runs cannot crowd out the others.
 
-use alloc::collections::BTreeMap;
 use core::ops::RangeInclusive;
 
 use super::eviction::{self, Candidate, Evicted};
 use super::topics::Topics;
 use super::types::{LaneKey, TopicId};
+use crate::collections::btree::BTreeMap;
 use crate::inbound::lane::RestingEpoch;
 use crate::{NodeId, SubscriptionId};
 

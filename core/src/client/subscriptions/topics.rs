@@ -1,11 +1,11 @@
 //! The topics in use, each with the subscriptions that match it.
 
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::types::TopicId;
 use crate::collections::arena::Arena;
+use crate::collections::btree::BTreeMap;
 use crate::collections::name_map::NameMap;
 use crate::{RealmId, SubscriptionId};
 

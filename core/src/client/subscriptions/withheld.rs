@@ -1,7 +1,6 @@
 //! The facts that a later run could deliver, with a new grant or after a passing failure. A commit
 //! stays before them.
 
-use alloc::collections::btree_map::{BTreeMap, Entry};
 use alloc::string::String;
 
 use super::lane_positions::LanePositions;
@@ -10,6 +9,7 @@ use crate::api::delivery::Delivery;
 use crate::base::time::WallMs;
 use crate::code::UnopenedReason;
 use crate::collections::RangeSet;
+use crate::collections::btree::{BTreeMap, Entry};
 use crate::keyring::ACCEPT_MS;
 use crate::wire::SKEW_MS;
 

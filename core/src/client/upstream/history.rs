@@ -4,12 +4,11 @@
 //! One station at a time therefore replays such publications. The others wait, and then continue
 //! from the level that their mesh has reached.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-
 use super::{Target, Timer, Upstream, UpstreamEvent, UpstreamSubscription};
 use crate::api::request::Start;
 use crate::base::time::{Now, WallMs};
 use crate::client::types::UpstreamId;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::wire::{History, SKEW_MS};
 use crate::{LinkId, SubscriptionId};
 

@@ -3,7 +3,6 @@
 //! Each station names the peers whose publications it may lack. A peer's part is outstanding for
 //! the subscription unless another of its stations is that peer, or has that part.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::request::Request;
@@ -11,6 +10,7 @@ use super::{Timer, Upstream, UpstreamEvent, UpstreamSubscription};
 use crate::api::notice::Notice;
 use crate::base::time::{Duration, Instant, Now};
 use crate::client::types::UpstreamId;
+use crate::collections::btree::BTreeMap;
 use crate::rules::patience::{PATIENCE, PEER_PATIENCE};
 use crate::wire::{History, Outstanding};
 use crate::{LinkId, NodeId, SubscriptionId};
