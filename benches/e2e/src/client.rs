@@ -13,6 +13,7 @@ use crate::load::Load;
 use crate::message::Ledger;
 
 pub(crate) const REALM: &str = "bench";
+pub(crate) const GROUP: &str = "bench/load";
 const TOPIC: &str = "bench/load/data";
 
 /// The topics of a load. Several topics lie below `name`.

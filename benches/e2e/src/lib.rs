@@ -12,6 +12,7 @@ mod job;
 mod load;
 mod measure;
 mod message;
+#[cfg(feature = "outbox")]
 mod outbox;
 mod plot;
 mod process;
@@ -51,8 +52,8 @@ struct Args {
     /// The tidings command
     #[arg(long, value_name = "FILE", global = true, default_value = "tidings")]
     tidings: PathBuf,
-    /// An earlier tidings command, whose station is measured too
-    #[arg(long, value_name = "FILE")]
+    /// Repeat each load's first system with the programs `tidings` and `clients` in this folder
+    #[arg(long, value_name = "DIR")]
     baseline: Option<PathBuf>,
     /// Replace the table in this Markdown page, and write the plot beside it
     #[arg(long, value_name = "FILE", conflicts_with_all = ["only", "loads"])]
@@ -73,9 +74,11 @@ enum Other {
     /// Compare a backbone's station without subscribers with the publisher's station
     Backbone(backbone::Args),
     /// Measure how fast an outbox stores and drains, and what a backlog costs
+    #[cfg(feature = "outbox")]
     Outbox(outbox::Args),
     /// Run as the publisher of that measurement
     #[command(hide = true)]
+    #[cfg(feature = "outbox")]
     OutboxJob(outbox::JobArgs),
     /// Run as a publisher or subscriber under faults
     #[command(hide = true)]
@@ -97,13 +100,15 @@ fn run(args: Args) -> Result<()> {
     if let Some(job) = &args.job {
         return worker::run(serde_json::from_str(job)?);
     }
-    let programs = Programs::new(&args.tidings, args.baseline.clone());
+    let programs = Programs::new(&args.tidings, &std::env::current_exe()?);
     match &args.other {
         Some(Other::History(history)) => return history::run(history, programs.tidings),
         Some(Other::Disk(disk)) => return disk::run(disk, &programs),
         Some(Other::Faults(faults)) => return faults::run(faults, programs.tidings),
         Some(Other::Backbone(backbone)) => return backbone::run(backbone, &programs),
+        #[cfg(feature = "outbox")]
         Some(Other::Outbox(outbox)) => return outbox::run(outbox, &programs.tidings),
+        #[cfg(feature = "outbox")]
         Some(Other::OutboxJob(job)) => return outbox::run_job(job),
         Some(Other::Lines(client)) => return faults::run_client(client),
         None => {}
@@ -117,9 +122,12 @@ fn run(args: Args) -> Result<()> {
         server::check_installed(row.system)?;
     }
     process::raise_file_limit()?;
+    let earlier =
+        |folder: &PathBuf| Programs::new(&folder.join("tidings"), &folder.join("clients"));
+    let baseline = args.baseline.as_ref().map(earlier);
     for table in &mut tables {
         let rounds = args.rounds.unwrap_or_else(|| table.name.rounds());
-        fill(table, rounds, &programs)?;
+        fill(table, rounds, &programs, baseline.as_ref())?;
         println!("\n## {}\n\n{table}", table.name.title());
     }
     if let Some(page) = args.write {
@@ -133,21 +141,29 @@ fn run(args: Args) -> Result<()> {
 fn plan(args: &Args, name: LoadName) -> Table {
     let mut load = name.load();
     load.count = args.count.unwrap_or(load.count);
-    let systems = name.systems().iter().copied().filter(|system| {
-        (args.only.is_empty() || args.only.contains(system))
-            && (*system != System::Baseline || args.baseline.is_some())
-    });
+    let baseline = args.baseline.is_some().then_some(System::Baseline);
+    let systems = name.systems().iter().copied().chain(baseline);
+    let systems = systems.filter(|system| args.only.is_empty() || args.only.contains(system));
     Table::new(name, load, systems)
 }
 
 /// Runs the systems in turn, so that a change in the machine's speed affects them all.
-fn fill(table: &mut Table, rounds: u32, programs: &Programs) -> Result<()> {
+fn fill(
+    table: &mut Table,
+    rounds: u32,
+    programs: &Programs,
+    baseline: Option<&Programs>,
+) -> Result<()> {
     for round in 1..=rounds {
         for row in &mut table.rows {
             let (load, system) = (table.name.title(), row.system.title());
             eprintln!("{load}, round {round} of {rounds}: {system}");
-            let load = table.load.sized_for(row.system);
-            row.samples.push(measure::run(row.system, load, programs)?);
+            let (system, programs) = match (row.system, baseline) {
+                (System::Baseline, Some(baseline)) => (table.name.systems()[0], baseline),
+                (system, _) => (system, programs),
+            };
+            let load = table.load.sized_for(system);
+            row.samples.push(measure::run(system, load, programs)?);
         }
     }
     Ok(())

@@ -18,9 +18,16 @@ pub(crate) enum System {
     Pipes,
     Kept,
     Backbone,
+    /// `tidings up` over TLS, which keeps and seals, with a member for each client
+    Private,
+    /// The load's first system, from the programs of `--baseline`
     Baseline,
     Jetstream,
     JetstreamFile,
+    /// JetStream with file storage, over TLS
+    JetstreamTls,
+    /// The same, with a sync before each acknowledgement
+    JetstreamSynced,
     Nats,
     Mosquitto,
 }
@@ -36,9 +43,12 @@ impl System {
             Self::Pipes => "tidings pub and sub",
             Self::Kept => "tidings, kept realm",
             Self::Backbone => "tidings, backbone",
-            Self::Baseline => "tidings, baseline station",
+            Self::Private => "tidings, private realm",
+            Self::Baseline => "tidings, baseline",
             Self::Jetstream => "JetStream",
             Self::JetstreamFile => "JetStream, file storage",
+            Self::JetstreamTls => "JetStream, files and TLS",
+            Self::JetstreamSynced => "JetStream, synced, TLS",
             Self::Nats => "core NATS",
             Self::Mosquitto => "Mosquitto, QoS 1",
         }
@@ -57,10 +67,15 @@ impl System {
     }
 
     pub(crate) fn has_nats(self) -> bool {
-        matches!(
-            self,
-            Self::Backbone | Self::Jetstream | Self::JetstreamFile | Self::Nats
-        )
+        matches!(self, Self::Backbone | Self::Nats) || self.is_jetstream()
+    }
+
+    pub(crate) fn is_jetstream(self) -> bool {
+        matches!(self, Self::Jetstream | Self::JetstreamFile) || self.has_certificate()
+    }
+
+    pub(crate) fn has_certificate(self) -> bool {
+        matches!(self, Self::JetstreamTls | Self::JetstreamSynced)
     }
 }
 
@@ -71,7 +86,7 @@ pub(crate) struct Load {
     pub(crate) count: u64,
     /// Bytes per payload.
     pub(crate) size: usize,
-    /// Connections that publish in turn. They share one process.
+    /// Connections that publish. They share one process, and take turns unless `window` is 1.
     pub(crate) publishers: usize,
     /// Processes that each receive every message.
     pub(crate) subscribers: usize,
@@ -93,11 +108,29 @@ impl Load {
         }
         self
     }
+
+    /// Each sensor awaits one reading a second, for 20 seconds.
+    fn of_sensors(self, sensors: u32) -> Self {
+        Self {
+            count: 20 * u64::from(sensors),
+            publishers: sensors as usize,
+            window: 1,
+            rate: Some(sensors),
+            ..self
+        }
+    }
 }
 
 /// A standard load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum LoadName {
+    Private,
+    Lone,
+    LoneSynced,
+    Hundred,
+    HundredSynced,
+    Sensors,
+    Fleet,
     Small,
     Tiny,
     Fanout,
@@ -114,7 +147,12 @@ pub(crate) enum LoadName {
 
 impl LoadName {
     /// The loads of a run without arguments.
-    pub(crate) const STANDARD: [Self; 8] = [
+    pub(crate) const STANDARD: [Self; 13] = [
+        Self::Private,
+        Self::Lone,
+        Self::LoneSynced,
+        Self::Hundred,
+        Self::HundredSynced,
         Self::Small,
         Self::Fanout,
         Self::Topics,
@@ -127,6 +165,13 @@ impl LoadName {
 
     pub(crate) fn title(self) -> &'static str {
         match self {
+            Self::Private => "Private, a stream",
+            Self::Lone => "Private, one publisher awaits each",
+            Self::LoneSynced => "The same, where NATS syncs too",
+            Self::Hundred => "Private, 100 publishers await each",
+            Self::HundredSynced => "The same 100, where NATS syncs too",
+            Self::Sensors => "Private, 500 sensors with a reading a second",
+            Self::Fleet => "Private, 5,000 sensors with a reading a second",
             Self::Small => "256 B, one subscriber",
             Self::Tiny => "16 B, one subscriber",
             Self::Fanout => "256 B, eight subscribers",
@@ -154,14 +199,19 @@ impl LoadName {
             rate: None,
         };
         match self {
-            Self::Small | Self::Kept => {}
+            Self::Private | Self::Small | Self::Kept => {}
+            Self::Hundred | Self::HundredSynced => {
+                (load.count, load.publishers, load.window) = (20_000, 100, 1);
+            }
+            Self::Sensors => load = load.of_sensors(500),
+            Self::Fleet => load = load.of_sensors(5000),
             Self::Tiny => load.size = 16,
             Self::Fanout => (load.count, load.subscribers) = (50_000, 8),
             Self::Crowd => (load.count, load.subscribers) = (20_000, 80),
             Self::Topics => load.topics = 1000,
             Self::Large => (load.count, load.size) = (40_000, 4096),
             Self::Twice => load.stations = 2,
-            Self::Awaited => (load.count, load.window) = (4000, 1),
+            Self::Awaited | Self::Lone | Self::LoneSynced => (load.count, load.window) = (4000, 1),
             Self::Latency => (load.count, load.rate) = (2000, Some(1000)),
             Self::Many => (load.count, load.publishers, load.rate) = (6000, 1000, Some(2000)),
             Self::Soak => load.count = 20_000_000,
@@ -172,23 +222,24 @@ impl LoadName {
     pub(crate) fn systems(self) -> &'static [System] {
         use System::*;
         match self {
+            Self::Private | Self::Lone | Self::Hundred | Self::Sensors | Self::Fleet => {
+                &[Private, JetstreamTls]
+            }
+            Self::LoneSynced | Self::HundredSynced => &[Private, JetstreamSynced],
             Self::Small => &[
                 Tidings, Subscribe, Tls, Sealed, Mio, Pipes, Backbone, Jetstream, Nats, Mosquitto,
             ],
             Self::Fanout | Self::Large | Self::Latency => &[Tidings, Jetstream, Nats],
             Self::Tiny | Self::Crowd | Self::Topics | Self::Awaited => &[Tidings, Jetstream],
             Self::Kept => &[Kept, JetstreamFile],
-            Self::Many => &[Tidings, Baseline, Jetstream, Nats, Mosquitto],
+            Self::Many => &[Tidings, Jetstream, Nats, Mosquitto],
             Self::Twice | Self::Soak => &[Tidings],
         }
     }
 
     /// The system by whose figures the others are divided.
-    pub(crate) fn peer(self) -> System {
-        match self {
-            Self::Kept => System::JetstreamFile,
-            _ => System::Jetstream,
-        }
+    pub(crate) fn peer(self) -> Option<System> {
+        self.systems().iter().copied().find(|it| it.is_jetstream())
     }
 
     pub(crate) fn rounds(self) -> u32 {

@@ -12,6 +12,8 @@ use crate::server::{Programs, Servers};
 
 /// How often the servers' memory is read.
 const TICK: Duration = Duration::from_millis(250);
+/// How long each of a worker's clients may take to connect.
+const CONNECTING: Duration = Duration::from_millis(100);
 /// Ticks between two progress lines.
 const PROGRESS_TICKS: usize = 40;
 
@@ -54,17 +56,24 @@ pub(crate) fn carry(
     programs: &Programs,
     servers: &Servers,
 ) -> Result<Sample> {
-    let job = |role| Job {
+    if system == System::Private {
+        servers.invite(programs, load.subscribers + load.publishers)?;
+    }
+    let job = |(client, role)| Job {
         role,
         system,
         load,
         address: servers.address.clone(),
         command: programs.tidings.clone(),
+        folder: servers.folder().to_owned(),
+        client,
     };
     let roles = (0..load.subscribers)
         .map(|_| Role::Subscriber)
         .chain([Role::Publisher]);
-    let workers = roles.map(|role| Worker::start(&job(role)));
+    let workers = roles
+        .enumerate()
+        .map(|one| Worker::start(&job(one), programs));
     transfer(load, &servers.ids(), workers.collect::<Result<_>>()?)
 }
 
@@ -76,11 +85,11 @@ struct Worker {
 }
 
 impl Worker {
-    fn start(job: &Job) -> Result<Self> {
-        let mut command = Command::new(std::env::current_exe()?);
+    fn start(job: &Job, programs: &Programs) -> Result<Self> {
+        let mut command = Command::new(&programs.clients);
         let process = Process::start(command.arg("--job").arg(serde_json::to_string(job)?))?;
         let measured = process
-            .line(STARTUP)?
+            .line(STARTUP + CONNECTING * u32::try_from(job.load.publishers)?)?
             .ok_or("a client did not connect")?
             .parse()?;
         Ok(Self { process, measured })
@@ -97,7 +106,7 @@ fn transfer(load: Load, servers: &[u32], mut workers: Vec<Worker>) -> Result<Sam
         Result::Ok([up, back, down / load.subscribers as f64])
     };
     let (sent_before, before, start) = (read_bytes()?, read_cpu()?, now());
-    let deadline = start + STARTUP + Duration::from_millis(load.count);
+    let deadline = start + STARTUP + Duration::from_millis(5 * load.count);
     workers[load.subscribers].process.signal()?;
 
     let (mut all, mut memory) = (Finished::default(), Vec::new());

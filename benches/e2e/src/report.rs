@@ -68,16 +68,16 @@ impl Table {
             ("System", row.system.title().to_owned()),
             ("CPU, µs", number(1, &Sample::total_cpu)),
         ];
-        cells.extend(self.ratio(row, Sample::total_cpu));
+        cells.extend(self.ratios(row, Sample::total_cpu));
         cells.push(("Publisher + server + subscribers", row.parties()));
         if self.load.rate.is_some() {
             cells.push(("Median latency, ms", number(2, &|sample| sample.latency[0])));
-            cells.extend(self.ratio(row, |sample| sample.latency[0]));
+            cells.extend(self.ratios(row, |sample| sample.latency[0]));
             cells.push(("99th percentile", number(2, &|sample| sample.latency[1])));
         } else {
             cells.push((
                 "Thousands per second",
-                number(0, &|sample| sample.per_second / 1000.0),
+                number(1, &|sample| sample.per_second / 1000.0),
             ));
         }
         let bytes = [0, 1, 2].map(|way| number(usize::from(way == 1), &|sample| sample.bytes[way]));
@@ -91,19 +91,30 @@ impl Table {
         cells
     }
 
-    /// Divides each round's figure by JetStream's in the same round.
-    fn ratio(&self, row: &Row, figure: fn(&Sample) -> f64) -> Option<(&'static str, String)> {
-        let peer = self
-            .rows
-            .iter()
-            .find(|row| row.system == self.name.peer())?;
+    /// The cells that compare a row with JetStream and with the baseline, if those have run.
+    fn ratios(&self, row: &Row, figure: fn(&Sample) -> f64) -> Column {
+        let others = [
+            ("× JetStream", self.name.peer()),
+            ("× baseline", Some(System::Baseline)),
+        ];
+        let cell = |(heading, other)| Some((heading, self.ratio(row, other, figure)?));
+        others.into_iter().filter_map(cell).collect()
+    }
+
+    /// Divides each round's figure by that of another system in the same round.
+    fn ratio(
+        &self,
+        row: &Row,
+        other: Option<System>,
+        figure: fn(&Sample) -> f64,
+    ) -> Option<String> {
+        let peer = self.rows.iter().find(|row| Some(row.system) == other)?;
         let pairs = row.samples.iter().zip(&peer.samples);
         let [low, median, high] = spread(pairs.map(|(own, peer)| figure(own) / figure(peer)));
-        let text = match row.system == peer.system {
+        Some(match row.system == peer.system {
             true => "1".to_owned(),
             false => format!("{median:.2} ({low:.2}–{high:.2})"),
-        };
-        Some(("× JetStream", text))
+        })
     }
 }
 
@@ -131,7 +142,9 @@ pub(crate) fn summary(tables: &[Table]) -> String {
         let (mut load, (_, figure)) = (table.name.title(), table.main_figure());
         for row in &table.rows {
             let (system, median, parties) = (row.system.title(), row.median(figure), row.parties());
-            let ratio = table.ratio(row, figure).unwrap_or_default().1;
+            let ratio = table
+                .ratio(row, table.name.peer(), figure)
+                .unwrap_or_default();
             text += &format!("| {load} | {system} | {median:.1} | {parties} | {ratio} |\n");
             load = "";
         }
@@ -188,12 +201,13 @@ mod tests {
 
     #[test]
     fn ratios_compare_samples_of_the_same_round() {
-        let systems = [System::Tidings, System::Jetstream].into_iter();
+        let systems = [System::Tidings, System::Jetstream, System::Baseline].into_iter();
         let mut table = Table::new(LoadName::Small, LoadName::Small.load(), systems);
-        for (row, rounds) in table
-            .rows
-            .iter_mut()
-            .zip([[1.0, 6.0, 8.0], [4.0, 2.0, 16.0]])
+        for (row, rounds) in
+            table
+                .rows
+                .iter_mut()
+                .zip([[1.0, 6.0, 8.0], [4.0, 2.0, 16.0], [2.0, 6.0, 10.0]])
         {
             row.samples.extend(rounds.map(|cpu| Sample {
                 cpu: [cpu, 0.0, 0.0],
@@ -203,7 +217,7 @@ mod tests {
         assert!(
             table
                 .to_string()
-                .contains("| tidings | 6.0 | 0.50 (0.25–3.00) |")
+                .contains("| tidings | 6.0 | 0.50 (0.25–3.00) | 0.80 (0.50–1.00) |")
         );
     }
 

@@ -10,21 +10,23 @@ use std::{env, thread};
 use tempfile::TempDir;
 
 use crate::Result;
-use crate::client::REALM;
+use crate::client::{GROUP, REALM};
+use crate::job::{CERTIFICATE, member};
 use crate::load::System;
 use crate::process::{Process, STARTUP, folder_bytes};
 
-/// The builds of the `tidings` command.
+/// One build of the `tidings` command, and of this program for the clients.
 pub(crate) struct Programs {
     pub(crate) tidings: PathBuf,
-    baseline: Option<PathBuf>,
+    pub(crate) clients: PathBuf,
 }
 
 impl Programs {
-    pub(crate) fn new(tidings: &Path, baseline: Option<PathBuf>) -> Self {
+    pub(crate) fn new(tidings: &Path, clients: &Path) -> Self {
         // Some runs change the working directory. A bare name is looked up in the path.
-        let tidings = fs::canonicalize(tidings).unwrap_or_else(|_| tidings.to_owned());
-        Self { tidings, baseline }
+        let [tidings, clients] =
+            [tidings, clients].map(|file| fs::canonicalize(file).unwrap_or_else(|_| file.into()));
+        Self { tidings, clients }
     }
 }
 
@@ -76,7 +78,9 @@ impl Servers {
         if let Some(program) = broker(system)? {
             self.address = self.start_broker(system, program)?;
         }
-        if system.has_station() {
+        if system == System::Private {
+            self.start_realm(programs)?;
+        } else if system.has_station() {
             self.address = self.start_station(system, programs)?;
         }
         Ok(())
@@ -87,6 +91,21 @@ impl Servers {
         let address = self.start_station(system, programs)?;
         self.address = format!("{} {address}", self.address);
         Ok(())
+    }
+
+    /// Invites the members with which a private realm's clients connect.
+    pub(crate) fn invite(&self, programs: &Programs, clients: usize) -> Result<()> {
+        for client in 0..clients {
+            self.run(Command::new(&programs.tidings).args(["invite", "team", &member(client)]))?;
+            if client % 500 == 499 {
+                eprintln!("  {} of {clients} members invited", client + 1);
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn folder(&self) -> &Path {
+        self.folder.path()
     }
 
     pub(crate) fn ids(&self) -> Vec<u32> {
@@ -110,6 +129,14 @@ impl Servers {
 
     fn start_broker(&mut self, system: System, program: PathBuf) -> Result<String> {
         let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+        if system.has_certificate() {
+            let request = format!(
+                "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=bench \
+                 -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE \
+                 -keyout server.key -out {CERTIFICATE}"
+            );
+            self.run(Command::new("openssl").args(request.split(' ')))?;
+        }
         let file = self.folder.path().join("config");
         fs::write(&file, self.broker_config(system, address))?;
         self.spawn(Command::new(program).arg("-c").arg(file))?;
@@ -132,17 +159,24 @@ impl Servers {
                  max_queued_messages 0\nmax_inflight_messages 1000\nconnection_messages false\n"
             ),
             System::Nats => format!("listen: {address}\nmax_pending: 1GB\n"),
+            System::JetstreamTls | System::JetstreamSynced => {
+                let (certificate, key) = (store.join(CERTIFICATE), store.join("server.key"));
+                let sync = match system {
+                    System::JetstreamSynced => ", sync_interval: always",
+                    _ => "",
+                };
+                format!(
+                    "listen: {address}\njetstream {{ store_dir: {store:?}{sync} }}\n\
+                     tls {{ cert_file: {certificate:?}, key_file: {key:?} }}\n"
+                )
+            }
             _ => format!("listen: {address}\njetstream {{ store_dir: {store:?} }}\n"),
         }
     }
 
     fn start_station(&mut self, system: System, programs: &Programs) -> Result<String> {
-        let baseline = programs
-            .baseline
-            .as_ref()
-            .filter(|_| system == System::Baseline);
         let scheme = if system == System::Tls { "tls" } else { "tcp" };
-        let mut command = Command::new(baseline.unwrap_or(&programs.tidings));
+        let mut command = Command::new(&programs.tidings);
         command.args(["station", "--listen", &format!("{scheme}://127.0.0.1:0")]);
         if system == System::Kept {
             command.args(["--keep", REALM, "--data"]);
@@ -159,6 +193,35 @@ impl Servers {
             }
         }
         Err("the station printed no address".into())
+    }
+
+    fn start_realm(&mut self, programs: &Programs) -> Result<()> {
+        let mut command = Command::new(&programs.tidings);
+        command.args([
+            "up",
+            "team",
+            "--group",
+            GROUP,
+            "--listen",
+            "tls://127.0.0.1:0",
+        ]);
+        let up = self.spawn(command.current_dir(self.folder.path()))?;
+        while let Some(line) = up.line(STARTUP)? {
+            if line.ends_with("is ready") {
+                return Ok(());
+            }
+        }
+        Err("the realm did not become ready".into())
+    }
+
+    /// Runs a program to its end in the servers' folder.
+    fn run(&self, command: &mut Command) -> Result<()> {
+        let output = command.current_dir(self.folder.path()).output();
+        let program = command.get_program().display();
+        match output.map_err(|error| format!("cannot run {program}: {error}"))? {
+            output if output.status.success() => Ok(()),
+            output => Err(String::from_utf8_lossy(&output.stderr).into_owned().into()),
+        }
     }
 
     fn spawn(&mut self, command: &mut Command) -> Result<&Process> {

@@ -5,10 +5,13 @@
 
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
+use tokio::time::{Instant, sleep_until};
+
 use crate::Result;
 use crate::client::{Publisher, Subscriber, calls, mio, mqtt, nats, node, pipes};
 use crate::job::{Finished, Job, Role};
-use crate::load::System;
+use crate::load::{Load, System};
 use crate::message::{Ledger, now, payload};
 
 /// Runs a job as a task on tokio's default runtime.
@@ -16,7 +19,7 @@ pub(crate) fn run(job: Job) -> Result<()> {
     let runtime = tokio::runtime::Runtime::new()?;
     runtime.block_on(runtime.spawn(async move {
         match job.system {
-            System::Jetstream | System::JetstreamFile => {
+            system if system.is_jetstream() => {
                 work::<nats::StreamSender, nats::StreamReceiver>(&job).await
             }
             System::Nats => work::<async_nats::Client, async_nats::Subscriber>(&job).await,
@@ -40,26 +43,49 @@ async fn work<P: Publisher, S: Subscriber>(job: &Job) -> Result<()> {
 
 async fn publish<P: Publisher>(job: &Job) -> Result<()> {
     let mut publishers = Vec::new();
-    for _ in 0..job.load.publishers {
-        publishers.push(P::connect(job).await?);
+    for client in (job.client..).take(job.load.publishers) {
+        publishers.push(
+            P::connect(&Job {
+                client,
+                ..job.clone()
+            })
+            .await?,
+        );
     }
     println!("{}", publishers[0].process());
     wait_for_parent().await?;
-    let filler = "x".repeat(job.load.size);
-    let mut ticks = job
-        .load
-        .rate
-        .map(|rate| tokio::time::interval(Duration::from_secs(1) / rate));
-    for (number, turn) in (0..job.load.count).zip((0..publishers.len()).cycle()) {
-        if let Some(ticks) = &mut ticks {
-            ticks.tick().await;
+    // Publishers that await each message must do so side by side.
+    let together = if job.load.window == 1 {
+        1
+    } else {
+        publishers.len()
+    };
+    let start = Instant::now();
+    let groups = publishers.chunks_mut(together).zip((0..).step_by(together));
+    try_join_all(groups.map(|(group, first)| take_turns(group, first, job.load, start))).await?;
+    report(Default::default()).await
+}
+
+/// Sends the messages of some publishers. `first` is the index of the first among all of the load.
+async fn take_turns(
+    group: &mut [impl Publisher],
+    first: u64,
+    load: Load,
+    start: Instant,
+) -> Result<()> {
+    let filler = "x".repeat(load.size);
+    for round in (first..load.count).step_by(load.publishers) {
+        for (number, publisher) in (round..load.count).zip(&mut *group) {
+            if let Some(rate) = load.rate {
+                sleep_until(start + Duration::from_secs(number) / rate).await;
+            }
+            publisher.send(payload(number, &filler)).await?;
         }
-        publishers[turn].send(payload(number, &filler)).await?;
     }
-    for publisher in &mut publishers {
+    for publisher in group {
         publisher.finish().await?;
     }
-    report(Default::default()).await
+    Ok(())
 }
 
 async fn subscribe<S: Subscriber>(job: &Job) -> Result<()> {

@@ -9,7 +9,8 @@ use tidings_tokio::{Node, Reader};
 
 use super::{Publisher, Subscriber, TOPIC, filter, topics};
 use crate::Result;
-use crate::job::Job;
+use crate::job::{Job, member};
+use crate::load::System;
 use crate::message::Ledger;
 use crate::process::STARTUP;
 
@@ -49,7 +50,11 @@ pub(crate) struct Receiver {
 impl Subscriber for Receiver {
     async fn connect(job: &Job) -> Result<Self> {
         let (node, folder) = (open(job).await?, tempfile::tempdir()?);
-        let read = node.read(&filter(TOPIC, '/', job.load), Sources::Open);
+        let sources = match job.system {
+            System::Private => Sources::Members,
+            _ => Sources::Open,
+        };
+        let read = node.read(&filter(TOPIC, '/', job.load), sources);
         Ok(Self {
             reader: read.resume(folder.path().join("positions")).await?,
             _folder: folder,
@@ -65,6 +70,10 @@ impl Subscriber for Receiver {
 
 /// Returns a node that has a link to each station.
 async fn open(job: &Job) -> Result<Node> {
+    if job.system == System::Private {
+        let file = job.folder.join(member(job.client)).join("node.toml");
+        return Ok(Node::open(file).await?);
+    }
     let mut config = NodeConfig::default();
     config.stations = job.address.split(' ').map(String::from).collect();
     let node = Node::open(config).await?;

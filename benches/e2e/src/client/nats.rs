@@ -10,7 +10,7 @@ use futures_util::StreamExt;
 
 use super::{Publisher, REALM, Subscriber, filter, topics};
 use crate::Result;
-use crate::job::Job;
+use crate::job::{CERTIFICATE, Job};
 use crate::load::System;
 use crate::message::Ledger;
 
@@ -18,7 +18,10 @@ const SUBJECT: &str = "bench.load.data";
 
 /// The default subscription queue drops messages at full speed.
 async fn connect(job: &Job) -> Result<Client> {
-    let options = ConnectOptions::new().subscription_capacity(1 << 24);
+    let mut options = ConnectOptions::new().subscription_capacity(1 << 24);
+    if job.system.has_certificate() {
+        options = options.add_root_certificates(job.folder.join(CERTIFICATE));
+    }
     Ok(options.connect(&job.address).await?)
 }
 
@@ -117,8 +120,8 @@ impl Subscriber for StreamReceiver {
             name: REALM.to_owned(),
             subjects: vec![filter(SUBJECT, '.', job.load)],
             storage: match job.system {
-                System::JetstreamFile => stream::StorageType::File,
-                _ => stream::StorageType::Memory,
+                System::Jetstream => stream::StorageType::Memory,
+                _ => stream::StorageType::File,
             },
             ..Default::default()
         };
