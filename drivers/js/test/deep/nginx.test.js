@@ -63,7 +63,7 @@ describe("behind nginx", { concurrency: 2 }, () => {
     const browser = await launch();
     defer(t, () => browser.close());
     const context = await profile(t, browser, { ignoreHTTPSErrors: true });
-    await admit(context, team, "--host", `wss://127.0.0.1:${port}/tidings`);
+    await admit(context, team, "8h", "--host", `wss://127.0.0.1:${port}/tidings`);
     const staysUp = async (isHidden) => {
       const [page, sockets] = [await visit(await context.newPage(), origin), []];
       page.on("websocket", (socket) => sockets.push(socket.url()));

@@ -89,8 +89,8 @@ export async function visit(page, origin) {
 }
 
 /** Lets the pages of a profile call `invite(id)`, as they would ask their site. */
-export async function admit(context, team, life) {
-  const invited = site(team, life);
+export async function admit(context, team, life, ...flags) {
+  const invited = site(team, life, ...flags);
   await context.exposeFunction("invite", invited.invite);
   return invited;
 }

@@ -45,14 +45,14 @@ export async function realm(t, { flags = [] } = {}) {
 }
 
 /** A site that invites guests. It counts its requests, and fails them while `isDown` is set. */
-export function site(team, life = "8h") {
+export function site(team, life = "8h", ...flags) {
   const state = {
     isDown: false,
     requests: 0,
     async invite(id) {
       state.requests += 1;
       if (state.isDown) throw new Error("the site is down");
-      return team.invite("--id", id, "--for", life);
+      return team.invite("--id", id, "--for", life, ...flags);
     },
   };
   return state;
