@@ -24,7 +24,9 @@ pub(crate) fn unproven(reason: UnprovenReason, proof: Option<&Proof>, filter: &s
         UnprovenReason::NoTally => {
             "let it publish with --outbox and --tally, or leave it out of --from"
         }
-        UnprovenReason::StartsLate => "export with --since start, or pass --complete-from",
+        UnprovenReason::StartsLate => {
+            "a proof starts again after each loss. if none is reported, export with --since start, or pass --complete-from"
+        }
         UnprovenReason::EndsEarly => {
             "wait for its next tally, or pass an earlier time to --complete"
         }
