@@ -43,14 +43,10 @@ async fn work<P: Publisher, S: Subscriber>(job: &Job) -> Result<()> {
 
 async fn publish<P: Publisher>(job: &Job) -> Result<()> {
     let mut publishers = Vec::new();
-    for client in (job.client..).take(job.load.publishers) {
-        publishers.push(
-            P::connect(&Job {
-                client,
-                ..job.clone()
-            })
-            .await?,
-        );
+    let mut each = job.clone();
+    for _ in 0..job.load.publishers {
+        publishers.push(P::connect(&each).await?);
+        each.client += 1;
     }
     println!("{}", publishers[0].process());
     wait_for_parent().await?;

@@ -51,7 +51,7 @@ fn texts(filters: &[impl AsRef<str>]) -> Vec<String> {
     filters.iter().map(|it| it.as_ref().to_owned()).collect()
 }
 
-/// Admits `SITE` anew, and returns its term.
+/// Admits `SITE` again, and returns its term.
 fn make_inviter(site: &mut Deployment, filters: &[impl AsRef<str>]) -> Record {
     let mut draft = TermDraft::new(site.id(SITE));
     draft.reflect(&site.admit(SITE), true);
