@@ -112,6 +112,8 @@ def credit_and_history(f: Family) -> None:
     bodies["credit_highest"] = frame("credit", id=1, **highest)
     for name, body in bodies.items():
         f.accept(name, given(CREDIT, "open", enc(body)), known=True)
+    tallied = given(CREDIT | TALLIES, "open", enc(frame("subscribe_tallied", **PACED)))
+    f.accept("subscribe_tallied_without_optional_keys", tallied, known=True)
     options = enc(frame("subscribe_paced", **PACED, options={}))
     f.refuse("subscribe_paced_with_options", given(CREDIT, "open", options), "unknown_field")
     checkpoint = enc(frame("checkpoint", **EXAMPLES["checkpoint"][1]))
