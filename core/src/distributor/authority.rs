@@ -33,6 +33,8 @@ pub(crate) struct Authority {
     pub(crate) key: Option<RecordKey>,
     /// `None` while a renewal is in progress.
     renew_at: Option<Instant>,
+    /// Whether a renewal was requested after the last advertisement had been signed.
+    is_outdated: bool,
     wake_at: Instant,
     /// The result of the last renewal.
     pub(super) ready: Result<(), NotReady>,
@@ -45,6 +47,7 @@ impl Authority {
             version: None,
             key: None,
             renew_at: Some(now),
+            is_outdated: false,
             wake_at: now,
             ready: Err(NotReady::Starting),
         }
@@ -60,8 +63,10 @@ impl Authority {
         self.renew_at.take_if(|at| *at <= now).is_some()
     }
 
-    /// Brings the next renewal forward, unless one is in progress.
+    /// Brings the next renewal forward. If one is in progress and has already signed its
+    /// advertisement, another follows it at once.
     pub(crate) fn renew_soon(&mut self, now: Instant) {
+        self.is_outdated = true;
         self.renew_at = self.renew_at.map(|at| at.min(now));
     }
 
@@ -95,6 +100,7 @@ impl Authority {
         found: Result<Vec<Record>, RecordError>,
         signer: &dyn Signer,
     ) -> Option<Record> {
+        self.is_outdated = false;
         let version = *self.version.get_or_insert(now.wall.as_millis());
         match found.and_then(|records| advertise(now, version, &records, signer)) {
             Ok((org_key, record)) => {
@@ -119,6 +125,7 @@ impl Authority {
 
     pub(crate) fn finish_renewal(&mut self, now: Instant, result: Result<(), NotReady>) {
         let wait = match (&result, &self.lease) {
+            _ if self.is_outdated => Duration::ZERO,
             (Ok(()), Some(lease)) => (lease.length / 3).clamp(RETRY_AFTER, RENEW_EVERY),
             _ => RETRY_AFTER,
         };

@@ -6,6 +6,7 @@ mod derived;
 mod outages;
 mod passes;
 mod periods;
+mod renewals;
 mod restarts;
 mod storage;
 
@@ -14,7 +15,7 @@ use tidings::distributor::{DistributorConfig, DistributorStatus};
 use tidings::sim::{self, Deployment};
 use tidings::wire::{self, Frame, Phase};
 use tidings::{
-    Delivery, GroupId, GroupStatus, Item, Notice, Publish, Refusal, Sources, Subscribe,
+    Delivery, Duration, GroupId, GroupStatus, Item, Notice, Publish, Refusal, Sources, Subscribe,
     SubscriptionId,
 };
 
@@ -42,6 +43,12 @@ fn site(configure: impl FnOnce(DistributorConfig) -> DistributorConfig) -> Deplo
 fn status(site: &mut Deployment) -> DistributorStatus {
     site.with(DISTRIBUTOR, |client, _| client.distributor_status())
         .unwrap()
+}
+
+fn set_delay(site: &mut Deployment, node: u64, delay: Duration) {
+    for station in 0..2 {
+        site.net.delay(site.index(node), station, delay);
+    }
 }
 
 /// Publishes a signed object at the first station, and returns the reason if it is refused.

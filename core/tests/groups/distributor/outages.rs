@@ -2,8 +2,8 @@
 
 mod failover;
 
+use tidings::OnFull;
 use tidings::wire::Positions;
-use tidings::{Duration, OnFull};
 
 use super::*;
 use crate::common::words;
@@ -44,12 +44,6 @@ fn without_distributor(request: impl Fn(GroupId) -> Subscribe) -> (Deployment, S
     let stream = subscribe(&mut site, request(group).committing());
     publish(&mut site, WRITER, 5);
     (site, stream)
-}
-
-fn set_delay(site: &mut Deployment, node: u64, delay: Duration) {
-    for station in 0..2 {
-        site.net.delay(site.index(node), station, delay);
-    }
 }
 
 fn restore_distributor(site: &mut Deployment) {
