@@ -24,7 +24,7 @@ struct Realm {
     site: Site,
     relay: Relay,
     pump: String,
-    _up: Process,
+    up: Process,
     _closed_port: TcpSocket,
 }
 
@@ -65,7 +65,7 @@ impl Realm {
             pump: pump.trim().to_owned(),
             site,
             relay,
-            _up: up,
+            up,
             _closed_port: closed_port,
         }
     }

@@ -105,7 +105,8 @@ fn kill_writers(writers: u8) {
     // No signature is then too old to be sent and too young to be replaced.
     realm.site.shift(&format!("+{}m", minutes + 20));
     let last = realm.publish("node", "-m end --wait 1m").exits(0);
-    assert_eq!(realm.status()["waiting"], 0, "{}", last.err());
+    let logs = format!("{}the log of up:\n{}", last.err(), realm.up.err());
+    assert_eq!(realm.status()["waiting"], 0, "{logs}");
     let received = reader.awaits("\nend\n").stops("-TERM", 0).out();
     assert_once_and_in_order(&stored, &received);
     assert!(realm.history() == received);
