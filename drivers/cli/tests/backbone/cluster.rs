@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use tidings::{Item, Notice, Outcome};
+use tidings_faults::pipeline::reserve_port;
 use tidings_tokio::{Node, Subscription, generate_key};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -79,11 +80,12 @@ async fn every_acknowledged_publication_arrives_once_and_in_order() {
         ];
         Station::start_at(listen, &flags)
     };
-    let mut stations = [0, 1, 2].map(|index| start(index, "tcp://127.0.0.1:0"));
+    let ports = [(); 3].map(|()| reserve_port());
     // A restarted station has a new identity, so each resume is one at another station.
-    let addresses = stations
+    let addresses = ports
         .each_ref()
-        .map(|station| format!("tcp://{}", station.address.split_once('@').unwrap().1));
+        .map(|port| format!("tcp://{}", port.local_addr().unwrap()));
+    let mut stations = [0, 1, 2].map(|index| start(index, &addresses[index]));
 
     let (mut readers, mut beginning) = (Vec::new(), Vec::new());
     for at in [&addresses[..], &addresses[..1]] {

@@ -1,6 +1,7 @@
 //! Leaf nodes and JetStream domains.
 
-use std::net::TcpListener;
+use tidings_faults::pipeline::reserve_port;
+use tokio::net::TcpSocket;
 
 use crate::backbone::nats::{Nats, log_stream};
 use crate::backbone::nodes::{connect, publish, read_until, request, subscribe};
@@ -8,10 +9,10 @@ use crate::backbone::settings::{config, fails_at};
 use crate::backbone::watched::Watched;
 use crate::common::wait_until;
 
-/// The settings of a hub and of its leaf node, each with a JetStream domain of that name.
-fn settings() -> [String; 2] {
-    let host = TcpListener::bind("127.0.0.1:0").unwrap().local_addr();
-    let host = host.unwrap();
+/// The settings of a hub and of its leaf node, each with a JetStream domain of that name. The
+/// hub accepts leaf nodes on `port`.
+fn settings(port: &TcpSocket) -> [String; 2] {
+    let host = port.local_addr().unwrap();
     [
         ("hub", format!("listen: '{host}'")),
         ("leaf", format!("remotes: [{{ url: 'nats://{host}' }}]")),
@@ -25,7 +26,8 @@ fn settings() -> [String; 2] {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_station_at_a_leaf_node_shares_the_streams_of_its_domain() {
-    let [hub, leaf] = settings().map(|settings| Nats::start_plain(&settings));
+    let port = reserve_port();
+    let [hub, leaf] = settings(&port).map(|settings| Nats::start_plain(&settings));
     let (Some(hub), Some(leaf)) = (hub, leaf) else {
         return;
     };
@@ -42,7 +44,8 @@ async fn a_station_at_a_leaf_node_shares_the_streams_of_its_domain() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lone_leaf_node_is_not_taken_for_a_cluster() {
-    let Some(leaf) = Nats::start_plain(&settings()[1]) else {
+    let port = reserve_port();
+    let Some(leaf) = Nats::start_plain(&settings(&port)[1]) else {
         return;
     };
     let station = Watched::start(&leaf.url(), &["--keep=demo"]);
@@ -58,7 +61,8 @@ async fn a_lone_leaf_node_is_not_taken_for_a_cluster() {
 
 #[test]
 fn two_streams_on_one_subject_are_reported_when_their_servers_connect() {
-    let [hub, leaf] = settings();
+    let port = reserve_port();
+    let [hub, leaf] = settings(&port);
     let Some(mut hub) = Nats::start_plain(&hub) else {
         return;
     };

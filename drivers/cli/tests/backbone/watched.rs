@@ -25,10 +25,7 @@ impl Watched {
         let mut command = tidings(&["station", "--backbone", url, "--backbone-realm=demo"]);
         command.args(["--listen=tcp://127.0.0.1:0", "--metrics=127.0.0.1:0"]);
         command.args(flags).stdout(file.try_clone().unwrap());
-        let station = Station {
-            process: Running::start(command.stderr(file)),
-            address: String::new(),
-        };
+        let station = Station::of(Running::start(command.stderr(file)), String::new());
         Self { station, log }
     }
 

@@ -14,6 +14,9 @@ use std::process::{Child, Command, Output, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
+use tidings_faults::pipeline::reserve_port;
+use tokio::net::TcpSocket;
+
 /// The timeout for an expected event, generous enough for a busy machine.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -130,11 +133,26 @@ impl Drop for Running {
 pub(crate) struct Station {
     pub(crate) process: Running,
     pub(crate) address: String,
+    _port: Option<TcpSocket>,
 }
 
 impl Station {
+    pub(crate) fn of(process: Running, address: String) -> Self {
+        Self {
+            process,
+            address,
+            _port: None,
+        }
+    }
+
+    /// Its port stays reserved after the process has ended, so a successor can listen on it.
     pub(crate) fn start(args: &[&str]) -> Self {
-        Self::start_at("tcp://127.0.0.1:0", args)
+        let port = reserve_port();
+        let listen = format!("tcp://{}", port.local_addr().unwrap());
+        Self {
+            _port: Some(port),
+            ..Self::start_at(&listen, args)
+        }
     }
 
     pub(crate) fn start_at(listen: &str, args: &[&str]) -> Self {
@@ -155,10 +173,7 @@ impl Station {
                 .split_once("sub ")
                 .and_then(|(_, line)| Some(line.split_once("--station ")?.1.to_owned()))
         });
-        Self {
-            process,
-            address: address.unwrap(),
-        }
+        Self::of(process, address.unwrap())
     }
 }
 

@@ -26,7 +26,7 @@ struct Realm {
 
 impl Realm {
     fn start(site: Site) -> Self {
-        let line = "up team --group demo/acme --listen tcp://127.0.0.1:0 --keep demo=forever";
+        let line = "up team --group demo/acme --listen tcp://127.0.0.1:PORT --keep demo=forever";
         let up = Some(site.start(line).awaits("invite team"));
         let realm = Self { site, up };
         realm.invite("alice");

@@ -11,7 +11,7 @@ use tidings_common::files::SecretFile;
 use crate::common::numbers;
 use crate::daily_use::site::{Process, Site, windows};
 
-const NEW: &str = "up team --group demo/acme --listen tcp://127.0.0.1:0 --keep demo=forever";
+const NEW: &str = "up team --group demo/acme --listen tcp://127.0.0.1:PORT --keep demo=forever";
 const SECRET: &str = "team/distributor.key.secret";
 const PERIODS: &str = "team/data/periods.keys";
 

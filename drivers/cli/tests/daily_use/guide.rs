@@ -26,7 +26,7 @@ impl Team {
     }
 
     fn up(&self) -> Process {
-        let up = "up team --group demo/acme --listen tcp://127.0.0.1:0";
+        let up = "up team --group demo/acme --listen tcp://127.0.0.1:PORT";
         self.0.start(up).awaits("invite team")
     }
 

@@ -35,7 +35,7 @@ impl Realm {
 
     /// `settings` are appended to the station's file.
     fn start_with(site: Site, flags: &str, settings: &str) -> Self {
-        let line = "up team --group demo/acme --listen tcp://127.0.0.1:0 --keep demo=forever";
+        let line = "up team --group demo/acme --listen tcp://127.0.0.1:PORT --keep demo=forever";
         let start = || site.start(&format!("{line} {flags}")).awaits("invite team");
         let mut up = start();
         if !settings.is_empty() {

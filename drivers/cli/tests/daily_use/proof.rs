@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::common::{numbers, wait_until};
 use crate::daily_use::site::{Process, Site};
 
-const UP: &str = "up team --group demo/acme --listen tcp://127.0.0.1:0 --keep demo=forever";
+const UP: &str = "up team --group demo/acme --listen tcp://127.0.0.1:PORT --keep demo=forever";
 const READ: &str = "sub demo/acme/** --config auditor/node.toml --from invited --complete";
 const REPLAY: &str = "--since start --until-now";
 

@@ -6,6 +6,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
+use tidings_faults::pipeline::reserve_port;
+use tokio::net::TcpSocket;
+
 use crate::common::skip::skip;
 use crate::common::{Running, Station, TIMEOUT, folder, shifted_clock, tidings, wait_until};
 
@@ -41,6 +44,7 @@ pub(crate) struct Site {
     pub(crate) folder: PathBuf,
     /// Applies to every process.
     pub(crate) environment: Vec<(&'static str, String)>,
+    port: TcpSocket,
 }
 
 impl Site {
@@ -49,6 +53,7 @@ impl Site {
             station: Station::start(&[]),
             folder: folder("site"),
             environment: Vec::new(),
+            port: reserve_port(),
         }
     }
 
@@ -78,7 +83,13 @@ impl Site {
         fs::read_to_string(self.folder.join(name)).unwrap()
     }
 
-    /// Starts `tidings` with the words of `line`. The word `AT` names this site's station.
+    /// A port that no other test can take, even while nothing listens on it.
+    pub(crate) fn port(&self) -> u16 {
+        self.port.local_addr().unwrap().port()
+    }
+
+    /// Starts `tidings` with the words of `line`. The word `AT` names this site's station, and
+    /// `:PORT` its [port](Self::port). A server that restarts needs that in place of port 0.
     pub(crate) fn start(&self, line: &str) -> Process {
         self.start_with(line, |command| command)
     }
@@ -89,6 +100,7 @@ impl Site {
         adjust: impl FnOnce(&mut Command) -> &mut Command,
     ) -> Process {
         let at = self.at();
+        let line = line.replace(":PORT", &format!(":{}", self.port()));
         let words = line
             .split_whitespace()
             .map(|word| if word == "AT" { &at } else { word });

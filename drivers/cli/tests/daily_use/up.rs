@@ -19,12 +19,16 @@ use serde_json::{Value, json};
 use tidings::RealmId;
 use tidings::record::{Record, RecordDraft};
 use tidings_common::files::load_key;
+use tidings_faults::pipeline::reserve_port;
 
 use crate::common::{numbers, wait_until};
+use crate::daily_use::monitoring::between;
 use crate::daily_use::site::{Process, Site};
 
-/// A free port stands in for the default one.
-const UP: &str = "up team --group demo/acme --listen tcp://127.0.0.1:0";
+/// The site's port stands in for the default one.
+const UP: &str = "up team --group demo/acme --listen tcp://127.0.0.1:PORT";
+const UP_ON_PORT_0: &str =
+    "up team --group demo/acme --listen tcp://127.0.0.1:0 --websocket 127.0.0.1:0";
 
 fn up(site: &Site, flags: &str) -> Process {
     site.start(&format!("{UP} {flags}")).awaits("invite team")
@@ -301,6 +305,37 @@ fn a_half_created_folder_is_completed() {
     site.start("invite team alice").exits(0);
     assert!(site.read("alice/node.toml").contains(trust.trim()));
     publish(&site, "alice", "-m hello").exits(0);
+}
+
+/// The next test covers the later runs, because another test can take this port after a stop.
+#[test]
+fn the_first_run_saves_the_ports_that_it_got_for_port_0() {
+    let site = Site::new();
+    let service = site.start(UP_ON_PORT_0).awaits("invite team");
+    let saved = site.read("team/station.toml");
+    for address in listeners(&service) {
+        assert!(!address.ends_with(":0"), "{address}");
+        assert!(saved.contains(&format!("{address}\"")), "{saved}");
+    }
+}
+
+#[test]
+fn port_0_stands_for_the_saved_port_in_later_runs() {
+    let (site, port) = (Site::new(), reserve_port());
+    let websocket = port.local_addr().unwrap();
+    up(&site, &format!("--websocket {websocket}")).stops("-TERM", 0);
+    let service = site.start(UP_ON_PORT_0).awaits("invite team");
+    let expected = [format!("127.0.0.1:{}", site.port()), websocket.to_string()];
+    assert_eq!(listeners(&service), expected);
+}
+
+/// The addresses of the station's listener and of that for WebSocket.
+fn listeners(service: &Process) -> [String; 2] {
+    let websocket = between(&service.err(), "WebSocket at ", "\n");
+    [
+        between(&service.out(), "listening on tcp://", "\n"),
+        between(&websocket, "@", "/"),
+    ]
 }
 
 #[test]

@@ -166,7 +166,7 @@ fn an_older_copy_of_the_folder_undoes_no_theft_and_moves_no_revocation() {
 fn a_mesh_serves_terms_and_returns_them_to_a_restored_folder() {
     let Some(site) = Site::shifted() else { return };
     let (_listener, silent) = silent_peer(&site, "b.key");
-    let flags = format!("--listen tls://127.0.0.1:0 --keep demo=90d --peer {silent}");
+    let flags = format!("--listen tls://127.0.0.1:PORT --keep demo=90d --peer {silent}");
     let start = || {
         let line = format!("up team --group demo/acme {flags}");
         site.start(&line).awaits("invite team")

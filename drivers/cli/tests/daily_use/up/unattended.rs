@@ -186,10 +186,7 @@ fn a_new_member_opens_a_month_of_history_and_a_revoked_one_none() {
         .start("station --config team/station.toml --admit demo=open")
         .awaits("Ctrl-C");
     let address = between(&open.out(), "listening on ", "\n");
-    let mut station = Station {
-        process: open.running,
-        address,
-    };
+    let mut station = Station::of(open.running, address);
     let (mut writer, keys) = (Publisher::connect(&station), Keys::make("keys", PERIOD_MS));
 
     // The distributor's store, as a month of rotations leaves it.

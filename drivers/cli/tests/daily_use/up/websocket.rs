@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 
 use serde_json::Value;
+use tidings_faults::pipeline::reserve_port;
 
 use super::{realm, up};
 use crate::daily_use::site::Site;
@@ -38,10 +39,11 @@ fn upgrade(invitation: &Value, origin: &str) -> u16 {
 fn an_invitation_names_the_listener_which_later_runs_keep() {
     const FIRST: &str = "https://first.example";
     const SECOND: &str = "https://second.example";
-    let site = Site::new();
+    let (site, port) = (Site::new(), reserve_port());
+    let listener = port.local_addr().unwrap();
     let service = up(
         &site,
-        &format!("--websocket 127.0.0.1:0 --websocket-origin {FIRST}"),
+        &format!("--websocket {listener} --websocket-origin {FIRST}"),
     );
     let page = invitation(&site, "");
     let address = page["websocket"][0].as_str().unwrap();
