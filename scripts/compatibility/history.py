@@ -14,7 +14,7 @@ EXPORT = "--since start --until-now"
 ALL = "".join(LINES)
 # Enough lines for a publisher to sign in batches, which a log of format 2 stores as packs.
 BURST = 10 * ALL
-UP = "up team --group demo/acme --listen tls://127.0.0.1:0"
+UP = "up team --group demo/acme --listen tls://127.0.0.1:PORT"
 
 
 def file_checks(release: Release) -> Iterator[Check]:

@@ -110,6 +110,12 @@ class Scene(ExitStack):
         self.scheme = scheme
         self.folder = Path(self.enter_context(tempfile.TemporaryDirectory()))
         self.write("input", "".join(LINES))
+        # No other program can take this port while a server restarts. A server that also sets the
+        # option can still listen on it.
+        reserved = self.enter_context(socket.socket())
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        reserved.bind(("127.0.0.1", 0))
+        self.port: int = reserved.getsockname()[1]
 
     def write(self, name: str, text: str) -> None:
         (self.folder / name).write_text(text)
@@ -122,8 +128,10 @@ class Scene(ExitStack):
     ) -> Process:
         """Starts a program, or lets the command `under` start it.
 
-        With `piped`, the standard output goes to `child.stdout` in place of its file.
+        In `arguments`, `:PORT` names the scene's port. With `piped`, the standard output goes to
+        `child.stdout` in place of its file.
         """
+        arguments = arguments.replace(":PORT", f":{self.port}")
         logs = Path(tempfile.mkdtemp(dir=self.folder))
         stdout, stderr = logs / "stdout", logs / "stderr"
         with stdout.open("wb") as out, stderr.open("wb") as err:

@@ -1,5 +1,6 @@
 """Stations, realms and processes for the tests. `TIDINGS` names the command, if PATH lacks it."""
 
+import contextlib
 import itertools
 import os
 import queue
@@ -126,10 +127,26 @@ def script(spawn, tmp_path):
 
 
 @pytest.fixture
-def server(command):
-    """Starts `tidings station`, which a test can stop, kill or restrict."""
+def free_address():
+    """Returns addresses that no other test can take, even while their station is down."""
+    with contextlib.ExitStack() as sockets:
 
-    def start(flags="", address="tcp://127.0.0.1:0"):
+        def reserve():
+            reserved = sockets.enter_context(socket.socket())
+            # A station also sets this option, so it can still listen on the port.
+            reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            reserved.bind(("127.0.0.1", 0))
+            return f"tcp://127.0.0.1:{reserved.getsockname()[1]}"
+
+        yield reserve
+
+
+@pytest.fixture
+def server(command, free_address):
+    """Starts `tidings station`, which a test can stop, kill, restart or restrict."""
+
+    def start(flags="", address=None):
+        address = address or free_address()
         listen = "tcp://" + address.rpartition("@")[2].removeprefix("tcp://")
         process = command(f"station --listen {listen} {flags}")
         process.address = process.expect("listening on").split()[0]
@@ -161,11 +178,9 @@ def node(station):
 
 
 @pytest.fixture
-def nowhere():
+def nowhere(free_address):
     """An address at which no station listens."""
-    with socket.socket() as reserved:
-        reserved.bind(("127.0.0.1", 0))
-        yield f"tcp://127.0.0.1:{reserved.getsockname()[1]}"
+    return free_address()
 
 
 @pytest.fixture

@@ -1,16 +1,43 @@
 import assert from "node:assert/strict";
-import { readdirSync, rmSync } from "node:fs";
+import { readdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { it } from "node:test";
 
 import { launch, profile } from "../support/browser.js";
-import { defer, eventually, PACKAGE, run, start, TIDINGS } from "../support/processes.js";
+import {
+  defer,
+  eventually,
+  freePort,
+  PACKAGE,
+  run,
+  scratch,
+  start,
+  TIDINGS,
+} from "../support/processes.js";
 import { opened } from "../support/stations.js";
 
 const MARKUP = "<img src=x onerror=alert(1)>";
 
+/** The command, with ports that stay free across a restart in place of the example's port 0. */
+async function withFreePorts(t) {
+  const file = join(scratch(t), "tidings");
+  const script = `#!/bin/sh
+    for word; do
+      case $word in
+        tcp://127.0.0.1:0) word=tcp://127.0.0.1:${await freePort()} ;;
+        127.0.0.1:0) word=127.0.0.1:${await freePort()} ;;
+      esac
+      shift
+      set -- "$@" "$word"
+    done
+    exec "${TIDINGS}" "$@"`;
+  writeFileSync(file, script, { mode: 0o700 });
+  return file;
+}
+
 it("the dashboard shows its past, named and silent publishers, text as text, an outage and a gap", async (t) => {
-  const options = { cwd: PACKAGE, killSignal: "SIGTERM" };
+  const env = { ...process.env, TIDINGS: await withFreePorts(t) };
+  const options = { cwd: PACKAGE, env, killSignal: "SIGTERM" };
   const server = start(t, process.execPath, ["examples/dashboard/serve.js", "0"], options);
   const browser = await launch();
   defer(t, () => browser.close());
