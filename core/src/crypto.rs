@@ -2,10 +2,14 @@
 //!
 //! Implement [`Signer`] to keep the secret key outside the process.
 
+#[cfg(feature = "aws-lc")]
+mod aws_lc;
 mod derived;
 mod keys;
 #[cfg(feature = "alloc")]
 mod multi_hash;
+#[cfg(any(test, not(feature = "aws-lc")))]
+mod portable;
 mod profile;
 mod seal;
 #[cfg(feature = "aes-gcm")]

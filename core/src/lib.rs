@@ -173,6 +173,7 @@
 //! | `alloc` | [`Client`], [`Station`] and growable storage |
 //! | `fast` | precomputed tables for faster signing (30 KB) |
 //! | `simd` | hashing of four publications at once in optimised builds with AVX2; implies `std` |
+//! | `aws-lc` | sealing with AWS-LC, about five times as fast; needs a C compiler, and implies `std` |
 //! | `sim` | a simulated network and fake signatures for tests |
 //! | `aes-gcm` | decryption of payloads sealed with AES-256-GCM (scheme 1) |
 //! | `defmt` | `defmt::Format` for the events and refusals of [`embedded`] |
@@ -195,9 +196,10 @@
 //! That is not true of `-C target-feature=+avx512ifma`. Keep the flag in the target table, because
 //! it fails the build on other architectures.
 //!
-//! The second flag makes short sealed payloads decrypt about three times as fast. Poly1305's AVX2
-//! backend is not inlined when it is selected at run time. Omit the flag if you build the whole
-//! binary for AVX2, or if most sealed payloads exceed 4 KiB.
+//! The second flag matters little with the feature `aws-lc`, which the native drivers enable.
+//! Without that feature, it makes short sealed payloads decrypt about three times as fast, because
+//! Poly1305's AVX2 backend is not inlined when it is selected at run time. Omit the flag if you
+//! build the whole binary for AVX2, or if most sealed payloads exceed 4 KiB.
 //!
 //! `codegen-units = 1` and thin LTO also help.
 #![no_std]

@@ -71,6 +71,13 @@ impl SecretKey {
     pub fn node_id(&self) -> NodeId {
         Signer::node_id(self)
     }
+
+    /// Returns a copy of the key that makes the same signatures in half the time, but allocates.
+    #[cfg(feature = "aws-lc")]
+    #[doc(hidden)]
+    pub fn faster_signer(&self) -> Option<alloc::boxed::Box<dyn Signer>> {
+        super::aws_lc::signer(self.0.as_bytes())
+    }
 }
 
 impl Signer for SecretKey {

@@ -13,6 +13,10 @@ use sha2::{Digest, Sha256, Sha384};
 use zeroize::Zeroize;
 
 use super::SignError;
+#[cfg(feature = "aws-lc")]
+use super::aws_lc as cipher;
+#[cfg(not(feature = "aws-lc"))]
+use super::portable as cipher;
 use crate::topic::MAX_TOPIC_BYTES;
 use crate::wire::cbor::{Sink, SliceSink, Writer};
 use crate::{NodeId, RealmId, WallMs};
@@ -187,14 +191,8 @@ impl Subkey {
         let mut buffer = [0; MAX_AAD];
         let aad = aad(context, &mut buffer).ok_or(SealError::TooLong)?;
         let nonce = context.nonce(entropy);
-        let sealed = wiping_stack(|| {
-            self.cipher()
-                .encrypt_inout_detached(&nonce.into(), aad, text.into())
-        });
-        match sealed {
-            Ok(tag) => Ok((nonce, tag.into())),
-            Err(_) => Err(SealError::TooLong),
-        }
+        let tag = wiping_stack(|| cipher::encrypt(&self.0, nonce, aad, text));
+        Ok((nonce, tag.ok_or(SealError::TooLong)?))
     }
 
     /// Decrypts `ct`, a ciphertext followed by its tag, in place and returns the plaintext.
@@ -209,11 +207,25 @@ impl Subkey {
     ) -> Result<&'t mut [u8], OpenError> {
         let mut buffer = [0; MAX_AAD];
         let aad = aad(context, &mut buffer).ok_or(OpenError::TagInvalid)?;
-        wiping_stack(|| open_detached(&self.cipher(), nonce, aad, ct))
+        // AWS-LC would erase a ciphertext that it refuses.
+        wiping_stack(|| open_detached(&ChaCha20Poly1305::new((&self.0).into()), nonce, aad, ct))
     }
 
-    fn cipher(&self) -> ChaCha20Poly1305 {
-        ChaCha20Poly1305::new((&self.0).into())
+    /// Like [`open`](Self::open), but writes the plaintext to `text`, which is as long as `ct`.
+    pub(crate) fn open_into<'t>(
+        &self,
+        context: &SealContext<'_>,
+        nonce: &[u8; 12],
+        ct: &[u8],
+        text: &'t mut [u8],
+    ) -> Result<&'t [u8], OpenError> {
+        let mut buffer = [0; MAX_AAD];
+        let aad = aad(context, &mut buffer).ok_or(OpenError::TagInvalid)?;
+        let (ct, tag) = ct.split_last_chunk().ok_or(OpenError::TagInvalid)?;
+        let text = &mut text[..ct.len()];
+        wiping_stack(|| cipher::decrypt(&self.0, *nonce, aad, (ct, tag), text))
+            .ok_or(OpenError::TagInvalid)?;
+        Ok(text)
     }
 
     pub(super) fn wipe(&mut self) {
@@ -383,7 +395,7 @@ pub(super) fn wiping_stack<R>(work: impl FnOnce() -> R) -> R {
     }
 
     let result = in_own_frame(work);
-    in_own_frame(|| [0u64; 512].zeroize());
+    zeroize::zeroize_stack::<4096>();
     result
 }
 

@@ -49,6 +49,17 @@ impl NodeKey {
     /// The key that `signer` holds. Without an operating system, the signer must also be `Sync`.
     #[cfg(not(target_os = "none"))]
     pub fn new(signer: impl Signer + 'static) -> Self {
+        #[cfg(not(target_family = "wasm"))]
+        if let Some(key) = (&signer as &dyn core::any::Any).downcast_ref()
+            && let Some(faster) = tidings::crypto::SecretKey::faster_signer(key)
+        {
+            return Self::shared(faster);
+        }
+        Self::shared(signer)
+    }
+
+    #[cfg(not(target_os = "none"))]
+    fn shared(signer: impl Signer + 'static) -> Self {
         Self {
             profile: signer.profile(),
             public: signer.public_key(),

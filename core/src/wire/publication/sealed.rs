@@ -136,9 +136,8 @@ impl<'a> Publication<'a> {
         if sealed.scheme != SEAL_SCHEME {
             return Err(OpenError::OtherScheme);
         }
-        let ct = copy_ciphertext(&sealed, text)?;
-        let plain = subkey.open(&place, sealed.nonce, ct)?;
-        self.payload_of(plain)
+        let text = room_for(&sealed, text)?;
+        self.payload_of(subkey.open_into(&place, sealed.nonce, sealed.ct, text)?)
     }
 
     /// Like [`unseal`](Self::unseal), for schemes other than [`SEAL_SCHEME`].
@@ -159,8 +158,9 @@ impl<'a> Publication<'a> {
             && sealed.scheme == crate::crypto::SEAL_SCHEME_1
         {
             let subkey = crate::crypto::AesSubkey::derive(period, &self.publisher);
-            let plain = subkey.open(&place, sealed.nonce, copy_ciphertext(&sealed, text)?)?;
-            return self.payload_of(plain);
+            let ct = room_for(&sealed, text)?;
+            ct.copy_from_slice(sealed.ct);
+            return self.payload_of(subkey.open(&place, sealed.nonce, ct)?);
         }
         Err(OpenError::OtherScheme)
     }
@@ -173,13 +173,10 @@ impl<'a> Publication<'a> {
     }
 }
 
-/// Copies the ciphertext to the start of `text`.
-fn copy_ciphertext<'t>(sealed: &Sealed<'_>, text: &'t mut [u8]) -> Result<&'t mut [u8], OpenError> {
+/// Returns the start of `text`, with the length of the ciphertext.
+fn room_for<'t>(sealed: &Sealed<'_>, text: &'t mut [u8]) -> Result<&'t mut [u8], OpenError> {
     let needed = sealed.ct.len();
-    let ct = text.get_mut(..needed);
-    let ct = ct.ok_or(OpenError::TooSmall { needed })?;
-    ct.copy_from_slice(sealed.ct);
-    Ok(ct)
+    text.get_mut(..needed).ok_or(OpenError::TooSmall { needed })
 }
 
 #[cfg(test)]
