@@ -3,8 +3,10 @@
 //! Each call locks the core, dispatches the resulting actions and updates the timer. The lock is
 //! never held across an await or while application code runs.
 
+mod wake;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::Waker;
 use std::time::Duration;
 
@@ -20,6 +22,9 @@ use tidings_tls::TlsFaults;
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant as TokioInstant;
+
+pub(crate) use self::wake::Writer;
+use self::wake::{Caller, Entry, Writes};
 
 /// A deadline missed by this much indicates that the process was suspended.
 const STALLED: Duration = Duration::from_secs(1);
@@ -89,6 +94,11 @@ pub(crate) trait Host: Send + Sized + 'static {
         false
     }
 
+    /// Called at the end of every call. Returns whether a task of the driver has work to pick up.
+    fn has_chore(&mut self) -> bool {
+        false
+    }
+
     /// Closes all links and ends all streams.
     fn close(&mut self, now: Now, after: &mut AfterUnlock);
 }
@@ -108,23 +118,6 @@ pub(crate) enum Lifecycle {
     Closing,
     /// Sockets are dropped without a goodbye.
     Killed,
-}
-
-/// The engine's state for one link.
-#[derive(Debug)]
-struct Entry {
-    wake: Arc<Notify>,
-    closing: Option<CloseReason>,
-    /// The links that wait until this one has had its turn.
-    followers: Vec<LinkId>,
-}
-
-/// The link whose task calls the core. It gathers its output itself, so the call does not wake it.
-#[derive(Clone, Copy, Debug)]
-struct Caller {
-    link: LinkId,
-    /// Whether it still wants to follow a link that the call wakes.
-    gives_way: bool,
 }
 
 /// The state behind the mutex.
@@ -149,6 +142,13 @@ impl<H: Host> State<H> {
     /// The close reason, if the link should close.
     pub(crate) fn closing(&self, link: LinkId) -> Option<CloseReason> {
         self.links.get(&link)?.closing
+    }
+
+    /// Lets other threads write for a link.
+    pub(crate) fn set_writer(&mut self, link: LinkId, writer: Weak<dyn Writer>) {
+        if let Some(entry) = self.links.get_mut(&link) {
+            entry.writer = Some(writer);
+        }
     }
 
     /// Remembers whether a link waits for a reader.
@@ -189,20 +189,14 @@ impl<H: Host> State<H> {
     fn dispatch(
         &mut self,
         engine: &Arc<Engine<H>>,
-        mut caller: Option<&mut Caller>,
+        caller: &mut Caller<'_>,
         after: &mut AfterUnlock,
     ) {
         while let Some(action) = self.host.machine().poll_action() {
             match action {
                 Action::Ready(Ready::Link(link)) => {
-                    if caller.as_ref().is_none_or(|caller| caller.link != link)
-                        && let Some(entry) = self.links.get_mut(&link)
-                    {
-                        entry.wake.notify_one();
-                        if let Some(caller) = caller.as_mut().filter(|caller| caller.gives_way) {
-                            caller.gives_way = false;
-                            entry.followers.push(caller.link);
-                        }
+                    if let Some(entry) = self.links.get_mut(&link) {
+                        caller.handle_ready(link, entry);
                     }
                 }
                 Action::Close { link, reason } => {
@@ -229,6 +223,8 @@ pub(crate) struct Engine<H> {
     pub(crate) changed: Notify,
     /// Notified once to stop the listener.
     pub(crate) stop: Notify,
+    /// Notified when the host has a chore, and when the engine ends.
+    chores: Notify,
     timer: Notify,
     reporter: Reporter,
 }
@@ -259,6 +255,7 @@ impl<H: Host> Engine<H> {
             tuning,
             changed: Notify::new(),
             stop: Notify::new(),
+            chores: Notify::new(),
             timer: Notify::new(),
             reporter,
         });
@@ -274,7 +271,7 @@ impl<H: Host> Engine<H> {
 
     /// Calls the core, dispatches its actions and notifies waiters.
     pub(crate) fn with<R>(self: &Arc<Self>, call: impl FnOnce(&mut State<H>, Now) -> R) -> R {
-        let result = self.call(None, |state, _| call(state, self.clock.now()));
+        let result = self.call(Caller::Other, |state, _| call(state, self.clock.now()));
         self.changed.notify_waiters();
         result
     }
@@ -289,18 +286,51 @@ impl<H: Host> Engine<H> {
         gives_way: bool,
         call: impl FnOnce(&mut State<H>, Now) -> R,
     ) -> (R, bool) {
-        let mut caller = Caller { link, gives_way };
-        let result = self.call(Some(&mut caller), |state, _| {
+        let mut still = gives_way;
+        let caller = Caller::Link {
+            own: link,
+            gives_way: &mut still,
+        };
+        let result = self.call(caller, |state, _| {
             state.wake_followers(link);
             call(state, self.clock.now())
         });
         self.changed.notify_waiters();
-        (result, gives_way && !caller.gives_way)
+        (result, gives_way && !still)
+    }
+
+    /// Like `with`, for a thread outside the runtime. That thread also writes the output of idle
+    /// links, because waking the runtime costs more than a few writes.
+    pub(crate) fn with_writes<R>(
+        self: &Arc<Self>,
+        call: impl FnOnce(&mut State<H>, Now) -> R,
+    ) -> R {
+        let mut writes = Writes::default();
+        let caller = Caller::Thread(&mut writes);
+        let result = self.call(caller, |state, _| call(state, self.clock.now()));
+        self.changed.notify_waiters();
+        writes.run();
+        result
     }
 
     /// Like `with`, but does not notify waiters.
     pub(crate) fn read<R>(self: &Arc<Self>, call: impl FnOnce(&mut State<H>) -> R) -> R {
-        self.call(None, |state, _| call(state))
+        self.call(Caller::Other, |state, _| call(state))
+    }
+
+    /// Like `read`, for a call that takes an item from the core. The usual item causes no action,
+    /// and then needs no further work.
+    #[inline]
+    pub(crate) fn take<R>(
+        self: &Arc<Self>,
+        call: impl FnOnce(&mut State<H>) -> Option<R>,
+    ) -> Option<R> {
+        let mut state = self.lock();
+        let taken = call(&mut state);
+        if taken.is_none() || state.host.machine().has_actions() {
+            self.finish_call(state, Caller::Other, AfterUnlock::default());
+        }
+        taken
     }
 
     /// Makes the timer task check its deadline and whether to exit.
@@ -310,35 +340,49 @@ impl<H: Host> Engine<H> {
 
     fn call<R>(
         self: &Arc<Self>,
-        caller: Option<&mut Caller>,
+        caller: Caller<'_>,
         call: impl FnOnce(&mut State<H>, &mut AfterUnlock) -> R,
     ) -> R {
         let mut after = AfterUnlock::default();
         let mut state = self.lock();
         let result = call(&mut state, &mut after);
-        state.dispatch(self, caller, &mut after);
+        self.finish_call(state, caller, after);
+        result
+    }
+
+    /// Dispatches the actions of a call, updates the timer and unlocks.
+    fn finish_call(
+        self: &Arc<Self>,
+        mut state: MutexGuard<'_, State<H>>,
+        mut caller: Caller<'_>,
+        mut after: AfterUnlock,
+    ) {
+        state.dispatch(self, &mut caller, &mut after);
         while state.host.after_actions(self) {
-            state.dispatch(self, None, &mut after);
+            state.dispatch(self, &mut Caller::Other, &mut after);
         }
         if !state.stores.is_closed() {
             let state = &mut *state;
             state.host.machine().poll_stores(&state.stores);
             // The caller has gathered its output already, so it may need waking too.
-            state.dispatch(self, None, &mut after);
+            state.dispatch(self, &mut Caller::Other, &mut after);
         }
         let deadline = state.host.machine().poll_timeout();
         let earlier = deadline.is_some_and(|at| state.armed.is_none_or(|armed| at < armed));
         if earlier {
             state.armed = deadline;
         }
+        let has_chore = state.host.has_chore();
         drop(state);
         if earlier {
             self.timer.notify_one();
         }
+        if has_chore {
+            self.chores.notify_waiters();
+        }
         if !after.is_empty() {
             after.run(&self.reporter);
         }
-        result
     }
 
     /// Opens a link in the core. Returns its handle and the signal that wakes its task.
@@ -355,12 +399,7 @@ impl<H: Host> Engine<H> {
             state.host.machine().refresh_entropy();
             let up = LinkEvent::Up { dialled, binding };
             let link = state.host.machine().handle_link(now, up)?;
-            let entry = Entry {
-                wake: Arc::clone(&wake),
-                closing: None,
-                followers: Vec::new(),
-            };
-            state.links.insert(link, entry);
+            state.links.insert(link, Entry::new(Arc::clone(&wake)));
             Ok(link)
         })?;
         let handle = LinkHandle {
@@ -388,7 +427,7 @@ impl<H: Host> Engine<H> {
         lifecycle: Lifecycle,
         call: impl FnOnce(&mut State<H>, Now, &mut AfterUnlock),
     ) {
-        self.call(None, |state, after| {
+        self.call(Caller::Other, |state, after| {
             if state.lifecycle != Lifecycle::Running {
                 return;
             }
@@ -403,6 +442,7 @@ impl<H: Host> Engine<H> {
         });
         self.stop.notify_one();
         self.timer.notify_one();
+        self.chores.notify_waiters();
         self.changed.notify_waiters();
     }
 
@@ -419,25 +459,47 @@ impl<H: Host> Engine<H> {
         within: Duration,
         check: impl FnMut(&mut State<H>) -> Option<R>,
     ) -> Option<R> {
-        tokio::time::timeout(within, self.watch(check)).await.ok()
+        let found = self.watch(&self.changed, check);
+        tokio::time::timeout(within, found).await.ok()
     }
 
     /// Calls `poll` after every change until it returns a value or the engine closes. Cancel safe.
     pub(crate) async fn next<R>(
         self: &Arc<Self>,
+        poll: impl FnMut(&mut H) -> Option<R>,
+    ) -> Option<R> {
+        self.next_after(&self.changed, poll).await
+    }
+
+    /// Like `next`, but sleeps until [`Host::has_chore`], so that a busy engine does not wake it.
+    #[cfg(feature = "store")]
+    pub(crate) async fn next_chore<R>(
+        self: &Arc<Self>,
+        poll: impl FnMut(&mut H) -> Option<R>,
+    ) -> Option<R> {
+        self.next_after(&self.chores, poll).await
+    }
+
+    async fn next_after<R>(
+        self: &Arc<Self>,
+        signal: &Notify,
         mut poll: impl FnMut(&mut H) -> Option<R>,
     ) -> Option<R> {
-        self.watch(|state| {
+        self.watch(signal, |state| {
             let found = poll(&mut state.host);
             (found.is_some() || state.lifecycle != Lifecycle::Running).then_some(found)
         })
         .await
     }
 
-    async fn watch<R>(self: &Arc<Self>, mut check: impl FnMut(&mut State<H>) -> Option<R>) -> R {
+    async fn watch<R>(
+        self: &Arc<Self>,
+        signal: &Notify,
+        mut check: impl FnMut(&mut State<H>) -> Option<R>,
+    ) -> R {
         loop {
             // This future sees every change after its creation.
-            let changed = self.changed.notified();
+            let changed = signal.notified();
             if let Some(found) = self.read(&mut check) {
                 return found;
             }

@@ -57,8 +57,6 @@ mod publisher;
 mod runtime;
 mod server;
 mod shortcuts;
-#[cfg(feature = "store")]
-mod store;
 mod subscription;
 mod transport;
 mod verify;

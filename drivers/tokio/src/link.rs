@@ -1,18 +1,22 @@
 //! The task that drives one link.
+//!
+//! While the task is idle, another thread may borrow its state to write. The task is woken unless
+//! it is still idle afterwards, so what it waits for never becomes outdated.
 
-use std::future::pending;
+use std::future::{pending, poll_fn};
+use std::io;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
 use std::time::Duration;
 
-use bytes::BytesMut;
 use tidings::{LinkVerifier, Misuse, Now, StationRef};
 use tidings_common::{Hosted, IoCounters, LinkLog, LinkTask, Socket, Transport};
 use tokio::io::Interest;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::engine::{Engine, Host, Lifecycle, LinkHandle};
+use crate::engine::{Engine, Host, Lifecycle, LinkHandle, Writer};
 use crate::transport::{Connected, Stream};
 
 /// A task that keeps reading yields after this time. One read can take milliseconds to verify, so
@@ -39,6 +43,10 @@ struct Task<H: Host> {
     last_write_bytes: u64,
     /// Socket statistics not yet added to the engine's.
     counters: IoCounters,
+    /// The bytes read since the last yield.
+    processed: u64,
+    /// When the task last woke up.
+    resumed: std::time::Instant,
 }
 
 /// Turns a connection into a link and spawns its task.
@@ -51,68 +59,164 @@ pub(crate) fn attach(
     if let Some(address) = connected.transport.socket().remote_address() {
         engine.lock().host.set_address(handle.link, address);
     }
-    let task = run(handle, connected.transport, connected.early, wake);
-    engine.runtime.spawn(task);
+    let link = handle.link;
+    let task = Arc::new(Shared(Mutex::new(Task::new(handle, connected))));
+    let writer = Arc::downgrade(&task);
+    engine.lock().set_writer(link, writer);
+    engine.runtime.spawn(run(task, Arc::clone(engine), wake));
     Ok(())
 }
 
-/// Runs a link until it ends. `early` holds data already received.
-async fn run<H: Host>(
-    handle: LinkHandle<H>,
-    mut transport: Transport<Stream>,
-    early: BytesMut,
-    wake: Arc<Notify>,
-) {
-    let link = LinkTask::new(handle.link, early);
-    let mut task = Task {
-        log: LinkLog::new(transport.socket().remote_address()),
-        verifier: None,
-        transport,
-        handle,
-        link,
-        write_at: None,
-        last_write: Instant::now(),
-        last_write_bytes: 0,
-        counters: IoCounters::default(),
-    };
-    let (mut processed, mut resumed) = (0, std::time::Instant::now());
+/// A link's state. Lock it before the engine, and never across an await.
+struct Shared<H: Host>(Mutex<Task<H>>);
+
+impl<H: Host> Shared<H> {
+    fn lock(&self) -> MutexGuard<'_, Task<H>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<H: Host> Writer for Shared<H> {
+    fn write_if_idle(&self) -> Option<u64> {
+        let mut task = self.0.try_lock().ok().filter(|task| task.is_idle())?;
+        let (lifecycle, now, _) = task.exchange(false);
+        let mut bytes = 0;
+        if lifecycle == Lifecycle::Running && task.write(now) {
+            bytes = task.last_write_bytes;
+            task.exchange(false);
+        }
+        task.is_idle().then_some(bytes)
+    }
+}
+
+/// What a task does after one round of I/O.
+enum Next {
+    /// It has made progress.
+    Continue,
+    Yield,
+    /// It waits until another link has had its turn.
+    Follow,
+    /// Its input waits for the verification threads.
+    Help(Wait),
+    Wait(Wait),
+    End,
+}
+
+/// What a task waits for, besides the engine.
+struct Wait {
+    interest: Option<Interest>,
+    until: Option<Instant>,
+}
+
+/// Runs a link until it ends.
+async fn run<H: Host>(task: Arc<Shared<H>>, engine: Arc<Engine<H>>, wake: Arc<Notify>) {
     loop {
-        let received = task.counters.bytes_read;
-        processed += received;
-        let (lifecycle, now, follows) = task.exchange(received > 0 && task.is_lone_request());
-        if lifecycle == Lifecycle::Killed || task.link.is_over(&mut task.transport, now) {
-            break;
-        }
-        if follows {
+        let next = task.lock().step();
+        match next {
+            Next::Continue => tokio::task::consume_budget().await,
+            Next::Yield => {
+                tokio::task::yield_now().await;
+                task.lock().resumed = std::time::Instant::now();
+            }
             // The subscriber's link writes before the answer. A yield would wake another thread.
-            wake.notified().await;
-            continue;
-        }
-        let moved = task.link.read(&mut task.transport, &mut task.counters) | task.write(now);
-        let must_yield = processed >= YIELD_BYTES.end
-            || processed >= YIELD_BYTES.start && resumed.elapsed() >= YIELD_AFTER;
-        if moved && must_yield {
-            tokio::task::yield_now().await;
-            (processed, resumed) = (0, std::time::Instant::now());
-        } else if moved {
-            tokio::task::consume_budget().await;
-        } else if task.link.is_held() && H::help(&task.handle.engine) {
+            Next::Follow => wake.notified().await,
             // Let subscribers read the verified facts.
-            tokio::task::yield_now().await;
-        } else if task.wait(&wake).await {
-            resumed = std::time::Instant::now();
-        } else {
-            break;
+            Next::Help(_) if H::help(&engine) => tokio::task::yield_now().await,
+            Next::Help(next) | Next::Wait(next) => {
+                if wait(&task, &wake, next).await.is_err() {
+                    break;
+                }
+                task.lock().resumed = std::time::Instant::now();
+            }
+            Next::End => break,
         }
     }
-    task.handle.reason = task.link.reason();
-    task.log.down(task.handle.reason);
-    if let Some(fault) = task.link.fault() {
-        task.handle.engine.lock().tls_faults.count(fault);
+    task.lock().finish();
+}
+
+/// Waits for the socket, the engine or a deadline. Fails if the I/O driver has failed.
+async fn wait(task: &Shared<impl Host>, wake: &Notify, next: Wait) -> io::Result<()> {
+    let ready = poll_fn(|cx| match next.interest {
+        Some(interest) => task.lock().transport.socket().poll_ready(cx, interest),
+        None => Poll::Pending,
+    });
+    let deadline = async {
+        match next.until {
+            Some(at) => tokio::time::sleep_until(at).await,
+            None => pending().await,
+        }
+    };
+    tokio::select! {
+        () = wake.notified() => {
+            // The waking task may queue more output, which can then share one write.
+            if task.lock().gains_from_delay() {
+                tokio::task::yield_now().await;
+            }
+            Ok(())
+        }
+        ready = ready => ready,
+        () = deadline => Ok(()),
     }
 }
 
 impl<H: Host> Task<H> {
+    fn new(handle: LinkHandle<H>, mut connected: Connected) -> Self {
+        Self {
+            log: LinkLog::new(connected.transport.socket().remote_address()),
+            transport: connected.transport,
+            link: LinkTask::new(handle.link, connected.early),
+            handle,
+            verifier: None,
+            write_at: None,
+            last_write: Instant::now(),
+            last_write_bytes: 0,
+            counters: IoCounters::default(),
+            processed: 0,
+            resumed: std::time::Instant::now(),
+        }
+    }
+
+    /// Calls the core, reads and writes, once each.
+    fn step(&mut self) -> Next {
+        let received = self.counters.bytes_read;
+        self.processed += received;
+        let (lifecycle, now, follows) = self.exchange(received > 0 && self.is_lone_request());
+        if lifecycle == Lifecycle::Killed || self.link.is_over(&mut self.transport, now) {
+            return Next::End;
+        }
+        if follows {
+            return Next::Follow;
+        }
+        let moved = self.link.read(&mut self.transport, &mut self.counters) | self.write(now);
+        let must_yield = self.processed >= YIELD_BYTES.end
+            || self.processed >= YIELD_BYTES.start && self.resumed.elapsed() >= YIELD_AFTER;
+        if moved && must_yield {
+            self.processed = 0;
+            Next::Yield
+        } else if moved {
+            Next::Continue
+        } else if self.link.is_held() {
+            Next::Help(self.wait())
+        } else {
+            Next::Wait(self.wait())
+        }
+    }
+
+    fn finish(&mut self) {
+        self.handle.reason = self.link.reason();
+        self.log.down(self.handle.reason);
+        if let Some(fault) = self.link.fault() {
+            self.handle.engine.lock().tls_faults.count(fault);
+        }
+    }
+
+    /// Whether the task waits for nothing but input and the engine.
+    fn is_idle(&self) -> bool {
+        self.link.accepts_input()
+            && self.link.deadline().is_none()
+            && !self.link.wants_write(&self.transport)
+    }
+
     /// Reports the last write, passes the last read and gathers the next write. The flags are
     /// those of [`Engine::with_own`].
     fn exchange(&mut self, gives_way: bool) -> (Lifecycle, Now, bool) {
@@ -167,9 +271,14 @@ impl<H: Host> Task<H> {
         went
     }
 
-    /// Waits for the socket, the engine or a deadline. Returns `false` if the I/O driver has
-    /// failed.
-    async fn wait(&mut self, wake: &Notify) -> bool {
+    /// Whether output that the engine has just announced should wait for more.
+    fn gains_from_delay(&self) -> bool {
+        !self.link.wants_write(&self.transport)
+            && self.last_write_bytes < LARGE_WRITE
+            && self.is_in_burst()
+    }
+
+    fn wait(&self) -> Wait {
         let writes = self.link.wants_write(&self.transport);
         let delayed = self.write_at.filter(|at| writes && Instant::now() < *at);
         let interest = match (self.link.wants_read(), writes && delayed.is_none()) {
@@ -182,29 +291,6 @@ impl<H: Host> Task<H> {
         let deadline = self.link.deadline();
         let deadline = deadline.map(|at| Instant::now() + clock.until(at));
         let until = [delayed, deadline].into_iter().flatten().min();
-        let socket = self.transport.socket();
-        let ready = async {
-            match interest {
-                Some(interest) => socket.ready(interest).await,
-                None => pending().await,
-            }
-        };
-        let deadline = async {
-            match until {
-                Some(at) => tokio::time::sleep_until(at).await,
-                None => pending().await,
-            }
-        };
-        tokio::select! {
-            () = wake.notified() => {
-                // The waking task may queue more output, which can then share one write.
-                if !writes && self.last_write_bytes < LARGE_WRITE && self.is_in_burst() {
-                    tokio::task::yield_now().await;
-                }
-                true
-            }
-            ready = ready => ready.is_ok(),
-            () = deadline => true,
-        }
+        Wait { interest, until }
     }
 }

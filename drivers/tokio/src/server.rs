@@ -3,6 +3,10 @@
 mod accept;
 mod handle;
 mod host;
+#[cfg(feature = "store")]
+mod records;
+#[cfg(test)]
+mod tests;
 mod verified;
 
 use std::fmt;
@@ -199,6 +203,8 @@ impl StationServerBuilder {
             station,
             peers: parts.peers,
             dialler: Dialler::new(parts.tls),
+            stores_records: false,
+            record_writes: None,
         };
         let engine = Engine::start(host, parts.clock, parts.reporter, runtime, self.tuning);
         let server = StationServer {
@@ -219,7 +225,7 @@ impl StationServerBuilder {
 fn start_stores(engine: &Arc<Engine<StationHost>>, stores: Stores) -> Result<(), StartError> {
     let shared = Arc::clone(engine);
     let deliver = move |message| {
-        let is_closed = shared.with(|state, now| {
+        let is_closed = shared.with_writes(|state, now| {
             state.stores.handle(&mut state.host.station, now, message);
             state.stores.is_closed()
         });

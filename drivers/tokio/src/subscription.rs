@@ -230,7 +230,7 @@ impl Subscription {
         // Yield to other tasks before taking an item, so that cancellation loses nothing.
         ready!(pin!(tokio::task::consume_budget()).poll(cx));
         let mut replaced = None;
-        let item = self.node.engine().read(|state| {
+        let item = self.node.engine().take(|state| {
             let (item, retry) = take(&mut self.reader, &mut state.host.client);
             if retry {
                 state.wake_paused();

@@ -55,6 +55,24 @@ impl Stream {
     pub(crate) async fn ready(&self, interest: Interest) -> io::Result<Ready> {
         self.tcp.socket.ready(interest).await
     }
+
+    /// Like `ready`, for a task that cannot borrow the socket while it waits.
+    pub(crate) fn poll_ready(
+        &self,
+        cx: &mut Context<'_>,
+        interest: Interest,
+    ) -> Poll<io::Result<()>> {
+        let socket = &self.tcp.socket;
+        if interest.is_readable()
+            && let ready @ Poll::Ready(_) = socket.poll_read_ready(cx)
+        {
+            return ready;
+        }
+        match interest.is_writable() {
+            true => socket.poll_write_ready(cx),
+            false => Poll::Pending,
+        }
+    }
 }
 
 impl Socket for Stream {

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use tidings::{Action, LinkId, LinkVerifier, Now, Station};
+use tidings::{Action, LinkId, LinkVerifier, Now, RecordWrites, Station};
 use tidings_common::{Hosted, LinkTask, PeerTable};
 
 use super::verified::Verified;
@@ -15,6 +15,10 @@ pub(super) struct StationHost {
     pub(super) station: Station,
     pub(super) peers: PeerTable,
     pub(super) dialler: Dialler,
+    /// Whether the driver stores the records itself.
+    pub(super) stores_records: bool,
+    /// The changes that it has to store next.
+    pub(super) record_writes: Option<RecordWrites>,
 }
 
 impl Host for StationHost {
@@ -53,6 +57,13 @@ impl Host for StationHost {
         }
         *verifier = station.link_verifier(link.id()).map(Box::new);
         link.exchange(station, now, false)
+    }
+
+    fn has_chore(&mut self) -> bool {
+        if self.stores_records && self.record_writes.is_none() {
+            self.record_writes = self.station.poll_record_writes();
+        }
+        self.record_writes.is_some()
     }
 
     fn close(&mut self, now: Now, _: &mut AfterUnlock) {

@@ -1,9 +1,12 @@
 //! Runs a station whose records survive a restart.
 
-use tidings::Station;
+use std::sync::Arc;
+
 use tidings_common::{RecordStore, StartError};
 
-use crate::{StationHandle, StationServer, StationServerBuilder};
+use super::host::StationHost;
+use super::{StationServer, StationServerBuilder};
+use crate::engine::Engine;
 
 impl StationServerBuilder {
     /// Like [`start`](Self::start), with the records in `store`.
@@ -21,19 +24,21 @@ impl StationServerBuilder {
             .configure(|config| store.configure(config))
             .start()
             .await?;
-        tokio::spawn(write_records(server.handle(), store));
+        let engine = Arc::clone(&server.engine);
+        engine.read(|state| state.host.stores_records = true);
+        tokio::spawn(write_records(engine, store));
         Ok(server)
     }
 }
 
-async fn write_records(handle: StationHandle, mut store: RecordStore) {
-    while let Some(writes) = handle.next(Station::poll_record_writes).await {
+async fn write_records(engine: Arc<Engine<StationHost>>, mut store: RecordStore) {
+    while let Some(writes) = engine.next_chore(|host| host.record_writes.take()).await {
         let write = tokio::task::spawn_blocking(move || (store.write(&writes).is_ok(), store));
         let Ok((stored, returned)) = write.await else {
             return;
         };
         store = returned;
-        handle.with(|station, now| station.handle_records_written(now, stored));
+        engine.with(|state, now| state.host.station.handle_records_written(now, stored));
     }
     // Closing syncs the file. On a worker thread, that could stop the runtime's timers.
     tokio::task::spawn_blocking(move || drop(store));

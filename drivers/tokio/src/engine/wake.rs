@@ -1,0 +1,120 @@
+//! Decides who writes the output that a call of the core has caused.
+
+use std::sync::{Arc, Weak};
+
+use tidings::LinkId;
+use tidings::code::CloseReason;
+use tokio::sync::Notify;
+
+/// A thread writes for at most this many links, and stops after this many bytes. The runtime's
+/// workers do the rest in parallel.
+const MAX_LINKS: usize = 64;
+const MAX_BYTES: u64 = 64 * 1024;
+
+/// The part of a link's task that another thread can run.
+pub(crate) trait Writer: Send + Sync {
+    /// Writes the link's output if its task is idle, and returns the number of bytes. Returns
+    /// `None` if the task must be woken.
+    fn write_if_idle(&self) -> Option<u64>;
+}
+
+/// The engine's state for one link.
+#[derive(Debug)]
+pub(super) struct Entry {
+    pub(super) wake: Arc<Notify>,
+    pub(super) writer: Option<Weak<dyn Writer>>,
+    pub(super) closing: Option<CloseReason>,
+    /// The links that wait until this one has had its turn.
+    pub(super) followers: Vec<LinkId>,
+}
+
+impl Entry {
+    pub(super) fn new(wake: Arc<Notify>) -> Self {
+        Self {
+            wake,
+            writer: None,
+            closing: None,
+            followers: Vec::new(),
+        }
+    }
+}
+
+/// Who calls the core.
+pub(super) enum Caller<'a> {
+    /// A link's task. It gathers its output itself, so the call does not wake it.
+    Link {
+        own: LinkId,
+        /// Whether it still wants to follow a link that the call wakes.
+        gives_way: &'a mut bool,
+    },
+    /// A thread outside the runtime, which writes for the links after the call.
+    Thread(&'a mut Writes),
+    Other,
+}
+
+impl Caller<'_> {
+    /// Handles the news that `link` has output.
+    pub(super) fn handle_ready(&mut self, link: LinkId, entry: &mut Entry) {
+        match self {
+            Self::Link { own, .. } if *own == link => return,
+            Self::Link { own, gives_way } => {
+                if std::mem::take(*gives_way) {
+                    entry.followers.push(*own);
+                }
+            }
+            Self::Thread(Writes(links)) if links.len() < MAX_LINKS => {
+                if let Some(writer) = entry.writer.as_ref().and_then(Weak::upgrade) {
+                    return links.push((writer, Arc::clone(&entry.wake)));
+                }
+            }
+            Self::Thread(_) | Self::Other => {}
+        }
+        entry.wake.notify_one();
+    }
+}
+
+/// The links for which a thread writes, each with the signal that wakes its task.
+#[derive(Default)]
+pub(super) struct Writes(Vec<(Arc<dyn Writer>, Arc<Notify>)>);
+
+impl Writes {
+    /// Call this outside the engine's lock.
+    pub(super) fn run(self) {
+        let mut written = 0;
+        // A commit announces its answers first, but its subscribers should not wait for them.
+        for (writer, wake) in self.0.into_iter().rev() {
+            match (written < MAX_BYTES)
+                .then(|| writer.write_if_idle())
+                .flatten()
+            {
+                Some(bytes) => written += bytes,
+                None => wake.notify_one(),
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use super::*;
+
+    /// Writes this much, or is busy.
+    struct Fixed(Option<u64>);
+
+    impl Writer for Fixed {
+        fn write_if_idle(&self) -> Option<u64> {
+            self.0
+        }
+    }
+
+    #[test]
+    fn busy_links_and_those_beyond_the_budget_are_woken() {
+        let links = [Some(1), Some(MAX_BYTES - 1), None, Some(1)];
+        let links = links.map(|bytes| (Arc::new(Fixed(bytes)) as _, Arc::new(Notify::new())));
+        Writes(links.to_vec()).run();
+        let woken = links.map(|(_, wake)| pin!(wake.notified()).enable());
+        assert_eq!(woken, [true, false, true, false]);
+    }
+}
