@@ -157,14 +157,13 @@ impl Plan {
 
     /// Counts the writes that succeed in `position`. A failure rolls them back.
     fn attempt(&self, rows: &Rows, position: &mut usize) -> rusqlite::Result<u64> {
-        let transaction = rows.connection().unchecked_transaction()?;
-        for (_, write) in &self.writes {
-            rows.apply(write)?;
-            *position += 1;
-        }
-        rows.apply(&self.meta.row())?;
-        let used = rows.used_bytes()?;
-        transaction.commit()?;
-        Ok(used)
+        rows.in_transaction(|| {
+            for (_, write) in &self.writes {
+                rows.apply(write)?;
+                *position += 1;
+            }
+            rows.apply(&self.meta.row())?;
+            rows.used_bytes()
+        })
     }
 }

@@ -54,7 +54,9 @@ pub(super) fn open(path: &Path, realm: RealmId) -> Result<Opened, Cause> {
         Ok(vec![Meta::new(realm)?.row(), meta::state_row(&[]), buckets])
     })?;
 
-    let connection = Connection::open_with_flags(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+    // A `Connection` is not `Sync`, so SQLite need not lock it.
+    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
+    let connection = Connection::open_with_flags(path, flags)?;
     // Closing must not write to a file that turns out to be unusable.
     connection.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
     connection.busy_timeout(Duration::ZERO)?;

@@ -197,6 +197,22 @@ impl Rows {
         Ok(self.pragma(&format!("SELECT count(*) FROM {}", table.name))? == valid)
     }
 
+    /// Commits what `work` writes, or rolls it back after an error. Unlike rusqlite's transactions,
+    /// this one does not parse its statements again.
+    pub(crate) fn in_transaction<T>(
+        &self,
+        work: impl FnOnce() -> rusqlite::Result<T>,
+    ) -> rusqlite::Result<T> {
+        let run = |sql| self.connection.prepare_cached(sql)?.execute([]);
+        run("BEGIN")?;
+        let result = work().and_then(|done| run("COMMIT").map(|_| done));
+        // SQLite rolls back by itself after some errors.
+        if !self.connection.is_autocommit() {
+            run("ROLLBACK").ok();
+        }
+        result
+    }
+
     pub(crate) fn apply(&self, write: &Write) -> rusqlite::Result<()> {
         match write {
             Write::Put(table, key, value) => {
