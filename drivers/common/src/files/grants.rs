@@ -44,7 +44,8 @@ impl GrantSource {
         self.read().is_ok_and(|all| all.iter().any(is_own))
     }
 
-    fn read(&self) -> Result<Vec<Vec<u8>>, FileError> {
+    /// Returns all its grants, unchecked.
+    pub(crate) fn read(&self) -> Result<Vec<Vec<u8>>, FileError> {
         match self {
             Self::File(file) => signedfile::read(file, signedfile::GRANT),
             Self::Invitation(grants) | Self::Pass(_, grants) => Ok(grants.clone()),

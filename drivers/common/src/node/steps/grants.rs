@@ -115,6 +115,9 @@ struct Held {
 impl Held {
     /// An unusable file leaves the previous grants in use. Fails once the node has closed.
     fn reload(&mut self) -> Result<(), Refusal> {
+        if self.is_current() {
+            return Ok(());
+        }
         let read = self.source.usable(self.node, wall());
         match &read {
             _ if read == self.last => {}
@@ -128,6 +131,17 @@ impl Held {
         }
         self.last = read;
         Ok(())
+    }
+
+    /// Whether the source has just the grants in use, and none has expired. An idle node then
+    /// verifies no signature.
+    fn is_current(&self) -> bool {
+        let now = wall();
+        let lasts = |bytes: &Vec<u8>| {
+            Grant::decode_unverified(bytes).is_ok_and(|grant| now < grant.expires_at)
+        };
+        self.last.as_ref().is_ok_and(|held| held.iter().all(lasts))
+            && self.source.read() == self.last
     }
 
     /// Warns once if a grant ends soon and no other outlasts it, and once more when it has ended.
