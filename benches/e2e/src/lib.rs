@@ -16,6 +16,7 @@ mod message;
 mod outbox;
 mod plot;
 mod process;
+mod realm;
 mod report;
 mod server;
 mod worker;
@@ -49,6 +50,9 @@ struct Args {
     /// Messages per run, in place of each load's own number
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
+    /// Messages per second, for the loads that have a fixed rate
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..))]
+    rate: Option<u32>,
     /// The tidings command
     #[arg(long, value_name = "FILE", global = true, default_value = "tidings")]
     tidings: PathBuf,
@@ -141,6 +145,7 @@ fn run(args: Args) -> Result<()> {
 fn plan(args: &Args, name: LoadName) -> Table {
     let mut load = name.load();
     load.count = args.count.unwrap_or(load.count);
+    load.rate = load.rate.map(|own| args.rate.unwrap_or(own));
     let baseline = args.baseline.is_some().then_some(System::Baseline);
     let systems = name.systems().iter().copied().chain(baseline);
     let systems = systems.filter(|system| args.only.is_empty() || args.only.contains(system));

@@ -109,6 +109,15 @@ impl Load {
         self
     }
 
+    /// The messages before the measurement. Each sensor sends one, because its first makes it write
+    /// its epoch file, and makes the reader look up its membership.
+    pub(crate) fn warm_up(self) -> u64 {
+        match (self.rate, self.window) {
+            (Some(_), 1) => self.publishers as u64,
+            _ => 0,
+        }
+    }
+
     /// Each sensor awaits one reading a second, for 20 seconds.
     fn of_sensors(self, sensors: u32) -> Self {
         Self {

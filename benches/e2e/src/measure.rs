@@ -8,6 +8,7 @@ use crate::job::{Finished, Job, Role};
 use crate::load::{Load, System};
 use crate::message::now;
 use crate::process::{Process, STARTUP, cpu, peak_memory, tcp_bytes};
+use crate::realm;
 use crate::server::{Programs, Servers};
 
 /// How often the servers' memory is read.
@@ -57,7 +58,8 @@ pub(crate) fn carry(
     servers: &Servers,
 ) -> Result<Sample> {
     if system == System::Private {
-        servers.invite(programs, load.subscribers + load.publishers)?;
+        let members = load.subscribers + load.publishers;
+        realm::admit(&programs.tidings, servers.folder(), members)?;
     }
     let job = |(client, role)| Job {
         role,

@@ -60,7 +60,7 @@ impl Ledger {
             return Err(format!("received message {number} in place of {expected}").into());
         }
         *expected += sequences;
-        if self.load.rate.is_some() {
+        if self.load.rate.is_some() && number >= self.load.warm_up() {
             self.latencies.push(now() - Duration::from_micros(field()?));
         }
         Ok(())

@@ -68,6 +68,16 @@ impl Drop for Process {
     }
 }
 
+/// Runs a program to its end in `folder`.
+pub(crate) fn run_in(folder: &Path, command: &mut Command) -> Result<()> {
+    let output = command.current_dir(folder).output();
+    let program = command.get_program().display();
+    match output.map_err(|error| format!("cannot run {program}: {error}"))? {
+        output if output.status.success() => Ok(()),
+        output => Err(String::from_utf8_lossy(&output.stderr).into_owned().into()),
+    }
+}
+
 /// The user and system time of these processes' threads, in microseconds.
 pub(crate) fn cpu(processes: &[u32]) -> Result<f64> {
     let mut nanos = 0.0;

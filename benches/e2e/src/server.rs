@@ -11,9 +11,10 @@ use tempfile::TempDir;
 
 use crate::Result;
 use crate::client::{GROUP, REALM};
-use crate::job::{CERTIFICATE, member};
+use crate::job::CERTIFICATE;
 use crate::load::System;
-use crate::process::{Process, STARTUP, folder_bytes};
+use crate::process::{Process, STARTUP, folder_bytes, run_in};
+use crate::realm;
 
 /// One build of the `tidings` command, and of this program for the clients.
 pub(crate) struct Programs {
@@ -93,17 +94,6 @@ impl Servers {
         Ok(())
     }
 
-    /// Invites the members with which a private realm's clients connect.
-    pub(crate) fn invite(&self, programs: &Programs, clients: usize) -> Result<()> {
-        for client in 0..clients {
-            self.run(Command::new(&programs.tidings).args(["invite", "team", &member(client)]))?;
-            if client % 500 == 499 {
-                eprintln!("  {} of {clients} members invited", client + 1);
-            }
-        }
-        Ok(())
-    }
-
     pub(crate) fn folder(&self) -> &Path {
         self.folder.path()
     }
@@ -135,7 +125,10 @@ impl Servers {
                  -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE \
                  -keyout server.key -out {CERTIFICATE}"
             );
-            self.run(Command::new("openssl").args(request.split(' ')))?;
+            run_in(
+                self.folder(),
+                Command::new("openssl").args(request.split(' ')),
+            )?;
         }
         let file = self.folder.path().join("config");
         fs::write(&file, self.broker_config(system, address))?;
@@ -199,7 +192,7 @@ impl Servers {
         let mut command = Command::new(&programs.tidings);
         command.args([
             "up",
-            "team",
+            realm::FOLDER,
             "--group",
             GROUP,
             "--listen",
@@ -212,16 +205,6 @@ impl Servers {
             }
         }
         Err("the realm did not become ready".into())
-    }
-
-    /// Runs a program to its end in the servers' folder.
-    fn run(&self, command: &mut Command) -> Result<()> {
-        let output = command.current_dir(self.folder.path()).output();
-        let program = command.get_program().display();
-        match output.map_err(|error| format!("cannot run {program}: {error}"))? {
-            output if output.status.success() => Ok(()),
-            output => Err(String::from_utf8_lossy(&output.stderr).into_owned().into()),
-        }
     }
 
     fn spawn(&mut self, command: &mut Command) -> Result<&Process> {

@@ -44,8 +44,14 @@ async fn work<P: Publisher, S: Subscriber>(job: &Job) -> Result<()> {
 async fn publish<P: Publisher>(job: &Job) -> Result<()> {
     let mut publishers = Vec::new();
     let mut each = job.clone();
-    for _ in 0..job.load.publishers {
-        publishers.push(P::connect(&each).await?);
+    for number in 0..job.load.publishers as u64 {
+        let mut publisher = P::connect(&each).await?;
+        if number < job.load.warm_up() {
+            publisher
+                .send(payload(number, &"x".repeat(job.load.size)))
+                .await?;
+        }
+        publishers.push(publisher);
         each.client += 1;
     }
     println!("{}", publishers[0].process());
@@ -75,7 +81,9 @@ async fn take_turns(
             if let Some(rate) = load.rate {
                 sleep_until(start + Duration::from_secs(number) / rate).await;
             }
-            publisher.send(payload(number, &filler)).await?;
+            publisher
+                .send(payload(load.warm_up() + number, &filler))
+                .await?;
         }
     }
     for publisher in group {
@@ -88,7 +96,7 @@ async fn subscribe<S: Subscriber>(job: &Job) -> Result<()> {
     let mut subscriber = S::connect(job).await?;
     println!("{}", subscriber.process());
     let mut ledger = Ledger::new(job.load);
-    for _ in 0..job.load.count {
+    for _ in 0..job.load.warm_up() + job.load.count {
         subscriber.receive(&mut ledger).await?;
     }
     report(ledger.latency()).await
