@@ -15,7 +15,7 @@ use workloads::{WORKLOADS, Work, Workload};
 const MAX_GROWTH: f64 = 1.25;
 
 /// A workload, the workloads to subtract from it, and the recorded count of the rest.
-const RECORDED: [(&str, &[&str], f64); 11] = [
+const RECORDED: [(&str, &[&str], f64); 14] = [
     ("new", &[], 375_109.0),
     ("verified-elsewhere", &["decode-and-hash"], 7_800.0),
     ("committed", &["verified-elsewhere"], 1_158.0),
@@ -24,6 +24,9 @@ const RECORDED: [(&str, &[&str], f64); 11] = [
     ("copy-of-run", &[], 1_931.0),
     ("decode", &[], 1_509.0),
     ("sign", &[], 263_961.0),
+    ("sign-in-driver", &[], 1.0),
+    ("seal", &[], 1.0),
+    ("unseal", &[], 1.0),
     ("forged", &[], 371_029.0),
     ("unlisted", &[], 21_524.0),
     ("no-lookups", &[], 23_318.0),

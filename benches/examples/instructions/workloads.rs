@@ -6,7 +6,7 @@
 
 use std::hint::black_box;
 
-use tidings::crypto::{Profile, PublicKey, SecretKey, SignError, Signer};
+use tidings::crypto::{PeriodKey, Profile, PublicKey, Seal, SecretKey, SignError, Signer, Subkey};
 use tidings::wire::MAX_BATCH;
 use tidings::{Batches, PublicationHash, Verification};
 use tidings_benches::attack::{Victim, strangers};
@@ -14,6 +14,7 @@ use tidings_benches::fixtures::{
     Facts, Key, TOPIC, after, batched, draft, key, payload, resigned, view,
 };
 use tidings_benches::reader::{Reader, Setup};
+use tidings_tls::NodeKey;
 
 /// Events per workload, with and without Ed25519.
 const FEW: usize = 32;
@@ -27,7 +28,7 @@ pub(crate) type Work = Box<dyn FnOnce()>;
 /// A name, the number of events, and the set-up.
 pub(crate) type Workload = (&'static str, usize, fn() -> Work);
 
-pub(crate) const WORKLOADS: [Workload; 14] = [
+pub(crate) const WORKLOADS: [Workload; 17] = [
     ("new", FEW, || new_events(Verification::Here)),
     ("verified-elsewhere", MANY, || {
         new_events(Verification::Asked)
@@ -39,7 +40,12 @@ pub(crate) const WORKLOADS: [Workload; 14] = [
     ("copy-of-run", MAX_BATCH, || run_after(1)),
     ("hash", MANY, hashes),
     ("decode", MANY, decodes),
-    ("sign", FEW, signs),
+    ("sign", FEW, || signs(key(4))),
+    ("sign-in-driver", FEW, || {
+        signs(NodeKey::new(SecretKey::from_seed([4; 32])))
+    }),
+    ("seal", MANY, seals),
+    ("unseal", MANY, unseals),
     ("forged", FEW, forged),
     ("verify", FEW, forged_verifications),
     ("unlisted", FEW, || {
@@ -227,15 +233,48 @@ fn decodes() -> Work {
     })
 }
 
-fn signs() -> Work {
-    let (signer, payload) = (key(4), payload(9).to_vec().leak());
-    let mut draft = draft(&signer, after(0), payload);
+fn signs(signer: impl Signer + 'static) -> Work {
+    let mut draft = draft(&key(4), after(0), payload(9).to_vec().leak());
     let mut object = Vec::with_capacity(1024);
     Box::new(move || {
         for _ in 0..FEW {
             draft.seq += 1;
             object.clear();
             assert!(black_box(&draft).sign(&signer, &mut object).is_ok());
+        }
+    })
+}
+
+fn seal() -> Seal<'static> {
+    let period = PeriodKey::new(*b"period 1", [3; 32]);
+    Seal {
+        key_id: *period.id(),
+        subkey: Box::leak(Box::new(Subkey::derive(&period, &key(4).node_id()))),
+        entropy: [5; 32],
+    }
+}
+
+fn seals() -> Work {
+    let (seal, mut tbs) = (seal(), Vec::with_capacity(1024));
+    let mut draft = draft(&key(4), after(0), payload(9).to_vec().leak());
+    Box::new(move || {
+        for _ in 0..MANY {
+            draft.seq += 1;
+            tbs.clear();
+            let sealed = black_box(&draft).encode_sealed_tbs(Profile::ED25519, &seal, &mut tbs);
+            assert!(sealed.is_ok());
+        }
+    })
+}
+
+fn unseals() -> Work {
+    let (seal, mut object) = (seal(), Vec::new());
+    let draft = draft(&key(4), after(0), payload(9).to_vec().leak());
+    assert!(draft.sign_sealed(&key(4), &seal, &mut object).is_ok());
+    let (view, mut text) = (view(object.leak()), [0; 1024]);
+    Box::new(move || {
+        for _ in 0..MANY {
+            assert!(black_box(&view).unseal(seal.subkey, &mut text).is_ok());
         }
     })
 }
