@@ -70,6 +70,7 @@ impl Signer for Key {
 #[cfg(test)]
 mod tests {
     use alloc::vec;
+    use alloc::vec::Vec;
 
     use proptest::collection::vec as bytes;
     use proptest::prelude::*;
