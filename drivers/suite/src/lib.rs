@@ -12,6 +12,8 @@ mod transport;
 
 /// Helpers that a driver's own tests can use.
 pub mod help {
+    pub use tidings_faults::pipeline::reserve_port;
+
     pub use crate::any_key::AnyKey;
     #[doc(hidden)]
     #[allow(deprecated, reason = "re-exports of the former names")]

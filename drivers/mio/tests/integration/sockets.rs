@@ -78,9 +78,8 @@ fn a_burst_of_connections_holds_nobody_up() {
 
 #[test]
 fn a_station_that_comes_later_is_dialled_again_until_it_is_there() {
-    let probe = TcpListener::bind("127.0.0.1:0").unwrap();
-    let at = probe.local_addr().unwrap().to_string();
-    drop(probe);
+    let port = tidings_suite::help::reserve_port();
+    let at = port.local_addr().unwrap().to_string();
     let node = Node::start(dialling(2, &format!("tcp://{at}"))).unwrap();
     assert!(node.connected(1, Duration::from_millis(300)).is_err());
     let settings = tidings_mio::StationSettings::new(crate::common::key(1));

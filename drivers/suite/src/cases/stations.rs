@@ -4,7 +4,8 @@ use tidings::code::GapReason;
 use tidings::{Item, Notice, Outcome, Refusal};
 
 use crate::Driver;
-use crate::kit::{Kit, TIMEOUT, host, number, numbered, open, until};
+use crate::help::reserve_port;
+use crate::kit::{Kit, TIMEOUT, number, numbered, open, until};
 
 /// Losing one of two stations causes no loss and no notice.
 pub fn killing_one_of_two_stations_loses_nothing<D: Driver>(driver: &D) {
@@ -30,8 +31,10 @@ pub fn the_last_station_gone_interrupts_and_its_return_ends_the_interruption<D: 
     driver: &D,
 ) {
     let kit = Kit::new(driver);
-    let station = kit.station(1);
-    let at = host(&driver.station_address(&station));
+    let port = reserve_port();
+    let at = port.local_addr().expect("the port is bound").to_string();
+    let start = || driver.start_station(kit.settings_at(1, &at));
+    let station = start().expect("the station starts");
     let (reader, writer) = (kit.node(2, &[&station]), kit.node(3, &[&station]));
     let mut facts = kit.subscribe(&reader, open("last/station"), 1);
     kit.routed(&writer, numbered("last/station", 0));
@@ -39,9 +42,7 @@ pub fn the_last_station_gone_interrupts_and_its_return_ends_the_interruption<D: 
     driver.kill_station(station);
     let notice = kit.notice(&mut facts);
     assert!(matches!(notice, Notice::Interrupted { .. }), "{notice:?}");
-    let _station = driver
-        .start_station(kit.settings_at(1, &at))
-        .expect("the station starts again");
+    let _station = start().expect("the station starts again");
     assert!(
         driver.carried(&mut facts, 1, TIMEOUT),
         "the station carries it again"

@@ -7,6 +7,7 @@ use std::time::Duration;
 use crate::common::{TIMEOUT, key, number, numbered, open};
 use tidings::code::GapReason;
 use tidings::{Item, Notice, Outcome, Refusal};
+use tidings_suite::help::reserve_port;
 use tidings_tokio::{Node, StationServer};
 
 async fn start(part: u8, at: &str) -> StationServer {
@@ -17,7 +18,11 @@ async fn start(part: u8, at: &str) -> StationServer {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn stations_that_die_in_turn_lose_nothing() {
     const DEATHS: u8 = 6;
-    let mut stations = [start(1, "127.0.0.1:0").await, start(2, "127.0.0.1:0").await];
+    let ports = [reserve_port(), reserve_port()];
+    let at = ports
+        .each_ref()
+        .map(|port| port.local_addr().unwrap().to_string());
+    let mut stations = [start(1, &at[0]).await, start(2, &at[1]).await];
     let both = |part| {
         let builder = Node::builder(key(part))
             .station(&stations[0].address())
@@ -79,10 +84,9 @@ async fn stations_that_die_in_turn_lose_nothing() {
     for death in 0..DEATHS {
         tokio::time::sleep(Duration::from_millis(100)).await;
         let dies = usize::from(death % 2);
-        let at = stations[dies].local_addr().to_string();
         stations[dies].kill().await;
         tokio::time::sleep(Duration::from_millis(50)).await;
-        stations[dies] = start(u8::try_from(dies).unwrap() + 1, &at).await;
+        stations[dies] = start(u8::try_from(dies).unwrap() + 1, &at[dies]).await;
         // Wait until both stations carry the subscription before the next crash.
         watch.wait_accepted(2, TIMEOUT).await.unwrap();
         reader.connected(2, TIMEOUT).await.unwrap();

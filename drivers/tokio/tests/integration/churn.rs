@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::common::{TIMEOUT, fact, key, node, number, numbered, open, station, subscribe, up};
+use tidings_suite::help::reserve_port;
 use tidings_tokio::{Node, StartError, StationServer};
 use tokio::net::TcpStream;
 
@@ -51,7 +52,9 @@ async fn a_thousand_connects_and_disconnects_leave_memory_where_it_was() {
 
 #[tokio::test]
 async fn connections_that_say_nothing_are_dropped_with_the_station() {
-    let station = station().start().await.unwrap();
+    let port = reserve_port();
+    let station = station().listen(&port.local_addr().unwrap().to_string());
+    let station = station.unwrap().start().await.unwrap();
     let mut silent = Vec::new();
     for _ in 0..50 {
         silent.push(TcpStream::connect(station.local_addr()).await.unwrap());
@@ -86,23 +89,21 @@ async fn connections_beyond_the_limit_are_dropped_at_once() {
 
 #[tokio::test]
 async fn a_killed_station_frees_its_port_at_once() {
-    let first = station().start().await.unwrap();
-    let at = first.local_addr();
+    let port = reserve_port();
+    let at = port.local_addr().unwrap();
+    let start = |part| {
+        StationServer::builder(key(part))
+            .listen(&at.to_string())
+            .unwrap()
+            .start()
+    };
+    let first = start(1).await.unwrap();
     let reader = up(node(2, &first)).await;
     first.kill().await;
-    let second = StationServer::builder(key(1))
-        .listen(&at.to_string())
-        .unwrap()
-        .start()
-        .await
-        .unwrap();
+    let second = start(1).await.unwrap();
     assert_eq!(second.local_addr(), at);
     reader.connected(1, TIMEOUT).await.unwrap();
-    let third = StationServer::builder(key(9))
-        .listen(&at.to_string())
-        .unwrap()
-        .start()
-        .await;
+    let third = start(9).await;
     assert_eq!(third.err(), Some(StartError::PortInUse { address: at }));
 }
 
