@@ -53,7 +53,7 @@ async fn a_thousand_connects_and_disconnects_leave_memory_where_it_was() {
 #[tokio::test]
 async fn connections_that_say_nothing_are_dropped_with_the_station() {
     let port = reserve_port();
-    let station = station().listen(&port.local_addr().unwrap().to_string());
+    let station = station().listen(&format!("tcp://{}", port.local_addr().unwrap()));
     let station = station.unwrap().start().await.unwrap();
     let mut silent = Vec::new();
     for _ in 0..50 {
