@@ -135,6 +135,9 @@ fn run(args: Args) -> Result<()> {
         println!("\n## {}\n\n{table}", table.name.title());
     }
     if let Some(page) = args.write {
+        for table in &mut tables {
+            table.rows.retain(|row| row.system != System::Baseline);
+        }
         report::write(&page, "Figures", &report::summary(&tables))?;
         plot::draw(&page.with_extension("svg"), &tables)?;
     }
