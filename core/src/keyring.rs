@@ -281,6 +281,25 @@ where
         self.find_period(now, wanted, publisher)
     }
 
+    /// Like [`lookup`](Self::lookup), for a subkey that is cached. It finds nothing while a timer
+    /// is due, so that it never starts a request or moves a deadline.
+    #[cfg(feature = "alloc")]
+    #[inline]
+    pub(crate) fn cached(
+        &mut self,
+        now: Now,
+        id: &[u8; 8],
+        publisher: &NodeId,
+    ) -> Option<(&Subkey, &PeriodKey)> {
+        let at = self
+            .subkeys
+            .find(id, publisher)
+            .filter(|_| !self.is_due(now))?;
+        let (subkey, period) = self.subkeys.used(at);
+        let opens = self.periods.opens(period, false);
+        opens.then(|| (subkey, self.periods.key(period)))
+    }
+
     #[inline(never)]
     fn find_period(&mut self, now: Now, wanted: Wanted, publisher: &NodeId) -> KeyLookup<'_> {
         match self.periods.find(&wanted.id, wanted.is_history()) {
@@ -559,11 +578,16 @@ where
     fn advance(&mut self, now: Now) -> Now {
         self.clock = self.clock.max(now.mono);
         let now = Now::new(self.clock, now.wall);
-        let due = self.due.is_some_and(|due| due <= now.mono);
-        if due || self.due_wall.is_some_and(|due| due < now.wall) {
+        if self.is_due(now) {
             self.handle_due(now);
         }
         now
+    }
+
+    #[inline]
+    fn is_due(&self, now: Now) -> bool {
+        self.due.is_some_and(|due| due <= self.clock.max(now.mono))
+            || self.due_wall.is_some_and(|due| due < now.wall)
     }
 
     #[cold]

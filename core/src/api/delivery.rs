@@ -6,7 +6,7 @@ use core::ops::Range;
 
 use crate::base::time::WallMs;
 use crate::code::{ObjectFault, UnopenedReason};
-use crate::crypto::{OpenError, PeriodKey, Profile, Subkey};
+use crate::crypto::{OpenError, PeriodKey, Profile, SealContext, Subkey};
 use crate::inbound::lane::Repeat;
 use crate::record::Record;
 use crate::wire::{self, Body, Freshness, PayloadError, Publication, Via};
@@ -60,6 +60,8 @@ pub(crate) enum PolicyCheck {
 #[derive(Clone)]
 struct Sealed {
     key_id: [u8; 8],
+    nonce: [u8; 12],
+    scheme: u8,
     state: SealState,
 }
 
@@ -85,8 +87,13 @@ impl Delivery {
         let (payload, seal) = match publication.body {
             Body::Payload(payload) => (payload, None),
             Body::Sealed(sealed) => {
-                let (key_id, state) = (*sealed.key_id, SealState::Closed);
-                (sealed.ct, Some(Box::new(Sealed { key_id, state })))
+                let seal = Sealed {
+                    key_id: *sealed.key_id,
+                    nonce: *sealed.nonce,
+                    scheme: sealed.scheme,
+                    state: SealState::Closed,
+                };
+                (sealed.ct, Some(Box::new(seal)))
             }
         };
         let bytes = publication.bytes;
@@ -302,12 +309,15 @@ impl Delivery {
         profile: Profile,
     ) -> Result<(), UnopenedReason> {
         let tampered = UnopenedReason::TagInvalid;
-        let read = Publication::parse(&self.bytes, profile).map_err(|_| tampered)?;
-        let sealed = self.payload.len();
-        let mut text: Arc<[u8]> = core::iter::repeat_n(0, sealed).collect();
+        let (sealed, place) = self.sealed_body().ok_or(tampered)?;
+        let mut text: Arc<[u8]> = core::iter::repeat_n(0, sealed.ct.len()).collect();
         let room = Arc::get_mut(&mut text).ok_or(tampered)?;
-        let opened = match read.unseal(subkey, room) {
-            Err(OpenError::OtherScheme) => read.unseal_otherwise(period, room),
+        let options = [self.anycast, self.has_epoch, self.has_ttl];
+        let opened = match sealed.open(subkey, &place, options, room) {
+            Err(OpenError::OtherScheme) => {
+                let read = Publication::parse(&self.bytes, profile).map_err(|_| tampered)?;
+                read.unseal_otherwise(period, room)
+            }
             opened => opened,
         };
         let opened = opened.map_err(|_| tampered)?;
@@ -316,6 +326,28 @@ impl Delivery {
         seal.state = SealState::Opened(text);
         self.payload = payload;
         Ok(())
+    }
+
+    /// As [`Publication::sealed`], without parsing the publication again. Call it before the
+    /// payload is opened.
+    fn sealed_body(&self) -> Option<(wire::Sealed<'_>, SealContext<'_>)> {
+        let seal = self.seal.as_ref()?;
+        let sealed = wire::Sealed {
+            ct: self.payload(),
+            nonce: &seal.nonce,
+            key_id: &seal.key_id,
+            scheme: seal.scheme,
+        };
+        let place = SealContext {
+            realm: self.realm(),
+            topic: self.topic(),
+            publisher: self.publisher(),
+            epoch: self.epoch(),
+            seq: self.seq,
+            published_at: self.published_at,
+            key_id: seal.key_id,
+        };
+        Some((sealed, place))
     }
 
     /// Returns the bytes this delivery occupies after decryption.

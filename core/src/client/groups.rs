@@ -125,8 +125,11 @@ impl Groups {
     /// The group with the longest prefix that covers a topic.
     pub(super) fn covering(&self, realm: &RealmId, name: &str) -> Option<GroupId> {
         let prefixes = self.by_prefix.get(realm)?;
-        core::iter::successors(Some(name), |name| Some(name.rsplit_once('/')?.0))
-            .find_map(|prefix| prefixes.get(prefix).copied())
+        // The search of `str` takes long to set up, and segments are short.
+        core::iter::successors(Some(name), |name| {
+            name.get(..name.bytes().rposition(|byte| byte == b'/')?)
+        })
+        .find_map(|prefix| prefixes.get(prefix).copied())
     }
 
     /// Joins a group, or replaces its token. The caller then calls `refresh`.
@@ -293,6 +296,21 @@ impl Groups {
         let result = joined.open(now, wanted, lane, fact, self.profile);
         self.refresh(now, id, actions);
         result
+    }
+
+    /// Returns a decrypted copy of a live fact whose publisher's subkey is cached.
+    pub(super) fn open_at_once(
+        &mut self,
+        now: Now,
+        id: GroupId,
+        fact: &Delivery,
+    ) -> Option<Delivery> {
+        let key_id = fact.sealed_under().filter(|_| !fact.historic())?;
+        let keyring = &mut self.joined.get_mut(id)?.keyring;
+        let (subkey, period) = keyring.cached(now, &key_id, &fact.publisher())?;
+        let mut opened = fact.clone();
+        opened.open(subkey, period, self.profile).ok()?;
+        Some(opened)
     }
 
     /// Copies the key of a sealed publication of history, or requests it and returns `None`.

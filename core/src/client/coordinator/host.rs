@@ -76,6 +76,11 @@ impl Host for ClientHost<'_> {
         }
     }
 
+    fn open_at_once(&mut self, keys: KeyAccess, fact: &Delivery) -> Option<Delivery> {
+        let group = self.group_for(keys, fact)?;
+        self.groups.open_at_once(self.now, group, fact)
+    }
+
     fn open(&mut self, keys: KeyAccess, lane: LaneRef, fact: &mut Delivery) -> Opening {
         let (now, group) = (self.now, self.group_for(keys, fact));
         let opened = match fact.sealed() {

@@ -78,7 +78,7 @@ impl ActiveLane {
         };
         let result = self.offer_as(now, fact, knowledge, repeat);
         match result {
-            OfferResult::Taken if repeat.is_none() => repeats.insert(fact),
+            OfferResult::Taken if repeat.is_none() => repeats.insert(fact, &fact.delivery),
             OfferResult::Conflict(_) if self.wants_conflicts && epoch != 0 => {
                 let knowledge = Knowledge {
                     repeat: Some(Repeat::Undecided),

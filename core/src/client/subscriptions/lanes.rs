@@ -261,17 +261,25 @@ impl Lanes {
         }
     }
 
-    /// Moves a compact lane past the next fact of its sequence, and returns whether it did. The
-    /// caller then delivers the fact.
-    pub(super) fn advance(&mut self, now: Now, id: LaneId, fact: &Fact) -> bool {
+    /// Moves a compact lane past the next fact of its sequence, if `prepare` returns what the
+    /// caller then delivers. `prepare` runs only for such a fact.
+    #[inline]
+    pub(super) fn advance<T>(
+        &mut self,
+        now: Now,
+        id: LaneId,
+        fact: &Fact,
+        prepare: impl FnOnce() -> Option<T>,
+    ) -> Option<T> {
         if let Some((_, LaneState::Compact(lane))) = self.live.get_mut(id)
             && lane.until() >= fact.delivery.published_at()
             && let Some(next) = lane.after_next(now.mono, &fact.offer)
         {
+            let prepared = prepare()?;
             *lane = next;
-            return true;
+            return Some(prepared);
         }
-        false
+        None
     }
 
     /// Returns a lane in its active form. Call `store` after changing it.

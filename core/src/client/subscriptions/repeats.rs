@@ -51,13 +51,12 @@ impl Repeats {
         }
     }
 
-    /// Records a fact that its lane has taken.
+    /// Records a fact that its lane has taken. `delivery` is the fact's own, or an opened copy.
     #[inline]
-    pub(super) fn insert(&mut self, fact: &Fact) {
+    pub(super) fn insert(&mut self, fact: &Fact, delivery: &Delivery) {
         if fact.offer.anycast || fact.offer.epoch == 0 {
             return;
         }
-        let delivery = &fact.delivery;
         let number = self.number(&fact.key, delivery);
         let digest = Digest {
             id: fact.id,

@@ -217,18 +217,24 @@ impl Subscriber {
     /// Delivers a fact that has nothing to wait for without activating its lane. Returns whether
     /// it did.
     fn deliver_directly(&mut self, cx: &mut Context<'_>, id: LaneId, fact: &Fact) -> bool {
-        let is_direct = !fact.delivery.needs_group()
-            && !self.stream.is_full()
-            && !cx.host.is_replaying(self.id)
-            && self.lanes.advance(cx.now, id, fact);
-        if is_direct {
-            self.stream.drops.settle(fact.id);
-            self.withheld.remove(&fact.delivery);
-            self.repeats.insert(fact);
-            self.stream.push(cx, Item::Fact(fact.delivery.clone()));
-            self.sync(cx, id);
+        if self.stream.is_full() || cx.host.is_replaying(self.id) {
+            return false;
         }
-        is_direct
+        let readable = || match fact.delivery.needs_group() {
+            // An overflowed stream only counts its items, so they need no key.
+            true if self.stream.has_overflowed() => None,
+            true => cx.host.open_at_once(self.keys, &fact.delivery),
+            false => Some(fact.delivery.clone()),
+        };
+        let Some(delivery) = self.lanes.advance(cx.now, id, fact, readable) else {
+            return false;
+        };
+        self.stream.drops.settle(fact.id);
+        self.withheld.remove(&delivery);
+        self.repeats.insert(fact, &delivery);
+        self.stream.push(cx, Item::Fact(delivery));
+        self.sync(cx, id);
+        true
     }
 
     /// Handles a fact whose publisher the sources refuse. Returns false if a copy of the fact is

@@ -31,6 +31,10 @@ pub(crate) trait Host {
     /// Requests the key of a sealed fact before the fact is due for delivery.
     fn prefetch_key(&mut self, keys: KeyAccess, delivery: &Delivery);
 
+    /// Returns a decrypted copy of a sealed fact, if its key is at hand. It requests and reports
+    /// nothing, so any other fact can still go through [`open`](Self::open).
+    fn open_at_once(&mut self, keys: KeyAccess, delivery: &Delivery) -> Option<Delivery>;
+
     /// Decrypts a sealed fact, applies the seal policy to an unsealed one, or marks the fact as
     /// unopened. If the fact has to wait, the owner wakes `lane` when the next request ends.
     fn open(&mut self, keys: KeyAccess, lane: LaneRef, delivery: &mut Delivery) -> Opening;

@@ -133,11 +133,7 @@ impl<'a> Publication<'a> {
     /// See [`OpenError`]. The contents of `text` are then unspecified.
     pub fn unseal<'t>(&self, subkey: &Subkey, text: &'t mut [u8]) -> Result<&'t [u8], OpenError> {
         let (sealed, place) = self.sealed().ok_or(OpenError::NotSealed)?;
-        if sealed.scheme != SEAL_SCHEME {
-            return Err(OpenError::OtherScheme);
-        }
-        let text = room_for(&sealed, text)?;
-        self.payload_of(subkey.open_into(&place, sealed.nonce, sealed.ct, text)?)
+        sealed.open(subkey, &place, self.options(), text)
     }
 
     /// Like [`unseal`](Self::unseal), for schemes other than [`SEAL_SCHEME`].
@@ -160,17 +156,40 @@ impl<'a> Publication<'a> {
             let subkey = crate::crypto::AesSubkey::derive(period, &self.publisher);
             let ct = room_for(&sealed, text)?;
             ct.copy_from_slice(sealed.ct);
-            return self.payload_of(subkey.open(&place, sealed.nonce, ct)?);
+            return payload_of(subkey.open(&place, sealed.nonce, ct)?, self.options());
         }
         Err(OpenError::OtherScheme)
     }
 
-    /// Applies the rules for unsealed payloads to the plaintext.
-    fn payload_of<'t>(&self, plain: &'t [u8]) -> Result<&'t [u8], OpenError> {
-        let bounds = payload_bounds([self.one, self.epoch.is_some(), self.ttl_ms.is_some()]);
-        walk(plain, Simples::Anywhere, bounds).map_err(|_| OpenError::TagInvalid)?;
-        Ok(plain)
+    fn options(&self) -> Options {
+        [self.one, self.epoch.is_some(), self.ttl_ms.is_some()]
     }
+}
+
+/// Whether a publication has the keys `one`, `epoch` and `ttl_ms`. They count towards its limits.
+type Options = [bool; 3];
+
+impl Sealed<'_> {
+    /// As [`Publication::unseal`], for a caller that has kept the publication's fields.
+    pub(crate) fn open<'t>(
+        &self,
+        subkey: &Subkey,
+        place: &SealContext<'_>,
+        options: Options,
+        text: &'t mut [u8],
+    ) -> Result<&'t [u8], OpenError> {
+        if self.scheme != SEAL_SCHEME {
+            return Err(OpenError::OtherScheme);
+        }
+        let text = room_for(self, text)?;
+        payload_of(subkey.open_into(place, self.nonce, self.ct, text)?, options)
+    }
+}
+
+/// Applies the rules for unsealed payloads to the plaintext.
+fn payload_of(plain: &[u8], options: Options) -> Result<&[u8], OpenError> {
+    walk(plain, Simples::Anywhere, payload_bounds(options)).map_err(|_| OpenError::TagInvalid)?;
+    Ok(plain)
 }
 
 /// Returns the start of `text`, with the length of the ciphertext.
