@@ -116,6 +116,10 @@ impl Session {
     /// The session failed. Earlier plaintext is in `into`, and an alert may be waiting to be
     /// written.
     pub fn receive(&mut self, mut bytes: &[u8], into: &mut BytesMut) -> Result<(), TlsFault> {
+        if self.channel.is_some() {
+            // Growing for each record would copy the earlier ones again.
+            into.reserve(bytes.len());
+        }
         while !bytes.is_empty() && !self.ended {
             match &mut self.stage {
                 Stage::Greeting(greeting) => match greeting.read(&mut bytes) {
