@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use tidings::crypto::{Profile, SecretKey, SignError, Signer};
+use tidings::keyring::KeyPeriod;
 use tidings::wire::{BatchTree, Body, Draft, Publication};
 use tidings::{Instant, Now, RealmId, WallMs};
 
@@ -142,6 +143,11 @@ impl Facts {
     pub fn many(&mut self, now: Now, count: usize) -> Vec<Vec<u8>> {
         (0..count).map(|_| self.next(now)).collect()
     }
+}
+
+/// A group's key for the first 15 minutes.
+pub fn period() -> KeyPeriod {
+    KeyPeriod::new(*b"period 1", [3; 32], after(0).wall, after(900).wall)
 }
 
 /// Signs publications of `signer` again, as one batch.

@@ -1,14 +1,16 @@
 //! A client with one in-memory link and one subscription, drained after every read.
 
 use bytes::BytesMut;
+use tidings::code::SealPolicy;
 use tidings::wire::cbor::Writer;
 use tidings::wire::{Event, Frame, Via, event_head};
 use tidings::{
-    Action, Answer, Batches, Client, ClientConfig, ClientLimits, Intake, Item, LinkId, Now,
-    Question, Sources, StationConfig, Subscribe, SubscriptionId, Turn, Verification,
+    Action, Answer, Batches, Client, ClientConfig, ClientLimits, Group, GroupId, Intake, Item,
+    KeyPeriods, LinkId, Now, Question, Sources, StationConfig, Subscribe, SubscriptionId, Turn,
+    Verification,
 };
 
-use crate::fixtures::{Facts, after, after_millis, key, realm, view};
+use crate::fixtures::{Facts, after, after_millis, key, period, realm, view};
 use crate::node::{Node, station};
 
 /// Publications in one read of a link.
@@ -31,6 +33,8 @@ pub struct Setup {
     pub sources: Sources,
     /// Whether the subscription is that of `read`, with a commit for every item.
     pub commits: bool,
+    /// Whether the client joins a group, whose key is [`period`].
+    pub has_group: bool,
 }
 
 impl Default for Setup {
@@ -41,8 +45,25 @@ impl Default for Setup {
             limits: ClientLimits::default(),
             sources: Sources::Open,
             commits: false,
+            has_group: false,
         }
     }
+}
+
+/// Joins the group that covers [`FILTER`], and answers the client's request for keys.
+fn join(client: &mut Client) -> GroupId {
+    let group = client.join_group(after(0), Group::new(realm(), "bench/acme"));
+    while let Some(action) = client.poll_action() {
+        if let Action::Ask { ask, .. } = action {
+            let (policy, periods) = (SealPolicy::Required, vec![period()]);
+            let keys = Answer::KeyPeriods(Ok(KeyPeriods { policy, periods }));
+            assert!(
+                client.answer(after(0), ask, keys).is_ok(),
+                "an open question"
+            );
+        }
+    }
+    group.expect("a valid prefix")
 }
 
 /// Counts of a client's output.
@@ -83,6 +104,9 @@ impl Reader {
         let mut request = Subscribe::new(realm(), FILTER, setup.sources);
         if setup.commits {
             request = request.reading().committing();
+        }
+        if setup.has_group {
+            request = request.group(join(&mut node.client));
         }
         let subscription = node.subscribe(&mut station, request);
         Self {

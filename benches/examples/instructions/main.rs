@@ -15,13 +15,14 @@ use workloads::{WORKLOADS, Work, Workload};
 const MAX_GROWTH: f64 = 1.25;
 
 /// A workload, the workloads to subtract from it, and the recorded count of the rest.
-const RECORDED: [(&str, &[&str], f64); 14] = [
+const RECORDED: [(&str, &[&str], f64); 15] = [
     ("new", &[], 375_109.0),
     ("verified-elsewhere", &["decode-and-hash"], 7_800.0),
     ("committed", &["verified-elsewhere"], 1_158.0),
     ("copy", &["hash"], 1_538.0),
     ("run", &[], 28_303.0),
     ("copy-of-run", &[], 1_931.0),
+    ("sealed-run", &["run", "unseal"], 1.0),
     ("decode", &[], 1_509.0),
     ("sign", &[], 263_961.0),
     ("sign-in-driver", &[], 1.0),

@@ -6,12 +6,12 @@
 
 use std::hint::black_box;
 
-use tidings::crypto::{PeriodKey, Profile, PublicKey, Seal, SecretKey, SignError, Signer, Subkey};
-use tidings::wire::MAX_BATCH;
+use tidings::crypto::{Profile, PublicKey, Seal, SecretKey, SignError, Signer, Subkey};
+use tidings::wire::{Draft, MAX_BATCH};
 use tidings::{Batches, PublicationHash, Verification};
 use tidings_benches::attack::{Victim, strangers};
 use tidings_benches::fixtures::{
-    Facts, Key, TOPIC, after, batched, draft, key, payload, resigned, view,
+    Facts, Key, TOPIC, after, batched, draft, key, payload, period, resigned, view,
 };
 use tidings_benches::reader::{Reader, Setup};
 use tidings_tls::NodeKey;
@@ -28,7 +28,7 @@ pub(crate) type Work = Box<dyn FnOnce()>;
 /// A name, the number of events, and the set-up.
 pub(crate) type Workload = (&'static str, usize, fn() -> Work);
 
-pub(crate) const WORKLOADS: [Workload; 17] = [
+pub(crate) const WORKLOADS: [Workload; 18] = [
     ("new", FEW, || new_events(Verification::Here)),
     ("verified-elsewhere", MANY, || {
         new_events(Verification::Asked)
@@ -38,6 +38,7 @@ pub(crate) const WORKLOADS: [Workload; 17] = [
     ("copy", MANY, copies),
     ("run", MAX_BATCH, || run_after(0)),
     ("copy-of-run", MAX_BATCH, || run_after(1)),
+    ("sealed-run", MAX_BATCH, sealed_run),
     ("hash", MANY, hashes),
     ("decode", MANY, decodes),
     ("sign", FEW, || signs(key(4))),
@@ -173,6 +174,31 @@ fn run_after(copies: usize) -> Work {
     })
 }
 
+/// Reads the second sealed batch of a publisher, whose subkey the node then has.
+fn sealed_run() -> Work {
+    let mut reader = Reader::new(Setup {
+        batches: Batches::Accept,
+        has_group: true,
+        ..Setup::default()
+    });
+    let (signer, seal, payload) = (key(4), seal(), payload(9));
+    let sealed = |seq| {
+        let (draft, mut object) = (draft(&signer, after(0), &payload), Vec::new());
+        let signed = Draft { seq, ..draft }.sign_sealed(&signer, &seal, &mut object);
+        signed.map(|()| object).expect("a key in memory")
+    };
+    let objects = Vec::from_iter((1..=2 * MAX_BATCH as u64).map(sealed));
+    let (first, second) = objects.split_at(MAX_BATCH);
+    let mut read = reader.run(&batched(&signer, first));
+    reader.read(after(0), &mut read);
+    let mut read = reader.run(&batched(&signer, second));
+    Box::new(move || {
+        reader.read(after(0), &mut read);
+        assert_eq!(reader.taken.facts, 2 * MAX_BATCH);
+        std::mem::forget((reader, read));
+    })
+}
+
 fn forged() -> Work {
     let mut victim = Victim::open(Verification::Here);
     let objects = victim.forgeries(FEW);
@@ -246,10 +272,10 @@ fn signs(signer: impl Signer + 'static) -> Work {
 }
 
 fn seal() -> Seal<'static> {
-    let period = PeriodKey::new(*b"period 1", [3; 32]);
+    let period = period();
     Seal {
-        key_id: *period.id(),
-        subkey: Box::leak(Box::new(Subkey::derive(&period, &key(4).node_id()))),
+        key_id: *period.key().id(),
+        subkey: Box::leak(Box::new(Subkey::derive(period.key(), &key(4).node_id()))),
         entropy: [5; 32],
     }
 }
