@@ -1,7 +1,9 @@
 //! Keys, topics, timeouts and helpers for the cases.
 
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
+use socket2::{Domain, Socket, Type};
 use tidings::crypto::SecretKey;
 use tidings::{Delivery, Item, NodeId, Notice, Outcome, Publish, RealmId, Sources, Subscribe};
 
@@ -38,6 +40,24 @@ pub fn open(filter: &str) -> Subscribe {
 pub(crate) fn host(address: &str) -> String {
     let host = address.rsplit(['@', '/']).next();
     host.expect("an address has a host").to_owned()
+}
+
+/// Returns a free address, and a socket that keeps it from other programs. Only Linux lets a
+/// station listen beside that socket, so other systems get none.
+///
+/// # Panics
+/// If no port is free.
+pub fn reserve_port() -> (SocketAddr, Option<Socket>) {
+    let bind = || {
+        let socket = Socket::new(Domain::IPV4, Type::STREAM, None).ok()?;
+        socket.set_reuse_address(true).ok()?;
+        socket
+            .bind(&SocketAddr::from(([127, 0, 0, 1], 0)).into())
+            .ok()?;
+        let address = socket.local_addr().ok()?.as_socket()?;
+        Some((address, cfg!(target_os = "linux").then_some(socket)))
+    };
+    bind().expect("a port is free")
 }
 
 /// Builds a publication whose payload is `number`.

@@ -12,12 +12,12 @@ mod transport;
 
 /// Helpers that a driver's own tests can use.
 pub mod help {
-    pub use tidings_faults::pipeline::reserve_port;
-
     pub use crate::any_key::AnyKey;
     #[doc(hidden)]
     #[allow(deprecated, reason = "re-exports of the former names")]
     pub use crate::deprecated::{Anything, PATIENCE};
+    #[doc(hidden)]
+    pub use crate::kit::reserve_port;
     pub use crate::kit::{TIMEOUT, id, key, number, numbered, open, realm, until};
 }
 

@@ -78,8 +78,7 @@ fn a_burst_of_connections_holds_nobody_up() {
 
 #[test]
 fn a_station_that_comes_later_is_dialled_again_until_it_is_there() {
-    let port = tidings_suite::help::reserve_port();
-    let at = port.local_addr().unwrap().to_string();
+    let (at, _reserved) = tidings_suite::help::reserve_port();
     let node = Node::start(dialling(2, &format!("tcp://{at}"))).unwrap();
     assert!(node.connected(1, Duration::from_millis(300)).is_err());
     let settings = tidings_mio::StationSettings::new(crate::common::key(1));

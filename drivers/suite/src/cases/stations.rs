@@ -4,8 +4,7 @@ use tidings::code::GapReason;
 use tidings::{Item, Notice, Outcome, Refusal};
 
 use crate::Driver;
-use crate::help::reserve_port;
-use crate::kit::{Kit, TIMEOUT, number, numbered, open, until};
+use crate::kit::{Kit, TIMEOUT, number, numbered, open, reserve_port, until};
 
 /// Losing one of two stations causes no loss and no notice.
 pub fn killing_one_of_two_stations_loses_nothing<D: Driver>(driver: &D) {
@@ -31,9 +30,8 @@ pub fn the_last_station_gone_interrupts_and_its_return_ends_the_interruption<D: 
     driver: &D,
 ) {
     let kit = Kit::new(driver);
-    let port = reserve_port();
-    let at = port.local_addr().expect("the port is bound").to_string();
-    let start = || driver.start_station(kit.settings_at(1, &at));
+    let (at, _reserved) = reserve_port();
+    let start = || driver.start_station(kit.settings_at(1, &at.to_string()));
     let station = start().expect("the station starts");
     let (reader, writer) = (kit.node(2, &[&station]), kit.node(3, &[&station]));
     let mut facts = kit.subscribe(&reader, open("last/station"), 1);

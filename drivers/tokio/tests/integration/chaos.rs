@@ -19,9 +19,7 @@ async fn start(part: u8, at: &str) -> StationServer {
 async fn stations_that_die_in_turn_lose_nothing() {
     const DEATHS: u8 = 6;
     let ports = [reserve_port(), reserve_port()];
-    let at = ports
-        .each_ref()
-        .map(|port| port.local_addr().unwrap().to_string());
+    let at = ports.each_ref().map(|(at, _)| at.to_string());
     let mut stations = [start(1, &at[0]).await, start(2, &at[1]).await];
     let both = |part| {
         let builder = Node::builder(key(part))

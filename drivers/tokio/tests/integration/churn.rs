@@ -52,8 +52,8 @@ async fn a_thousand_connects_and_disconnects_leave_memory_where_it_was() {
 
 #[tokio::test]
 async fn connections_that_say_nothing_are_dropped_with_the_station() {
-    let port = reserve_port();
-    let station = station().listen(&format!("tcp://{}", port.local_addr().unwrap()));
+    let (at, _reserved) = reserve_port();
+    let station = station().listen(&format!("tcp://{at}"));
     let station = station.unwrap().start().await.unwrap();
     let mut silent = Vec::new();
     for _ in 0..50 {
@@ -89,8 +89,7 @@ async fn connections_beyond_the_limit_are_dropped_at_once() {
 
 #[tokio::test]
 async fn a_killed_station_frees_its_port_at_once() {
-    let port = reserve_port();
-    let at = port.local_addr().unwrap();
+    let (at, _reserved) = reserve_port();
     let start = |part| {
         StationServer::builder(key(part))
             .listen(&at.to_string())
