@@ -142,6 +142,8 @@ fn lapsed_members_cost_one_summary_and_top_marks_their_links() {
     let Some(site) = Site::shifted() else { return };
     let service = up(&site, "--metrics 127.0.0.1:0");
     invite(&site, &["alice", "bob", "carol"]);
+    // `up` polls for new names, and sums up only the refusals of a member that it can name.
+    let service = service.awaits("admitted alice");
     let _reader = sub(&site, "alice", "").awaits("carried by");
     invite(&site, &["--revoke alice"]);
     let service = service.awaits("former members keep trying");
