@@ -157,12 +157,12 @@ impl OutboxStore {
 
     /// Runs `read` on one state of the database.
     fn read<T>(&self, read: impl FnOnce(&Rows) -> Result<T, Cause>) -> Result<T, Cause> {
-        transact(&self.rows, "BEGIN", read)
+        self.rows.transact("BEGIN", read)
     }
 
     /// Runs `write` under the write lock. A failure changes nothing.
     fn write<T>(&self, write: impl FnOnce(&Rows) -> Result<T, Cause>) -> Result<T, Cause> {
-        transact(&self.rows, "BEGIN IMMEDIATE", |rows| {
+        self.rows.transact("BEGIN IMMEDIATE", |rows| {
             self.replay().and_then(|_| write(rows))
         })
     }
@@ -219,28 +219,5 @@ impl OutboxStore {
             }
             _ => Ok(()),
         }
-    }
-}
-
-fn transact<T>(
-    rows: &Rows,
-    begin: &str,
-    run: impl FnOnce(&Rows) -> Result<T, Cause>,
-) -> Result<T, Cause> {
-    execute(rows, begin)?;
-    let result = run(rows).and_then(|value| execute(rows, "COMMIT").map(|()| value));
-    roll_back(rows);
-    result
-}
-
-fn execute(rows: &Rows, sql: &str) -> Result<(), Cause> {
-    diagnose(|| rows.connection().prepare_cached(sql)?.execute([]))?;
-    Ok(())
-}
-
-/// Discards the open transaction, if there is one.
-fn roll_back(rows: &Rows) {
-    if !rows.connection().is_autocommit() {
-        execute(rows, "ROLLBACK").ok();
     }
 }

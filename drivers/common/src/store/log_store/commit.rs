@@ -132,7 +132,7 @@ impl Plan {
         let mut omissions = 0;
         loop {
             let mut position = 0;
-            let error = match diagnose(|| self.attempt(rows, &mut position)) {
+            let error = match self.attempt(rows, &mut position) {
                 Ok(used) => return Ok((self.meta, used)),
                 Err(error) if is_damage(&error) => error,
                 Err(error) => return Err(error),
@@ -157,12 +157,12 @@ impl Plan {
 
     /// Counts the writes that succeed in `position`. A failure rolls them back.
     fn attempt(&self, rows: &Rows, position: &mut usize) -> rusqlite::Result<u64> {
-        rows.in_transaction(|| {
+        rows.transact("BEGIN", |rows| {
             for (_, write) in &self.writes {
-                rows.apply(write)?;
+                diagnose(|| rows.apply(write))?;
                 *position += 1;
             }
-            rows.apply(&self.meta.row())?;
+            diagnose(|| rows.apply(&self.meta.row()))?;
             rows.used_bytes()
         })
     }

@@ -6,7 +6,7 @@ use bytesize::ByteSize;
 
 use super::journal::Entry;
 use super::number::{self, Appended};
-use super::{Cause, OutboxStore, execute, header, roll_back};
+use super::{Cause, OutboxStore, header};
 
 /// A connection measures the free room again after it has appended this many bytes. That also ends
 /// a burst's transaction, so that other processes get the write lock.
@@ -60,7 +60,7 @@ impl OutboxStore {
         if self.is_bursting() || bursts && bytes < MEASURE_EVERY {
             return self
                 .append_to_burst(entry)
-                .inspect_err(|_| roll_back(&self.rows));
+                .inspect_err(|_| self.rows.roll_back());
         }
         self.write(|rows| number::append(rows, header::totals(rows)?, entry))
     }
@@ -68,9 +68,9 @@ impl OutboxStore {
     fn append_to_burst(&mut self, entry: &Entry<'_>) -> Result<Appended, Cause> {
         // The journal must not be overwritten before its facts are committed.
         while !self.is_bursting() {
-            execute(&self.rows, "BEGIN IMMEDIATE")?;
+            self.rows.execute("BEGIN IMMEDIATE")?;
             match self.replay()? {
-                true => execute(&self.rows, "COMMIT")?,
+                true => self.rows.execute("COMMIT")?,
                 false => self.journal.restart()?,
             }
         }
@@ -96,8 +96,8 @@ impl OutboxStore {
     /// Makes sure that every fact of this connection is committed.
     pub(crate) fn end_burst(&mut self) -> Result<(), Cause> {
         if self.is_bursting() {
-            self.may_be_behind = execute(&self.rows, "COMMIT").is_err();
-            roll_back(&self.rows);
+            self.may_be_behind = self.rows.execute("COMMIT").is_err();
+            self.rows.roll_back();
         }
         if self.may_be_behind {
             self.catch_up()?;

@@ -197,20 +197,30 @@ impl Rows {
         Ok(self.pragma(&format!("SELECT count(*) FROM {}", table.name))? == valid)
     }
 
-    /// Commits what `work` writes, or rolls it back after an error. Unlike rusqlite's transactions,
-    /// this one does not parse its statements again.
-    pub(crate) fn in_transaction<T>(
+    /// Runs `work` after the statement `begin`. Commits what it writes, or rolls that back after an
+    /// error.
+    pub(crate) fn transact<T, E: From<rusqlite::Error>>(
         &self,
-        work: impl FnOnce() -> rusqlite::Result<T>,
-    ) -> rusqlite::Result<T> {
-        let run = |sql| self.connection.prepare_cached(sql)?.execute([]);
-        run("BEGIN")?;
-        let result = work().and_then(|done| run("COMMIT").map(|_| done));
-        // SQLite rolls back by itself after some errors.
-        if !self.connection.is_autocommit() {
-            run("ROLLBACK").ok();
-        }
+        begin: &str,
+        work: impl FnOnce(&Self) -> Result<T, E>,
+    ) -> Result<T, E> {
+        self.execute(begin)?;
+        let result = work(self).and_then(|value| Ok(self.execute("COMMIT").map(|()| value)?));
+        self.roll_back();
         result
+    }
+
+    /// Runs a statement from the cache. rusqlite's transactions would parse theirs each time.
+    pub(crate) fn execute(&self, sql: &str) -> rusqlite::Result<()> {
+        diagnose(|| self.connection.prepare_cached(sql)?.execute([]))?;
+        Ok(())
+    }
+
+    /// Discards the open transaction, if there is one. SQLite ends it by itself after some errors.
+    pub(crate) fn roll_back(&self) {
+        if !self.connection.is_autocommit() {
+            self.execute("ROLLBACK").ok();
+        }
     }
 
     pub(crate) fn apply(&self, write: &Write) -> rusqlite::Result<()> {
