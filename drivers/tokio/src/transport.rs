@@ -1,5 +1,6 @@
 //! Adapts a tokio socket to the shared transport and runs its TLS handshake.
 
+use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -10,7 +11,7 @@ use socket2::SockRef;
 use tidings::Binding;
 use tidings_common::{Clock, Connecting, ConnectionPermit, Socket, Transport};
 use tidings_tls::{Session, TlsFault};
-use tokio::io::{AsyncWrite, Interest, Ready};
+use tokio::io::{AsyncWrite, Interest};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -52,11 +53,6 @@ impl Stream {
     }
 
     /// Waits for readiness, which may be spurious. Call it only after `WouldBlock`.
-    pub(crate) async fn ready(&self, interest: Interest) -> io::Result<Ready> {
-        self.tcp.socket.ready(interest).await
-    }
-
-    /// Like `ready`, for a task that cannot borrow the socket while it waits.
     pub(crate) fn poll_ready(
         &self,
         cx: &mut Context<'_>,
@@ -209,7 +205,8 @@ pub(crate) async fn open(
             true => Interest::WRITABLE,
             false => Interest::READABLE,
         };
-        let ready = timeout(within, connecting.transport().socket().ready(interest));
+        let socket = connecting.transport().socket();
+        let ready = timeout(within, poll_fn(|cx| socket.poll_ready(cx, interest)));
         // The next step handles a timeout.
         if let Ok(Err(_)) = ready.await {
             return Err((TlsFault::Io.text(), Some(TlsFault::Io)));
