@@ -92,7 +92,7 @@ async fn a_killed_station_frees_its_port_at_once() {
     let (at, _reserved) = reserve_port();
     let start = |part| {
         StationServer::builder(key(part))
-            .listen(&at.to_string())
+            .listen(&format!("tcp://{at}"))
             .unwrap()
             .start()
     };
