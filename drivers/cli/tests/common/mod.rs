@@ -2,6 +2,7 @@
 #![allow(dead_code, reason = "the test `namespaces` uses only a part")]
 
 pub(crate) mod failing_disk;
+mod folders;
 pub(crate) mod raw_publisher;
 pub(crate) mod shifted_clock;
 #[path = "../../../../core/tests/common/skip.rs"]
@@ -11,11 +12,12 @@ pub(crate) mod usage;
 use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 use tidings_faults::pipeline::reserve_port;
 use tokio::net::TcpSocket;
+
+pub(crate) use self::folders::folder;
 
 /// The timeout for an expected event, generous enough for a busy machine.
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
@@ -70,18 +72,6 @@ pub(crate) fn refused(args: &[&str], part: &str) {
 /// The number in the environment variable `name`, or `default`.
 pub(crate) fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name).map_or(default, |text| text.parse().unwrap())
-}
-
-/// Creates an empty folder for one test.
-pub(crate) fn folder(name: &str) -> PathBuf {
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    let number = NEXT.fetch_add(1, Ordering::Relaxed);
-    let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR"))
-        .join(format!("{name}-{}-{number}", std::process::id()));
-    // An earlier test process may have had the same id.
-    std::fs::remove_dir_all(&path).ok();
-    std::fs::create_dir_all(&path).unwrap();
-    path
 }
 
 /// A child process that is killed when dropped.
