@@ -156,14 +156,25 @@ fn plan(args: &Args, name: LoadName) -> Table {
 }
 
 /// Runs the systems in turn, so that a change in the machine's speed affects them all.
+///
+/// The baseline runs next to the system that it is compared with. Every other round runs in reverse,
+/// so that no system always follows the same one.
 fn fill(
     table: &mut Table,
     rounds: u32,
     programs: &Programs,
     baseline: Option<&Programs>,
 ) -> Result<()> {
+    let mut order = Vec::from_iter(&mut table.rows);
+    if order.len() > 1
+        && order
+            .last()
+            .is_some_and(|row| row.system == System::Baseline)
+    {
+        order[1..].rotate_right(1);
+    }
     for round in 1..=rounds {
-        for row in &mut table.rows {
+        for row in &mut order {
             let (load, system) = (table.name.title(), row.system.title());
             eprintln!("{load}, round {round} of {rounds}: {system}");
             let (system, programs) = match (row.system, baseline) {
@@ -173,6 +184,7 @@ fn fill(
             let load = table.load.sized_for(system);
             row.samples.push(measure::run(system, load, programs)?);
         }
+        order.reverse();
     }
     Ok(())
 }
