@@ -537,3 +537,26 @@ fn sealed_repeats_are_compared_after_opening() {
         assert_eq!(member.words(), expected);
     }
 }
+
+/// From the second fact on, a fact in order is opened on arrival and does not enter its lane.
+#[test]
+fn a_fact_that_was_opened_on_arrival_is_compared_with_its_repeat() {
+    for (value, expected) in [(10, &[][..]), (99, &["conflict 3..3 1"])] {
+        let mut member = Member::new(SealPolicy::Preferred);
+        let paying = |seq, value, now: Now| Fact {
+            value,
+            published_at: now.wall,
+            ..Fact::numbered(seq)
+        };
+        for seq in 1..=3 {
+            member.fact(at(seq), paying(seq, 10, at(seq)), 0);
+            assert_eq!(member.words(), [seq.to_string()]);
+        }
+        // A publisher signs a fact again only after it has expired.
+        let later = at(R + 300_000);
+        member.node.time(later);
+        member.fact(later, paying(3, value, later), 0);
+        member.node.time(at(R + 320_000));
+        assert_eq!(member.words(), expected);
+    }
+}
