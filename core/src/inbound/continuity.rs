@@ -18,7 +18,8 @@
 //!   replay, a second gap covers the rest.
 //! - A client does not wait for a mesh if other meshes answer at all of its addresses.
 //! - Positions imported from an earlier run open an interruption without `Interrupted`. It shows in
-//!   the status, its end is reported, and it holds back no facts.
+//!   the status, its end is reported, and it holds back no facts. A client keeps it open when a
+//!   mesh that is new to it accepts before the other stations do.
 //!
 //! Order and deadlines use the monotonic clock, and reported windows use the wall clock. If the
 //! clocks disagree, a window starts at the earlier of the two times.
@@ -84,6 +85,8 @@ struct Interruption {
     recovered: u64,
     /// The end of the wait for meshes that have not returned.
     deadline: Option<Instant>,
+    /// Whether a new mesh has accepted, which may turn out to replace an awaited one.
+    has_new_mesh: bool,
 }
 
 /// The contents of a `skipped` frame: publications that a connected station could not deliver.
@@ -241,6 +244,7 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
             since,
             recovered: 0,
             deadline: carried.then(|| now.mono.saturating_add(LINGER)),
+            has_new_mesh: false,
         });
         let from = self.shown(since, now);
         Some(ContinuityEvent::Interrupted { from, reason })
@@ -443,6 +447,7 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
             since,
             recovered: 0,
             deadline: None,
+            has_new_mesh: false,
         });
         true
     }

@@ -75,23 +75,25 @@ impl Upstream {
         // That level, and the position of another station of a backbone, lie beyond what earlier
         // checkpoints cover.
         let starts_ahead = starts_at_level || predecessor.is_some();
-        let event = match predecessor {
-            Some(predecessor) => continuity.handle_accepted_after(now, accepted, *predecessor),
-            None if replays_since.is_some() && accepted.resume == Resume::None => {
-                continuity.handle_accepted_since(now, accepted)
-            }
-            None => continuity.handle_accepted(now, accepted),
-        };
-        if accepted.resume == Resume::None && (is_first || replays_since.is_some()) {
-            continuity.cover_from_start(from.link);
-        }
         let meshes = &mut subscription.meshes;
         let previous = meshes
             .get_mut(usize::from(from.station.0))
             .and_then(|mesh| mesh.replace(accepted.mesh));
         // An earlier run's mesh may return at any station that has not accepted yet.
+        let awaits_others = meshes.contains(&None);
+        let event = match predecessor {
+            Some(predecessor) => continuity.handle_accepted_after(now, accepted, *predecessor),
+            None if replays_since.is_some() && accepted.resume == Resume::None => {
+                continuity.handle_accepted_since(now, accepted)
+            }
+            None if awaits_others => continuity.handle_accepted_first(now, accepted),
+            None => continuity.handle_accepted(now, accepted),
+        };
+        if accepted.resume == Resume::None && (is_first || replays_since.is_some()) {
+            continuity.cover_from_start(from.link);
+        }
         let event = continuity.forget_replaced(now, event, |mesh| {
-            !meshes.contains(&Some(*mesh)) && (previous == Some(*mesh) || !meshes.contains(&None))
+            !meshes.contains(&Some(*mesh)) && (previous == Some(*mesh) || !awaits_others)
         });
         if backbone.is_some() || replays_since.is_some() {
             continuity.assume_lag(&accepted.mesh);

@@ -1,12 +1,36 @@
-//! Meshes that cannot return, because other meshes answer at their addresses.
+//! Whether a new mesh replaces the known ones, or is added to them.
 //!
-//! A station without a stored key is another mesh after each restart.
+//! A mesh cannot return once other meshes answer at all addresses. A station without a stored key
+//! is another mesh after each restart.
 
-use super::{CarrierSlot, Continuity, ContinuityEvent, earliest};
+use super::{Accepted, Carrier, CarrierSlot, Continuity, ContinuityEvent, earliest};
 use crate::base::time::Now;
 use crate::code::GapReason;
 
 impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continuity<L, S> {
+    /// Like `handle_accepted`, while another station has yet to accept. That one may still replay
+    /// from an earlier run's position, so a mesh that the run did not use causes no gap.
+    pub(crate) fn handle_accepted_first(
+        &mut self,
+        now: Now,
+        accepted: Accepted<L>,
+    ) -> Option<ContinuityEvent> {
+        let is_known = |old: &Carrier<L>| {
+            old.station == accepted.station || (old.mesh == accepted.mesh && !old.is_live())
+        };
+        // An interruption has no level only if imported positions have opened it.
+        let is_new = self.latest_level.is_none() && !self.carriers().any(is_known);
+        let free = self.slots.as_mut().iter_mut().find(|slot| slot.is_none());
+        match (free, &mut self.interruption) {
+            (Some(free), Some(interruption)) if is_new => {
+                *free = Some(Carrier::begin(now, &accepted));
+                interruption.has_new_mesh = true;
+                self.resume(now)
+            }
+            _ => self.handle_accepted(now, accepted),
+        }
+    }
+
     /// Forgets the replaced meshes after an acceptance that returned `event`. Returns the notice to
     /// report instead, which includes their gaps.
     pub(crate) fn forget_replaced(
@@ -15,9 +39,16 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         event: Option<ContinuityEvent>,
         is_replaced: impl Fn(&[u8; 32]) -> bool,
     ) -> Option<ContinuityEvent> {
+        let has_new_mesh = self.interruption.is_some_and(|open| open.has_new_mesh);
+        let may_return = |old: &Carrier<L>| old.is_waited_for() && !is_replaced(&old.mesh);
         let (reported, reason) = match event {
             Some(ContinuityEvent::Gap { from, reason, .. }) => (Some(from), reason),
             None if self.interruption.is_none() => (None, GapReason::Lost),
+            // A replacement accepted first, and nothing else is left to wait for.
+            None if has_new_mesh && !self.carriers().any(may_return) => {
+                self.close();
+                (None, GapReason::Lost)
+            }
             _ => return event,
         };
         let slots = self.slots.as_mut().iter_mut();
