@@ -187,3 +187,16 @@ fn a_lane_outlasts_a_copy_that_waits_for_a_lookup() {
     ];
     passes_through(kept(), 19628, &[0, 4, 6, 8], &steps);
 }
+
+#[test]
+fn a_publication_that_one_of_two_stations_has_routed_is_not_resent() {
+    let steps = [
+        "s0 < n1 publish 23: #40 ",
+        "n1 < s0 published 23: routed",
+        "n1 link to s0 is down",
+        "!s2 < n1 publish *#40 ",
+        "s2 < n1 publish 1: #66 ",
+        "s1 stored #40 ",
+    ];
+    passes_through(kept(), 6246, &[4, 5, 9, 14, 15, 16, 19, 21], &steps);
+}

@@ -66,7 +66,7 @@ fn check_overtaking(history: &History, found: &mut Findings) {
         let is_overtaken = |made: &Publication| {
             let mut entries = made.stored.iter().filter(|of| of.station == first.station);
             is_same_sequence(made, next)
-                && made.outcomes.first().is_none_or(|(at, _)| *at > first.at)
+                && made.answered_at().is_none_or(|at| at > first.at)
                 && !entries.any(|stored| stored.is_before(first))
         };
         if let Some(earlier) = all[..number].iter().position(is_overtaken) {

@@ -7,6 +7,7 @@ use super::backbone::Rollback;
 use super::disk;
 use super::scenario::{Op, ReaderPlan, Scenario};
 use super::stores::Change;
+use crate::code::OutcomeCode;
 use crate::crypto::Profile;
 use crate::sim::external_log::ExternalLog;
 use crate::sim::frame_log::{Fact, FrameSummary, fact_of, number_of};
@@ -18,6 +19,7 @@ use crate::sim::trace::{Name, Trace, describe_frame, describe_notice, hash_frame
 use crate::sim::{Fault, Tally};
 use crate::{
     Delivery, Duration, Instant, Item, NodeId, Notice, Outcome, SubscriptionId, Ticket, backbone,
+    soonest,
 };
 
 #[derive(Debug)]
@@ -41,6 +43,8 @@ pub(in crate::sim) struct Publication {
     pub(in crate::sim) witnesses: Vec<(usize, Instant)>,
     /// The connection and the sender of each copy between stations.
     pub(in crate::sim) forwarded: Vec<(usize, usize)>,
+    /// When its publisher got the first `routed`. The outcome also waits for the other stations.
+    routed: Option<Instant>,
     pub(in crate::sim) outcomes: Vec<(Instant, Outcome)>,
 }
 
@@ -60,8 +64,14 @@ impl Publication {
             stored: Vec::new(),
             witnesses: Vec::new(),
             forwarded: Vec::new(),
+            routed: None,
             outcomes: Vec::new(),
         }
+    }
+
+    /// When its publisher had a final answer, after which it need not resend.
+    pub(in crate::sim) fn answered_at(&self) -> Option<Instant> {
+        soonest(self.routed, self.outcomes.first().map(|(at, _)| *at))
     }
 
     pub(in crate::sim) fn is_routed(&self) -> bool {
@@ -180,6 +190,8 @@ pub(in crate::sim) struct History {
     pub(in crate::sim) streams: Vec<Stream>,
     /// The stream behind each connection and wire id.
     wire_ids: BTreeMap<(usize, u64), usize>,
+    /// The publication behind each connection and id of a `publish` that lacks its answer.
+    unanswered: BTreeMap<(usize, u64), usize>,
     /// The station, filter and time of each `subscribed` that a station wrote to a node.
     pub(in crate::sim) answers: Vec<(usize, u8, Instant)>,
     pub(in crate::sim) was_restored: bool,
@@ -219,6 +231,7 @@ impl History {
             publications: Vec::new(),
             streams: Vec::new(),
             wire_ids: BTreeMap::new(),
+            unanswered: BTreeMap::new(),
             answers: Vec::new(),
             was_restored: false,
             never_stored: Vec::new(),
@@ -325,6 +338,9 @@ impl History {
                     self.wire_ids.insert((conn, id), reader);
                 }
             }
+            ([Name::Node(_), _], FrameSummary::Publish { id, fact, .. }) => {
+                self.unanswered.insert((conn, id), fact.number as usize);
+            }
             ([Name::Station(station), Name::Node(_)], FrameSummary::Subscribed { id, .. }) => {
                 if let Some(reader) = self.wire_ids.get(&(conn, id)) {
                     let filter = self.streams[*reader].plan.filter;
@@ -362,6 +378,13 @@ impl History {
                 made.place = Some((fact.epoch, fact.seq));
                 if made.one || !self.has_backbone {
                     made.admitted.push((station, now));
+                }
+            }
+            (Name::Node(_), FrameSummary::Published { id, outcome, .. }) => {
+                let number = self.unanswered.remove(&(conn, id));
+                let made = number.and_then(|number| self.publications.get_mut(number));
+                if let Some(made) = made.filter(|_| outcome == OutcomeCode::Routed) {
+                    made.routed.get_or_insert(now);
                 }
             }
             (_, FrameSummary::SignSingly { .. }) => self.tally.fault(Fault::TurnedBack, 1),
