@@ -29,14 +29,23 @@ impl KeyedHash {
     #[cfg(feature = "alloc")]
     #[inline]
     pub(crate) fn of_bytes(self, bytes: &[u8]) -> u64 {
+        let absorb = |hash: u64, [a, b]: [u64; 2]| self.of([a ^ hash, b]);
         let (chunks, rest) = bytes.as_chunks::<16>();
+        let (blocks, chunks) = chunks.as_chunks::<4>();
         let mut last = [0; 16];
         last[..rest.len()].copy_from_slice(rest);
         let start = self.of([bytes.len() as u64, 0]);
-        chunks.iter().chain([&last]).fold(start, |hash, chunk| {
-            let [a, b] = chunk.prefix();
-            self.of([a ^ hash, b])
-        })
+        // Four chains keep the multiplier busy, where one would wait for each product.
+        let mut chains = [start; 4];
+        for block in blocks {
+            for (chain, chunk) in chains.iter_mut().zip(block) {
+                *chain = absorb(*chain, chunk.prefix());
+            }
+        }
+        let [a, b, c, d] = chains;
+        let hash = absorb(absorb(start, [a, b]), [c, d]);
+        let chunks = chunks.iter().chain([&last]);
+        chunks.fold(hash, |hash, chunk| absorb(hash, chunk.prefix()))
     }
 
     /// Maps `key` to an index below `slots`, or to 0 if there are no slots.
@@ -107,5 +116,26 @@ impl TableKey for u32 {
 impl TableKey for (u64, u64) {
     fn prefix(&self) -> [u64; 2] {
         [self.0, self.1]
+    }
+}
+
+#[cfg(all(test, feature = "alloc"))]
+mod tests {
+    use alloc::collections::BTreeSet;
+    use alloc::vec::Vec;
+
+    use super::KeyedHash;
+
+    #[test]
+    fn the_length_and_the_place_of_each_byte_change_the_hash() {
+        let hash = KeyedHash([0x9e37_79b9_7f4a_7c15, 0xc2b2_ae3d_27d4_eb4f]);
+        let mut seen = BTreeSet::new();
+        for length in 0..200 {
+            // The place `length` leaves all bytes zero.
+            for place in 0..=length {
+                let bytes = Vec::from_iter((0..length).map(|at| u8::from(at == place)));
+                assert!(seen.insert(hash.of_bytes(&bytes)), "{place} of {length}");
+            }
+        }
     }
 }
