@@ -157,8 +157,8 @@ fn plan(args: &Args, name: LoadName) -> Table {
 
 /// Runs the systems in turn, so that a change in the machine's speed affects them all.
 ///
-/// The baseline runs next to the system that it is compared with. Every other round runs in reverse,
-/// so that no system always follows the same one.
+/// The baseline runs next to the system that it is compared with. Every other round runs in
+/// reverse, so that no system always follows the same one.
 fn fill(
     table: &mut Table,
     rounds: u32,
