@@ -86,6 +86,10 @@ struct Interruption {
     /// The end of the wait for meshes that have not returned.
     deadline: Option<Instant>,
     /// Whether a new mesh has accepted, which may turn out to replace an awaited one.
+    #[cfg_attr(
+        not(feature = "alloc"),
+        expect(dead_code, reason = "only a client asks")
+    )]
     has_new_mesh: bool,
 }
 
