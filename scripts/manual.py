@@ -29,7 +29,7 @@ BLOCK = re.compile(
 USES_TIDINGS = re.compile(r"(?:^|[|;] )tidings [a-z]", re.MULTILINE)
 # One command, with its continuation lines or its here-document.
 COMMAND = re.compile(r"^[^\n]*<<END\n.*?^END$|^(?:[^\n]*\\\n)*[^\n]+", re.MULTILINE | re.DOTALL)
-READY = re.compile(r"Ctrl-C|carried by|Server is ready")
+READY = re.compile(r"Ctrl-C stops it|carried by|Server is ready")
 NAMESPACE = ["unshare", "--map-root-user", "--net", "--pid", "--kill-child"]
 TIMEOUT = 120
 
