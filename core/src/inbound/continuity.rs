@@ -437,7 +437,7 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         position: Position,
         level: WallMs,
     ) -> bool {
-        let Some(index) = self.slots.as_ref().iter().position(Option::is_none) else {
+        let Some(index) = self.free_slot() else {
             return false;
         };
         let level = read_by(now, level);
@@ -535,13 +535,16 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
             .map(|(index, _)| index)
     }
 
+    fn free_slot(&self) -> Option<usize> {
+        self.slots.as_ref().iter().position(Option::is_none)
+    }
+
     /// The slot for a new carrier: its station's, a free one, or that of the oldest saved position.
     fn slot_for(&self, accepted: &Accepted<L>) -> Option<usize> {
-        let slots = self.slots.as_ref();
         self.saved(&accepted.station)
-            .or_else(|| slots.iter().position(Option::is_none))
+            .or_else(|| self.free_slot())
             .or_else(|| {
-                let carrier = slots.iter().enumerate();
+                let carrier = self.slots.as_ref().iter().enumerate();
                 carrier
                     .filter_map(|(index, slot)| Some((index, slot.as_ref()?)))
                     .filter(|(_, carrier)| carrier.link.is_none())

@@ -26,8 +26,7 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         predecessor: Carrier<L>,
     ) -> Option<ContinuityEvent> {
         // The station's own slot may hold a gap that this replay does not cover.
-        let free = self.slots.as_ref().iter().position(Option::is_none);
-        let index = free.or_else(|| self.slot_for(&accepted))?;
+        let index = self.free_slot().or_else(|| self.slot_for(&accepted))?;
         // A log reuses its offsets after a rollback, so they compare only since a failed resume.
         let is_replayed = |before: &Carrier<L>, other: &Carrier<L>| {
             before.position.offset <= other.position.offset

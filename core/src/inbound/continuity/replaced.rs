@@ -20,10 +20,9 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         };
         // An interruption has no level only if imported positions have opened it.
         let is_new = self.latest_level.is_none() && !self.carriers().any(is_known);
-        let free = self.slots.as_mut().iter_mut().find(|slot| slot.is_none());
-        match (free, &mut self.interruption) {
-            (Some(free), Some(interruption)) if is_new => {
-                *free = Some(Carrier::begin(now, &accepted));
+        match (self.free_slot(), &mut self.interruption) {
+            (Some(index), Some(interruption)) if is_new => {
+                self.slots.as_mut()[index] = Some(Carrier::begin(now, &accepted));
                 interruption.has_new_mesh = true;
                 self.resume(now)
             }
