@@ -115,6 +115,25 @@ fn an_added_station_does_not_hide_that_the_earlier_one_stays_away() {
 }
 
 #[test]
+fn a_run_that_ends_while_the_earlier_station_is_awaited_leaves_the_gap_to_the_next_run() {
+    let (mut node, stream) = with_an_added_station();
+    node.down(0, CloseReason::Io);
+    node.accept(1);
+    node.time_with_progress(60_000, &[1]);
+    assert_eq!(node.words(stream), NOTHING);
+    let saved = node.client.checkpoint(stream).unwrap();
+
+    let mut node = NodeWithStations::of_meshes(&[MESH, NEW]);
+    node.down(0, CloseReason::Io);
+    node.time_with_progress(60_000, &[]);
+    let request = open().resume_from(&saved).unwrap();
+    let stream = node.client.subscribe(node.now(), request).unwrap();
+    node.resumed(1, 0);
+    node.time_with_progress(300_000, &[1]);
+    assert_eq!(node.words(stream), ["gap 0..180000 lost"]);
+}
+
+#[test]
 fn an_added_station_does_not_hide_that_the_earlier_one_cannot_replay() {
     let (mut node, stream) = with_an_added_station();
     node.accept(1);
