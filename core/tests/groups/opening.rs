@@ -514,23 +514,26 @@ fn a_lane_that_waits_for_a_key_keeps_the_facts_of_many_epochs() {
     assert_eq!(member.words().join(" "), ["1"; 20].join(" restarted "));
 }
 
+fn paying(seq: u64, value: u64, now: Now) -> Fact<'static> {
+    Fact {
+        value,
+        published_at: now.wall,
+        ..Fact::numbered(seq)
+    }
+}
+
 #[test]
 fn sealed_repeats_are_compared_after_opening() {
     for (value, expected) in [(10, &[][..]), (99, &["conflict 1..1 1"])] {
         let mut member = Member::new(SealPolicy::Preferred);
         let periods = keys(SealPolicy::Preferred, &[1]);
-        let paying = |value, now: Now| Fact {
-            value,
-            published_at: now.wall,
-            ..Fact::numbered(1)
-        };
-        member.fact(at(1), paying(10, at(1)), 0);
+        member.fact(at(1), paying(1, 10, at(1)), 0);
         assert_eq!(member.words(), ["1"]);
         // The second is sealed with the next key, for which it has to wait.
         let later = at(R + 300_000);
         member.node.time(later);
         member.asked.clear();
-        member.fact(later, paying(value, later), 1);
+        member.fact(later, paying(1, value, later), 1);
         let which = KeySelector::One(key_id(1));
         assert_eq!(member.answer(later, which, periods), Ok(()));
         member.node.time(at(R + 320_000));
@@ -543,11 +546,6 @@ fn sealed_repeats_are_compared_after_opening() {
 fn a_fact_that_was_opened_on_arrival_is_compared_with_its_repeat() {
     for (value, expected) in [(10, &[][..]), (99, &["conflict 3..3 1"])] {
         let mut member = Member::new(SealPolicy::Preferred);
-        let paying = |seq, value, now: Now| Fact {
-            value,
-            published_at: now.wall,
-            ..Fact::numbered(seq)
-        };
         for seq in 1..=3 {
             member.fact(at(seq), paying(seq, 10, at(seq)), 0);
             assert_eq!(member.words(), [seq.to_string()]);
