@@ -9,7 +9,7 @@ use tidings::store::Commit;
 use super::buckets::Buckets;
 use super::meta::{self, Meta};
 use super::{entries, file, last_values, packing, retention, spans};
-use crate::store::sqlite::failure::{diagnose, is_damage};
+use crate::store::sqlite::failure::is_damage;
 use crate::store::sqlite::rows::{PAGE_BYTES, Rows, Write};
 
 /// A commit that appends leaves this many free pages for the next one.
@@ -159,10 +159,10 @@ impl Plan {
     fn attempt(&self, rows: &Rows, position: &mut usize) -> rusqlite::Result<u64> {
         rows.transact("BEGIN", |rows| {
             for (_, write) in &self.writes {
-                diagnose(|| rows.apply(write))?;
+                rows.apply(write)?;
                 *position += 1;
             }
-            diagnose(|| rows.apply(&self.meta.row()))?;
+            rows.apply(&self.meta.row())?;
             rows.used_bytes()
         })
     }

@@ -7,7 +7,7 @@ use tidings::outbox::QueueId;
 use tidings::tally::{Book, Range};
 
 use super::Cause;
-use super::layout::{BOOKS, FACTS, QueueRow, Totals, apply, decode_fact, key, required, take_id};
+use super::layout::{BOOKS, FACTS, QueueRow, Totals, decode_fact, key, required, take_id};
 use crate::store::sqlite::rows::{Rows, Write};
 
 /// The most realms of an outbox that makes tallies.
@@ -110,7 +110,7 @@ impl<'a> Books<'a> {
                 body.extend(realm.as_bytes());
                 book.encode(body);
             });
-            apply(self.rows, &write)?;
+            self.rows.apply(&write)?;
         }
         Ok(())
     }

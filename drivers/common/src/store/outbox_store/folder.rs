@@ -10,7 +10,7 @@ use tidings::NodeId;
 
 use super::books::Books;
 use super::header::{self, Busy};
-use super::layout::{LAYOUT, Totals, apply, aside_row};
+use super::layout::{LAYOUT, Totals, aside_row};
 use super::reserve::Reserve;
 use super::sync::{mark_synced, synced_count};
 use super::{Cause, OutboxStore};
@@ -138,14 +138,14 @@ impl Folder {
             let mut totals = totals;
             totals.run += 1;
             if let Some(note) = &loss {
-                apply(rows, &aside_row(&mut totals, lost, note, &[]))?;
+                rows.apply(&aside_row(&mut totals, lost, note, &[]))?;
                 totals.stored += lost;
                 totals.removed += lost;
                 let mut books = Books::read(rows, &totals)?;
                 (books.realms().into_iter()).for_each(|realm| books.of(realm).handle_loss());
                 books.finish(&mut totals)?;
             }
-            apply(rows, &totals.row())
+            Ok(rows.apply(&totals.row())?)
         })?;
         Ok(loss)
     }

@@ -8,7 +8,7 @@ use tidings::{WallMs, topic};
 
 use super::books::Books;
 use super::layout::{BUSY, FACTS, QUEUES, QueueRow, SIGNED, Totals};
-use super::layout::{apply, damaged, key, required};
+use super::layout::{damaged, key, required};
 use crate::store::sqlite::failure::Cause;
 use crate::store::sqlite::rows::{Rows, Write};
 
@@ -110,7 +110,7 @@ impl<'a> Changes<'a> {
         }
         for table in [FACTS, SIGNED].into_iter().filter(|_| deletes) {
             let keys = key(id, start)..=key(id, end - 1);
-            apply(self.rows, &Write::Delete(table, keys))?;
+            self.rows.apply(&Write::Delete(table, keys))?;
         }
         Ok(())
     }
@@ -119,7 +119,7 @@ impl<'a> Changes<'a> {
         self.books.finish(&mut self.totals)?;
         let mut busy = None;
         for (id, queue) in &self.queues {
-            apply(self.rows, &queue.row(*id))?;
+            self.rows.apply(&queue.row(*id))?;
             if queue.rows.is_empty() {
                 let mut changed = busy.take().map_or_else(|| Busy::read(self.rows), Ok)?;
                 changed.set(*id, false);
@@ -127,6 +127,6 @@ impl<'a> Changes<'a> {
             }
         }
         let mut writes = busy.iter().map(Busy::row).chain([self.totals.row()]);
-        writes.try_for_each(|write| apply(self.rows, &write))
+        Ok(writes.try_for_each(|write| self.rows.apply(&write))?)
     }
 }

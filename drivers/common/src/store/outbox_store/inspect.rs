@@ -6,7 +6,7 @@ use tidings::outbox::QueueId;
 use tidings::{NodeId, WallMs, topic};
 
 use super::header::{self, Busy, Changes};
-use super::layout::{ASIDE, FACTS, apply, decode_fact, decode_note, key};
+use super::layout::{ASIDE, FACTS, decode_fact, decode_note, key};
 use super::{Cause, OutboxStore};
 use crate::store::sqlite::rows::Write;
 
@@ -81,9 +81,10 @@ impl OutboxStore {
         self.write_with_spare(|rows| {
             let mut totals = header::totals(rows)?;
             let count = totals.set_aside.saturating_sub(totals.dropped);
-            apply(rows, &Write::Delete(ASIDE, 0..=totals.set_aside))?;
+            rows.apply(&Write::Delete(ASIDE, 0..=totals.set_aside))?;
             totals.dropped = totals.set_aside;
-            apply(rows, &totals.row()).map(|()| count)
+            rows.apply(&totals.row())?;
+            Ok(count)
         })
     }
 

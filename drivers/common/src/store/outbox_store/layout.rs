@@ -8,7 +8,7 @@ use tidings::outbox::{Fact, Queue, QueueId, Row, Signature};
 use tidings::tally::Book;
 use tidings::{NodeId, RealmId, WallMs};
 
-use crate::store::sqlite::failure::{Cause, diagnose};
+use crate::store::sqlite::failure::Cause;
 use crate::store::sqlite::file::Layout;
 use crate::store::sqlite::rows::{Rows, Table, Write, put_topic, table, take_topic};
 
@@ -269,10 +269,6 @@ pub(super) fn take_id(body: &mut &[u8]) -> Option<[u8; 32]> {
 
 fn take_text(body: &mut &[u8]) -> Option<String> {
     Some(str::from_utf8(take_topic(body)?).ok()?.to_owned())
-}
-
-pub(super) fn apply(rows: &Rows, write: &Write) -> Result<(), Cause> {
-    Ok(diagnose(|| rows.apply(write))?)
 }
 
 pub(super) fn required<T>(

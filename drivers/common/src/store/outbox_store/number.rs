@@ -8,7 +8,7 @@ use super::Cause;
 use super::books::{Books, MAX_BOOKS};
 use super::header::{self, Busy};
 use super::journal::Entry;
-use super::layout::{MAX_QUEUES, NAMES, QueueRow, Totals, apply, fact_row, name_key};
+use super::layout::{MAX_QUEUES, NAMES, QueueRow, Totals, fact_row, name_key};
 use crate::store::sqlite::rows::{Rows, Write};
 
 #[derive(Debug, PartialEq, Eq)]
@@ -72,7 +72,7 @@ pub(super) fn append(
     queue.rows.end += 1;
     totals.stored += 1;
     writes.extend([queue.row(id), totals.row()]);
-    writes.iter().try_for_each(|write| apply(rows, write))?;
+    writes.iter().try_for_each(|write| rows.apply(write))?;
     Ok(Appended::Stored)
 }
 

@@ -6,7 +6,7 @@ use tidings::outbox::{Commit, Load, Queue, QueueId, Row};
 use tidings::tally;
 
 use super::header::{self, Busy, Changes};
-use super::layout::{ASIDE, FACTS, SIGNED, apply, aside_row, decode_fact, decode_signatures};
+use super::layout::{ASIDE, FACTS, SIGNED, aside_row, decode_fact, decode_signatures};
 use super::layout::{key, signatures_row};
 use super::{Cause, OutboxStore, number};
 use crate::store::sqlite::failure::diagnose;
@@ -124,13 +124,13 @@ fn replace(rows: &Rows, table: &Table) -> Result<(), Cause> {
 /// `values` has the value of each fact that is set aside.
 fn write(rows: &Rows, commit: &Commit, values: &[Vec<u8>], deletes: bool) -> Result<(), Cause> {
     for (&(queue, index), signatures) in &commit.signatures {
-        apply(rows, &signatures_row(key(queue, index), signatures))?;
+        rows.apply(&signatures_row(key(queue, index), signatures))?;
     }
     let mut changes = Changes::begin(rows)?;
     for (fact, value) in commit.set_aside.iter().zip(values) {
         if changes.queue(fact.queue)?.rows.contains(&fact.index) {
             let note = format!("a fact of {:?}: {}", fact.topic, fact.reason);
-            apply(rows, &aside_row(&mut changes.totals, 1, &note, value))?;
+            rows.apply(&aside_row(&mut changes.totals, 1, &note, value))?;
         }
     }
     for (queue, end) in &commit.removed {

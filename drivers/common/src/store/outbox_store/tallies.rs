@@ -7,7 +7,7 @@ use tidings::{RealmId, WallMs, topic};
 use super::books::Books;
 use super::header::{self, Busy};
 use super::journal::Entry;
-use super::layout::{BOOKS, FACTS, SIGNED, Totals, apply, decode_fact, key};
+use super::layout::{BOOKS, FACTS, SIGNED, Totals, decode_fact, key};
 use super::number::{self, Appended};
 use super::{Cause, OutboxStore};
 use crate::store::sqlite::failure::diagnose;
@@ -29,7 +29,7 @@ impl OutboxStore {
                 books.of(header::queue(rows, id)?.realm);
             }
             books.finish(&mut totals)?;
-            apply(rows, &totals.row())
+            Ok(rows.apply(&totals.row())?)
         })
     }
 
@@ -56,7 +56,8 @@ impl OutboxStore {
             }
             let mut totals = header::totals(rows)?;
             books.finish(&mut totals)?;
-            apply(rows, &totals.row()).map(|()| waiting)
+            rows.apply(&totals.row())?;
+            Ok(waiting)
         })
     }
 }

@@ -198,8 +198,8 @@ fn a_new_topic_takes_an_empty_queue_once_all_ids_are_used() {
         let (mut totals, mut busy) = (header::totals(rows)?, header::Busy::default());
         totals.queues = MAX_QUEUES;
         (1..=MAX_QUEUES).for_each(|id| busy.set(id, true));
-        super::layout::apply(rows, &totals.row())
-            .and_then(|()| super::layout::apply(rows, &busy.row()))
+        rows.apply(&totals.row())?;
+        Ok(rows.apply(&busy.row())?)
     };
     store.write(fill).unwrap();
     assert!(matches!(

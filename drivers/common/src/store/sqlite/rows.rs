@@ -224,6 +224,10 @@ impl Rows {
     }
 
     pub(crate) fn apply(&self, write: &Write) -> rusqlite::Result<()> {
+        diagnose(|| self.write(write))
+    }
+
+    fn write(&self, write: &Write) -> rusqlite::Result<()> {
         match write {
             Write::Put(table, key, value) => {
                 let mut statement = self.connection.prepare_cached(table.put)?;
