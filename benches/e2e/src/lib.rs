@@ -166,19 +166,14 @@ fn fill(
     baseline: Option<&Programs>,
 ) -> Result<()> {
     let mut order = Vec::from_iter(&mut table.rows);
-    if order.len() > 1
-        && order
-            .last()
-            .is_some_and(|row| row.system == System::Baseline)
-    {
-        order[1..].rotate_right(1);
-    }
+    let compared = table.name.systems()[0];
+    order.sort_by_key(|row| (row.system != compared, row.system != System::Baseline));
     for round in 1..=rounds {
         for row in &mut order {
             let (load, system) = (table.name.title(), row.system.title());
             eprintln!("{load}, round {round} of {rounds}: {system}");
             let (system, programs) = match (row.system, baseline) {
-                (System::Baseline, Some(baseline)) => (table.name.systems()[0], baseline),
+                (System::Baseline, Some(baseline)) => (compared, baseline),
                 (system, _) => (system, programs),
             };
             let load = table.load.sized_for(system);
