@@ -111,6 +111,8 @@ def follow(page: str) -> int:
             for part in notes:
                 if sum(part in block for block in blocks) != 1:
                     raise ExampleError(f"manual.toml names `{part}`, which is not in one example")
+                if not (test := ROOT / notes[part].get("elsewhere", "")).exists():
+                    raise ExampleError(f"manual.toml names {test}, which does not exist")
             for block in blocks:
                 note = next((notes[part] for part in notes if part in block), None) or {}
                 if "elsewhere" not in note:
