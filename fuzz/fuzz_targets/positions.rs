@@ -59,5 +59,6 @@ fn spec(positions: &Positions) -> Committed {
             let bytes = times.iter().flat_map(|time| time.as_millis().to_be_bytes());
             bytes.collect()
         }),
+        proofs: positions.proofs().to_vec(),
     }
 }

@@ -15,6 +15,7 @@ pub struct Committed {
     pub stations: Vec<Station>,
     pub evicted: Option<(i64, i64)>,
     pub expires: Option<Vec<u8>>,
+    pub proofs: Vec<u8>,
 }
 
 const EXACT: i64 = 1 << 53;
@@ -37,6 +38,7 @@ pub fn read(bytes: &[u8]) -> Result<Committed, &'static str> {
         None => return Err("missing_field"),
     }
     let (mut lanes, mut stations, mut evicted, mut expires) = (None, None, None, None);
+    let mut proofs = Vec::new();
     for (name, value) in named {
         match name.as_str() {
             "version" => {}
@@ -48,6 +50,10 @@ pub fn read(bytes: &[u8]) -> Result<Committed, &'static str> {
                 let place = |station: &Station| station.0.clone();
                 stations = Some(rising(value, station, place).ok_or("bad_field")?);
             }
+            "proofs" => match value {
+                Tree::Bytes(state) if !state.is_empty() => proofs = state,
+                _ => return Err("bad_field"),
+            },
             "evicted" => evicted = Some(epochs(value).ok_or("bad_field")?),
             "expires" => match value {
                 Tree::Bytes(times) if times.len().is_multiple_of(8) => expires = Some(times),
@@ -65,6 +71,7 @@ pub fn read(bytes: &[u8]) -> Result<Committed, &'static str> {
         stations,
         evicted,
         expires,
+        proofs,
     })
 }
 
