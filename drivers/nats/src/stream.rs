@@ -27,6 +27,9 @@ pub(crate) const LONG_PAUSE: Duration = Duration::from_millis(500);
 const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a new leader may take to apply the committed messages.
 const LEADER_CATCH_UP: Duration = Duration::from_secs(5);
+/// NATS 2.9 reports a stream as missing before it has removed its files. A stream that is created
+/// in between loses its files too, and then stores nothing until the server restarts.
+const DELETION_PAUSE: Duration = Duration::from_secs(2);
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a lasting fault counts after the last attempt that met it.
 const PROBLEM_LIFE: Duration = Duration::from_secs(30);
@@ -175,7 +178,13 @@ impl Stream {
 
     /// A deleted stream is created again.
     async fn info(&self) -> Attempt<Info> {
-        let info = setup::get_or_create(&self.api, &self.wanted).await?;
+        let info = match self.find().await? {
+            Some(info) => info,
+            None => {
+                sleep(DELETION_PAUSE).await;
+                setup::get_or_create(&self.api, &self.wanted).await?
+            }
+        };
         match self.wanted.conflict(&info.config) {
             Some(conflict) => Err(Fault::lasting(format_args!("it {conflict}"))),
             None => Ok(info),

@@ -1,5 +1,7 @@
 //! What subscribers see when a stream is kept, damaged or replaced.
 
+use std::time::{Duration, Instant};
+
 use tidings::{Item, Publish, Subscribe};
 use tidings_tokio::Subscription;
 use tokio::time::timeout;
@@ -67,12 +69,15 @@ async fn a_purged_stream_is_a_gap() {
 async fn assert_deletion_is_a_gap(nats: &Nats) {
     let station = nats.station(&[]);
     let (reader, resume) = read_three(&station).await;
+    let before = Instant::now();
     nats.jetstream()
         .await
         .delete_stream(log_stream())
         .await
         .unwrap();
     assert_live_gap(&station, reader).await;
+    // The station leaves NATS time to remove the files, before it creates the stream again.
+    assert!(before.elapsed() >= Duration::from_secs(2));
     assert_gap(nats, resume, &[40]).await;
 }
 
