@@ -31,7 +31,7 @@ fn a_full_outbox_pauses_the_input_and_shrinks_after_its_drain() {
     message.exits(2).logged("raise node.outbox_bytes");
 
     wait_until(|| {
-        realm.send("").exits(0);
+        realm.send("--wait 1m").exits(0);
         paused.err().contains("stored 2,000") && realm.status()["waiting"] == 0
     });
     paused.exits(0);
@@ -55,11 +55,11 @@ fn an_outbox_drains_on_a_disk_that_filled_while_it_was_offline() {
         until grep -q 'disk is full' log; do sleep 0.1; done
         kill $! && wait $! && cat log >&2
         cat /dev/zero >pump/filler || true
-        $T outbox send --config pump/node.toml
+        $T outbox send --config pump/node.toml --wait 1m
         cat /dev/zero >>pump/filler || true
         $T pub demo/acme/pump -m more --config pump/node.toml || echo still refused >&2
         rm pump/filler
-        $T pub demo/acme/pump -m last --config pump/node.toml",
+        $T pub demo/acme/pump -m last --config pump/node.toml --wait 1m",
     );
     let log = realm.site.shell("unshare -rm sh script").exits(0).err();
     let stored = log.split_once("stopped at line ").unwrap().1;
