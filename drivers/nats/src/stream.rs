@@ -1,7 +1,7 @@
 //! One JetStream stream.
 
-use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -60,6 +60,8 @@ pub(crate) struct Stream {
     warnings: Arc<Warnings>,
     /// The state in which the starting station found the stream.
     opened: Arc<OnceLock<State>>,
+    /// Whether the stream was ever found, so that its absence means a deletion.
+    was_found: Arc<AtomicBool>,
     /// The length of a message for which a full log had no room, or 0.
     refused_len: Arc<AtomicUsize>,
 }
@@ -73,6 +75,7 @@ impl Stream {
             wanted: Arc::new(wanted),
             warnings: Arc::default(),
             opened: Arc::default(),
+            was_found: Arc::default(),
             refused_len: Arc::default(),
         }
     }
@@ -173,7 +176,9 @@ impl Stream {
     }
 
     pub(crate) async fn find(&self) -> Attempt<Option<Info>> {
-        setup::get(&self.api, &self.wanted).await
+        let info = setup::get(&self.api, &self.wanted).await?;
+        self.was_found.fetch_or(info.is_some(), Relaxed);
+        Ok(info)
     }
 
     /// A deleted stream is created again.
@@ -181,7 +186,9 @@ impl Stream {
         let info = match self.find().await? {
             Some(info) => info,
             None => {
-                sleep(DELETION_PAUSE).await;
+                if self.was_found.load(Relaxed) {
+                    sleep(DELETION_PAUSE).await;
+                }
                 setup::get_or_create(&self.api, &self.wanted).await?
             }
         };
