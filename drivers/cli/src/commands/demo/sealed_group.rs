@@ -87,8 +87,8 @@ struct Record {
     /// The key ids seen, in order.
     keys: Vec<[u8; 8]>,
     unopened: u64,
-    /// Notices of another kind.
-    others: u64,
+    /// The first notice of another kind.
+    unexpected: Option<Notice>,
 }
 
 impl Record {
@@ -125,7 +125,7 @@ impl Reader {
                     }
                     Item::Notice(notice) => match *notice {
                         Notice::Unopened { .. } => got.unopened += 1,
-                        _ => got.others += 1,
+                        other => _ = got.unexpected.get_or_insert(other),
                     },
                     _ => {}
                 }
@@ -140,6 +140,8 @@ impl Reader {
 
     async fn end(self) -> Record {
         self.reading.abort();
+        // The task runs until its next wait, and could still record the notice of the close.
+        self.reading.await.ok();
         self.node.close().await;
         std::mem::take(&mut lock(&self.got))
     }
@@ -225,6 +227,7 @@ impl SealedGroup {
     /// Runs both publishers over most of `pace` and returns the results.
     pub(super) async fn play(self, pace: Duration) -> Result<Report, Failure> {
         let began = Instant::now();
+        let mut is_change_due = false;
         for n in 0..FACTS {
             let share = n as f64 / FACTS as f64;
             tokio::time::sleep_until(began + pace.mul_f64(0.8 * share)).await;
@@ -238,6 +241,7 @@ impl SealedGroup {
                 // The ledger counts what arrives.
                 _ = published.map_err(|refused| broken(&refused.reason))?;
             }
+            is_change_due |= format::now() < self.change;
         }
         let deadline = Instant::now() + WITHIN;
         // While the intruder's lookup is pending, its publications are refused as unsealed.
@@ -263,9 +267,10 @@ impl SealedGroup {
         Ok(Report {
             opened: member.texts,
             keys: member.keys.len() as u64,
+            is_change_due,
             unopened: outsider.unopened,
             read_without_keys: outsider.texts.len() as u64,
-            others: member.others + outsider.others,
+            unexpected: member.unexpected.or(outsider.unexpected),
             refused,
             bytes: seen.len() as u64,
             topics: times(&seen, TOPIC),
@@ -317,10 +322,12 @@ pub(super) struct Report {
     opened: Vec<String>,
     /// The number of keys used.
     keys: u64,
+    /// Whether a fact was published before the rotation. A stalled machine may have missed it.
+    is_change_due: bool,
     /// `Unopened` notices at the reader without keys.
     unopened: u64,
     read_without_keys: u64,
-    others: u64,
+    unexpected: Option<Notice>,
     /// The intruder's publications that the member refused.
     refused: u64,
     /// The bytes sent to the station. The fields below count texts found in them.
@@ -339,12 +346,14 @@ impl Report {
                 expected.eq(self.opened.iter().cloned()),
                 "the member did not receive exactly the sealed facts, in order",
             ),
-            (self.keys >= 2, "its key did not change"),
+            (
+                self.keys >= 2 || !self.is_change_due,
+                "its key did not change",
+            ),
             (
                 self.unopened == FACTS && self.read_without_keys == 0,
                 "a reader without keys did not get one notice per fact",
             ),
-            (self.others == 0, "a reader got an unexpected notice"),
             (
                 self.refused == FACTS,
                 "the intruder was not refused each time",
@@ -356,8 +365,11 @@ impl Report {
             ),
         ];
         let broken = rules.iter().filter(|(holds, _)| !holds);
+        let unexpected = self.unexpected.iter();
         broken
-            .map(|(_, what)| format!("sealed group: {what}"))
+            .map(|(_, what)| (*what).to_owned())
+            .chain(unexpected.map(|notice| format!("a reader got an unexpected notice: {notice}")))
+            .map(|what| format!("sealed group: {what}"))
             .collect()
     }
 

@@ -328,7 +328,9 @@ impl Subscriber {
             "demo/**",
             Sources::Nodes(vec![publisher]),
         )
-        .mode(mode);
+        .mode(mode)
+        // On a busy machine, most days can arrive at once after the restart.
+        .queue_capacity(2 * days.len());
         let mut subscription = node
             .subscribe(request)
             .map_err(|refused| broken(&refused.reason))?;
