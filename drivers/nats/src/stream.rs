@@ -28,7 +28,8 @@ const START_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long a new leader may take to apply the committed messages.
 const LEADER_CATCH_UP: Duration = Duration::from_secs(5);
 /// NATS 2.9 reports a stream as missing before it has removed its files. A stream that is created
-/// in between loses its files too, and then stores nothing until the server restarts.
+/// in between can lose its files too, and then stores nothing. A starting station does not pause,
+/// because it cannot tell a deleted stream from one that never existed.
 const DELETION_PAUSE: Duration = Duration::from_secs(2);
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a lasting fault counts after the last attempt that met it.
@@ -135,6 +136,7 @@ impl Stream {
                     tracing::warn!(stream = self.name(), "{NOT_FOREVER}");
                 }
                 self.opened.get_or_init(|| info.state.clone());
+                self.was_found.store(true, Relaxed);
                 Ok(self.max_message(&info))
             }
         }
