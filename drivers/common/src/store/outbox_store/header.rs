@@ -7,8 +7,7 @@ use tidings::outbox::QueueId;
 use tidings::{WallMs, topic};
 
 use super::books::Books;
-use super::layout::{BUSY, FACTS, QUEUES, QueueRow, SIGNED, Totals};
-use super::layout::{damaged, key, required};
+use super::layout::{BUSY, FACTS, QUEUES, QueueRow, SIGNED, Totals, damaged, key, required};
 use crate::store::sqlite::failure::Cause;
 use crate::store::sqlite::rows::{Rows, Write};
 
