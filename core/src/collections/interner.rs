@@ -255,6 +255,18 @@ mod tests {
     }
 
     #[test]
+    fn evicting_a_lower_number_keeps_the_higher_one_evicted() {
+        let mut tags: Interner<u64, ()> = Interner::new(1, &mut Seed::new([1; 32]).fork("tags"));
+        let now = Now::new(Instant::ORIGIN, WallMs::new(0));
+        let tag = tags.tag(now, 7, WallMs::new(1000));
+        for seq in [5, 4] {
+            assert!(tags.try_evict(tag, seq, |_, ()| true));
+        }
+        assert!(tags.may_be_copy(tag, 5));
+        assert!(!tags.may_be_copy(tag, 6));
+    }
+
+    #[test]
     fn reused_slots_get_new_tags() {
         let mut tags: Interner<u64, ()> = Interner::new(4, &mut Seed::new([1; 32]).fork("tags"));
         let now = Now::new(Instant::ORIGIN, WallMs::new(0));
