@@ -47,6 +47,8 @@ def test_a_closed_service_has_no_responder(node, ask):
             node.serve("demo", "p")
         assert repr(service) == "<Service p>"
     assert list(service) == []
+    # Once the station has answered this, it has also learnt of the close.
+    node.send("live/a", None)
     assert ask().exception().reason == "no_responder"
 
 
