@@ -12,6 +12,7 @@ mod error;
 mod faults;
 mod ledger;
 mod proxy;
+mod reader;
 mod screen;
 mod sealed_group;
 mod setup;

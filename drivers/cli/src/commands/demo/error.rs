@@ -15,3 +15,10 @@ pub(super) fn no_folder(error: &dyn std::fmt::Display) -> Failure {
         format!("cannot use the demo's temporary folder: {error}. set TMPDIR to a writable folder"),
     )
 }
+
+pub(super) fn too_busy() -> Failure {
+    Failure::new(
+        Exit::NoStation,
+        "cannot set the demo up: the machine stalls for seconds. try again when it is less busy",
+    )
+}

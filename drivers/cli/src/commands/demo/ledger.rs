@@ -18,7 +18,7 @@ pub(crate) struct Received {
 }
 
 /// Everything one subscriber received.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Account {
     pub(crate) mode: Mode,
     /// Whether the subscriber reads the kept realm, where no notice excuses a missing day.

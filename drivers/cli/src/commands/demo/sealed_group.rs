@@ -1,8 +1,8 @@
 //! The demo's sealed group: members, a reader without keys, an intruder and a recording of the
 //! station's input.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -14,11 +14,11 @@ use tidings::{
 };
 use tidings_tokio::{Node, Reply, Resolver, SharedKeys, StaticResolver, Subscription};
 use tokio::sync::mpsc;
-use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
-use super::error::broken;
+use super::error::{broken, too_busy};
 use super::proxy::RecordingProxy;
+use super::reader::Reader;
 use super::setup::WITHIN;
 use crate::files::keyfile;
 use crate::terminal::exit::Failure;
@@ -32,6 +32,8 @@ const TOPIC: &str = "vault/acme/safe_v1";
 const FACTS: u64 = 40;
 /// The shortest allowed key period.
 const ROTATION_MS: u64 = 60_000;
+/// How often the group is set up, if its first fact comes after the rotation.
+const ATTEMPTS: usize = 5;
 /// The prefix of sealed payloads.
 const SECRET: &str = "the safe opens with";
 /// The prefix of the intruder's payloads.
@@ -81,7 +83,7 @@ impl Resolver for ShiftedKeys {
 }
 
 /// A reader's deliveries and notices.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Record {
     texts: Vec<String>,
     /// The key ids seen, in order.
@@ -104,51 +106,19 @@ impl Record {
     }
 }
 
-/// A node with one subscription and its record.
-struct Reader {
-    node: Node,
-    got: Arc<Mutex<Record>>,
-    reading: JoinHandle<()>,
-}
-
-impl Reader {
-    fn start(node: Node, mut facts: Subscription, announcer: mpsc::Sender<String>) -> Self {
-        let got = Arc::new(Mutex::new(Record::default()));
-        let book = Arc::clone(&got);
-        let reading = tokio::spawn(async move {
-            while let Some(item) = facts.next().await {
-                let mut got = lock(&book);
-                match item {
-                    Item::Fact(fact) if got.take(&fact) => {
-                        let news = "the sealed group changes its key";
-                        announcer.try_send(news.to_owned()).ok();
-                    }
-                    Item::Notice(notice) => match *notice {
-                        Notice::Unopened { .. } => got.unopened += 1,
-                        other => _ = got.unexpected.get_or_insert(other),
-                    },
-                    _ => {}
-                }
-            }
-        });
-        Self { node, got, reading }
-    }
-
-    fn got(&self) -> MutexGuard<'_, Record> {
-        lock(&self.got)
-    }
-
-    async fn end(self) -> Record {
-        self.reading.abort();
-        // The task runs until its next wait, and could still record the notice of the close.
-        self.reading.await.ok();
-        self.node.close().await;
-        std::mem::take(&mut lock(&self.got))
-    }
-}
-
-fn lock(got: &Mutex<Record>) -> MutexGuard<'_, Record> {
-    got.lock().unwrap_or_else(PoisonError::into_inner)
+fn read(node: Node, facts: Subscription, announcer: mpsc::Sender<String>) -> Reader<Record> {
+    let take = move |got: &mut Record, item| match item {
+        Item::Fact(fact) if got.take(&fact) => {
+            let news = "the sealed group changes its key";
+            announcer.try_send(news.to_owned()).ok();
+        }
+        Item::Notice(notice) => match *notice {
+            Notice::Unopened { .. } => got.unopened += 1,
+            other => _ = got.unexpected.get_or_insert(other),
+        },
+        _ => {}
+    };
+    Reader::start(node, facts, Record::default(), take)
 }
 
 /// The running nodes.
@@ -158,17 +128,38 @@ pub(super) struct SealedGroup {
     /// The time of the key rotation, in Unix milliseconds.
     change: u64,
     intruder: Node,
-    member: Reader,
-    outsider: Reader,
+    member: Reader<Record>,
+    outsider: Reader<Record>,
     tap: RecordingProxy,
 }
 
 impl SealedGroup {
-    /// Connects all nodes to one station, whose `address` includes its id. The key rotates partway
-    /// through `pace`.
+    /// Connects all nodes to one station, whose `address` includes its id, and publishes the first
+    /// facts. The key rotates partway through `pace`.
     pub(super) async fn open(
         address: &str,
         pace: Duration,
+        announcer: mpsc::Sender<String>,
+    ) -> Result<Self, Failure> {
+        let mut delay = pace.mul_f64(0.4) + Duration::from_millis(300);
+        for _ in 0..ATTEMPTS {
+            let group = Self::connect(address, delay, announcer.clone()).await?;
+            group.publish(0).await?;
+            if format::now() < group.change {
+                return Ok(group);
+            }
+            // The machine has stalled, so the first key may have sealed nothing. Nodes cache the
+            // time of the rotation, and only new ones can have a later one.
+            group.close().await;
+            delay += Duration::from_secs(1);
+        }
+        Err(too_busy())
+    }
+
+    /// The key rotates `delay` after the nodes have connected.
+    async fn connect(
+        address: &str,
+        delay: Duration,
         announcer: mpsc::Sender<String>,
     ) -> Result<Self, Failure> {
         let (id, at) = address.rsplit_once('@').unwrap_or(("tcp://", address));
@@ -206,13 +197,13 @@ impl SealedGroup {
             connected.map_err(|error| broken(&error))?;
         }
         // Schedule the rotation after the slow part of the set-up.
-        let change = format::now() + pace.mul_f64(0.4).as_millis() as u64 + 300;
+        let change = format::now() + delay.as_millis() as u64;
         ahead.store(ROTATION_MS - change % ROTATION_MS, Ordering::Relaxed);
         let group = join(&publisher)?;
         let opened = subscribe(&member, wanted().group(join(&member)?)).await?;
         let closed = subscribe(&outsider, wanted()).await?;
-        let member = Reader::start(member, opened, announcer.clone());
-        let outsider = Reader::start(outsider, closed, announcer);
+        let member = read(member, opened, announcer.clone());
+        let outsider = read(outsider, closed, announcer);
         Ok(Self {
             publisher,
             group,
@@ -227,21 +218,14 @@ impl SealedGroup {
     /// Runs both publishers over most of `pace` and returns the results.
     pub(super) async fn play(self, pace: Duration) -> Result<Report, Failure> {
         let began = Instant::now();
-        let mut is_change_due = false;
-        for n in 0..FACTS {
+        for n in 1..FACTS {
             let share = n as f64 / FACTS as f64;
             tokio::time::sleep_until(began + pace.mul_f64(0.8 * share)).await;
             // Publish half under each key, at any pace.
             while n == FACTS / 2 && format::now() <= self.change {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             }
-            let sealed = said(SECRET, n)?.group(self.group);
-            for (node, request) in [(&self.publisher, sealed), (&self.intruder, said(LIE, n)?)] {
-                let published = node.publish(request).await;
-                // The ledger counts what arrives.
-                _ = published.map_err(|refused| broken(&refused.reason))?;
-            }
-            is_change_due |= format::now() < self.change;
+            self.publish(n).await?;
         }
         let deadline = Instant::now() + WITHIN;
         // While the intruder's lookup is pending, its publications are refused as unsealed.
@@ -253,21 +237,17 @@ impl SealedGroup {
             sources.chain(clear.map(|(_, count)| *count)).sum()
         };
         let come = || {
-            let opened = self.member.got().texts.len() as u64;
-            opened >= FACTS && self.outsider.got().unopened >= FACTS && refused() >= FACTS
+            let opened = self.member.record().texts.len() as u64;
+            opened >= FACTS && self.outsider.record().unopened >= FACTS && refused() >= FACTS
         };
         while !come() && Instant::now() < deadline {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         let refused = refused();
-        let (member, outsider) = (self.member.end().await, self.outsider.end().await);
-        self.publisher.close().await;
-        self.intruder.close().await;
-        let seen = self.tap.seen();
+        let (member, outsider, seen) = self.close().await;
         Ok(Report {
             opened: member.texts,
             keys: member.keys.len() as u64,
-            is_change_due,
             unopened: outsider.unopened,
             read_without_keys: outsider.texts.len() as u64,
             unexpected: member.unexpected.or(outsider.unexpected),
@@ -277,6 +257,25 @@ impl SealedGroup {
             secrets: times(&seen, SECRET),
             lies: times(&seen, LIE),
         })
+    }
+
+    /// Publishes the member's and the intruder's fact with the number `n`.
+    async fn publish(&self, n: u64) -> Result<(), Failure> {
+        let sealed = said(SECRET, n)?.group(self.group);
+        for (node, request) in [(&self.publisher, sealed), (&self.intruder, said(LIE, n)?)] {
+            let published = node.publish(request).await;
+            // The ledger counts what arrives.
+            _ = published.map_err(|refused| broken(&refused.reason))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the records of the member and of the outsider, and the station's input.
+    async fn close(self) -> (Record, Record, Vec<u8>) {
+        let ((member, _), (outsider, _)) = (self.member.end().await, self.outsider.end().await);
+        self.publisher.close().await;
+        self.intruder.close().await;
+        (member, outsider, self.tap.seen())
     }
 }
 
@@ -322,8 +321,6 @@ pub(super) struct Report {
     opened: Vec<String>,
     /// The number of keys used.
     keys: u64,
-    /// Whether a fact was published before the rotation. A stalled machine may have missed it.
-    is_change_due: bool,
     /// `Unopened` notices at the reader without keys.
     unopened: u64,
     read_without_keys: u64,
@@ -346,10 +343,7 @@ impl Report {
                 expected.eq(self.opened.iter().cloned()),
                 "the member did not receive exactly the sealed facts, in order",
             ),
-            (
-                self.keys >= 2 || !self.is_change_due,
-                "its key did not change",
-            ),
+            (self.keys >= 2, "its key did not change"),
             (
                 self.unopened == FACTS && self.read_without_keys == 0,
                 "a reader without keys did not get one notice per fact",

@@ -1,14 +1,13 @@
 //! Starts and stops the demo's stations, publishers and subscribers.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use tempfile::TempDir;
 use tidings::code::ObjectFault;
 use tidings::{ClientLimits, Item, LinkState, Mode, NodeId, Notice, RealmId, Sources, Subscribe};
-use tidings_tokio::{Node, NodeBuilder, StationServer, Subscription};
-use tokio::sync::{Notify, mpsc};
-use tokio::task::JoinHandle;
+use tidings_tokio::{Node, NodeBuilder, StationServer};
+use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::data::{self, Day};
@@ -16,6 +15,7 @@ use super::error::{broken, no_folder};
 use super::faults::{self, Faults, KEPT_REALM, RestartableStation};
 use super::ledger::Account;
 use super::proxy::Proxy;
+use super::reader::Reader;
 use super::screen::Progress;
 use super::suspend::SuspendableRuntime;
 use crate::files::keyfile;
@@ -171,7 +171,7 @@ impl Setup {
     pub(super) fn news(&mut self) -> Vec<String> {
         let mut news = Vec::new();
         for one in &mut self.subscribers {
-            let account = lock(&one.account);
+            let account = one.reader.record();
             for notice in account.notices.iter().skip(one.shown) {
                 news.extend(headline(&account, notice));
             }
@@ -185,7 +185,7 @@ impl Setup {
         let deadline = Instant::now() + WITHIN;
         let state = || -> (bool, usize, u64) {
             let have_last = |one: &Subscriber| {
-                let up = one.node.status().links;
+                let up = one.reader.node.status().links;
                 let up = up.iter().filter(|link| link.state == LinkState::Up);
                 // After a signal, the last day may lie in a gap and never arrive.
                 let in_gap = Shutdown::is_requested()
@@ -305,14 +305,10 @@ fn headline(account: &Account, notice: &Notice) -> Option<String> {
 
 /// A node with one subscription and its record.
 struct Subscriber {
-    mode: Mode,
-    node: Node,
+    reader: Reader<Account>,
     stations: usize,
     /// Notices shown so far.
     shown: usize,
-    account: Arc<Mutex<Account>>,
-    stop: Arc<Notify>,
-    reader: JoinHandle<Subscription>,
 }
 
 impl Subscriber {
@@ -340,67 +336,35 @@ impl Subscriber {
             .map_err(|error| broken(&error))?;
         let mut account = Account::new(mode);
         account.is_kept = realm == KEPT_REALM;
-        let account = Arc::new(Mutex::new(account));
-        let stop = Arc::new(Notify::new());
-        let (book, stopped) = (Arc::clone(&account), Arc::clone(&stop));
-        let reader = tokio::spawn(async move {
-            loop {
-                let item = tokio::select! {
-                    biased;
-                    item = subscription.next() => item,
-                    () = stopped.notified() => None,
-                };
-                let Some(item) = item else {
-                    return subscription;
-                };
-                let mut account = lock(&book);
-                match item {
-                    Item::Fact(fact) => {
-                        let payload = fact.decode().ok();
-                        let day = payload.and_then(|payload| data::which(&days, &payload));
-                        account.receive(day, fact.late(), fact.published_at());
-                    }
-                    Item::Notice(notice) => account.notice(*notice, format::now()),
-                    _ => {}
-                }
+        let take = move |account: &mut Account, item| match item {
+            Item::Fact(fact) => {
+                let payload = fact.decode().ok();
+                let day = payload.and_then(|payload| data::which(&days, &payload));
+                account.receive(day, fact.late(), fact.published_at());
             }
-        });
+            Item::Notice(notice) => account.notice(*notice, format::now()),
+            _ => {}
+        };
         Ok(Self {
-            mode,
-            node,
+            reader: Reader::start(node, subscription, account, take),
             stations: stations.len(),
             shown: 0,
-            account,
-            stop,
-            reader,
         })
     }
 
     fn account(&self) -> MutexGuard<'_, Account> {
-        lock(&self.account)
+        self.reader.record()
     }
 
     /// The number of duplicates that the node discarded.
     fn duplicates(&self) -> u64 {
-        self.node.status().faults.of(ObjectFault::Duplicate)
+        self.reader.node.status().faults.of(ObjectFault::Duplicate)
     }
 
     /// Stops the node and returns its record.
     async fn end(self) -> Account {
-        self.stop.notify_one();
-        // The record remains valid if the reader task failed.
-        let status = self
-            .reader
-            .await
-            .ok()
-            .and_then(|subscription| subscription.status());
-        self.node.close().await;
-        let mut account = lock(&self.account);
+        let (mut account, status) = self.reader.end().await;
         account.superseded = status.map_or(0, |status| status.superseded);
-        std::mem::replace(&mut account, Account::new(self.mode))
+        account
     }
-}
-
-fn lock(account: &Mutex<Account>) -> MutexGuard<'_, Account> {
-    account.lock().unwrap_or_else(PoisonError::into_inner)
 }
