@@ -545,6 +545,11 @@ impl UnopenedReason {
     pub(crate) const fn is_passing(self) -> bool {
         matches!(self, Self::NoDistributor | Self::MembershipUnknown)
     }
+
+    /// Whether the same request may succeed with another token.
+    pub(crate) const fn refuses_token(self) -> bool {
+        matches!(self, Self::NotAMember | Self::NotAuthorized)
+    }
 }
 
 closed_set! {

@@ -48,6 +48,8 @@ struct KeyRequest {
     deadline: Instant,
     /// Whether `poll_pull` has yet to return this request.
     needs_pull: bool,
+    /// Whether the group's token was replaced after `poll_pull` had returned this request.
+    has_old_token: bool,
 }
 
 /// A request for keys on its way to a distributor.
@@ -148,6 +150,9 @@ impl Groups {
             && let Some(joined) = self.joined.get_mut(id)
         {
             joined.group = group.clone();
+            for (_, request) in self.requests.iter_mut() {
+                request.has_old_token |= request.group == id;
+            }
             joined.keyring.renew(now);
             joined.watch.set_active(now.mono, group.pulls);
             return Ok(id);
@@ -334,8 +339,20 @@ impl Groups {
 
     /// Whether a later pull may succeed where one has failed for this reason.
     pub(super) fn may_pass(&self, reason: UnopenedReason) -> bool {
-        use UnopenedReason::{NotAMember, NotAuthorized};
-        reason.is_passing() || self.expects_token && matches!(reason, NotAMember | NotAuthorized)
+        reason.is_passing() || self.expects_token && reason.refuses_token()
+    }
+
+    /// Repeats a refused pull if its token has been replaced, because the refusal says nothing
+    /// about the new one. The request keeps its deadline. Returns whether it is repeated.
+    pub(super) fn repeat_with_new_token(&mut self, now: Now, pull: &KeyPull) -> bool {
+        let (_, index, generation) = pull.ask.parts_of();
+        let request = self.requests.get_mut(RequestId { index, generation });
+        let Some(request) = request.filter(|request| request.has_old_token) else {
+            return false;
+        };
+        request.needs_pull = true;
+        self.pulls_due.get_or_insert_with(|| soon(now));
+        true
     }
 
     /// Lets `lane` wait for a distributor whose failure may pass, as far as its `patience` goes.
@@ -514,6 +531,7 @@ impl Groups {
                 which,
                 deadline,
                 needs_pull: joined.group.pulls,
+                has_old_token: false,
             };
             let (index, generation) = self.requests.insert(request).parts();
             if joined.group.pulls {
@@ -551,7 +569,7 @@ impl Groups {
     /// Returns the next request that the client sends to a distributor itself.
     pub(super) fn poll_pull(&mut self) -> Option<KeyPull> {
         let (id, request) = self.requests.iter_mut().find(|(_, open)| open.needs_pull)?;
-        request.needs_pull = false;
+        (request.needs_pull, request.has_old_token) = (false, false);
         let JoinedGroup { group, keyring, .. } = self.joined.get(request.group)?;
         let pull = Pull {
             which: request.which,

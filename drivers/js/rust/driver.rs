@@ -125,6 +125,10 @@ impl State {
     }
 
     fn turn(&mut self, host: Now, backlogs: &[usize]) -> Option<Instant> {
+        // After a stall, the input may hold a refusal of an invitation that has ended meanwhile.
+        if let Some(renewal) = &self.renewal {
+            renewal.expect_token(host, self.pump.client_mut());
+        }
         let now = self.corrected(host);
         for station in self.links.stations() {
             let backlog = backlogs[index(station)];

@@ -48,6 +48,11 @@ impl Renewal {
         if let Some(latest) = latest_station_clock(client, host) {
             self.schedule.handle_station_clock(host.mono, latest);
         }
+        self.expect_token(host, client);
+    }
+
+    /// Tells the client whether a new invitation is due, so that facts wait for it.
+    pub(crate) fn expect_token(&self, host: Now, client: &mut Client) {
         client.expect_token(self.schedule.is_wanted(host.mono));
     }
 

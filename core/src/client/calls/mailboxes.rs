@@ -32,6 +32,15 @@ struct Subscription {
     id: u64,
     answer: Poll<Result<(), SubscribeRefusal>>,
     retry_at: Option<Instant>,
+    /// Whether the node has shown a new pass since the request.
+    predates_pass: bool,
+}
+
+impl Subscription {
+    /// Whether the station may have refused it for a pass that the node has replaced.
+    fn is_outdated(&self) -> bool {
+        self.predates_pass && matches!(self.answer, Poll::Ready(Err(_)))
+    }
 }
 
 #[derive(Debug)]
@@ -74,6 +83,19 @@ impl Mailboxes {
         }
     }
 
+    /// Lets `sync` ask again at once after a refusal of an earlier request, even one on its way.
+    pub(in crate::client) fn handle_new_pass(&mut self) {
+        for mailbox in self.0.values_mut() {
+            for subscription in mailbox.links.values_mut() {
+                subscription.predates_pass = true;
+                // A retry is open, and the station may accept it.
+                if subscription.is_outdated() && subscription.retry_at.is_none() {
+                    subscription.answer = Poll::Pending;
+                }
+            }
+        }
+    }
+
     /// Subscribes the open mailboxes on all `links`, and unsubscribes the closed ones.
     pub(in crate::client) fn sync(
         &mut self,
@@ -90,7 +112,7 @@ impl Mailboxes {
                 return false;
             }
             for link in links.clone() {
-                let old = mailbox.links.get(&link);
+                let old = mailbox.links.get(&link).filter(|old| !old.is_outdated());
                 if old.is_none_or(|old| is_due(old.retry_at))
                     && let Some(id) = sink.next_id(link)
                 {
@@ -112,6 +134,7 @@ impl Mailboxes {
                             id,
                             answer,
                             retry_at: None,
+                            predates_pass: false,
                         },
                     );
                 }

@@ -365,7 +365,12 @@ impl Client {
                 | CallError::TimedOut
                 | CallError::PublishRefused(PublishRefusal::QueueFull),
             ) => self.call_distributor(pull),
-            Err(error) => self.answer_keyring(&pull, Err(unopened_reason(&error))),
+            Err(error) => {
+                let reason = unopened_reason(&error);
+                if !(reason.refuses_token() && self.groups.repeat_with_new_token(self.now, &pull)) {
+                    self.answer_keyring(&pull, Err(reason));
+                }
+            }
         }
         Some(())
     }

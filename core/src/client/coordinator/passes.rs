@@ -21,6 +21,8 @@ impl Client {
                 self.request_upstream(id, link);
             }
         }
+        self.calls.mailboxes.handle_new_pass();
+        self.update_calls();
     }
 
     /// Queues the pass, if the station knows passes and accepts a frame of its length.

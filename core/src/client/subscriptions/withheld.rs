@@ -60,12 +60,10 @@ impl Withheld {
 
     /// Whether a later run may open a fact that is unopened for this reason.
     pub(super) fn keeps(&self, reason: UnopenedReason) -> bool {
-        use UnopenedReason::{NotAMember, NotAuthorized, UnknownPeriod};
         match reason {
-            NotAuthorized | NotAMember => true,
             // After three refusals, the keyring gives this reason without asking.
-            UnknownPeriod => !self.is_empty(),
-            _ => reason.is_passing(),
+            UnopenedReason::UnknownPeriod => !self.is_empty(),
+            _ => reason.is_passing() || reason.refuses_token(),
         }
     }
 

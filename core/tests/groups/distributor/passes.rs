@@ -159,6 +159,49 @@ fn a_holder_reads_without_a_notice_while_its_short_passes_are_replaced() {
     );
 }
 
+/// The first pass ends at each step of a pull, and the next one arrives shortly before or after.
+#[test]
+fn no_pull_is_refused_for_a_pass_that_has_been_replaced() {
+    let steps = || (5..300).step_by(20);
+    for (ends_ms, replaced_ms) in steps().flat_map(|ends| steps().map(move |it| (ends, it))) {
+        let mut site = site();
+        for node in [PAGE, DISTRIBUTOR] {
+            site.net
+                .delay(site.index(node), 0, Duration::from_millis(20));
+        }
+        let mut first = draft(&site, &[ALL]);
+        first.expires_at = first.issued_at.saturating_add(ends_ms);
+        let group = site.join_with(PAGE, PREFIX, token(&site, &first));
+        let keys = |site: &mut Deployment| site.with(PAGE, |client, _| client.group(group));
+        site.run_ms(replaced_ms);
+        let failures = keys(&mut site).unwrap().stats.failures;
+        site.join_with(PAGE, PREFIX, token(&site, &draft(&site, &[ALL])));
+        let case = format!("ended after {ends_ms} ms, replaced after {replaced_ms} ms");
+        let gets_keys = (0..200).any(|_| {
+            site.run_ms(100);
+            let keys = keys(&mut site).unwrap();
+            // An answer is lost while the page has no pass, but facts wait out such a failure.
+            if let Some(reason) = keys.failed.filter(|_| keys.stats.failures > failures) {
+                assert_eq!(reason, UnopenedReason::NoDistributor, "{case}");
+            }
+            keys.policy.is_some()
+        });
+        assert!(gets_keys, "{case}");
+    }
+}
+
+#[test]
+fn a_pull_fails_if_the_new_token_is_refused_too() {
+    let mut site = site();
+    site.net
+        .delay(site.index(PAGE), 0, Duration::from_millis(20));
+    let bare = sign(&site, &draft(&site, &[ALL]));
+    site.join_with(PAGE, PREFIX, bare.clone());
+    site.run_ms(10);
+    let refusal = key_refusal(&mut site, PREFIX, bare);
+    assert_eq!(refusal, Some(UnopenedReason::NotAuthorized));
+}
+
 #[test]
 fn a_holder_shows_its_pass_on_a_new_link() {
     let mut site = site();
