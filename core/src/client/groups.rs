@@ -3,6 +3,7 @@
 mod archive;
 mod joined;
 mod outage;
+mod requests;
 mod unsealed;
 mod watch;
 
@@ -15,6 +16,7 @@ use bytes::Bytes;
 
 use self::joined::JoinedGroup;
 pub(super) use self::joined::KeyUpdate;
+use self::requests::{KeyRequest, Requests};
 use self::unsealed::Unsealed;
 use super::status::GroupStatus;
 use super::types::{Actions, LaneRef};
@@ -24,11 +26,10 @@ use crate::api::error::Refusal;
 use crate::api::limits::{ClientLimits, MemoryReport};
 use crate::api::request::{Group, Publish, Subscribe, Token};
 use crate::base::deadlines::Deadlines;
-use crate::base::id::Asked;
 use crate::base::rng::Seed;
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::{SealPolicy, UnopenedReason};
-use crate::collections::arena::{Arena, Handle, inner_handle};
+use crate::collections::arena::Arena;
 use crate::collections::btree::BTreeMap;
 use crate::crypto::{PeriodKey, Profile, Subkey};
 use crate::distributor::{Procedure, Pull, org_of};
@@ -38,19 +39,6 @@ use crate::rules::patience::Patience;
 use crate::topic::is_under;
 use crate::wire::Publication;
 use crate::{AskId, GroupId, NodeId, RealmId, SubscriptionId, topic};
-
-inner_handle!(/** An open request for keys. */ RequestId);
-
-#[derive(Debug)]
-struct KeyRequest {
-    group: GroupId,
-    which: KeySelector,
-    deadline: Instant,
-    /// Whether `poll_pull` has yet to return this request.
-    needs_pull: bool,
-    /// Whether the group's token was replaced after `poll_pull` had returned this request.
-    has_old_token: bool,
-}
 
 /// A request for keys on its way to a distributor.
 #[derive(Clone, Debug)]
@@ -62,6 +50,8 @@ pub(super) struct KeyPull {
     pub(super) realm: RealmId,
     pub(super) prefix: String,
     pub(super) body: Bytes,
+    /// The token that `body` contains.
+    token: Option<Token>,
     pub(super) deadline: Instant,
     /// The distributors that are left to try. It starts with the pinned one, or empty.
     pub(super) targets: VecDeque<NodeId>,
@@ -77,7 +67,7 @@ impl KeyPull {
 pub(super) struct Groups {
     joined: Arena<GroupId, JoinedGroup>,
     by_prefix: BTreeMap<RealmId, BTreeMap<String, GroupId>>,
-    requests: Arena<RequestId, KeyRequest>,
+    requests: Requests,
     timers: Deadlines<GroupId>,
     /// When the client must next drain `poll_pull` and `poll_lookup`.
     pub(super) pulls_due: Option<Instant>,
@@ -98,7 +88,7 @@ impl Groups {
         Self {
             joined: Arena::default(),
             by_prefix: BTreeMap::new(),
-            requests: Arena::default(),
+            requests: Requests::default(),
             timers: Deadlines::default(),
             pulls_due: None,
             unsealed: Unsealed::default(),
@@ -150,9 +140,6 @@ impl Groups {
             && let Some(joined) = self.joined.get_mut(id)
         {
             joined.group = group.clone();
-            for (_, request) in self.requests.iter_mut() {
-                request.has_old_token |= request.group == id;
-            }
             joined.keyring.renew(now);
             joined.watch.set_active(now.mono, group.pulls);
             return Ok(id);
@@ -178,16 +165,8 @@ impl Groups {
             !prefixes.is_empty()
         });
         self.timers.cancel(left.timer, id);
-        self.cancel_requests(|request| request.group == id);
+        self.requests.cancel(|request| request.group == id);
         Some(left.update(id, None))
-    }
-
-    fn cancel_requests(&mut self, select: impl Fn(&KeyRequest) -> bool) {
-        for id in self.requests.handles() {
-            if self.requests.get(id).is_some_and(&select) {
-                self.requests.remove(id);
-            }
-        }
     }
 
     /// Forgets the waiting lanes of a subscription that has ended.
@@ -345,14 +324,14 @@ impl Groups {
     /// Repeats a refused pull if its token has been replaced, because the refusal says nothing
     /// about the new one. The request keeps its deadline. Returns whether it is repeated.
     pub(super) fn repeat_with_new_token(&mut self, now: Now, pull: &KeyPull) -> bool {
-        let (_, index, generation) = pull.ask.parts_of();
-        let request = self.requests.get_mut(RequestId { index, generation });
-        let Some(request) = request.filter(|request| request.has_old_token) else {
-            return false;
-        };
-        request.needs_pull = true;
-        self.pulls_due.get_or_insert_with(|| soon(now));
-        true
+        let is_replaced =
+            |joined: &JoinedGroup| token_bytes(&joined.group.token) != token_bytes(&pull.token);
+        let repeats = self.joined.get(pull.group).is_some_and(is_replaced)
+            && self.requests.repeat_pull(pull.ask);
+        if repeats {
+            self.pulls_due.get_or_insert_with(|| soon(now));
+        }
+        repeats
     }
 
     /// Lets `lane` wait for a distributor whose failure may pass, as far as its `patience` goes.
@@ -439,8 +418,7 @@ impl Groups {
         ask: AskId,
         answer: Result<KeyPeriods, UnopenedReason>,
     ) -> Option<(KeyUpdate, bool)> {
-        let (_, index, generation) = ask.parts_of();
-        let request = self.requests.remove(RequestId { index, generation })?;
+        let request = self.requests.remove(ask)?;
         let may_pass = answer.as_ref().is_err_and(|reason| self.may_pass(*reason));
         let joined = self.joined.get_mut(request.group)?;
         let (keyring, in_time) = (&mut joined.keyring, now.mono < request.deadline);
@@ -503,7 +481,7 @@ impl Groups {
 
     /// Expires a group's keys and requests by whichever clock is ahead.
     fn expire(&mut self, now: Now, id: GroupId) -> Option<KeyUpdate> {
-        self.cancel_requests(|request| request.deadline <= now.mono);
+        self.requests.cancel(|request| request.deadline <= now.mono);
         let joined = self.joined.get_mut(id)?;
         joined.keyring.handle_timeout(now);
         joined.archive.handle_timeout(now.mono);
@@ -526,14 +504,12 @@ impl Groups {
         let soon = soon(now);
         while let Some(ask) = joined.keyring.poll_ask() {
             let (which, deadline) = (ask.which, ask.deadline);
-            let request = KeyRequest {
+            let ask = self.requests.insert(KeyRequest {
                 group,
                 which,
                 deadline,
                 needs_pull: joined.group.pulls,
-                has_old_token: false,
-            };
-            let (index, generation) = self.requests.insert(request).parts();
+            });
             if joined.group.pulls {
                 self.pulls_due.get_or_insert(soon);
                 continue;
@@ -546,7 +522,7 @@ impl Groups {
                 token: joined.group.token.clone(),
             };
             actions.push_back(Action::Ask {
-                ask: AskId::about(Asked::Keys, index, generation),
+                ask,
                 question: Question::KeyPeriods(Box::new(question)),
                 deadline,
             });
@@ -568,16 +544,15 @@ impl Groups {
 
     /// Returns the next request that the client sends to a distributor itself.
     pub(super) fn poll_pull(&mut self) -> Option<KeyPull> {
-        let (id, request) = self.requests.iter_mut().find(|(_, open)| open.needs_pull)?;
-        (request.needs_pull, request.has_old_token) = (false, false);
+        let (ask, request) = self.requests.poll_pull()?;
         let JoinedGroup { group, keyring, .. } = self.joined.get(request.group)?;
         let pull = Pull {
             which: request.which,
             prefix: &group.prefix,
-            token: group.token.as_ref().map_or(&[], Token::as_bytes),
+            token: token_bytes(&group.token),
         };
         Some(KeyPull {
-            ask: AskId::about(Asked::Keys, id.index, id.generation),
+            ask,
             group: request.group,
             procedure: match keyring.published_at(request.which) {
                 Some(_) => Procedure::History,
@@ -587,6 +562,7 @@ impl Groups {
             realm: group.realm,
             prefix: group.prefix.clone(),
             body: pull.encode().into(),
+            token: group.token.clone(),
             deadline: request.deadline,
             targets: group.distributor.into_iter().collect(),
         })
@@ -631,6 +607,10 @@ impl Groups {
             + self.requests.memory();
         report.add("groups", self.joined.len(), limits.groups, bytes);
     }
+}
+
+fn token_bytes(token: &Option<Token>) -> &[u8] {
+    token.as_ref().map_or(&[], Token::as_bytes)
 }
 
 /// The earliest time for a timer. `poll_item` can set one, and must not make it due.

@@ -203,3 +203,61 @@ impl Mailboxes {
             .sum()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    const LINK: LinkId = LinkId {
+        index: 0,
+        generation: 0,
+    };
+    const REFUSAL: SubscribeRefusal = SubscribeRefusal::NotAllowed;
+
+    /// Records the ids of the subscriptions that are requested.
+    #[derive(Default)]
+    struct Sink(Vec<u64>);
+
+    impl FrameSink for Sink {
+        fn next_id(&mut self, _: LinkId) -> Option<u64> {
+            Some(self.0.len() as u64 + 1)
+        }
+
+        fn send(&mut self, _: LinkId, frame: &Frame<'_>) {
+            if let Frame::Subscribe(request) = frame {
+                self.0.push(request.id);
+            }
+        }
+    }
+
+    #[test]
+    fn a_new_pass_waits_for_an_open_retry_and_repeats_it_only_if_it_is_refused() {
+        let refused = Poll::Ready(Err(CallError::SubscribeRefused(REFUSAL)));
+        let address = Address::Answers(RealmId::of_name("plant"));
+        let cases = [
+            (Ok(()), Poll::Ready(Ok(())), &[1, 2][..]),
+            (Err(REFUSAL), Poll::Pending, &[1, 2, 3]),
+        ];
+        for (answer, status, requests) in cases {
+            let (mut mailboxes, mut sink) = (Mailboxes::default(), Sink::default());
+            let mut sync = |mailboxes: &mut Mailboxes, now| {
+                mailboxes.sync(now, [LINK].into_iter(), &mut sink);
+                mailboxes.status(address, LINK)
+            };
+            let start = Instant::ORIGIN;
+            mailboxes.open(address, None, "answers".into()).unwrap();
+            assert_eq!(sync(&mut mailboxes, start), Poll::Pending);
+            mailboxes.handle_answer(start, LINK, 1, Err(REFUSAL));
+            let now = start.saturating_add(RETRY_AFTER);
+            assert_eq!(sync(&mut mailboxes, now), refused);
+
+            mailboxes.handle_new_pass();
+            assert_eq!(sync(&mut mailboxes, now), Poll::Pending);
+            mailboxes.handle_answer(now, LINK, 2, answer);
+            assert_eq!(sync(&mut mailboxes, now), status);
+            assert_eq!(sink.0, requests);
+        }
+    }
+}

@@ -195,10 +195,13 @@ fn a_pull_fails_if_the_new_token_is_refused_too() {
     let mut site = site();
     site.net
         .delay(site.index(PAGE), 0, Duration::from_millis(20));
-    let bare = sign(&site, &draft(&site, &[ALL]));
-    site.join_with(PAGE, PREFIX, bare.clone());
+    let bare = |site: &Deployment| sign(site, &draft(site, &[ALL]));
+    let first = bare(&site);
+    site.join_with(PAGE, PREFIX, first.clone());
     site.run_ms(10);
-    let refusal = key_refusal(&mut site, PREFIX, bare);
+    let second = bare(&site);
+    assert_ne!(first, second);
+    let refusal = key_refusal(&mut site, PREFIX, second);
     assert_eq!(refusal, Some(UnopenedReason::NotAuthorized));
 }
 
