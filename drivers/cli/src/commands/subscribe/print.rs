@@ -246,7 +246,9 @@ impl Printer {
 /// Advice for an unopened fact, in terms of this command's flags.
 fn advice(reason: UnopenedReason, otherwise: &'static str) -> &'static str {
     match reason {
-        UnopenedReason::NoGroup => "name its keys with --keys FILE",
+        UnopenedReason::NoGroup => {
+            "narrow the filter to the topics of your group, or name its keys with --keys FILE"
+        }
         UnopenedReason::UnknownPeriod => {
             "check that its publisher has the same keys file and the same time"
         }
