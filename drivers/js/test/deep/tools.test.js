@@ -112,6 +112,8 @@ describe("the package connects", () => {
     await page.getByText("demo/acme/sensors/pressure: 3.6 bar from pump").waitFor();
     await shell(invites.at(-1).replace("3.6", "3.7"));
     await page.getByText("3.7 bar").waitFor();
+    await shell(invites.at(-1).replace("'3.6 bar'", `'{"ns": 1798444800000000001}' --json`));
+    await page.getByText('{"ns":"1798444800000000001"}').waitFor();
     assert.equal(await page.locator("p").count(), 1);
     await team.revoke("site");
     await page.getByText(/not_allowed/).waitFor();
