@@ -34,7 +34,9 @@ async fn long_frames_of_many_links_are_read_in_turn_and_all_arrive() {
     let mut facts = subscribe(&reader, open("pressure/long")).await;
     let mut writers = Vec::new();
     for key in 3..11 {
-        let writer = up(node(key, &station).socket_buffers(4096)).await;
+        // The last writer's turn can come after the 5 s that it would otherwise wait for an answer.
+        let writer = node(key, &station).resend_for(TIMEOUT);
+        let writer = up(writer.socket_buffers(4096)).await;
         writers.push(tokio::spawn(async move {
             let text = "x".repeat(900_000);
             let long = Publish::new(realm(), "pressure/long", &text).unwrap();
