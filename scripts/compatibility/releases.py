@@ -56,7 +56,9 @@ THIRD = Release("0.1.2", "5ff95525")
 # This one added the Python and npm packages, invitations, backups and the second forms of the log
 # and of `periods.keys`.
 FOURTH = Release("0.1.3", "2f879e0d")
-RELEASES = [FIRST, SECOND, THIRD, FOURTH]
+# This one added outboxes, tallies, terms, passes, derived keys and logs that refuse when full.
+FIFTH = Release("0.1.4", "97fef204")
+RELEASES = [FIRST, SECOND, THIRD, FOURTH, FIFTH]
 
 
 def build_commands(releases: list[Release]) -> None:
