@@ -595,6 +595,12 @@ impl Groups {
         }
     }
 
+    /// The sum of the stages that the groups' pulls of their current keys have completed.
+    pub(super) fn pull_stage(&self) -> u8 {
+        let stages = self.joined.iter().map(|(_, joined)| joined.pull_stage());
+        stages.fold(0, u8::saturating_add)
+    }
+
     pub(super) fn status(&self, id: GroupId) -> Option<GroupStatus> {
         self.joined.get(id).map(JoinedGroup::status)
     }

@@ -36,6 +36,12 @@ impl Client {
         self.links.connections.iter().any(|(_, c)| c.is_live())
     }
 
+    /// A number that rises with each stage that a pull of a current key completes. It is highest
+    /// while every group has its keys, and falls when a pull begins.
+    pub(crate) fn pull_stage(&self) -> u8 {
+        self.groups.pull_stage()
+    }
+
     /// Seals and signs facts, and returns a result for each. A fact whose group the client has not
     /// joined gets `BadGroup`.
     pub(crate) fn sign_stored<'a>(

@@ -253,6 +253,10 @@ impl JoinedGroup {
         }
     }
 
+    pub(super) fn pull_stage(&self) -> u8 {
+        u8::from(!self.keyring.is_pending() && self.keyring.failed().is_none())
+    }
+
     pub(super) fn status(&self) -> GroupStatus {
         GroupStatus {
             policy: self.keyring.policy(),
