@@ -27,9 +27,13 @@ pub(crate) mod dialler;
 mod handshake;
 mod keepalive;
 mod peer;
-mod stall;
+pub(crate) mod stall;
+#[cfg(feature = "alloc")]
+pub(crate) mod traffic;
 #[cfg(feature = "alloc")]
 mod transit;
+#[cfg(feature = "alloc")]
+pub(crate) mod wait;
 
 use handshake::{BodyHash, Party, Transcript, hash_body, hash_frame};
 pub use handshake::{EXPORTER_LABEL, exporter_context};
@@ -167,6 +171,7 @@ impl Link {
             Binding::Local => return Err(LinkError::LocalNotAllowed),
         };
         settings.max_frame = settings.max_frame.clamp(MIN_MAX_FRAME, MAX_MAX_FRAME);
+        settings.probe_every = settings.probe_every.clamp(PROBE_EVERY_MIN, PROBE_EVERY_MAX);
         settings.capabilities %= NUMBER_LIMIT;
         Ok(Self {
             id: NodeId::of_key(settings.profile.name(), &settings.key),
@@ -579,9 +584,10 @@ impl Link {
         self.keepalive.every()
     }
 
+    /// It follows the configured interval, so that a peer cannot lengthen it.
     fn write_timeout(&self) -> Duration {
-        self.keepalive
-            .every()
+        self.settings
+            .probe_every
             .saturating_mul(WRITE_TIMEOUT_INTERVALS)
     }
 

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use self::window::PublishWindow;
 use super::config::{Batches, ClientConfig};
 use super::status::{LinkState, LinkStatus};
-use super::types::{Actions, LinkLoad, PublishSink, Signed};
+use super::types::{ANSWER_TIMEOUT, Actions, LinkLoad, PublishSink, Signed};
 use crate::api::action::Transmit;
 use crate::api::error::{LinkError, Misuse};
 use crate::base::rng::{Entropy, Seed};
@@ -18,9 +18,10 @@ use crate::base::time::{Duration, Instant, Now, WallMs, soonest};
 use crate::code::DiagnosticCode;
 use crate::collections::btree::BTreeSet;
 use crate::crypto::Signer;
-use crate::link::answer_timer::ReadClock;
 use crate::link::connection::{Connection, Connections, Ending, PendingOutput};
 use crate::link::dialler::{DialState, Dialler};
+use crate::link::traffic::Traffic;
+use crate::link::wait::LinkClock;
 use crate::link::{Binding, LinkSettings};
 use crate::wire::capability::{self, RUNS};
 use crate::wire::{Frame, Role, Route, RunWriter, SKEW_MS, max_object, publish_head};
@@ -41,6 +42,8 @@ pub(super) struct ClientLink {
     last_id: u64,
     unanswered: PublishWindow,
     queue: VecDeque<QueuedFrame>,
+    /// The bytes of the encoded frames in `queue`.
+    encoded_bytes: usize,
     /// The publications that the driver is writing, each with the byte count at which it ends.
     writing: VecDeque<(u64, Ticket)>,
 }
@@ -109,6 +112,12 @@ fn held_until(connection: &Connection<ClientLink>, resend_for: Duration) -> Opti
     (bits == capability::CREDIT).then(|| alive.min(since.saturating_add(resend_for)))
 }
 
+#[inline]
+fn clock_of(connection: &Connection<ClientLink>, now: Instant) -> LinkClock {
+    let state = &connection.state;
+    LinkClock::of(connection, now).behind(state.unanswered.bytes() + state.encoded_bytes)
+}
+
 impl Links {
     pub(super) fn new(now: Now, config: &ClientConfig, seed: Seed, actions: &mut Actions) -> Self {
         let signer = &config.signer.0;
@@ -149,8 +158,24 @@ impl Links {
     }
 
     #[inline]
-    pub(super) fn read_clock(&self, now: Instant, link: LinkId) -> Option<ReadClock> {
-        Some(ReadClock::of(self.connections.get(link)?, now))
+    pub(super) fn clock(&self, now: Instant, link: LinkId) -> Option<LinkClock> {
+        Some(clock_of(self.connections.get(link)?, now))
+    }
+
+    /// Until when an answer or the rest of a frame can be expected from a slow link.
+    pub(super) fn advancing_until(&self, now: Instant) -> Option<Instant> {
+        let live = self.connections.iter().filter(|(_, c)| c.is_live());
+        let each = live.map(|(link, connection)| {
+            let arrival = connection.traffic().map(Traffic::next_arrival_by);
+            arrival.max(self.answer_expected_by(now, link))
+        });
+        each.max()?.filter(|until| *until > now)
+    }
+
+    /// The longest round trip that the handshake of a present link has measured.
+    pub(super) fn round_trip(&self) -> Duration {
+        let each = self.connections.iter().map(|(_, c)| c.round_trip());
+        each.max().unwrap_or_default()
     }
 
     pub(super) fn ids(&self) -> Vec<LinkId> {
@@ -170,6 +195,7 @@ impl Links {
             last_id: 0,
             unanswered: PublishWindow::default(),
             queue: VecDeque::new(),
+            encoded_bytes: 0,
             writing: VecDeque::new(),
         };
         let connections = &mut self.connections;
@@ -250,6 +276,7 @@ impl Links {
         if let Some(state) = self.state(link) {
             let mut bytes = Vec::new();
             frame.encode_framed(&mut bytes);
+            state.encoded_bytes += bytes.len();
             state.queue.push_back(QueuedFrame::Encoded(bytes));
             self.connections.mark_ready(link, actions);
         }
@@ -265,8 +292,8 @@ impl Links {
 
     /// Returns the publication that a frame answers, unless it was answered or recalled before.
     pub(super) fn take_answered(&mut self, now: Instant, link: LinkId, id: u64) -> Option<Ticket> {
-        let (clock, state) = (self.read_clock(now, link)?, self.state(link)?);
-        let (ticket, station) = (state.unanswered.answer(clock, id)?, state.station);
+        let (clock, state) = (self.clock(now, link)?, self.state(link)?);
+        let (ticket, station) = (state.unanswered.answer(&clock, id)?, state.station);
         self.unresponsive.remove(&station);
         Some(ticket)
     }
@@ -293,6 +320,7 @@ impl Links {
             match state.queue.pop_front() {
                 Some(QueuedFrame::Encoded(bytes)) => {
                     out.extend_from_slice(&bytes);
+                    state.encoded_bytes -= bytes.len();
                     link.handle_queued(bytes.len());
                 }
                 Some(QueuedFrame::Publish(ticket, id)) => {
@@ -360,13 +388,13 @@ impl Links {
         let mut connections = self.connections.iter_mut();
         let (link, connection) =
             connections.find(|(_, c)| c.state.unanswered.poll_timeout() == due)?;
-        let clock = ReadClock::of(connection, now.mono);
+        let clock = clock_of(connection, now.mono);
         let probe_every = connection.link.probe_every();
         let held_until = self
             .resend_for
             .and_then(|time| held_until(connection, time));
         let window = &mut connection.state.unanswered;
-        if !window.handle_timeout(clock, probe_every, held_until) {
+        if !window.handle_timeout(&clock, probe_every, held_until) {
             return None;
         }
         self.unresponsive.insert(connection.state.station);
@@ -423,7 +451,7 @@ impl Links {
         self.connections.memory(|state| {
             state.queue.capacity() * size_of::<QueuedFrame>()
                 + state.writing.capacity() * size_of::<(u64, Ticket)>()
-                + state.unanswered.len() * 32
+                + state.unanswered.len() * 48
         })
     }
 }
@@ -460,11 +488,24 @@ impl PublishSink for Links {
         self.connections.get(link)?.state.unanswered.advanced_at
     }
 
-    fn send(&mut self, now: Instant, link: LinkId, ticket: Ticket, actions: &mut Actions) {
-        if let Some(clock) = self.read_clock(now, link)
+    fn answer_expected_by(&self, now: Instant, link: LinkId) -> Option<Instant> {
+        let connection = self.connections.get(link)?;
+        let window = &connection.state.unanswered;
+        window.expected_by(&clock_of(connection, now), ANSWER_TIMEOUT)
+    }
+
+    fn send(
+        &mut self,
+        now: Instant,
+        link: LinkId,
+        ticket: Ticket,
+        len: usize,
+        actions: &mut Actions,
+    ) {
+        if let Some(clock) = self.clock(now, link)
             && let (Some(id), Some(state)) = (self.next_id(link), self.state(link))
         {
-            state.unanswered.insert(clock, id, ticket);
+            state.unanswered.insert(clock, id, ticket, len);
             state.queue.push_back(QueuedFrame::Publish(ticket, id));
             self.connections.mark_ready(link, actions);
         }

@@ -47,6 +47,16 @@ pub(super) struct SendContext<'a> {
     pub(super) actions: &'a mut Actions,
 }
 
+impl SendContext<'_> {
+    /// Queues a publication on a link.
+    #[inline]
+    fn send(&mut self, link: LinkId, ticket: Ticket, unsettled: &Unsettled) {
+        let len = unsettled.outgoing.single_len;
+        self.links
+            .send(self.now.mono, link, ticket, len, self.actions);
+    }
+}
+
 #[derive(Debug)]
 pub(super) struct Publishing {
     node: NodeId,
@@ -130,7 +140,7 @@ impl Publishing {
             let is_passing = unsettled.handle_answer(link, outcome);
             while let Some(holding) = unsettled.owed_return() {
                 unsettled.add_link(holding);
-                cx.links.send(cx.now.mono, holding, ticket, cx.actions);
+                cx.send(holding, ticket, unsettled);
             }
             if is_passing {
                 let epoch = unsettled.outgoing.epoch;
@@ -168,7 +178,7 @@ impl Publishing {
                 continue;
             };
             if unsettled.outgoing.sign_singly(&*cx.config.signer.0).is_ok() {
-                cx.links.send(cx.now.mono, link, ticket, cx.actions);
+                cx.send(link, ticket, unsettled);
             } else {
                 self.signatures_failed += 1;
                 self.handle_answer(cx, link, ticket, Outcome::Unknown);

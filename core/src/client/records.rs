@@ -2,6 +2,7 @@
 //!
 //! An *exchange* sends one frame to several stations and collects their answers. A submission is
 //! one exchange. A lookup needs one for each key on the way from the realm key to its answer.
+//! Each exchange has a timeout of its own, which lasts while a slow link advances.
 
 mod chain;
 
@@ -16,6 +17,7 @@ use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::RecordRefusal;
 use crate::collections::btree::BTreeMap;
 use crate::crypto::Profile;
+use crate::link::wait::{LinkClock, Wait};
 use crate::record::{Found, Query, Record, RecordError, RecordKey, RecordRequest, Stored};
 use crate::{KeyId, LinkId, RealmId, StationRef, wire};
 
@@ -24,7 +26,7 @@ const MAX_STATIONS_ASKED: usize = 3;
 const GRACE_MS: u64 = 1000;
 /// A shorter pause of a link does not extend a lookup.
 const MIN_PAUSE: Duration = Duration::from_millis(50);
-const STORE_TIMEOUT_MS: u64 = 10_000;
+const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A link to a station that supports records.
 #[derive(Clone, Copy, Debug)]
@@ -50,7 +52,6 @@ pub(super) enum Output<P> {
 #[derive(Debug)]
 struct Lookup {
     query: Query,
-    deadline: Instant,
     fetched: BTreeMap<RecordKey, Evidence>,
     open_exchanges: usize,
 }
@@ -59,6 +60,9 @@ struct Lookup {
 struct Exchange {
     request: RecordRequest,
     unanswered: Vec<RecordLink>,
+    /// The waits that a slow link can extend. A lookup has none after its first answer.
+    waits: Vec<(LinkId, Wait)>,
+    timeout: Duration,
     deadline: Option<Instant>,
     answers: Answers,
 }
@@ -75,6 +79,7 @@ impl Exchange {
             .unanswered
             .iter()
             .position(|asked| asked.link == link)?;
+        self.waits.retain(|(awaited, _)| *awaited != link);
         Some(self.unanswered.remove(position).station)
     }
 }
@@ -101,7 +106,7 @@ enum Request<P> {
 pub(super) struct Records<P> {
     profile: Profile,
     realm_keys: BTreeMap<RealmId, KeyId>,
-    lookup_timeout_ms: u64,
+    lookup_timeout: Duration,
     /// Lookups use the first links. A link that fails one moves to the end.
     links: Vec<RecordLink>,
     requests: BTreeMap<RecordRequest, Request<P>>,
@@ -118,7 +123,7 @@ impl<P> Records<P> {
         Self {
             profile: config.signer.0.profile(),
             realm_keys: config.realm_keys.clone(),
-            lookup_timeout_ms: config.limits.sources.lookup_timeout_ms,
+            lookup_timeout: Duration::from_millis(config.limits.sources.lookup_timeout_ms),
             links: Vec::new(),
             requests: BTreeMap::new(),
             exchanges: BTreeMap::new(),
@@ -160,7 +165,6 @@ impl<P> Records<P> {
         let request = self.next_request()?;
         let lookup = Lookup {
             query,
-            deadline: now.mono.saturating_add_millis(self.lookup_timeout_ms),
             fetched: BTreeMap::new(),
             open_exchanges: 0,
         };
@@ -194,8 +198,7 @@ impl<P> Records<P> {
                 ));
             }
         }
-        let deadline = now.mono.saturating_add_millis(STORE_TIMEOUT_MS);
-        self.open_exchange(id, request, asked, deadline, Answers::Put(stored));
+        self.open_exchange(now.mono, id, request, asked, Answers::Put(stored));
         self.finish_if_answered(now, id);
         Ok(request)
     }
@@ -231,13 +234,11 @@ impl<P> Records<P> {
         let found = match chain.answer(&lookup.query) {
             Ok(records) => Ok(records),
             Err(Halt::Failed(error)) => Err(error),
-            Err(Halt::Fetch(_)) if self.links.is_empty() || lookup.deadline <= now.mono => {
-                Err(RecordError::Unanswered)
-            }
+            Err(Halt::Fetch(_)) if self.links.is_empty() => Err(RecordError::Unanswered),
             Err(Halt::Fetch(keys)) => {
                 lookup.open_exchanges = keys.len();
                 for key in keys {
-                    self.fetch(now.mono, request, key, lookup.deadline);
+                    self.fetch(now.mono, request, key);
                 }
                 self.requests
                     .insert(request, Request::Finding(purpose, lookup));
@@ -257,7 +258,7 @@ impl<P> Records<P> {
             .push_back((now.mono, Output::Found(purpose, found)));
     }
 
-    fn fetch(&mut self, now: Instant, request: RecordRequest, key: RecordKey, deadline: Instant) {
+    fn fetch(&mut self, now: Instant, request: RecordRequest, key: RecordKey) {
         let id = self.next_id();
         let asked: Vec<_> = self
             .links
@@ -270,32 +271,46 @@ impl<P> Records<P> {
                 .push_back((now, Output::Find(to.link, wire::FindRecords { id, key })));
         }
         self.open_exchange(
+            now,
             id,
             request,
             asked,
-            deadline,
             Answers::Find(key, Evidence::default()),
         );
     }
 
     fn open_exchange(
         &mut self,
+        now: Instant,
         id: u64,
         request: RecordRequest,
         unanswered: Vec<RecordLink>,
-        deadline: Instant,
         answers: Answers,
     ) {
+        let timeout = match answers {
+            Answers::Find(..) => self.lookup_timeout,
+            Answers::Put(_) => STORE_TIMEOUT,
+        };
+        let deadline = now.saturating_add(timeout);
         self.deadlines.insert(deadline, id);
         self.exchanges.insert(
             id,
             Exchange {
                 request,
                 unanswered,
+                waits: Vec::new(),
+                timeout,
                 deadline: Some(deadline),
                 answers,
             },
         );
+    }
+
+    /// Notes that the frame of an exchange has been queued on a link.
+    pub(super) fn handle_queued(&mut self, id: u64, link: LinkId, clock: &LinkClock) {
+        if let Some(exchange) = self.exchanges.get_mut(&id) {
+            exchange.waits.push((link, Wait::for_answer(clock)));
+        }
     }
 
     pub(super) fn handle_records(&mut self, now: Now, link: LinkId, frame: &wire::Records<'_>) {
@@ -305,6 +320,7 @@ impl<P> Records<P> {
             if let (Answers::Find(key, evidence), None) = (&mut exchange.answers, frame.reason)
                 && evidence.merge(self.profile, key, frame.records).is_some()
             {
+                exchange.waits.clear();
                 let grace = now.mono.saturating_add_millis(GRACE_MS);
                 self.deadlines
                     .advance(frame.id, &mut exchange.deadline, Some(grace));
@@ -414,14 +430,14 @@ impl<P> Records<P> {
     }
 
     /// Ends one exchange whose time is up. The caller must then poll the outputs.
-    ///
-    /// `paused` returns the total time for which the client has not read a link.
-    pub(super) fn handle_timeout(&mut self, now: Now, paused: impl Fn(LinkId) -> Duration) {
+    pub(super) fn handle_timeout(&mut self, now: Now, clock: impl Fn(LinkId) -> Option<LinkClock>) {
+        let paused = |link| clock(link).map_or(Duration::ZERO, |clock| clock.read.paused_total);
         for known in &mut self.links {
             known.paused = paused(known.link);
         }
         if let Some(id) = self.deadlines.pop_due(now.mono)
             && self.extend_for_pause(now.mono, id, paused).is_none()
+            && self.extend_for_traffic(id, &clock).is_none()
         {
             self.finish_exchange(now, id);
         }
@@ -437,7 +453,7 @@ impl<P> Records<P> {
         paused: impl Fn(LinkId) -> Duration,
     ) -> Option<()> {
         let exchange = self.exchanges.get_mut(&id)?;
-        let Request::Finding(Some(_), lookup) = self.requests.get_mut(&exchange.request)? else {
+        let Request::Finding(Some(_), _) = self.requests.get(&exchange.request)? else {
             return None;
         };
         let pauses = exchange.unanswered.iter_mut().map(|asked| {
@@ -445,10 +461,24 @@ impl<P> Records<P> {
             asked.paused.saturating_sub(before)
         });
         let pause = pauses.max().filter(|pause| *pause >= MIN_PAUSE)?;
-        let pause = pause.min(Duration::from_millis(self.lookup_timeout_ms));
-        lookup.deadline = lookup.deadline.max(now).saturating_add(pause);
+        let pause = pause.min(exchange.timeout);
         self.deadlines
             .set(id, &mut exchange.deadline, Some(now.saturating_add(pause)));
+        Some(())
+    }
+
+    /// Keeps an exchange open while its frame or an answer may be crossing a slow link.
+    fn extend_for_traffic(
+        &mut self,
+        id: u64,
+        clock: impl Fn(LinkId) -> Option<LinkClock>,
+    ) -> Option<()> {
+        let exchange = self.exchanges.get_mut(&id)?;
+        let waits = exchange.waits.iter_mut();
+        let deadlines =
+            waits.filter_map(|(link, wait)| wait.extend(&clock(*link)?, exchange.timeout));
+        let latest = deadlines.max()?;
+        self.deadlines.set(id, &mut exchange.deadline, Some(latest));
         Some(())
     }
 

@@ -19,6 +19,9 @@ use crate::rules::sequences::SequenceNumber;
 use crate::wire::{MAX_BATCH_OVERHEAD, Route};
 use crate::{LinkId, PublicationHash, Ticket};
 
+/// How long a publication waits for the stations' answers on fast links.
+pub(super) const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// The actions that the driver has not taken yet.
 pub(super) type Actions = VecDeque<Action>;
 
@@ -163,7 +166,18 @@ pub(super) trait PublishSink {
     /// When a link's station last advanced through its backlog, if it has one.
     fn backlog_advanced_at(&self, link: LinkId) -> Option<Instant>;
 
-    fn send(&mut self, now: Instant, link: LinkId, ticket: Ticket, actions: &mut Actions);
+    /// Until when the speed of a link explains that its oldest publication has no answer.
+    fn answer_expected_by(&self, now: Instant, link: LinkId) -> Option<Instant>;
+
+    /// Queues a publication of about `len` bytes.
+    fn send(
+        &mut self,
+        now: Instant,
+        link: LinkId,
+        ticket: Ticket,
+        len: usize,
+        actions: &mut Actions,
+    );
 
     /// Takes the selected publications from request `first` on off a link, and returns them in
     /// order. Their answers are no longer expected.

@@ -35,8 +35,9 @@ use crate::code::{CloseReason, SubscribeRefusal};
 use crate::collections::arena::Arena;
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::inbound::continuity::{Carrier, Continuity, ContinuityEvent};
-use crate::link::answer_timer::{ReadClock, station_timeout};
+use crate::link::answer_timer::station_timeout;
 use crate::link::backoff::Backoff;
+use crate::link::wait::LinkClock;
 use crate::{LinkId, RealmId, StationRef, SubscriptionId};
 
 type Carriers = Continuity<LinkId, Vec<Option<Carrier<LinkId>>>>;
@@ -384,7 +385,7 @@ impl Upstream {
     pub(super) fn handle_timeout(
         &mut self,
         now: Now,
-        clock: impl Fn(LinkId) -> Option<ReadClock>,
+        clock: impl Fn(LinkId) -> Option<LinkClock>,
     ) -> Option<()> {
         let due = self.timers.next()?;
         match self.timers.pop_due(now.mono)? {
@@ -400,7 +401,7 @@ impl Upstream {
             Timer::Answer(link, request) => {
                 let id = self.find(link, request)?;
                 let state = self.subscriptions.get_mut(id)?.requests.get_mut(&link)?;
-                if let Some(next) = state.timer.check(clock(link)?, due, self.timeout) {
+                if let Some(next) = state.wait.check(&clock(link)?, due, self.timeout) {
                     self.timers.insert(next, Timer::Answer(link, request));
                 } else {
                     let detail = match state.pending {

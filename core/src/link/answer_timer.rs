@@ -3,8 +3,6 @@
 //! Only reading time counts. While the client is not reading, the frame may already have arrived.
 
 use crate::base::time::{Duration, Instant};
-#[cfg(feature = "alloc")]
-use crate::link::connection::Connection;
 
 /// How long a station may owe a frame before the client closes the link, unless the probe interval
 /// is longer.
@@ -31,18 +29,6 @@ pub(crate) struct ReadClock {
     pub(crate) is_paused: bool,
 }
 
-#[cfg(feature = "alloc")]
-impl ReadClock {
-    #[inline]
-    pub(crate) fn of<T>(connection: &Connection<T>, now: Instant) -> Self {
-        Self {
-            now,
-            paused_total: connection.paused_time(now),
-            is_paused: connection.is_paused(),
-        }
-    }
-}
-
 /// One wait. Its owner schedules a check, and restarts the wait without moving that check.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct AnswerTimer {
@@ -56,6 +42,12 @@ impl AnswerTimer {
             start,
             had_grace: false,
         }
+    }
+
+    /// Adds time to the wait.
+    #[cfg(feature = "alloc")]
+    pub(super) fn postpone(&mut self, by: Duration) {
+        self.start.now = self.start.now.saturating_add(by);
     }
 
     /// Runs the check scheduled for `due`. Returns the next one, or `None` if `timeout` has passed.

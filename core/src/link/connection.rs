@@ -3,24 +3,34 @@
 //! A [`Connection`] adds framing, a priority output queue and read pausing to a [`Link`].
 //! [`Connections`] holds all connections of one client or station, with their deadlines.
 
+mod receipts;
 mod runs;
+mod slow;
 mod table;
 
 use alloc::vec::Vec;
 
+use self::receipts::Receipts;
 pub(crate) use self::runs::OpenRun;
+use self::slow::SlowLink;
 pub(crate) use self::table::{Connections, LinkAction, PendingOutput};
+use super::traffic::Traffic;
 use super::transit::TransitTime;
 use crate::api::action::Intake;
 use crate::api::error::LinkError;
-use crate::base::time::{Duration, Instant, Now};
+use crate::base::time::{Duration, Instant, Now, WallMs, soonest};
 use crate::code::{CloseReason, DiagnosticCode, HandshakeRefusal};
 use crate::crypto::Signer;
-use crate::link::{HandshakeStep, Link, Peer};
-use crate::wire::{Frame, FrameSplit, Goodbye, MAX_BATCH, PublishedRun, capability, next_frame};
+use crate::link::{HandshakeStep, Link, PROBE_EVERY, Peer};
+use crate::wire::{
+    Frame, FrameSplit, Goodbye, MAX_BATCH, NUMBER_LIMIT, PublishedRun, Role, capability, next_frame,
+};
 
 /// The largest capacity that an empty priority queue retains, in bytes.
 const RETAINED_CAPACITY: usize = 64 * 1024;
+
+/// A dialler waits for the `challenge`, and then for the `hello`.
+const HANDSHAKE_ROUND_TRIPS: u32 = 2;
 
 /// The clock drift, or the lateness of a deadline, that indicates a suspended process.
 const SLEEP_THRESHOLD: Duration = Duration::from_secs(10);
@@ -94,7 +104,12 @@ pub(crate) struct Connection<T> {
     /// The deadline that is registered in [`Connections`].
     deadline: Option<Instant>,
     since: Now,
+    /// The round trip during a dialler's handshake.
+    round_trip: Duration,
     transit: TransitTime,
+    receipts: Receipts,
+    /// Present on an established link with the capability `slow_links`.
+    slow: Option<SlowLink>,
     last_received: Option<Now>,
     /// The total length of finished pauses. A silent peer adds nothing here, so a peer cannot
     /// extend its own deadlines.
@@ -117,7 +132,10 @@ impl<T> Connection<T> {
             closed: false,
             deadline: None,
             since: now,
+            round_trip: Duration::ZERO,
             transit: TransitTime::new(now),
+            receipts: Receipts::new(now.mono),
+            slow: None,
             last_received: None,
             paused_total: Duration::ZERO,
             paused_since: None,
@@ -146,11 +164,12 @@ impl<T> Connection<T> {
             let error = self.link.error();
             return error.map_or(Ok(NextFrame::Stop(Intake::Open)), Err);
         }
+        let buffered = input.len();
+        self.count_input(now.mono, buffered);
         self.pause(now, pause);
         if pause {
             return Ok(NextFrame::Stop(Intake::Paused));
         }
-        let buffered = input.len();
         match next_frame(input, self.link.frame_cap())? {
             FrameSplit::Frame { body, taken } => {
                 self.last_received = Some(now);
@@ -158,10 +177,31 @@ impl<T> Connection<T> {
                 Ok(NextFrame::Frame { body, taken })
             }
             FrameSplit::More(missing) => {
+                if let Some(slow) = &mut self.slow {
+                    slow.handle_partial(&mut self.link);
+                }
                 self.link.handle_partial(now.mono, buffered > 0);
                 let whole = buffered + missing;
                 Ok(NextFrame::More { whole })
             }
+        }
+    }
+
+    #[inline]
+    fn count_input(&mut self, now: Instant, buffered: usize) {
+        let new = self.receipts.handle_buffer(now, buffered);
+        if let Some(slow) = self.slow.as_mut().filter(|_| new > 0) {
+            slow.traffic.handle_arrived(now, new);
+            self.queue_report(now);
+        }
+    }
+
+    /// Queues a `received` if one is due.
+    fn queue_report(&mut self, now: Instant) {
+        if self.slow.is_some()
+            && let Some(bytes) = self.receipts.take_report(now)
+        {
+            self.answer(&Frame::Received(bytes));
         }
     }
 
@@ -184,11 +224,99 @@ impl<T> Connection<T> {
         };
         self.queue_link_frames();
         if self.link.is_up() {
-            self.transit = TransitTime::new(now);
-            self.since = now;
-            self.was_established = true;
+            self.establish(now);
         }
         result.map(|()| self.was_established)
+    }
+
+    fn establish(&mut self, now: Now) {
+        self.round_trip = now.mono.saturating_since(self.since.mono) / HANDSHAKE_ROUND_TRIPS;
+        self.transit = TransitTime::new(now);
+        self.since = now;
+        self.was_established = true;
+        if self.link.capabilities() & capability::SLOW_LINKS != 0 {
+            let traffic = Traffic::new(now.mono, self.round_trip, self.link.frame_cap());
+            self.slow = Some(SlowLink::new(traffic));
+            let every = self.link.probe_every();
+            // A station's interval matters to its peer only if it calls for more frequent reports.
+            if self.link.settings.role == Role::Node || every < PROBE_EVERY {
+                self.queue(&Frame::Keepalive {
+                    interval_ms: every.as_millis() as u64,
+                    wall: now.wall.min(WallMs::new(NUMBER_LIMIT - 1)),
+                });
+            }
+        }
+    }
+
+    /// Handles a `pong`, and returns whether it answers the outstanding probe.
+    fn handle_pong(&mut self, now: Now, nonce: &[u8; 16]) -> bool {
+        if !self.link.handle_pong(now, nonce) {
+            return false;
+        }
+        self.transit.probe_answered();
+        if let (Some(slow), Some(probe)) = (&mut self.slow, self.link.answered()) {
+            slow.traffic.handle_probe_answered(probe);
+        }
+        true
+    }
+
+    fn handle_received(&mut self, now: Instant, bytes: u64) {
+        if let Some(slow) = &mut self.slow {
+            slow.handle_received(now, &mut self.link, bytes);
+        }
+    }
+
+    fn handle_keepalive(&mut self, interval_ms: u64) {
+        if let Some(slow) = &mut self.slow {
+            let stated = slow.handle_keepalive(&mut self.link, interval_ms);
+            self.receipts.handle_peer_interval(stated);
+        }
+    }
+
+    fn poll_timeout(&self) -> Option<Instant> {
+        let report = self.receipts.poll_timeout().filter(|_| self.slow.is_some());
+        soonest(self.link.poll_timeout(), report)
+    }
+
+    fn handle_timeout(&mut self, now: Now) -> Result<(), LinkError> {
+        if let Some(slow) = &mut self.slow {
+            slow.extend_deadlines(now.mono, &mut self.link);
+        }
+        self.link.handle_timeout(now.mono)?;
+        self.queue_report(now.mono);
+        self.queue_probe(now);
+        Ok(())
+    }
+
+    /// Records whether a station waits for memory before it reads the rest of a frame.
+    pub(crate) fn hold(&mut self, now: Instant, is_holding: bool) {
+        self.receipts.is_holding = is_holding;
+        self.queue_report(now);
+    }
+
+    /// The traffic of a link with the capability `slow_links`.
+    #[inline]
+    pub(crate) fn traffic(&self) -> Option<&Traffic> {
+        Some(&self.slow.as_ref()?.traffic)
+    }
+
+    /// The probe interval that a node has stated, as far as a station follows it.
+    pub(crate) fn node_interval(&self) -> Option<Duration> {
+        self.slow.as_ref()?.node_interval
+    }
+
+    pub(crate) fn round_trip(&self) -> Duration {
+        self.round_trip
+    }
+
+    /// The bytes that have arrived and have not been consumed.
+    pub(crate) fn buffered(&self) -> usize {
+        self.receipts.buffered()
+    }
+
+    /// When the last byte arrived.
+    pub(crate) fn last_arrival(&self) -> Instant {
+        self.receipts.arrived_at()
     }
 
     /// Records whether this side has stopped reading.
@@ -288,6 +416,9 @@ impl<T> Connection<T> {
         self.queue_link_frames();
         if self.link.probes().sent != before {
             self.transit.probe_sent(now);
+            if let Some(slow) = &mut self.slow {
+                slow.handle_probe_queued(&self.link);
+            }
         }
     }
 

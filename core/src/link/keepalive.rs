@@ -84,7 +84,7 @@ pub(super) struct Keepalive {
 impl Keepalive {
     pub(super) fn new(every: Duration) -> Self {
         Self {
-            every: every.clamp(PROBE_EVERY_MIN, PROBE_EVERY_MAX),
+            every,
             state: State::Off,
             paused: false,
             missed: 0,
@@ -184,11 +184,10 @@ impl Keepalive {
         if bytes < end {
             return false;
         }
-        let timeout = if urgent { URGENT_TIMEOUT } else { self.every };
         self.state = State::Running {
             urgent,
             asked: (!answered).then_some(since),
-            clock: Countdown::new(now, timeout, self.paused),
+            clock: Countdown::new(now, timeout(self.every, urgent), self.paused),
         };
         if answered && urgent {
             self.idle(now);
@@ -228,11 +227,34 @@ impl Keepalive {
         }
     }
 
+    /// The timer and the timeout of a written probe that has no answer yet.
+    #[cfg(feature = "alloc")]
+    pub(super) fn outstanding(&mut self) -> Option<(&mut Countdown, Duration)> {
+        match &mut self.state {
+            State::Running {
+                urgent,
+                asked: Some(_),
+                clock,
+            } => Some((clock, timeout(self.every, *urgent))),
+            _ => None,
+        }
+    }
+
+    /// Adopts a node's longer interval from the next probe on. An operator who has configured less
+    /// than the default wants dead nodes noticed early, so such an interval stays.
+    #[cfg(feature = "alloc")]
+    pub(super) fn follow(&mut self, stated: Duration) {
+        if self.every >= PROBE_EVERY {
+            self.every = self.every.max(stated);
+        }
+    }
+
     /// Whether a probe waits to be written.
     pub(super) const fn waits(&self) -> bool {
         matches!(self.state, State::Due { .. } | State::Queued { .. })
     }
 
+    #[cfg(feature = "alloc")]
     pub(super) const fn every(&self) -> Duration {
         self.every
     }
@@ -244,4 +266,9 @@ impl Keepalive {
     pub(super) const fn counts(&self) -> ProbeCounts {
         self.counts
     }
+}
+
+/// How long a probe waits for its answer.
+const fn timeout(every: Duration, urgent: bool) -> Duration {
+    if urgent { URGENT_TIMEOUT } else { every }
 }

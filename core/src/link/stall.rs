@@ -3,7 +3,7 @@
 use crate::{Duration, Instant};
 
 /// The time allowed between the first and the last byte of a frame.
-pub(super) const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
+pub(crate) const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A timer that can be stopped and resumed.
 #[derive(Clone, Copy, Debug)]
@@ -26,6 +26,16 @@ impl Countdown {
             self.since.get_or_insert(now);
         } else if let Some(since) = self.since.take() {
             self.left = self.left.saturating_sub(now.saturating_since(since));
+        }
+    }
+
+    /// Lets `extend` move the deadline, if that has passed.
+    #[cfg(feature = "alloc")]
+    pub(super) fn extend(&mut self, now: Instant, extend: impl FnOnce() -> Option<Instant>) {
+        if self.deadline().is_some_and(|deadline| deadline <= now)
+            && let Some(later) = extend()
+        {
+            *self = Self::new(now, later.saturating_since(now), false);
         }
     }
 
@@ -60,6 +70,12 @@ impl FrameTimeout {
 
     pub(super) fn deadline(&self) -> Option<Instant> {
         self.partial?.deadline()
+    }
+
+    /// The timer, while a frame is incomplete.
+    #[cfg(feature = "alloc")]
+    pub(super) fn running(&mut self) -> Option<&mut Countdown> {
+        self.partial.as_mut()
     }
 }
 
@@ -96,6 +112,12 @@ impl WriteStall {
     /// Starts the timer for output that is about to be queued.
     pub(super) fn start(&mut self, now: Instant) {
         self.stalled_since.get_or_insert(now);
+    }
+
+    /// Starts a running timer again, because the peer is still reading earlier output.
+    #[cfg(feature = "alloc")]
+    pub(super) fn restart(&mut self, now: Instant) {
+        self.stalled_since = self.stalled_since.map(|_| now);
     }
 
     pub(super) const fn queued(&self) -> u64 {

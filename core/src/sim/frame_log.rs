@@ -216,6 +216,8 @@ pub(super) fn summarize(frame: Frame<'_>, profile: Profile, topics: &Topics) -> 
         Frame::Outstanding(_) => FrameSummary::Other("outstanding"),
         Frame::LogSync(_) => FrameSummary::Other("log_sync"),
         Frame::Pass(_) => FrameSummary::Other("pass"),
+        Frame::Received(_) => FrameSummary::Other("received"),
+        Frame::Keepalive { .. } => FrameSummary::Other("keepalive"),
         Frame::LogEnd(_) => FrameSummary::Other("log_end"),
         Frame::FeedOpen(_) => FrameSummary::Other("feed_open"),
         Frame::FeedSync(_) => FrameSummary::Other("feed_sync"),

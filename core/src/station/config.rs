@@ -138,7 +138,8 @@ impl StationConfig {
 
     /// The keepalive interval, which is also the timeout of each probe: 1 s to 1 h. Default 30 s.
     ///
-    /// Two missed probes in a row end a link.
+    /// Two missed probes in a row end a link. With 30 s or more, the station follows a node that
+    /// has a longer interval, up to 15 minutes.
     #[must_use]
     pub fn probe_every(mut self, every: Duration) -> Self {
         self.probe_every = every;
@@ -305,7 +306,7 @@ impl StationConfig {
         self
     }
 
-    /// The capability bits to announce, apart from `flow_control` and `mesh`.
+    /// The capability bits to announce, apart from `flow_control`, `slow_links` and `mesh`.
     pub(super) fn capabilities(&self) -> u64 {
         let bit = |is_set, bit| if is_set { bit } else { 0 };
         capability::RECORDS

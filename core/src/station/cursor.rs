@@ -95,6 +95,8 @@ pub(super) struct Cursor {
     pub(super) queued: bool,
     pub(super) progress_due: bool,
     pub(super) progress_at: Instant,
+    /// Until then, the timer sends no `progress` while the cursor is idle.
+    pub(super) quiet_until: Instant,
     /// When the subscription began. `None` if it continues an earlier one.
     pub(super) began: Option<Now>,
     /// The holes to report with the next `progress`, at most one per peer.
@@ -144,6 +146,11 @@ impl Cursor {
     pub(super) fn may_meet_too_old(&self, now: WallMs) -> bool {
         let limit = self.support.not_before;
         limit.is_some_and(|at| now <= at.saturating_add(u64::from(MAX_TTL_MS) + 2 * SKEW_MS))
+    }
+
+    /// Whether the subscriber has been sent everything.
+    pub(super) fn is_idle(&self) -> bool {
+        self.catch_up == CatchUp::Done && !self.queued && !self.is_starved
     }
 
     /// Records a turn on the link. Returns whether to send `caught_up` now.

@@ -216,9 +216,15 @@ impl Links {
     ) -> Result<NextFrame<'a>, LinkError> {
         let next = self.connections.next_frame(now, link, false, input)?;
         match next {
-            NextFrame::More { whole } if !self.read_budget.reserve(now.mono, link, whole) => {
-                self.pause(now, link);
-                return Ok(NextFrame::Stop(Intake::Later));
+            NextFrame::More { whole } => {
+                let must_wait = !self.read_budget.reserve(now.mono, link, whole);
+                if let Some(connection) = self.connections.get_mut(link) {
+                    connection.hold(now.mono, must_wait);
+                }
+                if must_wait {
+                    self.pause(now, link);
+                    return Ok(NextFrame::Stop(Intake::Later));
+                }
             }
             NextFrame::Stop(Intake::Paused) => self.check_stall(now.mono, link)?,
             _ => {}
@@ -561,6 +567,14 @@ impl Links {
         if self.connections.poll_timeout() == self.poll_timeout() {
             return self.connections.handle_timeout(now, &mut self.actions);
         }
+        let received = |link| {
+            let connection = self.connections.get(link)?;
+            // The frames of other links have a fixed timeout.
+            connection.traffic().map(|_| connection.buffered())
+        };
+        if let Some(link) = self.read_budget.slowest_in_excess(now.mono, received) {
+            return Some((link, LinkError::FrameTimeout));
+        }
         let link = self.read_budget.handle_timeout(now.mono)?;
         Some((link, self.check_stall(now.mono, link).err()?))
     }
@@ -601,7 +615,8 @@ impl PeerLinks for Links {
             .get(link)
             .filter(|found| !found.is_paused());
         read.map_or(Duration::ZERO, |found| {
-            now.saturating_since(found.last_received().unwrap_or_else(|| found.since()).mono)
+            let frame = found.last_received().unwrap_or_else(|| found.since());
+            now.saturating_since(frame.mono.max(found.last_arrival()))
         })
     }
 

@@ -8,11 +8,13 @@ use super::types::CursorId;
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Duration, Instant};
 use crate::collections::arena::Arena;
+use crate::link::PROBE_EVERY;
 use crate::rules::credit::Credit;
 use crate::wire::{EventStart, Subscribe, SubscribePaced};
 use crate::{LinkId, NodeId, RealmId};
 
-/// The longest interval between two `progress` frames of a subscription.
+/// The longest interval between two `progress` frames of a subscription, unless it is idle and its
+/// node probes seldom.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
@@ -47,6 +49,7 @@ impl Subscriptions {
             queued: false,
             progress_due: false,
             progress_at,
+            quiet_until: now,
             began: None,
             holes: Vec::new(),
         });
@@ -104,13 +107,25 @@ impl Subscriptions {
         self.progress.next()
     }
 
-    /// Makes one `progress` due, and returns its cursor.
-    pub(super) fn handle_timeout(&mut self, now: Instant) -> Option<CursorId> {
+    /// Handles one timer, and returns its cursor if a `progress` is now due.
+    ///
+    /// `node_interval` returns the probe interval that the node on a link has stated.
+    pub(super) fn handle_timeout(
+        &mut self,
+        now: Instant,
+        node_interval: impl Fn(LinkId) -> Option<Duration>,
+    ) -> Option<CursorId> {
         let id = self.progress.pop_due(now)?;
         let cursor = self.cursors.get_mut(id)?;
-        cursor.progress_due = true;
         cursor.progress_at = now.saturating_add(PROGRESS_INTERVAL);
         self.progress.insert(cursor.progress_at, id);
+        if cursor.is_idle() && now <= cursor.quiet_until {
+            return None;
+        }
+        // A node waits for one interval, so this leaves it the same margin as with the default.
+        let interval = node_interval(cursor.link).unwrap_or(PROBE_EVERY);
+        cursor.quiet_until = now.saturating_add(interval.saturating_sub(PROBE_EVERY));
+        cursor.progress_due = true;
         Some(id)
     }
 

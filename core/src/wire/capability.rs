@@ -33,3 +33,5 @@ pub const TERMS: u64 = 1 << 12;
 pub const TALLIES: u64 = 1 << 13;
 /// The frame `pass`.
 pub const PASSES: u64 = 1 << 14;
+/// Deadlines that last while bytes advance: the frames `received` and `keepalive`.
+pub const SLOW_LINKS: u64 = 1 << 15;

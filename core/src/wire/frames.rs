@@ -510,6 +510,13 @@ pub enum Frame<'a> {
     LogEnd(u64),
     /// The encoded pass of the sending node. Decoding the frame does not validate it.
     Pass(&'a [u8]),
+    /// The number of bytes that the sender has received on this link, including the handshake.
+    Received(u64),
+    /// The sender's probe interval, and its wall clock, which is 0 if it has not been set.
+    Keepalive {
+        interval_ms: u64,
+        wall: WallMs,
+    },
 }
 
 #[cfg(feature = "alloc")]

@@ -14,9 +14,9 @@ use crate::client::subscriptions::types::Host;
 use crate::client::types::{Salt, UpstreamId};
 use crate::client::upstream::{Renewal, Sender, Target, UpstreamEvent};
 use crate::code::{DiagnosticCode, ObjectFault, OutcomeCode};
-use crate::link::answer_timer::ReadClock;
 use crate::link::connection::{Ending, NextFrame, OpenRun, slept};
 use crate::link::dialler::DIAL_UNANSWERED;
+use crate::link::wait::LinkClock;
 use crate::wire::{self, Event, Frame, Object, Proof};
 use crate::{LinkId, StationRef, SubscriptionId};
 
@@ -227,10 +227,10 @@ impl Client {
         if upstream.is_none() && self.handle_call_frame(link, &Frame::Event(*event)) {
             return;
         }
-        let clock = self.links.read_clock(self.now.mono, link);
+        let clock = self.links.clock(self.now.mono, link);
         let origin = upstream.and_then(|id| {
             self.upstream
-                .handle_event(self.now, id, link, clock?, event)
+                .handle_event(self.now, id, link, &clock?, event)
         });
         self.is_within_event = true;
         self.drain_upstream();
@@ -339,7 +339,7 @@ impl Client {
                 link,
                 station: connection.state.station,
                 peer,
-                clock: ReadClock::of(connection, self.now.mono),
+                clock: LinkClock::of(connection, self.now.mono),
                 sent_after: connection.sent_after(),
             };
             let expected = self.upstream.handle_frame(self.now, id, &from, frame);
@@ -351,7 +351,8 @@ impl Client {
     /// Sends a `subscribe` if the link is established and does not have the subscription yet.
     pub(super) fn request_upstream(&mut self, id: UpstreamId, link: LinkId) {
         let connection = self.links.connections.get(link).filter(|c| c.is_live());
-        if let Some(to) = connection.and_then(|c| Target::new(self.now, link, c.state.station, c)) {
+        let clock = self.links.clock(self.now.mono, link);
+        if let Some(to) = connection.and_then(|c| Target::new(clock?, link, c.state.station, c)) {
             let (room, next_id) = (self.room(id), || self.links.next_id(link));
             if let Some(frame) = self.upstream.request(self.now, id, &to, room, next_id) {
                 self.links.send_frame(link, &frame, &mut self.actions);
@@ -545,7 +546,7 @@ impl Client {
             Timer::Publishing => self.with_publishing(Publishing::handle_timeout),
             Timer::Upstream => {
                 self.upstream
-                    .handle_timeout(now, |link| self.links.read_clock(now.mono, link));
+                    .handle_timeout(now, |link| self.links.clock(now.mono, link));
                 self.drain_upstream();
             }
         }

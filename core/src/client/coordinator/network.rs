@@ -5,7 +5,7 @@
 use super::Client;
 use crate::code::CloseReason;
 use crate::link::connection::Ending;
-use crate::{Now, SubscriptionId, WallMs};
+use crate::{Duration, Instant, Now, SubscriptionId, WallMs};
 
 impl Client {
     /// Probes every link as after a suspend, so that a dead one ends within 5 s.
@@ -35,6 +35,16 @@ impl Client {
     #[doc(hidden)]
     pub fn is_refused_on_a_link(&self, id: SubscriptionId) -> bool {
         self.upstream.refusals(id) > 0
+    }
+
+    /// Until when a wait for a station is justified, because bytes are advancing on its link.
+    pub(crate) fn advancing_until(&self) -> Option<Instant> {
+        self.links.advancing_until(self.now.mono)
+    }
+
+    /// The longest round trip among the links, as their handshakes have measured it.
+    pub(crate) fn round_trip(&self) -> Duration {
+        self.links.round_trip()
     }
 
     /// The time that each linked station claims: that of its handshake, plus the monotonic time

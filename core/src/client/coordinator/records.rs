@@ -19,7 +19,8 @@ impl Client {
 
     /// Asks up to three stations for records, without using a cache.
     ///
-    /// [`poll_found`](Self::poll_found) has the result within `lookup_timeout_ms`.
+    /// [`poll_found`](Self::poll_found) has the result. Each record on the way to it takes at most
+    /// `lookup_timeout_ms`, unless a slow link is still advancing.
     ///
     /// # Errors
     /// `NoStation`, or `Busy` if 4096 requests are open or uncollected.
@@ -32,7 +33,8 @@ impl Client {
 
     /// Submits a record to every connected station.
     ///
-    /// [`poll_stored`](Self::poll_stored) has the result within 10 s.
+    /// [`poll_stored`](Self::poll_stored) has the result within 10 s, unless a slow link is still
+    /// advancing.
     ///
     /// # Errors
     /// `NoStation`, or `Busy` if 4096 requests are open or uncollected.
@@ -110,23 +112,20 @@ impl Client {
     }
 
     pub(super) fn records_timeout(&mut self, now: Now) {
-        let connections = &self.links.connections;
-        let paused = |link| {
-            connections
-                .get(link)
-                .map_or(Duration::ZERO, |found| found.paused_time(now.mono))
-        };
-        self.records.handle_timeout(now, paused);
+        let clock = |link| self.links.clock(now.mono, link);
+        self.records.handle_timeout(now, clock);
         self.flush_records(now);
     }
 
     fn flush_records(&mut self, now: Now) {
         while let Some(output) = self.records.poll_output() {
             match output {
-                Output::Find(link, find) => self.send_record_frame(link, &Frame::FindRecords(find)),
+                Output::Find(link, find) => {
+                    self.send_record_frame(link, find.id, &Frame::FindRecords(find))
+                }
                 Output::Put(link, id, record) => {
                     let record = record.as_bytes();
-                    self.send_record_frame(link, &Frame::PutRecord(PutRecord { id, record }));
+                    self.send_record_frame(link, id, &Frame::PutRecord(PutRecord { id, record }));
                 }
                 Output::Found(Purpose::Source(ask), found) => self.source_found(now, ask, &found),
                 Output::Found(Purpose::Distribution(waiter), found) => {
@@ -153,7 +152,7 @@ impl Client {
         }
     }
 
-    fn send_record_frame(&mut self, link: LinkId, frame: &Frame<'_>) {
+    fn send_record_frame(&mut self, link: LinkId, id: u64, frame: &Frame<'_>) {
         if self
             .links
             .connections
@@ -161,6 +160,9 @@ impl Client {
             .is_some_and(|connection| connection.is_live())
         {
             self.links.send_frame(link, frame, &mut self.actions);
+            if let Some(clock) = self.links.clock(self.now.mono, link) {
+                self.records.handle_queued(id, link, &clock);
+            }
         }
     }
 }

@@ -7,7 +7,8 @@ use alloc::vec::Vec;
 
 use crate::Ticket;
 use crate::base::time::{Duration, Instant};
-use crate::link::answer_timer::{AnswerTimer, ReadClock, station_timeout};
+use crate::link::answer_timer::station_timeout;
+use crate::link::wait::{LinkClock, Wait};
 
 /// How long the oldest publication may wait before the client prefers other links.
 const OVERDUE_AFTER: Duration = Duration::from_secs(10);
@@ -28,10 +29,12 @@ struct Pace {
 
 #[derive(Debug, Default)]
 pub(super) struct PublishWindow {
-    /// Request ids in ascending order, with their tickets.
-    unanswered: VecDeque<(u64, Ticket)>,
+    /// Request ids in ascending order, each with its ticket and its length in bytes.
+    unanswered: VecDeque<(u64, Ticket, usize)>,
+    /// The sum of those lengths.
+    bytes: usize,
     /// The wait for the oldest publication, and the time of its next check.
-    timer: Option<(AnswerTimer, Instant)>,
+    timer: Option<(Wait, Instant)>,
     has_backlog: bool,
     pace: Pace,
     /// Whether the oldest publication has waited for [`OVERDUE_AFTER`].
@@ -45,11 +48,17 @@ impl PublishWindow {
         self.unanswered.len()
     }
 
-    pub(super) fn insert(&mut self, clock: ReadClock, id: u64, ticket: Ticket) {
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    #[inline]
+    pub(super) fn insert(&mut self, clock: LinkClock, id: u64, ticket: Ticket, len: usize) {
         if self.unanswered.is_empty() {
-            self.restart_timer(clock);
+            self.restart_timer(&clock.behind(len));
         }
-        self.unanswered.push_back((id, ticket));
+        self.unanswered.push_back((id, ticket, len));
+        self.bytes += len;
         self.has_backlog |= self.len() >= BACKLOG;
     }
 
@@ -67,23 +76,23 @@ impl PublishWindow {
             true => Some(0),
             false => self
                 .unanswered
-                .binary_search_by_key(&id, |(id, _)| *id)
+                .binary_search_by_key(&id, |(id, ..)| *id)
                 .ok(),
         }
     }
 
     /// Removes a publication that the station has answered.
-    pub(super) fn answer(&mut self, clock: ReadClock, id: u64) -> Option<Ticket> {
+    pub(super) fn answer(&mut self, clock: &LinkClock, id: u64) -> Option<Ticket> {
         let index = self.position(id)?;
         if index == 0 {
             let pace = &mut self.pace;
-            let waited = clock.now.saturating_since(pace.oldest_since);
+            let waited = clock.read.now.saturating_since(pace.oldest_since);
             if !waited.is_zero() {
                 (pace.answers, pace.waited) = (0, waited);
             }
             pace.answers = pace.answers.saturating_add(1);
             self.restart_timer(clock);
-            self.advanced_at = self.has_backlog.then_some(clock.now);
+            self.advanced_at = self.has_backlog.then_some(clock.read.now);
         }
         self.remove_at(index)
     }
@@ -104,7 +113,8 @@ impl PublishWindow {
     }
 
     fn remove_at(&mut self, index: usize) -> Option<Ticket> {
-        let (_, ticket) = self.unanswered.remove(index)?;
+        let (_, ticket, len) = self.unanswered.remove(index)?;
+        self.bytes -= len;
         self.reset_if_empty();
         Some(ticket)
     }
@@ -112,9 +122,12 @@ impl PublishWindow {
     /// Removes the selected publications and returns them in order.
     pub(super) fn take(&mut self, select: impl Fn(u64, Ticket) -> bool) -> Vec<Ticket> {
         let mut taken = Vec::new();
-        self.unanswered.retain(|&(id, ticket)| {
+        self.unanswered.retain(|&(id, ticket, len)| {
             let selected = select(id, ticket);
-            taken.extend(selected.then_some(ticket));
+            if selected {
+                taken.push(ticket);
+                self.bytes -= len;
+            }
             !selected
         });
         self.reset_if_empty();
@@ -128,12 +141,19 @@ impl PublishWindow {
         }
     }
 
-    fn restart_timer(&mut self, clock: ReadClock) {
+    fn restart_timer(&mut self, clock: &LinkClock) {
         self.timer = Some((
-            AnswerTimer::start(clock),
-            clock.now.saturating_add(OVERDUE_AFTER),
+            Wait::for_answer(clock),
+            clock.read.now.saturating_add(OVERDUE_AFTER),
         ));
-        (self.is_overdue, self.pace.oldest_since) = (false, clock.now);
+        (self.is_overdue, self.pace.oldest_since) = (false, clock.read.now);
+    }
+
+    /// Until when a caller with this `timeout` should expect the oldest answer from a slow link.
+    pub(super) fn expected_by(&self, clock: &LinkClock, timeout: Duration) -> Option<Instant> {
+        // This works on a copy, so the same traffic still counts for the link's own deadline.
+        let (mut wait, _) = self.timer?;
+        wait.extend(clock, timeout)
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
@@ -145,20 +165,21 @@ impl PublishWindow {
     /// Before `held_until`, the station may be holding the publication back for a subscriber.
     pub(super) fn handle_timeout(
         &mut self,
-        clock: ReadClock,
+        clock: &LinkClock,
         probe_every: Duration,
         held_until: Option<Instant>,
     ) -> bool {
-        self.timer = self.timer.and_then(|(mut timer, due)| {
+        self.timer = self.timer.and_then(|(mut wait, due)| {
+            // A slow link becomes overdue too, so that a faster one takes over.
             if !self.is_overdue
-                && let Some(next) = timer.check(clock, due, OVERDUE_AFTER)
+                && let Some(next) = wait.timer.check(clock.read, due, OVERDUE_AFTER)
             {
-                return Some((timer, next));
+                return Some((wait, next));
             }
             self.is_overdue = true;
-            let next = timer.check(clock, due, station_timeout(probe_every));
-            let next = next.or_else(|| held_until.filter(|until| *until > clock.now))?;
-            Some((timer, next))
+            let next = wait.check(clock, due, station_timeout(probe_every));
+            let next = next.or_else(|| held_until.filter(|until| *until > clock.read.now))?;
+            Some((wait, next))
         });
         self.timer.is_none()
     }

@@ -142,7 +142,7 @@ fn offer(
     if can_take {
         load.unanswered += 1;
         unsettled.add_link(load.link);
-        cx.links.send(cx.now.mono, load.link, ticket, cx.actions);
+        cx.send(load.link, ticket, unsettled);
     }
     can_take
 }

@@ -229,7 +229,7 @@ impl Publishing {
                 if !must_wait && !self.pauses.contains(load.link, epoch) {
                     sent += 1;
                     unsettled.add_link(load.link);
-                    cx.links.send(cx.now.mono, load.link, ticket, cx.actions);
+                    cx.send(load.link, ticket, &unsettled);
                 }
             }
             unsettled

@@ -5,20 +5,17 @@ use alloc::vec::Vec;
 use super::signing::Outgoing;
 use crate::api::action::Outcome;
 use crate::base::time::{Duration, Instant};
-use crate::client::types::{PublishSink, Settled};
+use crate::client::types::{ANSWER_TIMEOUT, PublishSink, Settled};
 use crate::code::PublishRefusal;
 use crate::rules::resend;
 use crate::wire::Route;
 use crate::{LinkId, PublisherId};
 
-/// How long a publication waits for the stations' answers.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
-
 /// How long a backlog waits after the station has answered its oldest publication. A station can
 /// defer a link for 4 s, and must then also work through the windows of the other deferred links.
 const BACKLOG_ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The longest total wait in a backlog.
+/// The longest total wait in a backlog, on a link that does not report its progress.
 const BACKLOG_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A link that was given the publication.
@@ -248,10 +245,13 @@ impl Unsettled {
         // A short duration of resending does not shorten the wait for an answer.
         let answer = self.awaiting().next();
         let answer = answer.map(|_| self.created.saturating_add(ANSWER_TIMEOUT));
+        let expected = |link| links.answer_expected_by(now, link);
+        let in_transit = self.awaiting().filter_map(expected).max();
+        let undecided = in_transit.max(self.resend.map(|resend| resend.until));
         // After one station's answer, a silent one delays the outcome by one step at most.
-        let resend = self.resend.filter(|_| self.is_resending());
-        let resend = resend.map(|resend| resend.until.min(now.saturating_add(ANSWER_TIMEOUT)));
-        backlog.max(answer).max(resend)
+        let undecided = undecided.filter(|_| !self.is_decided);
+        let step = undecided.map(|until| until.min(now.saturating_add(ANSWER_TIMEOUT)));
+        backlog.max(answer).max(step)
     }
 
     /// After a lost link, a publication that no station has accepted waits for another link. With

@@ -5,8 +5,8 @@ use crate::base::time::{Duration, Now, WallMs};
 use crate::client::types::{Origin, UpstreamId};
 use crate::code::{CloseReason, GapReason, SkipReason, SubscribeRefusal};
 use crate::inbound::continuity::{Accepted, Advance, ContinuityEvent, Resume, Skip, read_by};
-use crate::link::answer_timer::{AnswerTimer, ReadClock};
 use crate::link::backoff::Backoff;
+use crate::link::wait::{LinkClock, Wait};
 use crate::wire::capability::HISTORY;
 use crate::wire::{self, Frame, History};
 use crate::{LinkId, StationRef};
@@ -58,7 +58,7 @@ impl Upstream {
         let backbone = request.backbone;
         // A second acceptance must not move the position.
         let (requested_at, predecessor) = (request.pending.take()?, request.predecessor.take());
-        request.timer = AnswerTimer::start(from.clock);
+        request.wait = Wait::for_frame(&from.clock);
         subscription.refusals.remove(&from.link);
         // The level of history starts where it was requested, and rises with each `progress`.
         let replays_since = request.history.filter(|terms| terms.is_replay);
@@ -174,7 +174,7 @@ impl Upstream {
         let advance = continuity.handle_progress(now, link, frame.offset, frame.behind_ms, sent)?;
         // During a replay the station owes events, unless it lacks credit or searches its log.
         if advance != Advance::Replayed || request.is_starved() || request.history.is_some() {
-            request.timer = AnswerTimer::start(from.clock);
+            request.wait = Wait::for_frame(&from.clock);
         }
         if let Some((terms, carrier)) = request.history.as_mut().zip(continuity.carrier(link)) {
             let proven = now
@@ -201,7 +201,7 @@ impl Upstream {
         let subscription = self.subscriptions.get_mut(id)?;
         subscription.continuity.carrier(from.link)?;
         let request = subscription.requests.get_mut(&from.link)?;
-        request.timer = AnswerTimer::start(from.clock);
+        request.wait = Wait::for_frame(&from.clock);
         // A loss of unknown size explains any shortfall of a paced replay.
         request.is_counted &= request.credit.is_none() || frame.count > 0 || frame.peer.is_some();
         let may_keep = from.peer.capabilities & HISTORY != 0 && request.backbone.is_none();
@@ -224,14 +224,14 @@ impl Upstream {
         now: Now,
         id: UpstreamId,
         link: LinkId,
-        clock: ReadClock,
+        clock: &LinkClock,
         event: &wire::Event<'_>,
     ) -> Option<Origin> {
         let subscription = self.subscriptions.get_mut(id)?;
         let owed = subscription.continuity.replay_owed(link);
         let advance = subscription.continuity.handle_event(link, event.offset)?;
         let request = subscription.requests.get_mut(&link)?;
-        request.timer = AnswerTimer::start(clock);
+        request.wait = Wait::for_frame(clock);
         request.spend(event.publication.len());
         let history = request.history.as_ref();
         let is_last = history.is_some_and(|terms| terms.start == History::Last)

@@ -9,7 +9,7 @@ use crate::base::time::{Now, WallMs};
 use crate::client::types::UpstreamId;
 use crate::code::SubscribeRefusal;
 use crate::inbound::continuity::Carrier;
-use crate::link::answer_timer::AnswerTimer;
+use crate::link::wait::Wait;
 use crate::rules::credit::Credit;
 use crate::wire::{self, Frame, Pace};
 use crate::{LinkId, NodeId};
@@ -21,7 +21,7 @@ pub(super) struct Request {
     /// When the request was made. `None` once it is accepted.
     pub(super) pending: Option<Now>,
     /// The wait for the answer, and after that for the next frame of the subscription.
-    pub(super) timer: AnswerTimer,
+    pub(super) wait: Wait,
     pub(super) station: NodeId,
     pub(super) mesh: [u8; 32],
     /// The peers that the station has named as outstanding. `None` if it names none ever.
@@ -104,7 +104,7 @@ impl Upstream {
         let state = Request {
             id: request,
             pending: Some(now),
-            timer: AnswerTimer::start(to.clock),
+            wait: Wait::for_answer(&to.clock),
             station: to.station,
             mesh: to.mesh,
             outstanding: to.names_peers().then(Vec::new),

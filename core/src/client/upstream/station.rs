@@ -2,8 +2,8 @@
 
 use crate::base::time::Now;
 use crate::link::Peer;
-use crate::link::answer_timer::ReadClock;
 use crate::link::connection::Connection;
+use crate::link::wait::LinkClock;
 use crate::wire::capability::{BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PEER_LOGS, TALLIES};
 use crate::{LinkId, NodeId, StationRef};
 
@@ -14,7 +14,7 @@ pub(crate) struct Target {
     pub(super) configured: StationRef,
     pub(super) station: NodeId,
     pub(super) mesh: [u8; 32],
-    pub(super) clock: ReadClock,
+    pub(super) clock: LinkClock,
     /// An upper bound on how far the station's wall clock is behind this node's, in ms.
     pub(super) behind_ms: u64,
     capabilities: u64,
@@ -23,7 +23,7 @@ pub(crate) struct Target {
 impl Target {
     /// Returns `None` during the handshake.
     pub(crate) fn new<T>(
-        now: Now,
+        clock: LinkClock,
         link: LinkId,
         configured: StationRef,
         connection: &Connection<T>,
@@ -37,7 +37,7 @@ impl Target {
             configured,
             station: peer.id,
             mesh: peer.mesh.unwrap_or(*peer.id.as_bytes()),
-            clock: ReadClock::of(connection, now.mono),
+            clock,
             behind_ms: behind.max(0).unsigned_abs(),
             capabilities: connection.link.capabilities(),
         })
@@ -80,5 +80,5 @@ pub(crate) struct Sender<'a> {
     pub(crate) peer: &'a Peer,
     /// The earliest time at which the station can have sent the frame.
     pub(crate) sent_after: Now,
-    pub(crate) clock: ReadClock,
+    pub(crate) clock: LinkClock,
 }

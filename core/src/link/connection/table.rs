@@ -12,7 +12,7 @@ use crate::code::CloseReason;
 use crate::collections::arena::Arena;
 use crate::link::{Binding, Link, LinkSettings};
 use crate::wire::Frame;
-use crate::wire::capability::FLOW_CONTROL;
+use crate::wire::capability::{FLOW_CONTROL, SLOW_LINKS};
 use crate::{LinkId, NodeId};
 
 /// Per-connection state that has an output queue of its own.
@@ -66,7 +66,7 @@ impl<T: PendingOutput> Connections<T> {
     pub(crate) fn new(settings: LinkSettings, max_answers: usize) -> Self {
         Self {
             settings: LinkSettings {
-                capabilities: settings.capabilities | FLOW_CONTROL,
+                capabilities: settings.capabilities | FLOW_CONTROL | SLOW_LINKS,
                 ..settings
             },
             max_answers,
@@ -204,7 +204,7 @@ impl<T: PendingOutput> Connections<T> {
         self.runs = Runs::default();
     }
 
-    /// Handles a `ping` or a `pong`. Any other frame is counted as unknown.
+    /// Handles a frame about the link itself. Any other frame is counted as unknown.
     pub(crate) fn handle_other_frame(&mut self, now: Now, link: LinkId, frame: &Frame<'_>) {
         let Some(connection) = self.table.get_mut(link) else {
             return;
@@ -212,12 +212,10 @@ impl<T: PendingOutput> Connections<T> {
         match *frame {
             Frame::Ping(nonce) => connection.answer(&Frame::Pong(nonce)),
             Frame::Pong(nonce) => {
-                if connection.link.handle_pong(now, nonce) {
-                    connection.transit.probe_answered();
-                } else {
-                    self.counts.stray_pongs += 1;
-                }
+                self.counts.stray_pongs += u64::from(!connection.handle_pong(now, nonce));
             }
+            Frame::Received(bytes) => connection.handle_received(now.mono, bytes),
+            Frame::Keepalive { interval_ms, .. } => connection.handle_keepalive(interval_ms),
             _ => self.counts.unknown_frames += 1,
         }
     }
@@ -297,10 +295,9 @@ impl<T: PendingOutput> Connections<T> {
         let link = self.deadlines.pop_due(now.mono)?;
         let connection = self.table.get_mut(link)?;
         connection.deadline = None;
-        if let Err(error) = connection.link.handle_timeout(now.mono) {
+        if let Err(error) = connection.handle_timeout(now) {
             return Some((link, error));
         }
-        connection.queue_probe(now);
         self.refresh(link, actions);
         None
     }
@@ -346,7 +343,7 @@ impl<T: PendingOutput> Connections<T> {
 /// every frame.
 fn schedule<T>(deadlines: &mut Deadlines<LinkId>, link: LinkId, connection: &mut Connection<T>) {
     if !connection.closed {
-        let at = connection.link.poll_timeout();
+        let at = connection.poll_timeout();
         deadlines.advance(link, &mut connection.deadline, at);
     }
 }

@@ -187,7 +187,9 @@ impl Station {
             (Frame::Goodbye(goodbye), _) => {
                 self.end_link(now, link, Ending::Remote(goodbye.reason))
             }
-            (Frame::Ping(_) | Frame::Pong(_), _) => self.links.handle_other_frame(now, link, frame),
+            (Frame::Ping(_) | Frame::Pong(_) | Frame::Received(_) | Frame::Keepalive { .. }, _) => {
+                self.links.handle_other_frame(now, link, frame)
+            }
             (Frame::Unknown(_), _) => self.handle_unknown(now, link, peer, frame),
             (Frame::PutRecord(put), _) => self.handle_put_record(now, link, put),
             (Frame::RecordStored(answer), Some(_)) => self.handle_record_stored(now, link, answer),

@@ -78,7 +78,8 @@ impl Station {
     }
 
     fn progress_timeout(&mut self, now: Now) {
-        if let Some(cursor) = self.subscriptions.handle_timeout(now.mono) {
+        let node_interval = |link| self.links.connections.get(link)?.node_interval();
+        if let Some(cursor) = self.subscriptions.handle_timeout(now.mono, node_interval) {
             self.wake(cursor);
         }
     }

@@ -1,6 +1,7 @@
 //! The memory budget for long incoming frames, which drivers buffer until they are complete.
 //!
-//! Links receive the budget in the order in which they asked for it.
+//! Links receive the budget in the order in which they asked for it. A slow link may keep its share
+//! for many minutes, so while other links wait, slow frames may hold only half of the budget.
 
 use alloc::collections::BTreeMap;
 
@@ -9,6 +10,7 @@ use crate::api::error::LinkError;
 use crate::api::limits::MemoryReport;
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Duration, Instant, soonest};
+use crate::link::stall::FRAME_TIMEOUT;
 
 /// The bytes of each frame that need no budget.
 const FREE_BYTES: usize = 64 * 1024;
@@ -25,6 +27,8 @@ struct Reservation {
     bytes: usize,
     /// The position in the queue. `None` once the bytes are granted.
     ticket: Option<u64>,
+    /// When the link began to read with the granted bytes.
+    reading_since: Option<Instant>,
     /// The link's total paused time when this frame first stalled.
     paused_before: Option<Duration>,
     stall_deadline: Option<Instant>,
@@ -67,6 +71,9 @@ impl ReadBudget {
             }
         }
         let granted = reservation.ticket.is_none();
+        if granted {
+            reservation.reading_since.get_or_insert(now);
+        }
         self.schedule_retry(now);
         granted
     }
@@ -114,6 +121,36 @@ impl ReadBudget {
         self.stalls
             .advance(link, &mut reservation.stall_deadline, at);
         Ok(())
+    }
+
+    /// Returns the link that must end, if others wait while slow frames hold over half the budget.
+    ///
+    /// It is the one whose frame would be complete last, so a frame that has come far is never
+    /// given up for a newer one of the same speed. `received` returns a frame's bytes so far.
+    pub(super) fn slowest_in_excess(
+        &self,
+        now: Instant,
+        received: impl Fn(LinkId) -> Option<usize>,
+    ) -> Option<LinkId> {
+        if self.queue.is_empty() {
+            return None;
+        }
+        let (mut held, mut slowest) = (0, None);
+        for (&link, reservation) in &self.reservations {
+            let age = now.saturating_since(reservation.reading_since.unwrap_or(now));
+            let length = reservation.bytes + FREE_BYTES;
+            if age >= FRAME_TIMEOUT
+                && let Some(received) = received(link).filter(|received| *received < length)
+            {
+                let missing = (length - received) as u128;
+                let time_left = age.as_millis() * missing / received.max(1) as u128;
+                slowest = slowest.max(Some((time_left, link)));
+                held += reservation.bytes;
+            }
+        }
+        slowest
+            .filter(|_| held > self.limit / 2)
+            .map(|(_, link)| link)
     }
 
     fn schedule_retry(&mut self, now: Instant) {

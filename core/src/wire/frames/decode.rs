@@ -12,7 +12,8 @@ use crate::api::error::LinkError;
 use crate::code::{OutcomeCode, SkipReason};
 use crate::wire::NUMBER_LIMIT;
 use crate::wire::capability::{
-    BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PASSES, PEER_LOGS, RECORDS, RULES, RUNS, TALLIES,
+    BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PASSES, PEER_LOGS, RECORDS, RULES, RUNS, SLOW_LINKS,
+    TALLIES,
 };
 use crate::wire::cbor::{self, Entries, Reader, Value};
 use crate::wire::fields::{self as read, fields};
@@ -132,6 +133,15 @@ fn established<'a>(
         "pass" if has(PASSES) => {
             fields!(entries; pass: b"pass" => Value::bytes);
             Ok(Frame::Pass(required(pass)?))
+        }
+        "received" if has(SLOW_LINKS) => {
+            fields!(entries; bytes: b"bytes" => read::uint);
+            Ok(Frame::Received(required(bytes)?))
+        }
+        "keepalive" if has(SLOW_LINKS) => {
+            fields!(entries; wall: b"wall_ms" => read::wall, every: b"interval_ms" => read::uint);
+            let (wall, interval_ms) = (required(wall)?, required(every)?);
+            Ok(Frame::Keepalive { interval_ms, wall })
         }
         "rules" if has(RULES) => {
             fields!(entries; digest: b"digest" => read::bytes);

@@ -31,6 +31,7 @@ impl Frame<'_> {
             Self::InterestIdle(_) => "interest_idle",
             Self::InterestSingle(_) => "interest_single",
             Self::InterestWanted => "interest_wanted",
+            Self::Keepalive { .. } => "keepalive",
             Self::LogEnd(_) => "log_end",
             Self::LogSync(_) => "log_sync",
             Self::Opener(_) => "opener",
@@ -44,6 +45,7 @@ impl Frame<'_> {
             Self::PublishedRun(_) => "published_run",
             Self::PublishRun(_) => "publish_run",
             Self::PutRecord(_) => "put_record",
+            Self::Received(_) => "received",
             Self::RecordStored(_) => "record_stored",
             Self::Records(_) => "records",
             Self::Refused(_) => "refused",
@@ -186,6 +188,16 @@ impl Frame<'_> {
             Self::Pass(pass) => {
                 w.map(3).text("pass").bytes(pass);
                 base(w, self.frame_type());
+            }
+            Self::Received(bytes) => {
+                w.map(3).text("bytes").unsigned(*bytes);
+                base(w, self.frame_type());
+            }
+            Self::Keepalive { interval_ms, wall } => {
+                version(w.map(4));
+                w.text("wall_ms").unsigned(wall.as_millis());
+                frame_type(w, self.frame_type());
+                w.text("interval_ms").unsigned(*interval_ms);
             }
             Self::Rules(digest) => {
                 w.map(3).text("digest").bytes(*digest);

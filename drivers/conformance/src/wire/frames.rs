@@ -146,6 +146,10 @@ pub(crate) fn fields(frame: &Frame<'_>) -> Result<Value> {
             "mesh": frame.mesh.map(|id| hex(id)), "resume": frame.resume.map(position),
         }),
         Frame::FeedSync(offset) => json!({ "offset": offset }),
+        Frame::Received(bytes) => json!({ "bytes": bytes }),
+        Frame::Keepalive { interval_ms, wall } => {
+            json!({ "interval_ms": interval_ms, "wall_ms": wall.as_millis() })
+        }
         Frame::Pass(pass) => json!({ "pass": hex(pass) }),
         Frame::PutRecord(frame) => json!({ "id": frame.id, "record": hex(frame.record) }),
         Frame::RecordStored(frame) => json!({

@@ -1,0 +1,96 @@
+//! A client's wait for a frame from a station, which lasts while their link advances.
+
+use super::answer_timer::{AnswerTimer, ReadClock};
+use super::connection::Connection;
+use super::traffic::{Extension, Traffic};
+use crate::base::time::{Duration, Instant};
+
+/// The current time, with the pauses and the traffic of one link.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct LinkClock {
+    pub(crate) read: ReadClock,
+    traffic: Option<Traffic>,
+    /// The bytes that the driver has taken.
+    transmitted: u64,
+    /// The bytes of requests that are queued or unanswered.
+    backlog: u64,
+}
+
+impl LinkClock {
+    #[inline]
+    pub(crate) fn of<T>(connection: &Connection<T>, now: Instant) -> Self {
+        Self {
+            read: ReadClock {
+                now,
+                paused_total: connection.paused_time(now),
+                is_paused: connection.is_paused(),
+            },
+            traffic: connection.traffic().copied(),
+            transmitted: connection.link.queued(),
+            backlog: 0,
+        }
+    }
+
+    /// Adds bytes that the station may have to read before it can answer a new request.
+    #[inline]
+    pub(crate) fn behind(mut self, bytes: usize) -> Self {
+        self.backlog += bytes as u64;
+        self
+    }
+}
+
+/// One wait. Its owner schedules the checks.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Wait {
+    began: Instant,
+    pub(crate) timer: AnswerTimer,
+    extension: Extension,
+}
+
+impl Wait {
+    /// Starts to wait for the answer to a request that has been queued.
+    ///
+    /// The request's exact place in the output is not known yet, so this assumes the latest one.
+    #[inline]
+    pub(crate) fn for_answer(clock: &LinkClock) -> Self {
+        Self::new(clock, clock.transmitted.saturating_add(clock.backlog))
+    }
+
+    /// Starts to wait for a frame that the station sends without a request.
+    #[inline]
+    pub(crate) fn for_frame(clock: &LinkClock) -> Self {
+        Self::new(clock, 0)
+    }
+
+    #[inline]
+    fn new(clock: &LinkClock, request_end: u64) -> Self {
+        Self {
+            began: clock.read.now,
+            timer: AnswerTimer::start(clock.read),
+            extension: Extension::new(clock.traffic.as_ref(), request_end),
+        }
+    }
+
+    /// Runs the check scheduled for `due`. Returns the next one, or `None` if the wait has failed.
+    pub(crate) fn check(
+        &mut self,
+        clock: &LinkClock,
+        due: Instant,
+        timeout: Duration,
+    ) -> Option<Instant> {
+        if let Some(next) = self.timer.check(clock.read, due, timeout) {
+            return Some(next);
+        }
+        let next = self.extend(clock, timeout)?;
+        self.timer.postpone(next.saturating_since(clock.read.now));
+        Some(next)
+    }
+
+    /// Returns a later deadline for a wait whose `timeout` has passed, if the link is merely slow.
+    pub(crate) fn extend(&mut self, clock: &LinkClock, timeout: Duration) -> Option<Instant> {
+        let (now, traffic) = (clock.read.now, clock.traffic.as_ref()?);
+        let timeout = traffic.stretch(timeout, clock.backlog);
+        let first = Some(self.began.saturating_add(timeout)).filter(|at| *at > now);
+        first.or_else(|| self.extension.extend(now, traffic, timeout))
+    }
+}
