@@ -1,12 +1,51 @@
-//! A TCP relay that freezes and resets the connections to servers.
+//! A TCP relay that delays, throttles, freezes and resets the connections to servers, and counts
+//! their bytes.
+
+mod connection;
+mod meter;
 
 use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::tcp::{ReadHalf, WriteHalf};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::watch;
+
+pub use meter::Traffic;
+
+/// The network between a node and its server. Each connection has a line of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Line {
+    /// Opening a connection also takes this long, although the node's `connect` returns at once.
+    pub round_trip: Duration,
+    /// The rate of each direction. Headers count towards it, but empty acknowledgements do not.
+    pub bits_per_second: Option<u32>,
+}
+
+impl Line {
+    pub const DIRECT: Self = Self::distant(Duration::ZERO);
+
+    /// A line without a rate limit.
+    pub const fn distant(round_trip: Duration) -> Self {
+        Self {
+            round_trip,
+            bits_per_second: None,
+        }
+    }
+
+    pub const fn slow(bits_per_second: u32, round_trip: Duration) -> Self {
+        Self {
+            round_trip,
+            bits_per_second: Some(bits_per_second),
+        }
+    }
+
+    fn time_for(self, bytes: u64) -> Duration {
+        self.bits_per_second
+            .map_or(Duration::ZERO, |rate| Duration::from_secs(8 * bytes) / rate)
+    }
+}
 
 /// Which directions pass no bytes. The bytes wait in the relay and in the sockets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,11 +56,12 @@ pub enum Frozen {
     Both,
 }
 
-/// The switches for the connections to one target.
+/// The switches and the counts for the connections to one target.
 #[derive(Clone)]
 pub struct Gate {
     frozen: watch::Sender<Frozen>,
     resets: watch::Sender<()>,
+    traffic: Arc<Mutex<Traffic>>,
 }
 
 impl Gate {
@@ -35,6 +75,10 @@ impl Gate {
         self.resets.send_replace(());
         self.freeze(Frozen::Neither);
     }
+
+    pub fn traffic(&self) -> Traffic {
+        *self.traffic.lock().unwrap()
+    }
 }
 
 pub struct Relay {
@@ -47,6 +91,10 @@ pub struct Relay {
 
 impl Relay {
     pub fn start(targets: &[SocketAddr]) -> Self {
+        Self::over(Line::DIRECT, targets)
+    }
+
+    pub fn over(line: Line, targets: &[SocketAddr]) -> Self {
         let mut builder = Builder::new_multi_thread();
         let runtime = builder.worker_threads(1).enable_all().build().unwrap();
         let (mut addresses, mut gates) = (Vec::new(), Vec::new());
@@ -54,12 +102,16 @@ impl Relay {
             let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
             addresses.push(listener.local_addr().unwrap());
             let (frozen, resets) = (watch::Sender::new(Frozen::Neither), watch::Sender::new(()));
-            let gate = Gate { frozen, resets };
+            let gate = Gate {
+                frozen,
+                resets,
+                traffic: Arc::default(),
+            };
             gates.push(gate.clone());
             runtime.spawn(async move {
                 while let Ok((node, _)) = listener.accept().await {
-                    let (frozen, resets) = (gate.frozen.subscribe(), gate.resets.subscribe());
-                    tokio::spawn(serve(node, target, frozen, resets));
+                    let resets = gate.resets.subscribe();
+                    tokio::spawn(connection::serve(node, target, line, gate.clone(), resets));
                 }
             });
         }
@@ -78,50 +130,5 @@ impl Relay {
     /// Resets every gate.
     pub fn reset(&self) {
         self.gates.iter().for_each(Gate::reset);
-    }
-}
-
-async fn serve(
-    mut node: TcpStream,
-    target: SocketAddr,
-    frozen: watch::Receiver<Frozen>,
-    mut resets: watch::Receiver<()>,
-) {
-    let Ok(mut station) = TcpStream::connect(target).await else {
-        return;
-    };
-    for stream in [&node, &station] {
-        stream.set_nodelay(true).ok();
-    }
-    let ((from_node, to_node), (from_station, to_station)) = (node.split(), station.split());
-    let up = copy(from_node, to_station, frozen.clone(), |now| {
-        *now != Frozen::Both
-    });
-    let down = copy(from_station, to_node, frozen, |now| *now == Frozen::Neither);
-    let is_reset = tokio::select! {
-        biased;
-        _ = resets.changed() => true,
-        result = async { tokio::try_join!(up, down) } => result.is_err(),
-    };
-    for stream in [&node, &station].into_iter().filter(|_| is_reset) {
-        stream.set_zero_linger().ok();
-    }
-}
-
-/// Copies one direction while `is_open`. A freeze also holds back the end of the stream.
-async fn copy(
-    mut from: ReadHalf<'_>,
-    mut to: WriteHalf<'_>,
-    mut frozen: watch::Receiver<Frozen>,
-    is_open: fn(&Frozen) -> bool,
-) -> std::io::Result<()> {
-    let mut buffer = vec![0; 16 * 1024];
-    loop {
-        let read = from.read(&mut buffer).await;
-        frozen.wait_for(is_open).await.ok();
-        match read? {
-            0 => return to.shutdown().await,
-            len => to.write_all(&buffer[..len]).await?,
-        }
     }
 }
