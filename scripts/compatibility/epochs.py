@@ -5,12 +5,12 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
-from releases import CURRENT, Release
+from releases import CURRENT, FOURTH, Release
 from scene import Check, Failure, Process, Scene
 
 # The file starts this many microseconds ahead, so that the clock cannot keep the epochs apart.
 LEAD = 600_000_000
-# The microseconds that each run of 0.1.3 reserves.
+# The microseconds that each run of 0.1.3 reserves. Later releases have no fixed amount.
 RELEASED_RESERVATION = 10_000_000
 # The number of publishers of each version that start together.
 CROWD = 8
@@ -19,7 +19,7 @@ CROWD = 8
 def checks(release: Release) -> Iterator[Check]:
     for name, one, other in release.directions:
         yield f"a shared epoch file, {name} publisher first", partial(check_turns, one, other)
-    yield "a shared epoch file, publishers at once", partial(check_crowd, release.command)
+    yield "a shared epoch file, publishers at once", partial(check_crowd, release)
 
 
 def check_turns(first: Path, second: Path) -> None:
@@ -44,11 +44,11 @@ def check_turns(first: Path, second: Path) -> None:
                 raise publishers[number].failure(f"used {epoch}, outside {reserved[number]}")
 
 
-def check_crowd(released: Path) -> None:
+def check_crowd(release: Release) -> None:
     """Publishers that start together take the same lock, so the file loses no reservation."""
     with Scene() as scene:
         key = SharedKey(scene)
-        binaries = CROWD * [released, CURRENT]
+        binaries = CROWD * [release.command, CURRENT]
         publishers = [key.start(binary, number) for number, binary in enumerate(binaries)]
         for publisher in publishers:
             publisher.send("fact\n")
@@ -56,6 +56,8 @@ def check_crowd(released: Path) -> None:
         reserved = key.newly_reserved()
         if len(set(epochs)) < len(epochs) or not all(epoch in reserved for epoch in epochs):
             raise Failure(f"the epochs {epochs} repeat, or lie outside {reserved}")
+        if release != FOURTH:
+            return
         for own in epochs[::2]:
             # A publisher's first epoch is the first of its reservation.
             if sum(epoch in range(own, own + RELEASED_RESERVATION) for epoch in epochs) > 1:

@@ -11,9 +11,11 @@ from typing import Any
 import derived_keys
 import epochs
 import history
+import outbox
+import passes
 import positions
 import terms
-from releases import CURRENT, FIRST, FOURTH, THIRD, Release
+from releases import CURRENT, FIFTH, FIRST, FOURTH, THIRD, Release
 from scene import EXIT_REFUSED, LINES, Check, Failure, Scene, objects, shifted_clock
 
 
@@ -35,6 +37,9 @@ def checks(release: Release) -> Iterator[Check]:
         yield from epochs.checks(release)
         yield from positions.checks(release)
         yield from terms.file_checks(release)
+    if release.is_at_least(FIFTH):
+        yield from outbox.checks(release)
+        yield from passes.checks(release)
 
 
 def check_node_files(released: Path) -> None:

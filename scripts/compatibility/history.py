@@ -1,12 +1,13 @@
 """Checks kept realms, signed exports and the folders of `up`, for the releases that have them."""
 
+import secrets
 import sqlite3
 from collections.abc import Callable, Iterator
 from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-from releases import CURRENT, FOURTH, Release
+from releases import CURRENT, FIFTH, FOURTH, Release
 from scene import EXIT_REFUSED, LINES, Check, Failure, Process, Scene
 
 KEEP = "--data data --keep demo"
@@ -26,10 +27,17 @@ def file_checks(release: Release) -> Iterator[Check]:
         else:
             yield f"it refuses format 2 of a {name} station", partial(check_refusal, old, end)
     yield "a signed export", partial(check_export, old)
-    yield "the folders of up and invite, with periods.keys", partial(check_up, old, "", 1)
-    if release.is_at_least(FOURTH):
+    if release.is_at_least(FIFTH):
+        # Only a finite time gives a new folder random keys. `derived_keys.py` covers the default.
+        yield "the folders of up and invite", partial(check_up, old, "--keep-keys 30d", 2)
+        for name, one, other in release.directions:
+            yield f"a {name} log that refuses when full", partial(check_full_log, one, other)
+    else:
+        yield "the folders of up and invite, with periods.keys", partial(check_up, old, "", 1)
+    if release == FOURTH:
         yield "periods.keys of form 2", partial(check_up, old, "--keep demo=30d", 2)
         yield "it opens a refusing log", partial(check_refusing_log, old)
+    if release.is_at_least(FOURTH):
         yield "a backup", partial(check_backup, old)
         for name, one, other in release.directions:
             yield f"invitations of a {name} up", partial(check_invitations, one, other)
@@ -106,6 +114,22 @@ def check_refusing_log(released: Path) -> None:
             sub = scene.start(binary, f"sub demo/lines --from open {EXPORT} {station.flag}")
             sub.expect(stdout=count * ALL)
             station.stop()
+
+
+def check_full_log(writer: Path, reader: Path) -> None:
+    """Only the log tells the other version that it must not evict."""
+    small = f"{KEEP} --keep-bytes 1MiB"
+    with Scene() as scene:
+        station = scene.station(writer, f"{small} --keep-full refuse")
+        scene.run(writer, f"pub demo/lines input {station.flag}")
+        station.stop()
+
+        station = scene.station(reader, small)
+        scene.write("flood", "".join(f"{secrets.token_urlsafe(75_000)}\n" for _ in range(20)))
+        scene.start(writer, f"pub demo/flood flood {station.flag}")
+        station.wait_for("log_full")
+        sub = scene.start(reader, f"sub demo/lines --from open {EXPORT} {station.flag}")
+        sub.expect(stdout=ALL)
 
 
 def check_backup(released: Path) -> None:

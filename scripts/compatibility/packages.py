@@ -19,17 +19,20 @@ MODULE = ROOT / "drivers/js"
 PRIVATE_TESTS = [
     "test_interpreters.py",
     "test_the_nodes_thread_wakes_a_waiting_call",
+    "test_the_nodes_thread_wakes_a_waiting_greenlet",
+    "test_a_dropped_node_stays_open_for_a_request_and_its_reply",
+    "test_a_failure_of_closing_is_reported_although_the_handler_cannot_publish_it",
     "test_notice_declares_every_field_of_the_json_form",
 ]
 # These tests expect a refusal that a later release has lifted. The current suite has the rest of
 # each.
-OUTDATED_TESTS = [
+OUTDATED_TESTS = {
     # It counts a `bytearray` among the invalid payloads.
-    "test_an_invalid_payload_names_its_path_and_uses_no_number",
-]
+    FOURTH: ["test_an_invalid_payload_names_its_path_and_uses_no_number"],
+}
 OUTDATED_JAVASCRIPT_TESTS = {
     # It counts a `Date`, and `undefined` in an array, among the invalid payloads.
-    "payloads.test.js": "any other value is refused with its path, and uses no number",
+    FOURTH: [("payloads.test.js", "any other value is refused with its path, and uses no number")],
 }
 SUITE_TIMEOUT = 600
 
@@ -40,14 +43,15 @@ def build_module() -> None:
 
 def checks(release: Release) -> Iterator[Check]:
     if release.is_at_least(FOURTH):
-        yield "the JavaScript tests, manual and dashboard", partial(check_javascript, release.tree)
-        yield "the Python tests and manual", partial(check_python_tests, release.tree)
+        yield "the JavaScript tests, manual and dashboard", partial(check_javascript, release)
+        yield "the Python tests and manual", partial(check_python_tests, release)
         yield "the Python examples", partial(check_python_examples, release.tree)
 
 
-def check_python_tests(tree: Path) -> None:
-    selection = " and ".join(f"not {name}" for name in PRIVATE_TESTS + OUTDATED_TESTS)
-    tests = tree / "drivers/python/tests"
+def check_python_tests(release: Release) -> None:
+    left_out = PRIVATE_TESTS + OUTDATED_TESTS.get(release, [])
+    selection = " and ".join(f"not {name}" for name in left_out)
+    tests = release.tree / "drivers/python/tests"
     run_suite(ROOT, ROOT / "drivers/python/run", "test", "--", tests, "-k", selection)
 
 
@@ -64,18 +68,20 @@ def check_python_examples(tree: Path) -> None:
         reader.wait_for("".join(LINES))
 
 
-def check_javascript(tree: Path) -> None:
+def check_javascript(release: Release) -> None:
     """The examples also pass `tsc` with the current types."""
+    tree = release.tree
     with Scene() as scene:
         # The programs import the package whose folder they are in, so they move into a current one.
         package = scene.folder / "drivers/js"
-        shutil.copytree(tree / "docs", scene.folder / "docs")
+        for name in ("docs", "vectors"):
+            (scene.folder / name).symlink_to(tree / name)
         shutil.copytree(tree / "drivers/js", package, ignore=shutil.ignore_patterns("src", "rust"))
         shutil.copytree(MODULE / "dist", package / "dist")
         shutil.copy(MODULE / "package.json", package)
         (package / "node_modules").symlink_to(MODULE / "node_modules")
         # Node 20 has no flag that skips a test by its name.
-        for name, title in OUTDATED_JAVASCRIPT_TESTS.items():
+        for name, title in OUTDATED_JAVASCRIPT_TESTS.get(release, []):
             file = package / "test" / name
             file.write_text(file.read_text().replace(f'it("{title}"', f'it.skip("{title}"'))
 

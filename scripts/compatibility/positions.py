@@ -7,13 +7,15 @@ from functools import partial
 from pathlib import Path
 
 from history import KEEP
-from releases import CURRENT, WITH_PACKAGE, Release
+from releases import CURRENT, FIFTH, WITH_PACKAGE, Release
 from scene import Check, Failure, Scene
 
 # The key `untold` has room for 16 holes, and `untold_more` takes the rest.
 HOLES = 20
 # Above this many sequences, a current position has the key `expires`, which 0.1.3 refuses.
 MOST_SHARED_SEQUENCES = 4096
+# A position forgets the sequences beyond these.
+MOST_SEQUENCES = 8192
 SUB = "sub demo/** --from open --since start --resume resume"
 # The command publishes to only one topic in a run.
 PUBLISH_TO_TOPICS = """
@@ -27,6 +29,10 @@ with tidings.open(sys.argv[1]) as node:
 def checks(release: Release) -> Iterator[Check]:
     for name, one, other in release.directions:
         yield f"a {name} position with untold_more", partial(check_holes, one, other)
+    if release.is_at_least(FIFTH):
+        for name, one, other in release.directions:
+            yield f"a {name} position that has forgotten", partial(check_forgotten, one, other)
+        return
     old, most = release.command, MOST_SHARED_SEQUENCES
     yield f"a current position of {most} sequences", partial(check_sequences, CURRENT, old, most)
     yield "a larger released position", partial(check_sequences, old, CURRENT, most + 1)
@@ -65,6 +71,17 @@ def check_sequences(writer: Path, reader: Path, count: int) -> None:
         expect_resume(scene, reader, save_sequences(scene, writer, count), count)
 
 
+def check_forgotten(writer: Path, reader: Path) -> None:
+    """A full position has the keys that 0.1.4 added, and the other version keeps them."""
+    with Scene() as scene:
+        count = MOST_SEQUENCES + 1
+        at = save_sequences(scene, writer, count)
+        for key in ("expires", "evicted"):
+            expect_key(scene, key, 1)
+        expect_resume(scene, reader, at, count)
+        expect_key(scene, "evicted", 1)
+
+
 def check_refusal(released: Path) -> None:
     """The release refuses a position with `expires`, and leaves it to the current command."""
     with Scene() as scene:
@@ -84,7 +101,7 @@ def save_sequences(scene: Scene, writer: Path, count: int) -> str:
     arguments = f"publish.py {station.address} {count}"
     scene.start(Path(sys.executable), arguments, under=WITH_PACKAGE).expect()
     scene.start(writer, f"{SUB} --until-now {station.flag}").expect(stdout=count * "old\n")
-    expect_key(scene, "publisher", count)
+    expect_key(scene, "publisher", min(count, MOST_SEQUENCES))
     return station.flag
 
 
@@ -92,7 +109,7 @@ def expect_resume(scene: Scene, reader: Path, at: str, count: int) -> None:
     """Expects only a new fact, and then a position that adds its sequence to the saved ones."""
     scene.run(CURRENT, f"pub demo/new -m new {at}")
     scene.start(reader, f"{SUB} --until-now {at}").expect(stdout="new\n")
-    expect_key(scene, "publisher", count + 1)
+    expect_key(scene, "publisher", min(count + 1, MOST_SEQUENCES))
 
 
 def expect_key(scene: Scene, key: str, count: int) -> None:

@@ -1,4 +1,4 @@
-"""Checks that terms work in released folders, and that they disturb no released program."""
+"""Shares terms with the releases that have them, and checks that they disturb no earlier one."""
 
 import re
 import time
@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from history import EXPORT, KEEP, UP, member
-from releases import CURRENT, Release
+from releases import CURRENT, FIFTH, Release
 from scene import (
     EXIT_REFUSED,
     TIMEOUT,
@@ -26,6 +26,10 @@ REFUSAL = "record_refused|refused a record"
 
 
 def file_checks(release: Release) -> Iterator[Check]:
+    if release.is_at_least(FIFTH):
+        for name, one, other in release.directions:
+            yield f"the terms of a {name} up", partial(check_taking_over, one, other)
+        return
     old = release.command
     yield "a folder of up opts in to terms", partial(check_opting_in, old)
     yield "a released up runs a folder that has terms", partial(check_going_back, old)
@@ -33,9 +37,67 @@ def file_checks(release: Release) -> Iterator[Check]:
 
 
 def wire_checks(release: Release) -> Iterator[Check]:
+    if release.is_at_least(FIFTH):
+        for name, one, other in release.directions:
+            yield f"terms from a {name} peer", partial(check_terms_in_mesh, one, other)
+            yield f"a {name} stream of terms", partial(check_stream_of_terms, one, other)
+        return
     old = release.command
     yield "it shares a mesh that has terms", partial(check_mesh, old)
     yield "it shares a backbone that has terms", partial(check_backbone, old)
+
+
+def check_taking_over(writer: Path, reader: Path) -> None:
+    """The other version serves an open, a closed and a disowned term, and closes the open one."""
+    with Scene() as scene:
+        up = start_up(scene, writer, UP)
+        scene.run(writer, "invite team bob")
+        for name in ("alice", "former", "thief"):
+            scene.run(writer, f"invite team {name}")
+            scene.run(writer, f"pub {member(name)} -m hello")
+        scene.run(writer, "invite team --revoke former")
+        scene.run(writer, "invite team --revoke thief --stolen")
+        up.stop()
+
+        start_up(scene, reader, "up team")
+        scene.run(reader, "invite team --revoke alice")
+        if end_of_span(scene, "alice") > time.time() * 1000:
+            raise Failure("the revocation has not closed alice's span")
+        for binary in (writer, reader):
+            expect_facts(scene, "invited", [("alice", "hello"), ("former", "hello")], binary)
+
+
+def check_terms_in_mesh(first: Path, second: Path) -> None:
+    with Scene() as scene:
+        trust = create_realm(scene)
+        source, sink = scene.mesh(first, second, keeps=True)
+        admit_and_revoke(scene, first, source)
+        # These are a member record and a term, and the replacement of each.
+        wait_until("the peer has the records", lambda: sink.counter("records_accepted") >= 4)
+        expect_former_member(scene, first, f"{trust} {sink.flag}")
+
+
+def check_stream_of_terms(first: Path, second: Path) -> None:
+    with Scene() as scene:
+        trust, flags = create_realm(scene), f"{scene.backbone()} --keep demo"
+        source = scene.station(first, flags)
+        admit_and_revoke(scene, first, source)
+        source.kill()
+        expect_former_member(scene, first, f"{trust} {scene.station(second, flags).flag}")
+
+
+def admit_and_revoke(scene: Scene, binary: Path, station: Station) -> None:
+    """Leaves a fact whose publisher only a term admits."""
+    node = scene.keygen(binary, "alice")
+    scene.run(binary, f"realm admit realm.key {node} {station.flag}")
+    scene.run(binary, f"pub demo/lines -m hello --key alice {station.flag}")
+    scene.run(binary, f"realm revoke realm.key {node} {station.flag}")
+
+
+def expect_former_member(scene: Scene, binary: Path, flags: str) -> None:
+    for source, expected in [("members", ""), ("invited", "hello\n")]:
+        sub = scene.start(binary, f"sub demo/lines --from {source} {EXPORT} {flags}")
+        sub.expect(stdout=expected)
 
 
 def check_opting_in(released: Path) -> None:
@@ -164,14 +226,16 @@ def end_of_span(scene: Scene, name: str) -> int:
     return int(next(term for term in terms if term.get("name") == name)["spans"][-1][1])
 
 
-def expect_facts(scene: Scene, source: str, expected: list[tuple[str, str]]) -> None:
-    if (found := replay(scene, source)) != expected:
+def expect_facts(
+    scene: Scene, source: str, expected: list[tuple[str, str]], binary: Path = CURRENT
+) -> None:
+    if (found := replay(scene, source, binary)) != expected:
         raise Failure(f"--from {source} gave {found} in place of {expected}")
 
 
-def replay(scene: Scene, source: str) -> list[tuple[str, str]]:
+def replay(scene: Scene, source: str, binary: Path = CURRENT) -> list[tuple[str, str]]:
     """Returns the name and the payload of each fact that bob accepts, sorted."""
-    lines = scene.run(CURRENT, f"sub {member('bob')} --from {source} {EXPORT} --json")
+    lines = scene.run(binary, f"sub {member('bob')} --from {source} {EXPORT} --json")
     return sorted((fact.get("name", ""), fact["payload"]) for fact in facts(lines))
 
 

@@ -1,0 +1,85 @@
+"""Passes outboxes between versions, with their tallies and the proofs that readers save."""
+
+import json
+import re
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+from history import ALL, EXPORT, UP, member
+from positions import expect_key
+from releases import Release
+from scene import LINES, Check, Scene
+from terms import start_up, wait_until
+
+PUMP = "--config pump/node.toml"
+DESK = "--config desk/node.toml --from invited"
+
+
+def checks(release: Release) -> Iterator[Check]:
+    for name, one, other in release.directions:
+        yield f"the outbox of a killed {name} publisher", partial(check_backlog, one, other)
+        yield f"{name} tallies, proofs, exports and saved keys", partial(check_audit, one, other)
+
+
+def check_backlog(writer: Path, reader: Path) -> None:
+    """The other version sends what a closed and a killed run have stored, once and in order."""
+    with Scene() as scene:
+        up = start_up(scene, writer, UP)
+        invite(scene, writer)
+        scene.run(writer, f"pub {member('pump')} -m sent")
+        up.stop()
+        scene.run(writer, f"pub {member('pump')} -m stored --wait 0s")
+        publisher = scene.start(writer, f"pub {member('pump')}")
+        publisher.send(ALL)
+        wait_until("the lines are stored", lambda: waiting(scene, reader) == len(LINES) + 1)
+        publisher.kill()
+
+        start_up(scene, writer, "up team")
+        scene.run(reader, f"outbox send {PUMP}")
+        scene.run(writer, f"pub {member('pump')} -m last")
+        sub = scene.start(writer, f"sub demo/acme/** {DESK} {EXPORT}")
+        sub.expect(stdout=f"sent\nstored\n{ALL}last\n")
+
+
+def check_audit(writer: Path, reader: Path) -> None:
+    """The other version continues a chain of tallies and a saved proof, and verifies the export."""
+    with Scene() as scene:
+        up = start_up(scene, writer, f"{UP} --keep demo=forever --keep-full refuse")
+        invite(scene, writer)
+        scene.run(writer, f"pub {member('pump')} input --tally 15m")
+        sub = f"sub demo/acme/** {DESK} {EXPORT} --complete"
+        scene.start(writer, f"{sub} --resume resume").expect(stdout=ALL)
+        expect_key(scene, "proofs", 1)
+        up.stop()
+
+        # Only the outbox has the interval, and only the position has the proof's beginning.
+        up = start_up(scene, reader, "up team")
+        scene.run(reader, f"pub {member('pump')} -m refunded")
+        scene.start(reader, f"{sub} --resume resume").expect(stdout="refunded\n")
+        export = scene.run(writer, f"{sub} --json --signed")
+        scene.write("export", export)
+        scene.run(writer, f"verify export {DESK} --complete --save-keys saved.keys")
+        up.stop()
+
+        trust = re.findall("demo=[0-9a-f]+", scene.read("desk/node.toml"))[0]
+        verify = f"verify export --trust {trust} --keys saved.keys --from invited --complete"
+        whole = scene.start(reader, verify)
+        whole.output()
+        whole.wait_for(f"verified {len(LINES) + 1},")
+        whole.wait_for(r"pump .* complete on \*\* from the beginning until .*, closed")
+        lines = export.splitlines(keepends=True)
+        shortened = "".join(line for line in lines if "refunded" not in line)
+        for damaged in (shortened, export.replace("refunded", "retained")):
+            scene.write("export", damaged)
+            scene.start(reader, verify).output(code=1)
+
+
+def invite(scene: Scene, binary: Path) -> None:
+    for name in ("pump", "desk"):
+        scene.run(binary, f"invite team {name}")
+    scene.write("pump/node.toml", scene.read("pump/node.toml") + 'outbox = "outbox"\n')
+
+
+def waiting(scene: Scene, binary: Path) -> int:
+    return int(json.loads(scene.run(binary, f"outbox status {PUMP} --json"))["waiting"])
