@@ -3,6 +3,7 @@
 mod secret;
 
 use std::collections::BTreeMap;
+use std::io::{IsTerminal, stderr, stdout};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -287,9 +288,15 @@ impl Service {
                 .clock_problem(&status)
                 .map(|problem| format!("warning: {problem}"));
             log_change(&mut clock, warning.unwrap_or_default());
-            log_routine(&mut ready, readiness(&status));
-            is_quiet &= status.ready.is_err();
             on_check(status.ready.is_ok(), self.problem());
+            // Scripts wait for the line that says "ready", so only a terminal goes without it. It
+            // follows the greeting of `up`, which a script may read next.
+            if status.ready.is_ok() && !(stdout().is_terminal() && stderr().is_terminal()) {
+                log_change(&mut ready, readiness(&status));
+            } else {
+                log_routine(&mut ready, readiness(&status));
+            }
+            is_quiet &= status.ready.is_err();
             if counted_at.elapsed() >= COUNTS_INTERVAL {
                 counted_at = Instant::now();
                 log_change(&mut counted, counts(&status));
