@@ -11,6 +11,7 @@
 //! | `--accidents` | Simulate failing disks, damaged entries and clocks that jump. |
 //! | `--backbone` | Simulate stations on an external log that stalls, fails and rolls back. |
 //! | `--batches` | Mix hosts with and without batch signatures. |
+//! | `--capacity` | Simulate slow and distant links, and crowds at a slow distributor. |
 //! | `--kept` | Simulate kept realms, power cuts and readers of history. |
 //! | `--mesh` | Simulate meshes of stations. |
 //! | `--membership` | Simulate revocations, lying stations and distributor restarts. |
@@ -40,6 +41,7 @@ struct Args {
     step: u64,
     single: bool,
     accidents: bool,
+    capacity: bool,
     weeks: bool,
     outbox: bool,
     tallies: bool,
@@ -63,6 +65,7 @@ impl Args {
     fn options(&self) -> Options {
         let mut options = Options::default();
         options.accidents = self.accidents;
+        options.capacity = self.capacity;
         options.weeks = self.weeks;
         options.outbox = self.outbox;
         options.tallies = self.tallies;
@@ -83,6 +86,7 @@ fn parse() -> Result<Args, String> {
         step: 1,
         single: false,
         accidents: false,
+        capacity: false,
         weeks: false,
         outbox: false,
         tallies: false,
@@ -126,6 +130,7 @@ fn parse() -> Result<Args, String> {
             "--accidents" => args.accidents = true,
             "--backbone" => args.backbone = true,
             "--batches" => args.batches = true,
+            "--capacity" => (args.capacity, args.allow_absent) = (true, true),
             "--kept" => args.kept = true,
             "--resending" => args.resending = true,
             "--weeks" => args.weeks = true,
@@ -217,7 +222,8 @@ fn check_seed(seed: u64, args: &Args) -> Outcomes {
 fn one(args: &Args) -> (Tally, u64) {
     let seed = args.seeds.start;
     let is_other = args.mesh || args.backbone || args.membership || args.kept || args.resending;
-    if !args.json && !is_other && !args.accidents && !args.weeks && !args.outbox && !args.tallies {
+    let is_other = is_other || args.accidents || args.weeks || args.outbox || args.tallies;
+    if !args.json && !is_other && !args.capacity {
         println!("seed {seed}, drawn {:#018x}", drawn(seed));
     }
     let outcome = check_seed(seed, args);

@@ -15,6 +15,7 @@
 mod accidents;
 mod acts;
 mod batches;
+mod capacity;
 mod check;
 mod clock;
 mod clock_skew;
@@ -58,6 +59,8 @@ use alloc::vec::Vec;
 
 use sha2::{Digest, Sha256};
 
+#[doc(hidden)]
+pub use self::capacity::{Burst, Workload};
 #[doc(hidden)]
 pub use self::external_log::{ExternalLog, LogDriver};
 #[doc(hidden)]
@@ -120,6 +123,10 @@ pub struct Options {
     /// Like `outbox`, with tallies and with readers that check them. In every second seed, the
     /// stations withhold, delay and reorder facts and tallies.
     pub tallies: bool,
+    /// Whether the seed generates work for a slow or distant link, or for a slow distributor. The
+    /// work must end in a time that fits their capacity. This wins over every other kind of run,
+    /// and [`drawn`] does not describe it.
+    pub capacity: bool,
 }
 
 impl Options {
@@ -146,6 +153,9 @@ pub enum Habit {
 
 /// Runs one seed.
 pub fn run(seed: u64, options: &Options) -> Outcomes {
+    if options.capacity {
+        return capacity::run(seed, options);
+    }
     if options.tallies {
         return tallies::run(seed, options);
     }

@@ -118,7 +118,7 @@ impl Run {
                 budget,
             } => {
                 self.change(node, station, lasts, Fault::SlowLink, |model| {
-                    (model.rate, model.budget) = (rate, budget);
+                    (model.rate, model.budget) = (rate * 1000, budget);
                 });
             }
             Op::Stall { slot, lasts } => self.stall(slot, lasts),

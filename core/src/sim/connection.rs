@@ -12,6 +12,11 @@ pub(super) const CLIENT: usize = 0;
 /// The index of the listener's end, and of the pipe towards it.
 pub(super) const STATION: usize = 1;
 
+/// The most bytes in one TCP segment.
+const SEGMENT: usize = 1448;
+/// The bytes of TCP and IP headers that each segment adds.
+const SEGMENT_HEADERS: usize = 52;
+
 /// The network conditions for all connections between two hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LinkModel {
@@ -19,10 +24,13 @@ pub(super) struct LinkModel {
     pub(super) delay: Duration,
     /// The maximum additional delay.
     pub(super) jitter: Duration,
-    /// Bytes per millisecond, or 0 for unlimited.
+    /// Bytes per second, or 0 for unlimited.
     pub(super) rate: u32,
     /// The number of bytes in flight at which the sender blocks.
     pub(super) budget: usize,
+    /// Whether the budget acts like a kernel's send buffer, which takes part of a write and
+    /// delivers it in segments. Otherwise each write is accepted and delivered whole.
+    pub(super) is_segmented: bool,
     /// Whether the hosts are partitioned. Sent bytes wait until the partition ends.
     pub(super) partitioned: bool,
     /// The host that a one-way partition cuts off. Bytes from it still arrive.
@@ -37,6 +45,20 @@ impl LinkModel {
         self.partitioned |= self.blocked_to == Some(host);
         self
     }
+
+    /// The most bytes that travel together.
+    pub(super) fn longest_chunk(&self) -> usize {
+        if self.is_segmented {
+            SEGMENT
+        } else {
+            usize::MAX
+        }
+    }
+
+    /// Whether a blocked writer may try again. Linux waits until a third of the buffer is free.
+    pub(super) fn wakes_writer(&self, in_flight: usize) -> bool {
+        !self.is_segmented || in_flight <= self.budget / 3 * 2
+    }
 }
 
 impl Default for LinkModel {
@@ -46,6 +68,7 @@ impl Default for LinkModel {
             jitter: Duration::ZERO,
             rate: 0,
             budget: usize::MAX,
+            is_segmented: false,
             partitioned: false,
             blocked_to: None,
             refuses: false,
@@ -121,9 +144,14 @@ impl Pipe {
         rng: &mut Rng,
         bytes: Vec<u8>,
     ) -> Instant {
+        let headers = if model.is_segmented {
+            SEGMENT_HEADERS
+        } else {
+            0
+        };
         let micros = match model.rate {
             0 => 0,
-            rate => bytes.len() as u64 * 1000 / u64::from(rate),
+            rate => (bytes.len() + headers) as u64 * 1_000_000 / u64::from(rate),
         };
         self.busy = self
             .busy

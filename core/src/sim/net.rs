@@ -7,10 +7,12 @@ mod conditions;
 mod host;
 mod io;
 mod liar;
+mod processor;
 mod suspend;
 mod tap;
 
 pub(super) use self::liar::Liar;
+pub(super) use self::processor::Processor;
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, BinaryHeap};

@@ -447,7 +447,7 @@ impl<'a> World<'a> {
             Condition::Normal => {}
             Condition::Partitioned => model.partitioned = true,
             Condition::OneWay => model.blocked_to = Some(b),
-            Condition::Slow => (model.rate, model.budget) = (1, 300),
+            Condition::Slow => (model.rate, model.budget) = (1000, 300),
             Condition::Unreachable => {
                 model.refuses = true;
                 self.net.cut_hosts([a, b], [Duration::ZERO; 2]);

@@ -3,6 +3,7 @@
 
 mod accidents;
 mod backbone;
+mod capacity;
 mod case;
 mod deadlines;
 mod kept;

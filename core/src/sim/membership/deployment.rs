@@ -8,6 +8,7 @@ use crate::crypto::{SecretKey, Signer};
 use crate::distributor::DistributorConfig;
 use crate::grant::{Capability, Grant, MAX_LIFE_MS};
 use crate::record::{Record, RecordDraft, Statement, Subject, key_id};
+use crate::sim::net::Processor;
 use crate::sim::{Net, ScriptedStation, fake_signer};
 use crate::{
     Client, ClientConfig, Duration, Group, GroupId, NodeId, Now, RealmId, StationConfig, Token,
@@ -94,27 +95,58 @@ impl Deployment {
 
     /// Adds a node and lets it connect.
     pub fn add_node(&mut self, key: u64, stations: &[usize]) {
+        self.add_host(key, stations);
+        self.restart(key, key);
+    }
+
+    /// Adds the host of a node that does not run yet, and returns its index in the network.
+    pub(in crate::sim) fn add_host(&mut self, key: u64, stations: &[usize]) -> usize {
         let client = self.net.client_of(stations.to_vec());
         self.nodes.insert(key, (client, stations.to_vec()));
-        self.restart(key, key);
+        client
     }
 
     /// Kills a node, and starts a node with the key `new` in its place.
     pub fn restart(&mut self, old: u64, new: u64) {
         self.kill(old);
-        let (client, stations) = self.nodes.remove(&old).expect("a known node");
+        let host = self.nodes.remove(&old).expect("a known node");
+        self.nodes.insert(new, host);
+        self.start(new, |config| config);
+        self.run_ms(1);
+    }
+
+    /// Starts a node on its host. No time passes.
+    pub(in crate::sim) fn start(
+        &mut self,
+        node: u64,
+        configure: impl FnOnce(ClientConfig) -> ClientConfig,
+    ) {
+        let (client, stations) = self.nodes[&node].clone();
         let realm_key = key_id(&self.signer(Self::REALM_KEY));
-        let config = ClientConfig::new(self.signer(new)).trust(Self::realm(), realm_key);
+        let config = ClientConfig::new(self.signer(node)).trust(Self::realm(), realm_key);
         let config = stations
             .iter()
             .fold(config, |config, _| config.station(None));
-        self.net.start_client(client, config, 0);
+        self.net.start_client(client, configure(config), 0);
         self.starts += 1;
         self.net
             .at(client)
             .top_up_entropy(&self.starts.to_be_bytes());
-        self.nodes.insert(new, (client, stations));
-        self.run_ms(1);
+    }
+
+    /// Lets each call to a node take `time`, in which it reads nothing else. The node's links must
+    /// not be throttled.
+    pub fn slow_down(&mut self, node: u64, time: Duration) {
+        let host = self.net.client_host(self.index(node));
+        self.net.hosts[host].processor = Some(Processor::new(self.signer(node).profile(), time));
+    }
+
+    /// The time that a node has spent on calls since [`slow_down`](Self::slow_down).
+    pub fn time_spent(&self, node: u64) -> Duration {
+        let host = &self.net.hosts[self.net.client_host(self.index(node))];
+        host.processor
+            .as_ref()
+            .map_or(Duration::ZERO, Processor::spent)
     }
 
     /// Stops a node without a `goodbye`.

@@ -23,6 +23,24 @@ impl Net {
         self.ways.entry(key).or_insert(self.default_model).delay = delay;
     }
 
+    /// Limits the bandwidth between a client and a station, in each direction.
+    ///
+    /// A writer can be `send_buffer` bytes ahead of its reader, and the bytes arrive in TCP
+    /// segments. The [`Tap`](super::Tap) cannot rewrite them, because it needs whole frames.
+    pub fn throttle(
+        &mut self,
+        client: usize,
+        station: usize,
+        bits_per_second: u32,
+        send_buffer: usize,
+    ) {
+        let key = key(self.hosts_of(client, station));
+        let model = self.ways.entry(key).or_insert(self.default_model);
+        model.rate = bits_per_second.div_ceil(8);
+        model.budget = send_buffer;
+        model.is_segmented = true;
+    }
+
     pub(in crate::sim) fn model(&self, client: usize, station: usize) -> LinkModel {
         self.host_model(self.hosts_of(client, station))
     }

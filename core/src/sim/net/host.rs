@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
+use super::Processor;
 use crate::pump::Machine;
 use crate::sim::clock::Clock;
 use crate::sim::scripted::ScriptedStation;
@@ -34,6 +35,8 @@ pub(in crate::sim) struct Host {
     /// Every nth signature check is lost; 0 disables this.
     pub(in crate::sim) answers_lose: u64,
     pub(in crate::sim) asked: u64,
+    /// Present if requests take time on this host.
+    pub(in crate::sim) processor: Option<Processor>,
     /// Whether the machine may have pending actions.
     pub(in crate::sim) dirty: bool,
     /// The number of timer wake-ups. `inputs` counts all other calls.
@@ -54,6 +57,7 @@ impl Host {
             answers_after: Duration::ZERO,
             answers_lose: 0,
             asked: 0,
+            processor: None,
             dirty: true,
             wakeups: 0,
             inputs: 0,

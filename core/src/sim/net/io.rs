@@ -352,9 +352,10 @@ impl Net {
             let mut bytes = self.spare.pop().unwrap_or_default();
             let mut slices: [&[u8]; 8] = [&[]; 8];
             let count = io.chunks(&mut slices);
-            slices[..count]
-                .iter()
-                .for_each(|slice| bytes.extend_from_slice(slice));
+            for slice in &slices[..count] {
+                let room = model.longest_chunk() - bytes.len();
+                bytes.extend_from_slice(&slice[..slice.len().min(room)]);
+            }
             self.trace.word(side as u64);
             self.trace.bytes(&bytes);
             io.wrote(machine, now, bytes.len());
@@ -470,7 +471,11 @@ impl Net {
         if !pipe.paused {
             let record = pipe.records.front().filter(|_| side == STATION);
             let rest = record.map(|record| (record.end - pipe.taken) as usize - io.input().len());
-            pipe.take(self.cut_at.min(rest.unwrap_or(usize::MAX)), io.input());
+            let most = match &mut host.processor {
+                Some(processor) => processor.admit(self.now, &pipe.waiting),
+                None => self.cut_at.min(rest.unwrap_or(usize::MAX)),
+            };
+            pipe.take(most, io.input());
         }
         let before = io.input().len();
         let intake = io.handle_read(host.machine()?, now);
@@ -504,6 +509,9 @@ impl Net {
     pub(super) fn read(&mut self, index: usize, side: usize) -> bool {
         let before = self.read_position(index, side);
         let failed = loop {
+            if self.defer_read(index, side) {
+                break None;
+            }
             match self.read_piece(index, side) {
                 None => return false,
                 Some(Ok(Intake::Open))
@@ -512,11 +520,12 @@ impl Net {
             }
         };
         let has_advanced = self.read_position(index, side) != before;
+        let model = self.model_of(&self.connections[index]);
         let Connection { hosts, pipes, .. } = &mut self.connections[index];
         let (host, pipe) = (&mut self.hosts[hosts[side]], &mut pipes[side]);
         host.dirty = true;
         host.inputs += 1;
-        let unblocked = core::mem::take(&mut pipe.blocked);
+        let unblocked = model.wakes_writer(pipe.bytes()) && core::mem::take(&mut pipe.blocked);
         if let Some(error) = failed {
             self.tap.errors.push(error);
             if self.watch.is_some() {

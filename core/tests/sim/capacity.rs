@@ -1,0 +1,119 @@
+//! If the capacity suffices for the work, the work ends.
+
+use tidings::Duration;
+use tidings::sim::{Burst, Options, Workload, run};
+
+/// The longest payload that fits a frame of 1 MiB, rounded down.
+const LARGEST: u64 = 1_047_000;
+/// With the first, a writer blocks. The second takes any frame at once.
+const SEND_BUFFERS: [usize; 2] = [64 << 10, 4 << 20];
+
+fn link(bits_per_second: u32, round_trip_ms: u64) -> Workload {
+    let mut work = Workload::default();
+    work.bits_per_second = bits_per_second;
+    work.round_trip = Duration::from_millis(round_trip_ms);
+    work
+}
+
+fn crowd(members: u32, call_ms: u64) -> Workload {
+    let mut work = Workload::default();
+    work.is_sealed = true;
+    work.crowd = members;
+    work.call_time = Duration::from_millis(call_ms);
+    work
+}
+
+#[track_caller]
+fn ends(work: &Workload) {
+    let broken = work.run(0, &Options::default()).broken;
+    assert!(broken.is_empty(), "{work:?}: {broken:?}");
+}
+
+#[track_caller]
+fn ends_with_any_send_buffer(mut work: Workload) {
+    for bytes in SEND_BUFFERS {
+        work.send_buffer = bytes;
+        ends(&work);
+    }
+}
+
+fn passes(seeds: impl IntoIterator<Item = u64>) {
+    let mut options = Options::default();
+    options.capacity = true;
+    for seed in seeds {
+        let broken = run(seed, &options).broken;
+        assert!(broken.is_empty(), "seed {seed}: {broken:?}");
+    }
+}
+
+#[test]
+fn first_seeds_pass() {
+    passes(0..4);
+}
+
+#[test]
+fn a_link_below_the_lowest_rate_breaks_the_rules() {
+    let mut work = link(4000, 100);
+    work.from_device = vec![Burst::photo(250_000)];
+    let broken = work.run(0, &Options::default()).broken;
+    let rules: Vec<_> = broken.iter().map(|broken| broken.rule).collect();
+    assert!(
+        rules.contains(&"ends") && rules.contains(&"one connection"),
+        "{broken:?}"
+    );
+}
+
+#[test]
+fn a_long_frame_and_the_readings_behind_it_leave_a_device_on_one_connection() {
+    for bytes in [250_000, LARGEST] {
+        let mut work = link(50_000, 100);
+        work.from_device = vec![Burst::photo(bytes), Burst::readings(30)];
+        ends_with_any_send_buffer(work);
+    }
+}
+
+#[test]
+fn a_long_frame_and_the_readings_behind_it_reach_a_device_on_one_connection() {
+    for bytes in [250_000, LARGEST] {
+        let mut work = link(50_000, 100);
+        work.to_device = vec![Burst::photo(bytes), Burst::readings(30)];
+        ends_with_any_send_buffer(work);
+    }
+}
+
+#[test]
+fn a_backlog_from_a_device_keeps_its_slow_link() {
+    let mut work = link(16_000, 100);
+    work.from_device = vec![Burst::readings(2000)];
+    ends_with_any_send_buffer(work);
+}
+
+#[test]
+fn a_backlog_towards_a_device_keeps_its_slow_link() {
+    let mut work = link(16_000, 100);
+    work.to_device = vec![Burst::readings(2000)];
+    ends_with_any_send_buffer(work);
+}
+
+#[test]
+fn a_distant_member_gets_its_key_and_delivers() {
+    for bits_per_second in [10_000_000, 50_000] {
+        let mut work = link(bits_per_second, 2000);
+        work.is_sealed = true;
+        work.from_device = vec![Burst::readings(5)];
+        work.to_device = vec![Burst::readings(5)];
+        ends(&work);
+    }
+}
+
+#[test]
+fn a_slow_distributor_serves_a_whole_crowd() {
+    ends(&crowd(200, 265));
+}
+
+/// Each call takes 1.6 ms of CPU time, and the distributor has 3 % of a core.
+#[test]
+#[ignore = "it simulates 1,000 hosts"]
+fn a_slow_distributor_serves_a_thousand_members() {
+    ends(&crowd(1000, 53));
+}
