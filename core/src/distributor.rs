@@ -305,7 +305,10 @@ impl Distributor {
             // Checked this late so that a removal also stops the pulls in progress.
             _ if self.config.removed.contains(&pull.caller) => Err(NotAMember),
             Err(RecordError::Denied(_)) => Err(NotAMember),
-            Err(_) => Err(MembershipUnknown),
+            Err(_) => {
+                self.authority.check_soon(now.mono);
+                Err(MembershipUnknown)
+            }
             Ok(found) => match &pull.pass {
                 Some(pass) => self.periods_of_holder(now, pull, (pass, &found), entropy),
                 None => self.periods(now, pull, entropy),
@@ -436,7 +439,7 @@ impl Distributor {
 
     pub(crate) fn status(&self, now: Now) -> DistributorStatus {
         DistributorStatus {
-            ready: self.authority.ready.clone(),
+            ready: self.authority.readiness(now),
             groups: self.keys.len(),
             keys: self.keys.keys(),
             secrets: self.derived.secrets(),

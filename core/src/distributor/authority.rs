@@ -37,7 +37,7 @@ pub(crate) struct Authority {
     is_outdated: bool,
     wake_at: Instant,
     /// The result of the last renewal.
-    pub(super) ready: Result<(), NotReady>,
+    ready: Result<(), NotReady>,
 }
 
 impl Authority {
@@ -68,6 +68,22 @@ impl Authority {
     pub(crate) fn renew_soon(&mut self, now: Instant) {
         self.is_outdated = true;
         self.renew_at = self.renew_at.map(|at| at.min(now));
+    }
+
+    /// Follows a failed lookup for a member. If all lookups fail, the next renewal shows that.
+    pub(super) fn check_soon(&mut self, now: Instant) {
+        self.renew_at = self
+            .renew_at
+            .map(|at| at.min(now.saturating_add(RETRY_AFTER)));
+    }
+
+    /// The result of the last renewal, unless its lease has ended while the next one is under way.
+    pub(super) fn readiness(&self, now: Now) -> Result<(), NotReady> {
+        self.ready.clone()?;
+        match self.org_key(now) {
+            Some(_) => Ok(()),
+            None => Err(NotReady::Delegation(RecordError::Unanswered)),
+        }
     }
 
     /// Advertises a new version, so that members pull again.

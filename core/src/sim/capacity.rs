@@ -21,7 +21,7 @@ use self::member::Member;
 pub use self::workload::{Burst, Workload};
 use super::hash::Hash;
 use super::{Broken, Deployment, Habit, Options, Outcomes, Tally};
-use crate::{Duration, Instant, Seed};
+use crate::{Duration, Instant, Seed, StationLimits};
 
 const DISTRIBUTOR: u64 = 0;
 const SERVER: u64 = 1;
@@ -117,7 +117,11 @@ impl World {
         if let Habit::Small { cut, .. } = options.habit {
             site.net.cut_reads(cut);
         }
-        site.add_mesh(1, |config| config);
+        let limits = StationLimits {
+            ring_items: work.ring_items,
+            ..StationLimits::default()
+        };
+        site.add_mesh(1, |config| config.limits(limits.clone()));
         site.add_node(DISTRIBUTOR, &[0]);
         site.delegate(DISTRIBUTOR);
         site.distribute(DISTRIBUTOR, |config| config);

@@ -16,6 +16,7 @@ mod congestion;
 mod fences;
 mod parked;
 mod patience;
+mod requests;
 mod waiters;
 
 use alloc::collections::BTreeMap;
@@ -27,7 +28,10 @@ pub(super) use self::fences::Cause;
 use self::fences::Fences;
 use self::parked::Parked;
 use self::patience::{EXEMPTION, FAIRNESS_MARGIN, RETRY_INTERVAL};
-pub(super) use self::patience::{is_reading, is_slow, may_pause_feed};
+pub(super) use self::patience::{
+    MIN_IN_TRANSIT, REPORT_SLACK, is_reading, is_slow, may_pause_feed,
+};
+use self::requests::HeldRequests;
 pub(super) use self::waiters::Wait;
 use self::waiters::Waiters;
 use super::types::{Queue, SubscriberLag};
@@ -70,6 +74,7 @@ pub(super) struct Flow {
     /// Since when no anycast of a peer has found room. A stalled subscriber thus causes one wait.
     unqueued_since: BTreeMap<StationRef, Instant>,
     pub(super) parked: Parked,
+    pub(super) requests: HeldRequests,
     pub(super) fences: Fences,
     deadlines: Deadlines<Subject>,
     parked_deadline: Option<Instant>,
@@ -81,6 +86,7 @@ impl Flow {
             waits_for_readers,
             window_fits_ring: limits.ring_items >= CLIENT_WINDOW,
             parked: Parked::new(limits.read_bytes),
+            requests: HeldRequests::new(limits.ones_bytes()),
             fences: Fences::new(limits.publish_window),
             ..Self::default()
         }

@@ -51,6 +51,8 @@ pub struct StationLimits {
     /// Anycast publications queued per link. Default 64. All queues together may use an additional
     /// eighth of `ring_bytes`. If no subscriber has room, the refusal is `queue_full`.
     /// On a link with batch signatures, a publication first waits for up to 1 s.
+    ///
+    /// The requests of calls may use another eighth while they wait for a busy target.
     pub ones_per_link: usize,
     /// Bytes of incomplete incoming frames over all links, not counting the first 64 KiB of each.
     /// Default 64 MiB.
@@ -169,6 +171,8 @@ impl StationLimits {
             // Publications that a reader without batch signatures has missed.
             (self.ring_items, 96),
             (1, self.ring_bytes.saturating_add(self.ones_bytes())),
+            // Requests that wait for their targets.
+            (1, self.ones_bytes()),
             // Kept realms: two commits, the tail and the pages. Each may exceed its share once.
             (1, self.ring_bytes / 2),
             (

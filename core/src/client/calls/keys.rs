@@ -12,7 +12,7 @@ use crate::call::{CallContext, CallKey, MessageId, ReplyKey, Suite};
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::{Entropy, Instant, NodeId};
 
-/// The most requests that one generation of keys decrypts.
+/// The most messages that one generation of keys answers.
 const MAX_REQUESTS: usize = 32 * 1024;
 
 #[derive(Debug)]
@@ -34,7 +34,15 @@ pub(super) struct CallKeys(VecDeque<Generation>);
 
 impl CallKeys {
     /// Returns a public key that has at least half of its life and half of its requests left.
-    pub(super) fn current(&mut self, now: Instant, suite: Suite, entropy: &mut Entropy) -> &[u8] {
+    ///
+    /// It remembers the message that asks, because each station delivers a copy of it.
+    pub(super) fn hand_out(
+        &mut self,
+        now: Instant,
+        message: (NodeId, MessageId),
+        suite: Suite,
+        entropy: &mut Entropy,
+    ) -> &[u8] {
         if self.0.front().is_none_or(|newest| {
             now.saturating_since(newest.created) >= KEY_LIFE
                 || newest.seen.len() >= MAX_REQUESTS / 2
@@ -46,6 +54,7 @@ impl CallKeys {
                 created: now,
             });
         }
+        self.0[0].seen.insert(message);
         let derive = || CallKey::derive(suite, &Zeroizing::new(entropy.draw()));
         self.0[0].keys.entry(suite).or_insert_with(derive).public()
     }

@@ -1,4 +1,7 @@
 //! The subscriptions through which call messages reach this node.
+//!
+//! A target reads its requests with credit, so that a crowd of callers waits at the station. In the
+//! socket, their requests would delay the answers to the target's own lookups and replies.
 
 use alloc::string::String;
 use core::task::Poll;
@@ -6,13 +9,21 @@ use core::task::Poll;
 use super::types::FrameSink;
 use crate::call::CallError;
 use crate::code::SubscribeRefusal;
-use crate::collections::btree::BTreeMap;
-use crate::wire::{Frame, Subscribe};
-use crate::{Duration, Instant, LinkId, RealmId, soonest};
+use crate::collections::btree::{BTreeMap, BTreeSet};
+use crate::rules::credit::Credit;
+use crate::wire::{self, CreditLimits, Frame, Pace, Subscribe, SubscribePaced};
+use crate::{Duration, Instant, LinkId, RealmId, WallMs, soonest};
 
 const MAX_MAILBOXES: usize = 256;
 /// The wait before a refused subscription is requested again.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// What one station may have in flight to a target. It can send as many replies in a round trip.
+const WINDOW: CreditLimits = CreditLimits {
+    items: 32,
+    bytes: 4 << 20,
+};
+/// A link gets no credit while this many messages wait to be sent on it.
+const MAX_UNSENT: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::client) enum Address {
@@ -34,6 +45,8 @@ struct Subscription {
     retry_at: Option<Instant>,
     /// Whether the node has shown a new pass since the request.
     predates_pass: bool,
+    /// `None` unless the subscription is paced.
+    credit: Option<Credit>,
 }
 
 impl Subscription {
@@ -51,7 +64,11 @@ struct Mailbox {
 }
 
 #[derive(Debug, Default)]
-pub(in crate::client) struct Mailboxes(BTreeMap<Address, Mailbox>);
+pub(in crate::client) struct Mailboxes {
+    open: BTreeMap<Address, Mailbox>,
+    /// The links on which requests are read with credit.
+    paced: BTreeSet<LinkId>,
+}
 
 impl Mailboxes {
     /// Opens a mailbox or extends its life. Without `close_at`, it stays open until `close`.
@@ -61,11 +78,11 @@ impl Mailboxes {
         close_at: Option<Instant>,
         topic: String,
     ) -> Result<(), CallError> {
-        if self.0.len() >= MAX_MAILBOXES && !self.0.contains_key(&address) {
+        if self.open.len() >= MAX_MAILBOXES && !self.open.contains_key(&address) {
             return Err(CallError::Busy);
         }
         let links = BTreeMap::new();
-        let mailbox = self.0.entry(address).or_insert(Mailbox {
+        let mailbox = self.open.entry(address).or_insert(Mailbox {
             topic,
             close_at,
             links,
@@ -78,14 +95,14 @@ impl Mailboxes {
     }
 
     pub(in crate::client) fn close(&mut self, now: Instant, address: Address) {
-        if let Some(mailbox) = self.0.get_mut(&address) {
+        if let Some(mailbox) = self.open.get_mut(&address) {
             mailbox.close_at = Some(now);
         }
     }
 
     /// Lets `sync` ask again at once after a refusal of an earlier request, even one on its way.
     pub(in crate::client) fn handle_new_pass(&mut self) {
-        for mailbox in self.0.values_mut() {
+        for mailbox in self.open.values_mut() {
             for subscription in mailbox.links.values_mut() {
                 subscription.predates_pass = true;
                 // A retry is open, and the station may accept it.
@@ -96,6 +113,11 @@ impl Mailboxes {
         }
     }
 
+    /// Notes a new link whose station holds the requests that lack credit. Others refuse them.
+    pub(in crate::client) fn pace(&mut self, link: LinkId) {
+        self.paced.insert(link);
+    }
+
     /// Subscribes the open mailboxes on all `links`, and unsubscribes the closed ones.
     pub(in crate::client) fn sync(
         &mut self,
@@ -104,7 +126,7 @@ impl Mailboxes {
         sink: &mut impl FrameSink,
     ) {
         let is_due = |at: Option<Instant>| at.is_some_and(|at| at <= now);
-        self.0.retain(|address, mailbox| {
+        self.open.retain(|address, mailbox| {
             if is_due(mailbox.close_at) {
                 for (link, subscription) in &mailbox.links {
                     sink.send(*link, &Frame::Unsubscribe(subscription.id));
@@ -117,15 +139,15 @@ impl Mailboxes {
                     && let Some(id) = sink.next_id(link)
                 {
                     let (realm, filter, resume) = (address.realm(), &*mailbox.topic, None);
-                    sink.send(
-                        link,
-                        &Frame::Subscribe(Subscribe {
-                            id,
-                            realm,
-                            filter,
-                            resume,
-                        }),
-                    );
+                    let subscribe = Subscribe {
+                        id,
+                        realm,
+                        filter,
+                        resume,
+                    };
+                    let is_paced =
+                        matches!(address, Address::Requests(_)) && self.paced.contains(&link);
+                    sink.send(link, &subscribe_frame(subscribe, is_paced));
                     // A refusal stands until the station answers the retry.
                     let answer = old.map_or(Poll::Pending, |old| old.answer);
                     mailbox.links.insert(
@@ -135,6 +157,7 @@ impl Mailboxes {
                             answer,
                             retry_at: None,
                             predates_pass: false,
+                            credit: is_paced.then_some(Credit::new(WINDOW)),
                         },
                     );
                 }
@@ -143,9 +166,44 @@ impl Mailboxes {
         });
     }
 
+    /// Renews the credit of each station that has used half of it. `unsent` returns the number of
+    /// messages that wait for a link.
+    pub(in crate::client) fn renew_credit(
+        &mut self,
+        unsent: impl Fn(LinkId) -> usize,
+        sink: &mut impl FrameSink,
+    ) {
+        for mailbox in self.open.values_mut() {
+            for (link, subscription) in &mut mailbox.links {
+                if let Some(credit) = &mut subscription.credit
+                    && (credit.left().items <= WINDOW.items / 2
+                        || credit.left().bytes <= WINDOW.bytes / 2)
+                    && unsent(*link) < MAX_UNSENT
+                {
+                    credit.grant(WINDOW);
+                    let (id, limits) = (subscription.id, credit.limits());
+                    sink.send(*link, &Frame::Credit(wire::Credit { id, limits }));
+                }
+            }
+        }
+    }
+
+    /// Counts an event, and returns its mailbox if it has one.
+    pub(in crate::client) fn handle_event(
+        &mut self,
+        link: LinkId,
+        event: &wire::Event<'_>,
+    ) -> Option<Address> {
+        let address = self.find(link, event.id)?;
+        if let Some(credit) = &mut self.open.get_mut(&address)?.links.get_mut(&link)?.credit {
+            credit.spend(1, event.publication.len());
+        }
+        Some(address)
+    }
+
     /// Returns the mailbox that has the subscription `id` on a link.
     pub(in crate::client) fn find(&self, link: LinkId, id: u64) -> Option<Address> {
-        self.0
+        self.open
             .iter()
             .find_map(|(address, mailbox)| (mailbox.links.get(&link)?.id == id).then_some(*address))
     }
@@ -159,7 +217,7 @@ impl Mailboxes {
         answer: Result<(), SubscribeRefusal>,
     ) -> Option<()> {
         let address = self.find(link, id)?;
-        let subscription = self.0.get_mut(&address)?.links.get_mut(&link)?;
+        let subscription = self.open.get_mut(&address)?.links.get_mut(&link)?;
         subscription.answer = Poll::Ready(answer);
         subscription.retry_at = answer.is_err().then(|| now.saturating_add(RETRY_AFTER));
         Some(())
@@ -167,7 +225,11 @@ impl Mailboxes {
 
     /// Whether a publication with this realm and topic belongs in the mailbox.
     pub(in crate::client) fn accepts(&self, address: Address, realm: RealmId, topic: &str) -> bool {
-        address.realm() == realm && self.0.get(&address).is_some_and(|own| own.topic == topic)
+        address.realm() == realm
+            && self
+                .open
+                .get(&address)
+                .is_some_and(|own| own.topic == topic)
     }
 
     /// Whether the station at the end of a link has accepted the mailbox.
@@ -176,20 +238,21 @@ impl Mailboxes {
         address: Address,
         link: LinkId,
     ) -> Poll<Result<(), CallError>> {
-        let subscription = self.0.get(&address).and_then(|own| own.links.get(&link));
+        let subscription = self.open.get(&address).and_then(|own| own.links.get(&link));
         subscription.map_or(Poll::Pending, |found| {
             found.answer.map_err(CallError::SubscribeRefused)
         })
     }
 
     pub(in crate::client) fn remove_link(&mut self, link: LinkId) {
-        for mailbox in self.0.values_mut() {
+        self.paced.remove(&link);
+        for mailbox in self.open.values_mut() {
             mailbox.links.remove(&link);
         }
     }
 
     pub(in crate::client) fn poll_timeout(&self) -> Option<Instant> {
-        let deadlines = self.0.values().filter_map(|mailbox| {
+        let deadlines = self.open.values().filter_map(|mailbox| {
             let retries = mailbox.links.values().map(|link| link.retry_at);
             retries.fold(mailbox.close_at, soonest)
         });
@@ -197,11 +260,24 @@ impl Mailboxes {
     }
 
     pub(in crate::client) fn memory(&self) -> usize {
-        self.0
+        self.open
             .values()
-            .map(|mailbox| 256 + 96 * mailbox.links.len())
+            .map(|mailbox| 256 + 128 * mailbox.links.len())
             .sum()
     }
+}
+
+fn subscribe_frame(subscribe: Subscribe<'_>, is_paced: bool) -> Frame<'_> {
+    if !is_paced {
+        return Frame::Subscribe(subscribe);
+    }
+    Frame::SubscribePaced(SubscribePaced {
+        subscribe,
+        limits: WINDOW,
+        paced: Pace::Always,
+        since: WallMs::new(0),
+        history: None,
+    })
 }
 
 #[cfg(test)]

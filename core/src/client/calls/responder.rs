@@ -171,7 +171,7 @@ impl Responder {
                 Err(OpenFailure::UnknownKey) => {}
             }
         }
-        let key = self.keys.current(now.mono, suite, entropy);
+        let key = self.keys.hand_out(now.mono, (caller, *id), suite, entropy);
         Some(Received::Answer(
             to.envelope(now, Message::Key { id, suite, key }),
         ))
@@ -216,6 +216,13 @@ impl Responder {
         let request = service.unread.pop_front();
         service.announced &= !service.unread.is_empty();
         request
+    }
+
+    /// Whether a reply to this request can still be sent.
+    pub(in crate::client) fn is_open(&self, now: Instant, id: RequestId) -> bool {
+        self.requests
+            .get(id)
+            .is_some_and(|(_, request)| now < request.to.deadline)
     }
 
     /// Seals the reply to a request. Returns `None` if it was answered or has timed out.

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use crate::{Duration, Rng};
+use crate::{Duration, Rng, StationLimits};
 
 /// An upper estimate of the bytes that a fact needs besides its payload, with its answer.
 const FACT_OVERHEAD: u64 = 500;
@@ -57,6 +57,8 @@ pub struct Workload {
     pub from_device: Vec<Burst>,
     /// What the server publishes, in this order.
     pub to_device: Vec<Burst>,
+    /// The facts of one topic that the station holds. Beyond that, a publisher must wait.
+    pub ring_items: usize,
     /// Whether the facts are sealed, and the device looks their publisher up.
     pub is_sealed: bool,
     /// The number of further members, each of which publishes one reading.
@@ -74,6 +76,7 @@ impl Default for Workload {
             round_trip: Duration::ZERO,
             from_device: Vec::new(),
             to_device: Vec::new(),
+            ring_items: StationLimits::default().ring_items,
             is_sealed: false,
             crowd: 0,
             call_time: Duration::ZERO,

@@ -4,14 +4,21 @@ use alloc::vec::Vec;
 
 use super::Station;
 use super::submission::{Checked, Destination, Submission};
-use crate::base::time::Now;
-use crate::code::PublishRefusal;
+use crate::base::time::{Duration, Now};
+use crate::code::{DiagnosticCode, PublishRefusal};
 use crate::station::flow::Wait;
 use crate::station::types::{CursorId, Origin, PeerLinks};
 use crate::wire::{Publication, Via, capability};
-use crate::{LinkId, StationRef, call};
+use crate::{LinkId, NodeId, StationRef, call};
 
 impl Station {
+    /// Whether calls have queued here for `node` throughout the last 15 s, because it serves them
+    /// more slowly than they came. The diagnostic `NearLimit` reports that as `slow_responder`.
+    pub fn is_slow_responder(&self, now: Now, node: NodeId) -> bool {
+        let mut slow = self.flow.requests.slow_links(now.mono);
+        slow.any(|link| self.links.peer(link) == Some(node))
+    }
+
     /// The `publish` of an anycast for which the driver chooses the station.
     pub(super) fn relay_origin(&self, input: &Submission<'_>) -> Option<Origin> {
         let publication = &input.publication;
@@ -22,7 +29,7 @@ impl Station {
 
     /// Finds out whether the relay is full, or all subscribers of a node's anycast lack room.
     ///
-    /// A call never waits for a subscriber, so that one slow caller cannot delay the replies to
+    /// A call never makes its link wait, so that one slow caller cannot delay the replies to
     /// others.
     pub(super) fn anycast_obstacle(&self, link: LinkId, input: &Submission<'_>) -> Option<Wait> {
         let publication = &input.publication;
@@ -75,10 +82,47 @@ impl Station {
     }
 
     pub(super) fn queue_anycast(&mut self, input: &Submission<'_>, link: LinkId, id: u64) {
-        let (object, cursor) = (input.publication.bytes, self.links.cursor(link, id));
+        let (now, publication) = (self.now, &input.publication);
+        let cursor = self.links.cursor(link, id);
+        let must_wait = call::is_call_topic(publication.topic)
+            && self.choose_local(cursor.as_slice(), publication).is_err();
+        if !must_wait {
+            return self.send_anycast((link, id), input.via, publication.bytes);
+        }
+        let ttl = Duration::from_millis(publication.ttl_ms.unwrap_or(0).into());
+        self.flow
+            .requests
+            .push(now.mono, (link, id), publication.bytes, input.via, ttl);
+    }
+
+    /// Sends the held requests for which the target on a link has room, and drops expired ones.
+    ///
+    /// This follows every write to the link, `progress` included, so expiry needs no timer.
+    pub(super) fn pass_on_requests(&mut self, link: LinkId) {
+        for inbox @ (_, id) in Vec::from_iter(self.flow.requests.inboxes(link)) {
+            let cursor = self.links.cursor(link, id);
+            while let Some(request) = self.flow.requests.pop(self.now.mono, inbox, |length| {
+                let target = cursor.and_then(|cursor| self.subscriptions.get(cursor));
+                self.links
+                    .choose_anycast(target.into_iter(), length)
+                    .is_ok()
+            }) {
+                self.send_anycast(inbox, request.via, &request.object);
+            }
+            if self.flow.requests.take_slow(self.now.mono, inbox) {
+                let target = cursor.and_then(|cursor| self.subscriptions.get(cursor));
+                self.reports
+                    .name_topic(target.map(|cursor| cursor.filter()));
+                self.report_refusal(self.now, link, DiagnosticCode::NearLimit, "slow_responder");
+            }
+        }
+    }
+
+    fn send_anycast(&mut self, (link, id): (LinkId, u64), via: Via, object: &[u8]) {
+        let cursor = self.links.cursor(link, id);
         if let Some(cursor) = cursor.and_then(|cursor| self.subscriptions.get_mut(cursor)) {
             cursor.credit.spend(1, object.len());
-            self.links.queue_anycast(link, id, input.via, object);
+            self.links.queue_anycast(link, id, via, object);
         }
     }
 
@@ -125,10 +169,25 @@ impl Station {
                 return Ok(destination);
             }
         }
-        match peers.is_empty() {
-            true => self.choose_local(&local, publication),
-            false => Err(PublishRefusal::QueueFull.into()),
+        if !peers.is_empty() {
+            return Err(PublishRefusal::QueueFull.into());
         }
+        match self.choose_local(&local, publication) {
+            Err(full) if full.reason == PublishRefusal::QueueFull => {
+                self.busy_target(local[first], publication).ok_or(full)
+            }
+            chosen => chosen,
+        }
+    }
+
+    /// The destination of a request that the station can hold until its target grants credit.
+    fn busy_target(&self, cursor: CursorId, publication: &Publication<'_>) -> Option<Destination> {
+        let (cursor, length) = (self.subscriptions.get(cursor)?, publication.bytes.len());
+        let can_wait = cursor.pacing.is_some()
+            && call::target(publication.topic).is_some()
+            && length <= self.links.max_object(cursor.link)
+            && self.flow.requests.has_room(length);
+        can_wait.then_some(Destination::Anycast(cursor.link, cursor.id))
     }
 
     /// A peer without the capability `calls` lets any node subscribe to another's calls.

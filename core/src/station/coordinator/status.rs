@@ -52,7 +52,7 @@ impl Station {
             ("clock_jumps", connections.clock_jumps),
             (
                 "dead_letters",
-                counts.anycasts_unrouted + links.anycasts_dropped
+                counts.anycasts_unrouted + links.anycasts_dropped + self.flow.requests.dropped()
             ),
             ("dedup_full", counts.dedup_full),
             ("events", counts.output.events + links.anycasts_sent),
@@ -120,6 +120,7 @@ impl Station {
         report.add("ones_bytes", bytes, limits.ones_bytes(), bytes);
         links.read_budget().report_memory(&mut report);
         self.flow.parked.report_memory(&mut report);
+        self.flow.requests.report_memory(&mut report);
         self.duplicates.report_memory(&mut report);
         let keys = &self.verifier;
         report.add("publishers", keys.len(), keys.capacity(), keys.memory());

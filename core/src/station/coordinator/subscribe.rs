@@ -263,12 +263,13 @@ impl Station {
                 self.wake(id);
             }
             self.logs.rings.mark_active(now.mono, id);
-            self.retry_anycasts();
+            self.retry_anycasts(link);
         }
     }
 
     /// Ends a subscription. An unknown id is ignored.
     pub(super) fn handle_unsubscribe(&mut self, now: Now, link: LinkId, id: u64) {
+        self.flow.requests.remove((link, id));
         if let Some(id) = self.links.unsubscribe(link, id)
             && let Some(cursor) = self.subscriptions.remove(id)
         {

@@ -87,7 +87,7 @@ impl Station {
             self.release_queue(queue);
         }
         if bytes > 0 {
-            self.retry_anycasts();
+            self.retry_anycasts(link);
         }
         self.retry_parked(now);
         if self.draining {

@@ -96,6 +96,28 @@ impl Station {
         waits.then_some(Queue::Topic(ring))
     }
 
+    /// Handles a node's report that it has `received` this many bytes.
+    ///
+    /// A paced subscriber on a slow link can go for minutes without granting credit. It counts as
+    /// reading while it waits for the link, either with credit left or with events on their way.
+    pub(super) fn handle_link_advanced(&mut self, now: Now, link: LinkId, received: u64) {
+        let sent = self
+            .links
+            .connections
+            .get(link)
+            .map_or(0, |found| found.link.queued());
+        if sent.saturating_sub(received) < flow::MIN_IN_TRANSIT {
+            return;
+        }
+        let at = now.mono.saturating_add(flow::REPORT_SLACK);
+        for id in self.links.cursors(link) {
+            match self.subscriptions.get(id) {
+                Some(cursor) if cursor.credit.is_left() => self.logs.rings.mark_active(at, id),
+                _ => self.logs.rings.mark_receiving(at, id, received..sent),
+            }
+        }
+    }
+
     fn may_pause(&self, now: Now, link: LinkId) -> bool {
         let peer = self.links.station(link);
         peer.is_none_or(|peer| flow::may_pause_feed(self.mesh.feed_lag(now.mono, peer)))
@@ -161,8 +183,11 @@ impl Station {
         self.resume_publishers(released);
     }
 
-    /// Retries the anycasts of peers and nodes, because a subscription may have room again.
-    pub(super) fn retry_anycasts(&mut self) {
+    /// Retries the anycasts of peers and nodes, because a subscription on `link` may have room.
+    pub(super) fn retry_anycasts(&mut self, link: LinkId) {
+        if !self.flow.requests.is_empty() {
+            self.pass_on_requests(link);
+        }
         self.release(Wait::WorkerForPeer);
         self.release(Wait::Worker);
     }

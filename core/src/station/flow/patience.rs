@@ -10,6 +10,10 @@ pub(super) const MAX_DEFERRAL: Duration = Duration::from_secs(3);
 pub(super) const FAIRNESS_MARGIN: Duration = Duration::from_millis(500);
 /// How long publishers wait for a paced subscriber that shows no sign of reading.
 const MAX_SILENCE: Duration = Duration::from_secs(10);
+/// How late a link's next report of received bytes may be. They come every [`MAX_SILENCE`].
+pub(in crate::station) const REPORT_SLACK: Duration = Duration::from_secs(2);
+/// A link with fewer bytes in transit does not hold its subscribers up.
+pub(in crate::station) const MIN_IN_TRANSIT: u64 = 1000;
 /// The silence after which the station names a paced subscriber for which publishers wait.
 const REPORTED_SILENCE: Duration = Duration::from_secs(2);
 /// The longest wait of a node's anycast. One read can contain more publications than a subscriber's
@@ -17,6 +21,10 @@ const REPORTED_SILENCE: Duration = Duration::from_secs(2);
 pub(super) const MAX_ANYCAST_WAIT: Duration = Duration::from_secs(1);
 /// The longest wait of a peer's anycast.
 pub(super) const MAX_PEER_ANYCAST_WAIT: Duration = Duration::from_secs(3);
+/// A held request is late once less than this is left of its life, and less than half.
+pub(super) const REPLY_MARGIN: Duration = Duration::from_secs(15);
+/// How long requests wait for a target without a break before the station names it.
+pub(super) const REPORTED_BACKLOG: Duration = Duration::from_secs(15);
 /// The lag at which a peer's feed stops waiting for slow subscribers.
 const MAX_FEED_LAG: Duration = Duration::from_secs(10);
 /// How long a queue, or the anycasts of a link, cause no wait after one has run out.

@@ -324,6 +324,20 @@ impl Rings {
         }
     }
 
+    /// Counts a subscriber as reading at `at` if its events are among the bytes `in_transit`.
+    pub(in crate::station) fn mark_receiving(
+        &mut self,
+        at: Instant,
+        id: CursorId,
+        in_transit: core::ops::Range<u64>,
+    ) {
+        if let Some(reader) = self.readers.get_mut(id)
+            && in_transit.start < *reader.events_end.get_or_insert(in_transit.end)
+        {
+            reader.read_at = reader.read_at.map(|before| before.max(at));
+        }
+    }
+
     /// The number of cursors that read a ring.
     #[inline]
     pub(in crate::station) fn readers(&self, topic: TopicId) -> usize {

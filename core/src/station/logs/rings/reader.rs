@@ -28,6 +28,9 @@ pub(super) struct Reader {
     pub(super) read_at: Option<Instant>,
     /// Whether the operator has been told of the silence since `read_at`.
     pub(super) is_reported: bool,
+    /// The subscriber has all its events once it has received this many bytes on its link. The
+    /// first report after a sign of reading sets it.
+    pub(super) events_end: Option<u64>,
     /// The reader slot in each topic, sorted by topic.
     slots: Vec<(TopicId, u32)>,
     /// The oldest unread publication. A cursor with one topic never uses the heap.
@@ -54,7 +57,8 @@ impl Reader {
     #[inline]
     pub(super) fn mark_active(&mut self, now: Instant) {
         if let Some(read_at) = &mut self.read_at {
-            (*read_at, self.is_reported) = (now, false);
+            (*read_at, self.is_reported) = (now.max(*read_at), false);
+            self.events_end = None;
         }
     }
 

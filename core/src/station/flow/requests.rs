@@ -1,0 +1,180 @@
+//! The requests of calls that wait until their target grants credit (WIRE.md section 13.1).
+//!
+//! A refusal would make every caller try again, which adds load where there is too much already.
+//! The station therefore holds a request for up to its time to live.
+//!
+//! The earliest deadline goes first. Both messages of a call have the same deadline, so a caller
+//! queues only once. Under a lasting overload, that order alone would spend the target's time on
+//! calls that are about to end. A request that has become *late* therefore gives way to all others.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+
+use super::patience::{REPLY_MARGIN, REPORTED_BACKLOG};
+use crate::LinkId;
+use crate::api::limits::MemoryReport;
+use crate::base::time::{Duration, Instant};
+use crate::call::MAX_TIMEOUT;
+use crate::wire::Via;
+
+/// What a request costs besides its own bytes.
+const OVERHEAD: usize = 128;
+
+/// The subscription of a target: its link, and the id of its `subscribe_paced`.
+type Inbox = (LinkId, u64);
+/// The deadline of a request, and its number in the order of arrival.
+type Rank = (Instant, u64);
+
+#[derive(Debug)]
+pub(in crate::station) struct Request {
+    pub(in crate::station) object: Box<[u8]>,
+    pub(in crate::station) via: Via,
+    late_at: Instant,
+}
+
+impl Request {
+    fn weight(&self) -> usize {
+        self.object.len() + OVERHEAD
+    }
+}
+
+#[derive(Debug)]
+struct Backlog {
+    timely: BTreeMap<Rank, Request>,
+    late: BTreeMap<Rank, Request>,
+    /// Since when requests have waited without a break.
+    since: Instant,
+    is_reported: bool,
+}
+
+impl Backlog {
+    fn is_lasting(&self, now: Instant) -> bool {
+        now.saturating_since(self.since) >= REPORTED_BACKLOG
+    }
+}
+
+#[derive(Debug, Default)]
+pub(in crate::station) struct HeldRequests {
+    backlogs: BTreeMap<Inbox, Backlog>,
+    arrivals: u64,
+    bytes: usize,
+    max_bytes: usize,
+    dropped: u64,
+}
+
+impl HeldRequests {
+    pub(super) fn new(max_bytes: usize) -> Self {
+        Self {
+            max_bytes,
+            ..Self::default()
+        }
+    }
+
+    pub(in crate::station) fn has_room(&self, length: usize) -> bool {
+        self.bytes + length + OVERHEAD <= self.max_bytes
+    }
+
+    /// Holds a request for which there is room. `ttl` counts from now, because the caller's clock
+    /// may be minutes off.
+    pub(in crate::station) fn push(
+        &mut self,
+        now: Instant,
+        inbox: Inbox,
+        object: &[u8],
+        via: Via,
+        ttl: Duration,
+    ) {
+        let ttl = ttl.min(MAX_TIMEOUT);
+        let request = Request {
+            object: object.into(),
+            via,
+            late_at: now.saturating_add(ttl - REPLY_MARGIN.min(ttl / 2)),
+        };
+        self.bytes += request.weight();
+        self.arrivals += 1;
+        let backlog = self.backlogs.entry(inbox).or_insert_with(|| Backlog {
+            timely: BTreeMap::new(),
+            late: BTreeMap::new(),
+            since: now,
+            is_reported: false,
+        });
+        backlog
+            .timely
+            .insert((now.saturating_add(ttl), self.arrivals), request);
+    }
+
+    /// Drops the expired requests of an inbox, and takes the next one if its length `fits`.
+    pub(in crate::station) fn pop(
+        &mut self,
+        now: Instant,
+        inbox: Inbox,
+        fits: impl FnOnce(usize) -> bool,
+    ) -> Option<Request> {
+        let Backlog { timely, late, .. } = self.backlogs.get_mut(&inbox)?;
+        while let Some(first) = timely
+            .first_entry()
+            .filter(|first| first.get().late_at <= now)
+        {
+            let (rank, request) = first.remove_entry();
+            late.insert(rank, request);
+        }
+        while let Some(expired) = late.first_entry().filter(|first| first.key().0 <= now) {
+            self.bytes -= expired.remove().weight();
+            self.dropped += 1;
+        }
+        // Among the late requests, the one with the most time left has the best chance.
+        let Some(next) = timely.first_entry().or_else(|| late.last_entry()) else {
+            self.backlogs.remove(&inbox);
+            return None;
+        };
+        let request = fits(next.get().object.len()).then(|| next.remove())?;
+        self.bytes -= request.weight();
+        Some(request)
+    }
+
+    /// Drops the requests of a subscription that has ended.
+    pub(in crate::station) fn remove(&mut self, inbox: Inbox) {
+        if let Some(Backlog { timely, late, .. }) = self.backlogs.remove(&inbox) {
+            for request in timely.values().chain(late.values()) {
+                self.bytes -= request.weight();
+                self.dropped += 1;
+            }
+        }
+    }
+
+    #[inline]
+    pub(in crate::station) fn is_empty(&self) -> bool {
+        self.backlogs.is_empty()
+    }
+
+    /// The inboxes on a link for which requests wait.
+    pub(in crate::station) fn inboxes(&self, link: LinkId) -> impl Iterator<Item = Inbox> {
+        self.backlogs
+            .range((link, 0)..=(link, u64::MAX))
+            .map(|(inbox, _)| *inbox)
+    }
+
+    /// The links of the targets that have been behind for so long that the operator should know.
+    pub(in crate::station) fn slow_links(&self, now: Instant) -> impl Iterator<Item = LinkId> {
+        let all = self.backlogs.iter();
+        all.filter_map(move |((link, _), backlog)| backlog.is_lasting(now).then_some(*link))
+    }
+
+    /// Whether an inbox belongs to such a target. Returns true only once for each backlog.
+    pub(in crate::station) fn take_slow(&mut self, now: Instant, inbox: Inbox) -> bool {
+        let lasting = self
+            .backlogs
+            .get_mut(&inbox)
+            .filter(|own| own.is_lasting(now));
+        lasting.is_some_and(|backlog| !core::mem::replace(&mut backlog.is_reported, true))
+    }
+
+    /// The number of requests that have expired here, or whose subscription has ended.
+    pub(in crate::station) fn dropped(&self) -> u64 {
+        self.dropped
+    }
+
+    pub(in crate::station) fn report_memory(&self, report: &mut MemoryReport) {
+        report.add("request_bytes", self.bytes, self.max_bytes, self.bytes);
+    }
+}
