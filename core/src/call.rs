@@ -75,6 +75,8 @@ pub struct Call {
     pub(crate) body: Bytes,
     pub(crate) timeout: Duration,
     pub(crate) suite: Suite,
+    /// Whether a key pull makes the call. It times each step and each retry itself.
+    pub(crate) is_pull: bool,
 }
 
 impl Call {
@@ -92,6 +94,7 @@ impl Call {
             body: body.into(),
             timeout: DEFAULT_TIMEOUT,
             suite: Suite::default(),
+            is_pull: false,
         }
     }
 

@@ -7,6 +7,8 @@
 mod answer;
 mod codec;
 mod periods;
+#[cfg(feature = "alloc")]
+mod pulled;
 mod refresh;
 mod requests;
 mod schedule;
@@ -28,6 +30,8 @@ use self::refresh::Refresh;
 pub(crate) use self::requests::Wanted;
 use self::requests::{Attempt, KeyRequests, RequestStatus};
 pub use self::requests::{PULLS_PER_PUBLISHER, REMEMBERED, RequestSlot};
+#[cfg(feature = "alloc")]
+pub(crate) use self::schedule::jittered;
 pub use self::schedule::{PULL_PATIENCE, backoff, repull_at, shortest_wait};
 use crate::NodeId;
 use crate::base::rng::Rng;
@@ -186,45 +190,6 @@ where
             self.refresh.reset_backoff();
             self.request_current(now.mono);
         }
-        self.update_deadlines();
-    }
-
-    /// Requests the current key ahead of its schedule, unless a request is pending.
-    #[cfg(feature = "alloc")]
-    pub(crate) fn pull_now(&mut self, now: Now) {
-        let now = self.advance(now);
-        self.request_current(now.mono);
-        self.update_deadlines();
-    }
-
-    /// Repeats the requests whose failure may pass, ahead of their backoff.
-    #[cfg(feature = "alloc")]
-    pub(crate) fn retry(&mut self, now: Now) {
-        let now = self.advance(now);
-        self.stats.pulls += self.requests.retry(now.mono.saturating_add(PULL_PATIENCE));
-        if self.failed().is_some_and(UnopenedReason::is_passing) {
-            self.request_current(now.mono);
-        }
-        self.update_deadlines();
-    }
-
-    /// The failure behind an `UnknownPeriod` for which the keyring has not asked, if it may pass.
-    #[cfg(feature = "alloc")]
-    pub(crate) fn unasked_because(
-        &self,
-        wanted: Wanted,
-        publisher: &NodeId,
-    ) -> Option<UnopenedReason> {
-        let is_unasked = self.requests.status(self.clock, &wanted) == RequestStatus::Unknown;
-        is_unasked.then(|| self.requests.passing_failure_of(publisher))?
-    }
-
-    /// Seals with these periods wherever they apply, because a distributor has just supplied them.
-    /// It may have lost the others, even those that start later.
-    #[cfg(feature = "alloc")]
-    pub(crate) fn prefer(&mut self, now: Now, periods: &[KeyPeriod]) {
-        self.periods.prefer(periods);
-        self.refresh.schedule(now, self.periods.newest());
         self.update_deadlines();
     }
 

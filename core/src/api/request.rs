@@ -405,6 +405,8 @@ pub struct Publish {
     pub(crate) group: Option<GroupId>,
     /// Whether the client chooses the group.
     pub(crate) finds_group: bool,
+    /// Whether the caller repeats the request until the group has checked or fetched its key.
+    pub(crate) waits: bool,
     /// Whether the outcome goes to `poll_flush` instead of an action.
     pub(crate) is_submitted: bool,
 }
@@ -433,6 +435,7 @@ impl Publish {
             publisher: None,
             group: None,
             finds_group: false,
+            waits: false,
             is_submitted: false,
         }
     }
@@ -450,7 +453,7 @@ impl Publish {
     /// Seals the payload for the joined group that covers the topic, if there is one.
     ///
     /// While such a publication is refused for a [passing](Refusal::is_passing) lack of keys, the
-    /// client asks the distributor every two seconds.
+    /// client asks the distributor again after a second, and then at least every eight seconds.
     #[must_use]
     pub fn covering_group(mut self) -> Self {
         self.finds_group = true;

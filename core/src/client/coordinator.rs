@@ -4,7 +4,7 @@
 //! incoming publication, and `dispatch` routes frames and timers. `credit` paces the stations by
 //! the readers, `reading` serves the drivers' `read` and `submit`, and `stored` serves the outbox.
 //! `network` serves a driver whose network, clock or membership changes.
-//! `calls`, `distribution`, `records` and `subscriptions` connect the part of the same name.
+//! `calls`, `distribution`, `pulls`, `records` and `subscriptions` connect the part of that name.
 
 mod calls;
 mod credit;
@@ -13,6 +13,7 @@ mod distribution;
 mod host;
 mod network;
 mod passes;
+mod pulls;
 mod purpose;
 mod reading;
 mod receive;
@@ -174,6 +175,7 @@ impl Client {
         let burst = self.fit_to_bursts(&mut request);
         let id = self.subscriptions.add(now, &request, burst);
         let upstream = self.upstream.attach(now, id, &request);
+        self.groups.attach(now, id, &mut self.actions);
         let has_realm_key = self.realm_key(request.realm).is_some();
         self.admission.policies.add(id, request, has_realm_key);
         for link in self.links.ids() {
@@ -371,6 +373,7 @@ impl Client {
     pub fn leave_group(&mut self, now: Now, group: GroupId) -> Result<(), Misuse> {
         self.advance_clock(now);
         let update = self.groups.leave(group).ok_or(Misuse::DeadHandle)?;
+        self.cancel_attempts(|(owner, _)| owner == group);
         self.apply_key_update(update);
         Ok(())
     }

@@ -1,12 +1,12 @@
-//! The distributor that a client hosts, and the key pulls that it has started.
+//! The distributor that a client hosts, and the calls of its own key pulls.
 
 use alloc::boxed::Box;
 
-use super::groups::KeyPull;
-use crate::Instant;
+use super::groups::AttemptId;
 use crate::call::{CallId, ServiceId};
 use crate::collections::btree::BTreeMap;
 use crate::distributor::{Distributor, Procedure};
+use crate::{GroupId, Instant};
 
 #[derive(Debug)]
 pub(super) struct Distribution<P> {
@@ -16,7 +16,7 @@ pub(super) struct Distribution<P> {
     pub(super) hosted: Option<(ServiceId, Box<Distributor>)>,
     /// The hosted distributor's second service, if it keeps keys for history.
     pub(super) history: Option<ServiceId>,
-    pub(super) pulls: BTreeMap<CallId, KeyPull>,
+    pub(super) attempts: BTreeMap<CallId, (GroupId, AttemptId)>,
 }
 
 impl<P> Default for Distribution<P> {
@@ -25,7 +25,7 @@ impl<P> Default for Distribution<P> {
             perform: None,
             hosted: None,
             history: None,
-            pulls: BTreeMap::new(),
+            attempts: BTreeMap::new(),
         }
     }
 }

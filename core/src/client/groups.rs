@@ -1,21 +1,22 @@
 //! The sealed groups that a client has joined: key requests, decryption and the seal policy.
 
+mod activity;
 mod archive;
 mod joined;
 mod outage;
+mod pulling;
+mod pulls;
 mod requests;
 mod unsealed;
 mod watch;
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use bytes::Bytes;
-
-use self::joined::JoinedGroup;
 pub(super) use self::joined::KeyUpdate;
+use self::joined::{Conditions, JoinedGroup};
+pub(super) use self::pulls::{AttemptId, Lookup, Task};
 use self::requests::{KeyRequest, Requests};
 use self::unsealed::Unsealed;
 use super::status::GroupStatus;
@@ -30,38 +31,13 @@ use crate::base::rng::Seed;
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::collections::arena::Arena;
-use crate::collections::btree::BTreeMap;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::crypto::{PeriodKey, Profile, Subkey};
-use crate::distributor::{Procedure, Pull, org_of};
 use crate::keyring::KeySelector;
-use crate::record::{Query, Record};
 use crate::rules::patience::Patience;
 use crate::topic::is_under;
 use crate::wire::Publication;
 use crate::{AskId, GroupId, NodeId, RealmId, SubscriptionId, topic};
-
-/// A request for keys on its way to a distributor.
-#[derive(Clone, Debug)]
-pub(super) struct KeyPull {
-    pub(super) ask: AskId,
-    pub(super) group: GroupId,
-    pub(super) procedure: Procedure,
-    pub(super) which: KeySelector,
-    pub(super) realm: RealmId,
-    pub(super) prefix: String,
-    pub(super) body: Bytes,
-    /// The token that `body` contains.
-    token: Option<Token>,
-    pub(super) deadline: Instant,
-    /// The distributors that are left to try. It starts with the pinned one, or empty.
-    pub(super) targets: VecDeque<NodeId>,
-}
-
-impl KeyPull {
-    pub(super) fn org(&self) -> &str {
-        org_of(&self.prefix).unwrap_or_default()
-    }
-}
 
 #[derive(Debug)]
 pub(super) struct Groups {
@@ -69,17 +45,18 @@ pub(super) struct Groups {
     by_prefix: BTreeMap<RealmId, BTreeMap<String, GroupId>>,
     requests: Requests,
     timers: Deadlines<GroupId>,
-    /// When the client must next drain `poll_pull` and `poll_lookup`.
+    /// When the client must next drain `poll_task`.
     pub(super) pulls_due: Option<Instant>,
     pub(super) unsealed: Unsealed,
-    /// Whether the clock differed from those of all stations when the last pull ended.
-    pub(super) has_wrong_clock: bool,
+    pub(super) conditions: Conditions,
+    /// The subscriptions that have not ended. Any of them may need a key or the policy.
+    readers: BTreeSet<SubscriptionId>,
     /// Whether the driver is about to replace the tokens.
     pub(super) expects_token: bool,
     node: NodeId,
     profile: Profile,
     seed: Seed,
-    /// The number of groups joined so far. Each gets its own generator.
+    /// The number of groups joined so far.
     joins: u64,
 }
 
@@ -92,7 +69,8 @@ impl Groups {
             timers: Deadlines::default(),
             pulls_due: None,
             unsealed: Unsealed::default(),
-            has_wrong_clock: false,
+            conditions: Conditions::default(),
+            readers: BTreeSet::new(),
             expects_token: false,
             node,
             profile,
@@ -139,19 +117,21 @@ impl Groups {
         if let Some(id) = self.find(&group.realm, prefix)
             && let Some(joined) = self.joined.get_mut(id)
         {
+            if token_bytes(&joined.group.token) != token_bytes(&group.token) {
+                joined.pulls.handle_new_token();
+            }
+            joined.pulls.pin(group.distributor);
             joined.group = group.clone();
             joined.keyring.renew(now);
-            joined.watch.set_active(now.mono, group.pulls);
+            joined.update_rest(now, self.conditions);
             return Ok(id);
         }
         if self.joined.len() >= limits.groups {
             return Err(Refusal::TooManyGroups);
         }
-        let rng = self.seed.fork(&alloc::format!("group {}", self.joins));
+        let joined = JoinedGroup::new(now, group, limits, &self.seed, self.joins);
         self.joins += 1;
-        let id = self
-            .joined
-            .insert(JoinedGroup::new(now, group, limits, rng));
+        let id = self.joined.insert(joined);
         let prefixes = self.by_prefix.entry(group.realm).or_default();
         prefixes.insert(prefix.clone(), id);
         Ok(id)
@@ -169,8 +149,22 @@ impl Groups {
         Some(left.update(id, None))
     }
 
+    /// Keeps the keys of all groups fresh for a new subscription.
+    pub(super) fn attach(&mut self, now: Now, reader: SubscriptionId, actions: &mut Actions) {
+        self.readers.insert(reader);
+        self.conditions.has_readers = true;
+        for id in self.ids() {
+            if let Some(joined) = self.joined.get_mut(id).filter(|it| it.keyring.is_resting()) {
+                joined.update_rest(now, self.conditions);
+                self.refresh(now, id, actions);
+            }
+        }
+    }
+
     /// Forgets the waiting lanes of a subscription that has ended.
     pub(super) fn detach(&mut self, reader: SubscriptionId) {
+        self.readers.remove(&reader);
+        self.conditions.has_readers = !self.readers.is_empty();
         for (_, joined) in self.joined.iter_mut() {
             joined.waiting.retain(|lane| lane.subscription != reader);
             if joined.waiting.is_empty() {
@@ -180,15 +174,14 @@ impl Groups {
     }
 
     /// Returns a group, provided that it covers this topic or filter.
-    fn named(
-        &mut self,
+    fn named<'a>(
+        all: &'a mut Arena<GroupId, JoinedGroup>,
         group: GroupId,
         realm: &RealmId,
         name: &str,
-    ) -> Result<&mut JoinedGroup, Refusal> {
+    ) -> Result<&'a mut JoinedGroup, Refusal> {
         let reason = UnopenedReason::NoGroup;
-        let joined = self.joined.get_mut(group);
-        let joined = joined.ok_or(Refusal::Group { group, reason })?;
+        let joined = all.get_mut(group).ok_or(Refusal::Group { group, reason })?;
         match is_under(name, &joined.group.prefix) && joined.group.realm == *realm {
             true => Ok(joined),
             false => Err(Refusal::BadGroup),
@@ -199,8 +192,8 @@ impl Groups {
         let Some(group) = request.group else {
             return Ok(());
         };
-        let keyring = &self.named(group, &request.realm, &request.filter)?.keyring;
-        match (keyring.policy(), keyring.failed()) {
+        let joined = Self::named(&mut self.joined, group, &request.realm, &request.filter)?;
+        match (joined.keyring.policy(), joined.keyring.failed()) {
             // The group has never had keys, and its last request failed.
             (None, Some(reason)) => Err(Refusal::Group { group, reason }),
             _ => Ok(()),
@@ -217,9 +210,14 @@ impl Groups {
         let Some(group) = self.sealing_group(request)? else {
             return Ok(None);
         };
-        let node = self.node;
-        let joined = self.named(group, &request.realm, &request.topic)?;
-        joined.sealing_key(now, group, &node, request).map(Some)
+        let joined = Self::named(&mut self.joined, group, &request.realm, &request.topic)?;
+        if joined.group.pulls && joined.prepare_to_seal(now, request.waits, self.conditions) {
+            // The timer refreshes the group, which the caller does only after a refusal.
+            self.timers
+                .advance(group, &mut joined.timer, Some(soon(now)));
+        }
+        let key = joined.sealing_key(now, group, &self.node, request, self.conditions);
+        key.map(Some)
     }
 
     /// The prefix of the group whose key [`sealing_key`](Self::sealing_key) returns.
@@ -321,19 +319,6 @@ impl Groups {
         reason.is_passing() || self.expects_token && reason.refuses_token()
     }
 
-    /// Repeats a refused pull if its token has been replaced, because the refusal says nothing
-    /// about the new one. The request keeps its deadline. Returns whether it is repeated.
-    pub(super) fn repeat_with_new_token(&mut self, now: Now, pull: &KeyPull) -> bool {
-        let is_replaced =
-            |joined: &JoinedGroup| token_bytes(&joined.group.token) != token_bytes(&pull.token);
-        let repeats = self.joined.get(pull.group).is_some_and(is_replaced)
-            && self.requests.repeat_pull(pull.ask);
-        if repeats {
-            self.pulls_due.get_or_insert_with(|| soon(now));
-        }
-        repeats
-    }
-
     /// Lets `lane` wait for a distributor whose failure may pass, as far as its `patience` goes.
     /// Returns since when lanes have been waiting.
     pub(super) fn wait_out(
@@ -345,7 +330,9 @@ impl Groups {
     ) -> Option<Instant> {
         let joined = self.joined.get_mut(id);
         let joined = joined.filter(|joined| joined.group.pulls && patience != Patience::None)?;
-        joined.outage.retry_soon(now.mono);
+        joined
+            .outage
+            .retry_soon(now.mono, self.conditions.has_wrong_clock);
         let since = Some(joined.outage.since(now.mono));
         let since = since.filter(|since| patience.lasts(now.mono, *since));
         joined.waiting.extend(since.map(|_| lane));
@@ -364,7 +351,7 @@ impl Groups {
             return PolicyCheck::Allowed;
         }
         let covering = self.covering(&fact.realm(), fact.topic());
-        match covering.and_then(|id| Some(self.joined.get(id)?.keyring.policy())) {
+        match covering.and_then(|id| Some(self.joined.get(id)?.policy())) {
             Some(None) => PolicyCheck::Pending,
             Some(Some(SealPolicy::Required)) => PolicyCheck::Refused,
             _ => PolicyCheck::Allowed,
@@ -399,18 +386,6 @@ impl Groups {
         Ok(false)
     }
 
-    /// Takes over what a distributor's answer says about a group. Returns the keys for its keyring,
-    /// or `None` if the answer is invalid.
-    pub(super) fn read_answer(
-        &mut self,
-        now: Now,
-        pull: &KeyPull,
-        answer: &[u8],
-    ) -> Option<KeyPeriods> {
-        let joined = self.joined.get_mut(pull.group)?;
-        joined.read_answer(now, (pull.procedure, pull.which), answer)
-    }
-
     /// Applies the driver's answer to an open request. Also returns whether it came in time.
     pub(super) fn answer(
         &mut self,
@@ -419,20 +394,33 @@ impl Groups {
         answer: Result<KeyPeriods, UnopenedReason>,
     ) -> Option<(KeyUpdate, bool)> {
         let request = self.requests.remove(ask)?;
+        let in_time = now.mono < request.deadline;
+        let mut update = self.apply_answer(now, request.group, request.which, answer)?;
+        update.failure = update.failure.filter(|_| in_time);
+        Some((update, in_time))
+    }
+
+    fn apply_answer(
+        &mut self,
+        now: Now,
+        id: GroupId,
+        which: KeySelector,
+        answer: Result<KeyPeriods, UnopenedReason>,
+    ) -> Option<KeyUpdate> {
         let may_pass = answer.as_ref().is_err_and(|reason| self.may_pass(*reason));
-        let joined = self.joined.get_mut(request.group)?;
-        let (keyring, in_time) = (&mut joined.keyring, now.mono < request.deadline);
+        let joined = self.joined.get_mut(id)?;
+        let keyring = &mut joined.keyring;
         let failure = match &answer {
             Ok(keys) => keyring
-                .handle_keys(now, request.which, keys.policy, &keys.periods)
+                .handle_keys(now, which, keys.policy, &keys.periods)
                 .err()
                 .map(|fault| fault.text()),
             Err(reason) => {
-                let applied = keyring.handle_refusal(now, request.which, *reason);
+                let applied = keyring.handle_refusal(now, which, *reason);
                 Some(applied.map_or_else(|fault| fault.text(), |()| reason.text()))
             }
         };
-        if let (Ok(keys), None, KeySelector::Current) = (&answer, failure, request.which)
+        if let (Ok(keys), None, KeySelector::Current) = (&answer, failure, which)
             && joined.group.pulls
         {
             keyring.prefer(now, &keys.periods);
@@ -440,10 +428,7 @@ impl Groups {
         if failure.is_none() || answer.is_err() && !may_pass {
             joined.outage.end();
         }
-        Some((
-            joined.update(request.group, failure.filter(|_| in_time)),
-            in_time,
-        ))
+        Some(joined.update(id, failure))
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
@@ -457,41 +442,17 @@ impl Groups {
         self.expire(now, id)
     }
 
-    /// Pulls the current key at once, because a jump of the clock may have left the group none.
     pub(super) fn handle_clock_jump(&mut self, now: Now, id: GroupId) -> Option<KeyUpdate> {
-        let joined = self.joined.get_mut(id)?;
-        if joined.group.pulls {
-            joined.keyring.pull_now(now);
-        }
+        self.conditions.has_wrong_clock = false;
+        self.joined.get_mut(id)?.handle_clock_jump(now);
         self.expire(now, id)
-    }
-
-    /// Lets publishers check their distributors, because a backup may have replaced the host.
-    pub(super) fn handle_new_link(&mut self, now: Now, actions: &mut Actions) {
-        for id in self.ids() {
-            if let Some(joined) = self.joined.get_mut(id)
-                && joined.is_publishing()
-            {
-                let is_pinned = joined.group.distributor.is_some();
-                joined.watch.check_at_once(soon(now), is_pinned);
-                self.refresh(now, id, actions);
-            }
-        }
     }
 
     /// Expires a group's keys and requests by whichever clock is ahead.
     fn expire(&mut self, now: Now, id: GroupId) -> Option<KeyUpdate> {
         self.requests.cancel(|request| request.deadline <= now.mono);
         let joined = self.joined.get_mut(id)?;
-        joined.keyring.handle_timeout(now);
-        joined.archive.handle_timeout(now.mono);
-        joined.check_distributor(now);
-        if joined.outage.handle_timeout(now.mono) {
-            joined.keyring.retry(now);
-        }
-        if joined.watch.needs_lookup {
-            self.pulls_due.get_or_insert_with(|| soon(now));
-        }
+        joined.handle_timeout(now, self.conditions);
         let reason = UnopenedReason::NoDistributor.text();
         Some(joined.update(id, joined.has_new_failure().then_some(reason)))
     }
@@ -504,16 +465,15 @@ impl Groups {
         let soon = soon(now);
         while let Some(ask) = joined.keyring.poll_ask() {
             let (which, deadline) = (ask.which, ask.deadline);
+            if joined.group.pulls {
+                joined.start_pull(now, which);
+                continue;
+            }
             let ask = self.requests.insert(KeyRequest {
                 group,
                 which,
                 deadline,
-                needs_pull: joined.group.pulls,
             });
-            if joined.group.pulls {
-                self.pulls_due.get_or_insert(soon);
-                continue;
-            }
             let question = KeyQuestion {
                 realm: joined.group.realm,
                 prefix: joined.group.prefix.clone(),
@@ -527,78 +487,17 @@ impl Groups {
                 deadline,
             });
         }
-        let policy = joined.keyring.policy().map(Ok);
-        if let Some(ready) = joined.keyring.failed().map(Err).or(policy)
-            && joined.reported.replace(ready) != Some(ready)
-        {
+        if joined.pulls.has_work() {
+            self.pulls_due.get_or_insert(soon);
+        }
+        joined.finish_check(now.mono);
+        if let Some(ready) = joined.poll_report() {
             actions.push_back(Action::Keys { group, ready });
         }
         // Any keyring call can expire a request. The waiting lanes must then be woken.
         let wake_at = soonest(joined.timer, Some(soon)).filter(|_| joined.has_new_failure());
-        let deadline = soonest(joined.keyring.poll_timeout(), wake_at);
-        let deadline = soonest(deadline, joined.watch.poll_timeout());
-        let deadline = soonest(deadline, joined.outage.poll_timeout());
-        let deadline = soonest(deadline, joined.archive.poll_timeout());
+        let deadline = soonest(joined.poll_timeout(now.mono), wake_at);
         self.timers.set(group, &mut joined.timer, deadline);
-    }
-
-    /// Returns the next request that the client sends to a distributor itself.
-    pub(super) fn poll_pull(&mut self) -> Option<KeyPull> {
-        let (ask, request) = self.requests.poll_pull()?;
-        let JoinedGroup { group, keyring, .. } = self.joined.get(request.group)?;
-        let pull = Pull {
-            which: request.which,
-            prefix: &group.prefix,
-            token: token_bytes(&group.token),
-        };
-        Some(KeyPull {
-            ask,
-            group: request.group,
-            procedure: match keyring.published_at(request.which) {
-                Some(_) => Procedure::History,
-                None => Procedure::Keys,
-            },
-            which: request.which,
-            realm: group.realm,
-            prefix: group.prefix.clone(),
-            body: pull.encode().into(),
-            token: group.token.clone(),
-            deadline: request.deadline,
-            targets: group.distributor.into_iter().collect(),
-        })
-    }
-
-    /// Returns the next lookup that checks for a restart of a group's distributor.
-    pub(super) fn poll_lookup(&mut self) -> Option<(GroupId, Query)> {
-        let mut all = self.joined.iter_mut();
-        let (id, joined) = all.find(|(_, joined)| joined.watch.needs_lookup)?;
-        joined.watch.needs_lookup = false;
-        let org = org_of(&joined.group.prefix).unwrap_or_default();
-        Some((id, Query::Distributors(joined.group.realm, org.into())))
-    }
-
-    /// Pulls again if the distributors have changed. The caller then calls `refresh`.
-    pub(super) fn handle_lookup(&mut self, now: Now, id: GroupId, advertisements: &[Record]) {
-        if let Some(joined) = self.joined.get_mut(id)
-            && joined.watch.has_changed(advertisements)
-        {
-            joined.keyring.pull_now(now);
-        }
-    }
-
-    /// Addresses a pull to the advertised distributors.
-    pub(super) fn address(&mut self, pull: &mut KeyPull, advertisements: &[Record]) {
-        pull.targets = advertisements.iter().map(Record::signer_node).collect();
-        if let (Some(joined), KeySelector::Current) = (self.joined.get_mut(pull.group), pull.which)
-        {
-            joined.watch.remember(advertisements);
-        }
-    }
-
-    /// The sum of the stages that the groups' pulls of their current keys have completed.
-    pub(super) fn pull_stage(&self) -> u8 {
-        let stages = self.joined.iter().map(|(_, joined)| joined.pull_stage());
-        stages.fold(0, u8::saturating_add)
     }
 
     pub(super) fn status(&self, id: GroupId) -> Option<GroupStatus> {

@@ -24,6 +24,8 @@ pub(super) struct Refresh {
     not_before: Instant,
     failures: u32,
     failed: Option<UnopenedReason>,
+    /// Whether the next request waits beyond its time, because nobody needs the keys.
+    pub(super) is_resting: bool,
 }
 
 impl Refresh {
@@ -37,6 +39,7 @@ impl Refresh {
             not_before: Instant::ORIGIN,
             failures: 0,
             failed: None,
+            is_resting: false,
         }
     }
 
@@ -107,12 +110,13 @@ impl Refresh {
     }
 
     pub(super) fn is_due(&self, now: Instant) -> bool {
-        self.next_at.is_some_and(|next| next <= now)
+        !self.is_resting && self.next_at.is_some_and(|next| next <= now)
     }
 
-    /// The earliest time for an unscheduled request. `None` while one is pending or backs off.
+    /// The earliest time for an unscheduled request. `None` while one is pending or backs off, and
+    /// during a rest.
     pub(super) fn idle_from(&self) -> Option<Instant> {
-        (!self.is_pending() && self.failed.is_none()).then_some(self.not_before)
+        (!self.is_pending() && self.failed.is_none() && !self.is_resting).then_some(self.not_before)
     }
 
     pub(super) fn is_idle(&self, now: Instant) -> bool {
@@ -128,6 +132,26 @@ impl Refresh {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        soonest(self.deadline, self.next_at)
+        soonest(self.deadline, self.next_at.filter(|_| !self.is_resting))
+    }
+}
+
+#[cfg(feature = "alloc")]
+impl Refresh {
+    /// Awaits the answer to a request that has been sent, until `deadline`.
+    pub(super) fn await_until(&mut self, deadline: Instant) {
+        (self.deadline, self.unsent, self.next_at) = (Some(deadline), false, None);
+    }
+
+    /// Makes the next request due, unless one is pending.
+    pub(super) fn make_due(&mut self, now: Instant) {
+        self.next_at = (!self.is_pending()).then_some(now);
+    }
+
+    /// Adds jitter to the time of the next request.
+    pub(super) fn spread(&mut self, now: Instant) {
+        if let Some(at) = &mut self.next_at {
+            *at = now.saturating_add(super::jittered(at.saturating_since(now), &mut self.rng));
+        }
     }
 }

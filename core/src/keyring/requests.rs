@@ -327,6 +327,38 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
         retried
     }
 
+    /// Awaits the answer to a request that has been sent, until `deadline`. Returns false unless
+    /// such a request is pending, or has failed for a reason that may pass.
+    #[cfg(feature = "alloc")]
+    pub(super) fn await_until(
+        &mut self,
+        id: &[u8; 8],
+        is_history: bool,
+        deadline: Instant,
+    ) -> bool {
+        let is_pending = self.requested(id).is_some();
+        let is_open = |slot: &RequestSlot| match is_pending {
+            true => matches!(slot.state, State::Pending { .. }),
+            false => slot.passing_failure().is_some(),
+        };
+        let mut slots = self.slots.as_mut().iter_mut();
+        let is_same = |slot: &RequestSlot| slot.is_of(id) && slot.wanted.is_history() == is_history;
+        let Some(slot) = slots.find(|slot| is_same(slot) && is_open(slot)) else {
+            return false;
+        };
+        let sent = true;
+        slot.state = State::Pending { deadline, sent };
+        true
+    }
+
+    /// The times of the publications for which requests for history are pending.
+    #[cfg(feature = "alloc")]
+    pub(super) fn pending_history(&self) -> impl Iterator<Item = WallMs> + Clone {
+        let slots = self.slots.as_ref().iter();
+        let pending = slots.filter(|slot| matches!(slot.state, State::Pending { .. }));
+        pending.filter_map(|slot| slot.wanted.published_at)
+    }
+
     /// A failure that may pass, and that uses up some of the publisher's quota until then.
     #[cfg(feature = "alloc")]
     pub(super) fn passing_failure_of(&self, publisher: &NodeId) -> Option<UnopenedReason> {

@@ -3,7 +3,7 @@
 use super::KeyPeriod;
 use crate::base::time::{Duration, WallMs};
 
-/// The timeout of a key request.
+/// The timeout of a key request. A client that pulls its keys allows this time for each step.
 pub const PULL_PATIENCE: Duration = Duration::from_secs(15);
 /// The wait after a first failure.
 const FIRST_BACKOFF_MS: u64 = 1000;
@@ -38,4 +38,11 @@ pub fn backoff(failures: u32, rotation_ms: u64) -> Duration {
     let doubled = 1u64.checked_shl(failures.saturating_sub(1));
     let waits = doubled.map_or(u64::MAX, |doubled| doubled.saturating_mul(FIRST_BACKOFF_MS));
     Duration::from_millis(waits.min(most))
+}
+
+/// Shortens a wait by up to half, so that members which have failed together retry apart.
+#[cfg(feature = "alloc")]
+pub(crate) fn jittered(wait: Duration, rng: &mut crate::base::rng::Rng) -> Duration {
+    let millis = wait.as_millis() as u64;
+    Duration::from_millis(rng.between(millis / 2, millis))
 }

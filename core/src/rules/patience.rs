@@ -1,7 +1,9 @@
 //! How long the facts of a subscription wait for a key or a lookup whose request has failed,
 //! and how long a reader waits for a peer.
 
+use crate::base::rng::Rng;
 use crate::base::time::{Duration, Instant};
+use crate::keyring::{MAX_ROTATION_MS, backoff, jittered};
 
 /// After this time, a wait ends in a notice.
 pub const PATIENCE: Duration = Duration::from_secs(300);
@@ -9,8 +11,26 @@ pub const PATIENCE: Duration = Duration::from_secs(300);
 /// How long a reader that ends after the history waits for a peer's part of it.
 pub const PEER_PATIENCE: Duration = Duration::from_secs(10);
 
-/// The time between a failed request and its repetition.
+/// The time between a failed lookup of a publisher and its repetition.
 pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(2);
+
+/// The longest time between two requests for a key, while a fact or a publication waits for it.
+pub(crate) const LONGEST_RETRY: Duration = Duration::from_secs(8);
+
+/// Spaces the retries of a key pull by the keyring's [`backoff`], with jitter.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Backoff {
+    failures: u32,
+}
+
+impl Backoff {
+    /// Counts a failure, and returns the time of the retry.
+    pub(crate) fn next(&mut self, now: Instant, longest: Duration, rng: &mut Rng) -> Instant {
+        self.failures = self.failures.saturating_add(1);
+        let wait = backoff(self.failures, MAX_ROTATION_MS).min(longest);
+        now.saturating_add(jittered(wait, rng))
+    }
+}
 
 /// What a subscription does about a failure that may pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -52,6 +52,8 @@ pub(in crate::client) struct Caller {
     forget_keys_at: Option<Instant>,
     /// The calls that need their next message.
     unsent: VecDeque<CallId>,
+    /// The calls of key pulls that have just got their target's key.
+    keyed_pulls: VecDeque<CallId>,
     finished: VecDeque<CallId>,
 }
 
@@ -168,8 +170,19 @@ impl Caller {
         })
     }
 
+    /// Makes the next call to `target` begin with a request for its key.
+    pub(in crate::client) fn forget_key(&mut self, target: NodeId) {
+        self.keys.retain(|(node, _), _| *node != target);
+    }
+
     pub(in crate::client) fn awaits(&self, id: &MessageId) -> bool {
         self.attempts.contains_key(id)
+    }
+
+    /// Whether a message belongs to the call of a key pull.
+    pub(in crate::client) fn is_pull(&self, id: &MessageId) -> bool {
+        let open = self.attempts.get(id).and_then(|it| self.calls.get(it.call));
+        open.is_some_and(|open| open.call.is_pull)
     }
 
     /// Handles a message in the inbox. `verify` checks its signature.
@@ -198,6 +211,8 @@ impl Caller {
                 self.forget_keys_at
                     .get_or_insert_with(|| now.saturating_add(KEY_LIFE));
                 self.unsent.push_back(attempt.call);
+                self.keyed_pulls
+                    .extend(call.is_pull.then_some(attempt.call));
             }
             (Message::Reply { nonce, ct, .. }, Some(key)) => {
                 let plain = key
@@ -239,6 +254,10 @@ impl Caller {
         }
     }
 
+    pub(in crate::client) fn poll_keyed_pull(&mut self) -> Option<CallId> {
+        self.keyed_pulls.pop_front()
+    }
+
     pub(in crate::client) fn poll_finished(&mut self) -> Option<CallId> {
         self.finished.pop_front()
     }
@@ -253,6 +272,7 @@ impl Caller {
 
     pub(in crate::client) fn cancel(&mut self, id: CallId) {
         if let Some(open) = self.calls.remove(id) {
+            self.finished.retain(|finished| *finished != id);
             self.attempts.remove(&open.message);
             self.deadlines.cancel(Some(open.deadline), id);
         }

@@ -68,6 +68,11 @@ impl Sender {
         !self.links.is_empty()
     }
 
+    /// The number of messages that wait for room in the window of a link.
+    pub(in crate::client) fn waiting(&self, link: LinkId) -> usize {
+        self.links.get(&link).map_or(0, |queue| queue.waiting.len())
+    }
+
     /// Queues one copy for each link.
     pub(in crate::client) fn push(&mut self, envelope: &Envelope) {
         for queue in self.links.values_mut() {
@@ -100,6 +105,10 @@ impl Sender {
             while queue.unanswered.len() < WINDOW
                 && let Some(queued) = queue.waiting.pop_front()
             {
+                if is_expired_answer(&queued.envelope, now) {
+                    self.failures.push_back((None, CallError::TimedOut));
+                    continue;
+                }
                 let Poll::Ready(checked) = check(link, &queued.envelope) else {
                     held.push(queued);
                     continue;
@@ -131,18 +140,27 @@ impl Sender {
     }
 
     /// Records a station's answer. Returns `None` if it is not about a call message.
+    ///
+    /// A full queue fails a question at once if its caller `retries_itself`.
     pub(in crate::client) fn handle_answer(
         &mut self,
         now: Instant,
         link: LinkId,
         answer: &Published,
+        retries_itself: impl FnOnce(&MessageId) -> bool,
     ) -> Option<()> {
         use PublishRefusal::{QueueFull, WindowFull};
         let queue = self.links.get_mut(&link)?;
         let mut queued = queue.unanswered.remove(&answer.id)?;
+        let may_retry = queued.retries < MAX_RETRIES
+            && !queued
+                .envelope
+                .question
+                .as_ref()
+                .is_some_and(retries_itself);
         match answer.reason {
             None if answer.outcome == OutcomeCode::Routed => {}
-            Some(QueueFull | WindowFull) if queued.retries < MAX_RETRIES => {
+            Some(QueueFull | WindowFull) if may_retry => {
                 let at = now.saturating_add(FIRST_RETRY * (1 << queued.retries));
                 queued.retries += 1;
                 queue.delayed.insert((at, answer.id), queued);
@@ -177,6 +195,12 @@ impl Sender {
         });
         all.map(|queued| 384 + queued.envelope.payload.len()).sum()
     }
+}
+
+/// Whether the caller has stopped waiting for this answer, so that a signature would be wasted.
+fn is_expired_answer(envelope: &Envelope, now: Instant) -> bool {
+    let age = now.saturating_since(envelope.created.mono);
+    envelope.question.is_none() && age > Duration::from_millis(envelope.ttl_ms.into())
 }
 
 fn sign(

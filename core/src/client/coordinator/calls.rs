@@ -12,7 +12,7 @@ use crate::client::links::Links;
 use crate::client::types::Actions;
 use crate::code::ObjectFault;
 use crate::wire::{Body, Frame, MAX_HEAD, Publication, capability};
-use crate::{Action, Duration, LinkId, Now, Ready, RealmId, soonest};
+use crate::{Action, Duration, Instant, LinkId, Now, Ready, RealmId, soonest};
 
 /// How long an inbox stays subscribed after the deadline of its last call.
 const INBOX_LINGER: Duration = Duration::from_secs(60);
@@ -46,7 +46,7 @@ impl Client {
     pub(super) fn start_call(&mut self, call: Call) -> Result<CallId, CallError> {
         call.check()?;
         self.check_open().or(Err(CallError::Closed))?;
-        let calls = &mut self.calls;
+        let calls = &self.calls;
         if !calls.is_connected() {
             return Err(CallError::NoStation);
         }
@@ -54,12 +54,31 @@ impl Client {
             return Err(CallError::Busy);
         }
         let deadline = self.now.mono.saturating_add(call.timeout);
-        let topic = call::answer_topic(self.id, &calls.caller.inbox(&mut self.entropy));
+        self.open_inbox(call.realm, deadline)?;
+        Ok(self.calls.caller.start(call, deadline))
+    }
+
+    /// Subscribes to the answers to this node's calls, for a call that ends at `deadline`.
+    pub(super) fn open_inbox(
+        &mut self,
+        realm: RealmId,
+        deadline: Instant,
+    ) -> Result<(), CallError> {
+        let topic = call::answer_topic(self.id, &self.calls.caller.inbox(&mut self.entropy));
         let close_at = Some(deadline.saturating_add(INBOX_LINGER));
-        calls
+        self.calls
             .mailboxes
-            .open(Address::Answers(call.realm), close_at, topic)?;
-        Ok(calls.caller.start(call, deadline))
+            .open(Address::Answers(realm), close_at, topic)
+    }
+
+    /// Lets an inbox linger from now on if no call is open. The deadline of a pull is far away.
+    pub(super) fn release_inbox(&mut self, realm: RealmId) {
+        if self.calls.caller.len() == 0 {
+            let close_at = self.now.mono.saturating_add(INBOX_LINGER);
+            self.calls
+                .mailboxes
+                .close(close_at, Address::Answers(realm));
+        }
     }
 
     /// Takes the result of a call, or returns `None` while it is open. The id is then invalid.
@@ -179,7 +198,10 @@ impl Client {
             Frame::Refused(answer) => {
                 mailboxes.handle_answer(now, link, answer.id, Err(answer.reason))
             }
-            Frame::Published(answer) => self.calls.sender.handle_answer(now, link, answer),
+            Frame::Published(answer) => {
+                let is_pull = |id: &_| self.calls.caller.is_pull(id);
+                self.calls.sender.handle_answer(now, link, answer, is_pull)
+            }
             Frame::Event(event) => mailboxes.find(link, event.id).map(|address| {
                 if let Err(fault) = self.receive_call_message(address, event.publication) {
                     self.reports.faults.add(fault);
@@ -242,7 +264,7 @@ impl Client {
                 .add_link(link, (peer.max_frame as usize).saturating_sub(MAX_HEAD));
             self.distribution.renew_soon(self.now.mono);
             self.groups.handle_new_link(self.now, &mut self.actions);
-            self.start_pulls();
+            self.run_pulls();
             self.update_calls();
         }
     }
@@ -250,6 +272,7 @@ impl Client {
     pub(super) fn remove_call_link(&mut self, link: LinkId) {
         self.calls.sender.remove_link(link);
         self.calls.mailboxes.remove_link(link);
+        self.groups.conditions.has_link = self.calls.is_connected();
         self.update_calls();
     }
 
@@ -265,15 +288,16 @@ impl Client {
         self.calls.caller.handle_timeout(self.now.mono);
         self.calls.responder.handle_timeout(self.now.mono);
         self.renew_advertisement();
-        self.start_pulls();
+        self.run_pulls();
         self.update_calls();
     }
 
     /// Sends what the parts have queued, passes on their results and updates the deadline.
     pub(super) fn update_calls(&mut self) {
+        self.report_call_keys();
         self.send_call_messages();
         while let Some(call) = self.calls.caller.poll_finished() {
-            match self.finish_pull(call) {
+            match self.finish_attempt(call) {
                 // The pull may have moved on to another distributor.
                 Some(()) => self.send_call_messages(),
                 None => self.actions.push_back(Action::Ready(Ready::Call(call))),

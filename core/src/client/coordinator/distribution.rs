@@ -1,24 +1,19 @@
-//! Connects both ends of a key pull to the calls and the records of a client.
+//! Connects a hosted distributor to the calls and the records of its client.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use zeroize::Zeroizing;
-
 use super::Client;
 use super::purpose::{Purpose, Waiter};
-use crate::call::{Call, CallError, CallId, Response, ServiceId};
-use crate::client::groups::KeyPull;
-use crate::code::{PublishRefusal, RecordRefusal, SubscribeRefusal, UnopenedReason};
-use crate::crypto::PeriodKey;
+use crate::call::{Response, ServiceId};
+use crate::code::{RecordRefusal, UnopenedReason};
 use crate::distributor::{
     Distributor, DistributorConfig, DistributorSecret, DistributorStatus, KeySnapshot, NotReady,
     Procedure,
 };
 use crate::record::{Found, Query, RecordError, Stored};
-use crate::wire::Publication;
-use crate::{Answer, ConfigError, GroupId, KeyPeriods, NodeId, Now};
+use crate::{ConfigError, NodeId, Now};
 
 pub(super) type Perform = fn(&mut Client, Duty);
 
@@ -166,25 +161,6 @@ impl Client {
         Some(status)
     }
 
-    /// For the check of an export: the key of a sealed publication, as a replay would get it.
-    ///
-    /// Returns `None` while the client pulls the key. No action announces its arrival, so repeat
-    /// the call after each input.
-    ///
-    /// # Errors
-    /// The reason that a replay would report in an `Unopened` notice.
-    #[doc(hidden)]
-    pub fn old_key(
-        &mut self,
-        now: Now,
-        group: GroupId,
-        publication: &Publication<'_>,
-    ) -> Result<Option<PeriodKey>, UnopenedReason> {
-        let now = self.advance_clock(now);
-        self.groups
-            .old_key(now, group, publication, &mut self.actions)
-    }
-
     pub(super) fn renew_advertisement(&mut self) {
         self.assign(Duty::Renew);
     }
@@ -241,7 +217,7 @@ impl Client {
         }
     }
 
-    fn look_up(&mut self, query: Query, waiter: Waiter) {
+    pub(super) fn look_up(&mut self, query: Query, waiter: Waiter) {
         let purpose = Purpose::Distribution(Box::new(waiter));
         if let Err(error) = self.records.find(self.now, purpose.clone(), query) {
             self.records.report_found(self.now, purpose, Err(error));
@@ -250,15 +226,9 @@ impl Client {
 
     pub(super) fn distribution_found(&mut self, waiter: Waiter, found: Found) {
         match waiter {
-            Waiter::Distributors(mut pull) => {
-                self.groups.address(&mut pull, &found.unwrap_or_default());
-                self.call_distributor(pull);
-            }
-            Waiter::Restart(group) => {
-                if let Ok(advertisements) = found {
-                    self.groups.handle_lookup(self.now, group, &advertisements);
-                    self.groups.refresh(self.now, group, &mut self.actions);
-                }
+            Waiter::Member(group, lookup) => {
+                self.groups.handle_found(self.now, group, lookup, found);
+                self.run_pulls();
             }
             _ => self.assign(Duty::Found(waiter, found)),
         }
@@ -267,7 +237,7 @@ impl Client {
 
     fn distributor_found(&mut self, waiter: Waiter, found: Found) {
         match waiter {
-            Waiter::Distributors(_) | Waiter::Restart(_) => {}
+            Waiter::Member(..) => {}
             Waiter::Membership(service, request, pull) => {
                 let answer = match self.distribution.behind(service) {
                     Some(own) => {
@@ -312,85 +282,5 @@ impl Client {
             }
             self.update_calls();
         }
-    }
-
-    /// Starts the lookups and pulls that the groups have asked for. Without a link, they wait.
-    pub(super) fn start_pulls(&mut self) {
-        self.groups.pulls_due = None;
-        while self.calls.is_connected()
-            && let Some((group, query)) = self.groups.poll_lookup()
-        {
-            self.look_up(query, Waiter::Restart(group));
-        }
-        while self.calls.is_connected()
-            && let Some(pull) = self.groups.poll_pull()
-        {
-            if pull.targets.is_empty() {
-                let query = Query::Distributors(pull.realm, pull.org().into());
-                self.look_up(query, Waiter::Distributors(pull));
-            } else {
-                self.call_distributor(pull);
-            }
-        }
-    }
-
-    /// Calls the next target. All members try them in the same order, so they agree on the keys.
-    fn call_distributor(&mut self, mut pull: KeyPull) {
-        let call = pull.targets.pop_front().and_then(|target| {
-            let procedure = pull.procedure.name(pull.org());
-            let call = Call::new(pull.realm, target, procedure, pull.body.clone());
-            // A target that has frozen must leave time for the next ones.
-            let share = if pull.targets.is_empty() { 1 } else { 2 };
-            let timeout = pull.deadline.saturating_since(self.now.mono) / share;
-            self.start_call(call.timeout(timeout)).ok()
-        });
-        match call {
-            Some(call) => drop(self.distribution.pulls.insert(call, pull)),
-            None => self.answer_keyring(&pull, Err(UnopenedReason::NoDistributor)),
-        }
-    }
-
-    /// Handles a finished call. Returns `None` if it belongs to the application.
-    pub(super) fn finish_pull(&mut self, call: CallId) -> Option<()> {
-        let pull = self.distribution.pulls.remove(&call)?;
-        match self.poll_reply(call)? {
-            Ok(answer) => {
-                let keys = self
-                    .groups
-                    .read_answer(self.now, &pull, &Zeroizing::new(answer));
-                self.answer_keyring(&pull, keys.ok_or(UnopenedReason::NoDistributor));
-            }
-            Err(
-                CallError::NoResponder
-                | CallError::TimedOut
-                | CallError::PublishRefused(PublishRefusal::QueueFull),
-            ) => self.call_distributor(pull),
-            Err(error) => {
-                let reason = unopened_reason(&error);
-                if !(reason.refuses_token() && self.groups.repeat_with_new_token(self.now, &pull)) {
-                    self.answer_keyring(&pull, Err(reason));
-                }
-            }
-        }
-        Some(())
-    }
-
-    fn answer_keyring(&mut self, pull: &KeyPull, keys: Result<KeyPeriods, UnopenedReason>) {
-        self.groups.has_wrong_clock = self.clock_error().is_some();
-        // This fails if the request has timed out, or the client has left the group.
-        self.answer(self.now, pull.ask, Answer::KeyPeriods(keys))
-            .ok();
-    }
-}
-
-fn unopened_reason(error: &CallError) -> UnopenedReason {
-    use UnopenedReason::{NoDistributor, NoGroup, NotAMember, TagInvalid};
-    match error {
-        CallError::Failed(text) => UnopenedReason::from_text(text)
-            .filter(|reason| !matches!(reason, NoGroup | TagInvalid))
-            .unwrap_or(NoDistributor),
-        CallError::PublishRefused(PublishRefusal::NotAllowed)
-        | CallError::SubscribeRefused(SubscribeRefusal::NotAllowed) => NotAMember,
-        _ => NoDistributor,
     }
 }

@@ -101,7 +101,7 @@ impl Host for ClientHost<'_> {
             && let Some(since) = self.groups.wait_out(now, group, waiter, self.actions)
         {
             // A node with a wrong clock reaches no distributor, and would blame that.
-            let reason = match self.groups.has_wrong_clock {
+            let reason = match self.groups.conditions.has_wrong_clock {
                 true => "wrong_clock",
                 false => reason.text(),
             };

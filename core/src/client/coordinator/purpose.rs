@@ -3,7 +3,7 @@
 use alloc::boxed::Box;
 
 use crate::call::{RequestId, ServiceId};
-use crate::client::groups::KeyPull;
+use crate::client::groups::Lookup;
 use crate::distributor::AuthorizedPull;
 use crate::{AskId, GroupId};
 
@@ -19,10 +19,8 @@ pub(super) enum Purpose {
 /// What waits for the result of a record request.
 #[derive(Clone, Debug)]
 pub(super) enum Waiter {
-    /// A member's pull needs the advertised distributors.
-    Distributors(KeyPull),
-    /// A member checks whether its group's distributor has restarted.
-    Restart(GroupId),
+    /// A member finds, confirms or checks its group's distributors.
+    Member(GroupId, Lookup),
     /// The distributor needs a caller's membership.
     Membership(ServiceId, RequestId, AuthorizedPull),
     /// The distributor checks its delegation, or stores its advertisement.

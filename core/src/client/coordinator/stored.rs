@@ -56,6 +56,7 @@ impl Client {
                 Some(None) => Err(Refusal::BadGroup),
                 joined => {
                     fact.request.group = joined.flatten();
+                    fact.request.waits = true;
                     groups.sealing_key(now, &fact.request)
                 }
             };

@@ -1,19 +1,24 @@
 //! One joined group: its keys, and the lanes that wait for them.
 
+mod upkeep;
+
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::iter::repeat_with;
 use core::mem;
 
+pub(super) use self::upkeep::Conditions;
+use super::activity::Activity;
 use super::archive::Archive;
 use super::outage::Outage;
+use super::pulls::{Pulls, Wish};
 use super::watch::DistributorWatch;
 use crate::api::action::KeyPeriods;
 use crate::api::delivery::Delivery;
 use crate::api::error::Refusal;
 use crate::api::limits::ClientLimits;
 use crate::api::request::{Group, Publish};
-use crate::base::rng::Rng;
+use crate::base::rng::Seed;
 use crate::base::time::{Instant, Now, WallMs};
 use crate::client::status::GroupStatus;
 use crate::client::types::LaneRef;
@@ -28,6 +33,9 @@ use crate::keyring::{
 use crate::topic::is_under;
 use crate::{GroupId, NodeId};
 
+/// The most ranges of old keys that are under way at once. The archive holds them all.
+const MAX_RANGES_PULLED: usize = 12;
+
 /// A change to a group's keys. The caller wakes the lanes and then refreshes the group.
 #[derive(Debug)]
 pub(crate) struct KeyUpdate {
@@ -41,34 +49,46 @@ pub(crate) struct KeyUpdate {
 pub(super) struct JoinedGroup {
     pub(super) group: Group,
     pub(super) keyring: HeapKeyring,
-    pub(super) archive: Archive,
+    archive: Archive,
     pub(super) timer: Option<Instant>,
     /// The lanes whose next fact waits for a key or for the policy.
     pub(super) waiting: BTreeSet<LaneRef>,
     /// The keyring's failure count when the lanes were last woken.
     seen_failures: u64,
     /// The content of the last `Action::Keys`.
-    pub(super) reported: Option<Result<SealPolicy, UnopenedReason>>,
+    reported: Option<Result<SealPolicy, UnopenedReason>>,
     /// The prefixes under which this group seals nothing, from the distributor's last answer.
     restricted: Vec<String>,
     terms: Terms,
-    pub(super) watch: DistributorWatch,
+    pub(super) pulls: Pulls,
+    watch: DistributorWatch,
     pub(super) outage: Outage,
-    /// Whether this node has published through the group.
-    has_sealed: bool,
+    pub(super) activity: Activity,
+    /// Whether the policy dates from before a rest of the keyring.
+    has_rested: bool,
+    /// Whether a refused publication waits for the next `Action::Keys`.
+    owes_report: bool,
 }
 
 impl JoinedGroup {
-    pub(super) fn new(now: Now, group: &Group, limits: &ClientLimits, rng: Rng) -> Self {
+    /// `number` gives each group its own generators.
+    pub(super) fn new(
+        now: Now,
+        group: &Group,
+        limits: &ClientLimits,
+        seed: &Seed,
+        number: u64,
+    ) -> Self {
+        let rng = |name| seed.fork(&alloc::format!("{name} {number}"));
         let mut keyring = HeapKeyring::new(
             empty_slots(limits.group_periods),
             alloc::vec![RequestSlot::EMPTY; limits.group_pulls],
             empty_slots(limits.group_publishers),
-            rng,
+            rng("group"),
         );
         keyring.join(now);
-        let mut watch = DistributorWatch::default();
-        watch.set_active(now.mono, group.pulls);
+        let mut pulls = Pulls::new(rng("pulls"));
+        pulls.pin(group.distributor);
         Self {
             group: group.clone(),
             keyring,
@@ -79,9 +99,12 @@ impl JoinedGroup {
             reported: None,
             restricted: Vec::new(),
             terms: Terms::default(),
-            watch,
-            outage: Outage::default(),
-            has_sealed: false,
+            pulls,
+            watch: DistributorWatch::new(now.mono),
+            outage: Outage::new(rng("outage")),
+            activity: Activity::default(),
+            has_rested: false,
+            owes_report: false,
         }
     }
 
@@ -92,7 +115,12 @@ impl JoinedGroup {
         group: GroupId,
         node: &NodeId,
         request: &Publish,
+        client: Conditions,
     ) -> Result<([u8; 8], &Subkey), Refusal> {
+        if self.watch.holds_publications() {
+            self.owes_report = true;
+            return Err(Refusal::GroupPending { group });
+        }
         let restricted = self.restricted.iter();
         if let Some(prefix) = restricted
             .filter(|prefix| is_under(&request.topic, prefix))
@@ -101,13 +129,15 @@ impl JoinedGroup {
             let segments = prefix.split('/').count() as u8;
             return Err(Refusal::GroupRestricted { group, segments });
         }
-        self.has_sealed = true;
         match self.keyring.sealing(now, node) {
             Ok(key) => Ok(key),
-            Err(NoKey::Pending) => Err(Refusal::GroupPending { group }),
+            Err(NoKey::Pending) => {
+                self.owes_report = self.group.pulls;
+                Err(Refusal::GroupPending { group })
+            }
             Err(NoKey::Failed(reason)) => {
                 if request.finds_group && reason.is_passing() {
-                    self.outage.retry_soon(now.mono);
+                    self.outage.retry_soon(now.mono, client.has_wrong_clock);
                 }
                 Err(Refusal::Group { group, reason })
             }
@@ -151,8 +181,7 @@ impl JoinedGroup {
                 valid.or(Err(UnopenedReason::PeriodExpired))?;
                 return Ok(Some(apply(subkey, period.key())));
             }
-            // The range that is on its way may have this key too.
-            if self.keyring.under_way() > 0 {
+            if self.awaits_other_ranges(at) {
                 return Ok(None);
             }
         }
@@ -165,6 +194,47 @@ impl JoinedGroup {
             KeyLookup::Unopened(reason) => Err(reason),
             KeyLookup::Waiting => Ok(None),
         }
+    }
+
+    /// Whether a range that is under way may have the key for this time, or too many are under way.
+    fn awaits_other_ranges(&self, published_at: WallMs) -> bool {
+        let span_ms = RANGE_PERIODS as u64 * self.keyring.rotation_ms();
+        let is_near = |other: WallMs| other.since(published_at).unsigned_abs() < span_ms;
+        let pending = self.keyring.pending_history();
+        pending.clone().any(is_near) || pending.count() >= MAX_RANGES_PULLED
+    }
+
+    /// The policy for unsealed facts. It may have become stricter during a rest, so it counts as
+    /// unknown until the pull after that rest has ended.
+    pub(super) fn policy(&self) -> Option<SealPolicy> {
+        let is_in_doubt = self.has_rested && self.keyring.is_pending();
+        let policy = self.keyring.policy();
+        policy.filter(|policy| *policy == SealPolicy::Required || !is_in_doubt)
+    }
+
+    /// Whether a publication may have to wait for a request or a check.
+    fn is_pending(&self) -> bool {
+        self.keyring.is_pending() || self.watch.holds_publications()
+    }
+
+    /// Returns the content of an `Action::Keys`, if it has changed or a publication waits for one.
+    pub(super) fn poll_report(&mut self) -> Option<Result<SealPolicy, UnopenedReason>> {
+        self.has_rested &= self.keyring.is_pending();
+        let policy = self.keyring.policy().map(Ok);
+        let ready = self.keyring.failed().map(Err).or(policy)?;
+        let is_owed = !self.is_pending() && mem::take(&mut self.owes_report);
+        (self.reported.replace(ready) != Some(ready) || is_owed).then_some(ready)
+    }
+
+    /// Starts to pull what the keyring has asked for. The pull has its own deadlines.
+    pub(super) fn start_pull(&mut self, now: Now, which: KeySelector) {
+        let procedure = match self.keyring.published_at(which) {
+            Some(_) => Procedure::History,
+            None => Procedure::Keys,
+        };
+        self.keyring
+            .keep_open(now, which, procedure == Procedure::History);
+        self.pulls.start(now, Wish { procedure, which });
     }
 
     pub(super) fn has_new_failure(&self) -> bool {
@@ -209,7 +279,7 @@ impl JoinedGroup {
     pub(super) fn read_answer(
         &mut self,
         now: Now,
-        (procedure, which): (Procedure, KeySelector),
+        Wish { procedure, which }: Wish,
         answer: &[u8],
     ) -> Option<KeyPeriods> {
         let most = match procedure {
@@ -229,21 +299,6 @@ impl JoinedGroup {
         Some(keys)
     }
 
-    /// Whether this node seals with keys that it has pulled.
-    pub(super) fn is_publishing(&self) -> bool {
-        self.group.pulls && self.has_sealed && !self.keyring.is_empty()
-    }
-
-    /// Checks for a restart of the distributor, if that is due.
-    pub(super) fn check_distributor(&mut self, now: Now) {
-        match (self.watch.handle_timeout(now.mono), self.group.distributor) {
-            (true, None) => self.watch.needs_lookup = true,
-            // Without the realm's key, a node cannot look up advertisements.
-            (true, Some(_)) if self.has_sealed => self.keyring.pull_now(now),
-            _ => {}
-        }
-    }
-
     pub(super) fn update(&mut self, group: GroupId, failure: Option<&'static str>) -> KeyUpdate {
         self.seen_failures = self.keyring.stats().failures;
         KeyUpdate {
@@ -253,16 +308,12 @@ impl JoinedGroup {
         }
     }
 
-    pub(super) fn pull_stage(&self) -> u8 {
-        u8::from(!self.keyring.is_pending() && self.keyring.failed().is_none())
-    }
-
     pub(super) fn status(&self) -> GroupStatus {
         GroupStatus {
             policy: self.keyring.policy(),
             failed: self.keyring.failed(),
             periods: self.keyring.len(),
-            pending: self.keyring.is_pending(),
+            pending: self.is_pending(),
             under_way: self.keyring.under_way(),
             waiting: self.waiting.len(),
             stats: self.keyring.stats(),
@@ -274,7 +325,7 @@ impl JoinedGroup {
         let restricted = self.restricted.iter().map(|prefix| prefix.len() + 24);
         let names = 3 * self.group.prefix.capacity() + 64 + restricted.sum::<usize>();
         let keys = self.keyring.memory() + self.archive.len() * size_of::<KeyPeriod>();
-        names + 2 * self.waiting.len() * size_of::<LaneRef>() + keys
+        names + 2 * self.waiting.len() * size_of::<LaneRef>() + keys + self.pulls.memory()
     }
 }
 

@@ -1,16 +1,31 @@
 //! Times the requests to a failing distributor while a fact or a publication waits for it.
 
-use crate::Instant;
-use crate::rules::patience::RETRY_AFTER;
+use crate::base::rng::Rng;
+use crate::rules::patience::{Backoff, LONGEST_RETRY};
+use crate::{Duration, Instant};
 
-#[derive(Debug, Default)]
+/// The longest time between two requests while the clock is wrong, so that they cannot succeed.
+const LONGEST_WITH_WRONG_CLOCK: Duration = Duration::from_secs(600);
+
+#[derive(Debug)]
 pub(super) struct Outage {
     /// When a fact first found the distributor failing.
     since: Option<Instant>,
     retry_at: Option<Instant>,
+    backoff: Backoff,
+    rng: Rng,
 }
 
 impl Outage {
+    pub(super) fn new(rng: Rng) -> Self {
+        Self {
+            since: None,
+            retry_at: None,
+            backoff: Backoff::default(),
+            rng,
+        }
+    }
+
     /// The start of the outage, which is now if none is known.
     pub(super) fn since(&mut self, now: Instant) -> Instant {
         *self.since.get_or_insert(now)
@@ -18,13 +33,23 @@ impl Outage {
 
     /// Ends the outage, because the distributor has answered or no fact waits any more.
     pub(super) fn end(&mut self) {
-        self.since = None;
+        (self.since, self.backoff) = (None, Backoff::default());
     }
 
     /// Schedules one repetition of the failed requests.
-    pub(super) fn retry_soon(&mut self, now: Instant) {
+    pub(super) fn retry_soon(&mut self, now: Instant, has_wrong_clock: bool) {
+        let longest = match has_wrong_clock {
+            true => LONGEST_WITH_WRONG_CLOCK,
+            false => LONGEST_RETRY,
+        };
         self.retry_at
-            .get_or_insert_with(|| now.saturating_add(RETRY_AFTER));
+            .get_or_insert_with(|| self.backoff.next(now, longest, &mut self.rng));
+    }
+
+    /// Brings a scheduled repetition forward to `at`, because the cause may be gone.
+    pub(super) fn reset_backoff(&mut self, at: Instant) {
+        self.retry_at = self.retry_at.map(|retry_at| retry_at.min(at));
+        self.backoff = Backoff::default();
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {

@@ -1,4 +1,4 @@
-//! The open requests for keys, each under the id by which its answer names it.
+//! The requests for keys that the driver has yet to answer, by the id that its answer names.
 
 use crate::base::id::Asked;
 use crate::collections::arena::{Arena, inner_handle};
@@ -23,8 +23,6 @@ pub(super) struct KeyRequest {
     pub(super) group: GroupId,
     pub(super) which: KeySelector,
     pub(super) deadline: Instant,
-    /// Whether the client has yet to send this request to a distributor.
-    pub(super) needs_pull: bool,
 }
 
 /// Each group's keyring limits the number of its requests.
@@ -46,22 +44,6 @@ impl Requests {
                 self.0.remove(id);
             }
         }
-    }
-
-    /// Returns the next request that needs a pull, and marks it as pulled.
-    pub(super) fn poll_pull(&mut self) -> Option<(AskId, KeyRequest)> {
-        let (id, request) = self.0.iter_mut().find(|(_, open)| open.needs_pull)?;
-        request.needs_pull = false;
-        Some((id.ask(), *request))
-    }
-
-    /// Lets `poll_pull` return a request again. Returns false if the request has ended.
-    pub(super) fn repeat_pull(&mut self, ask: AskId) -> bool {
-        let Some(request) = self.0.get_mut(RequestId::of(ask)) else {
-            return false;
-        };
-        request.needs_pull = true;
-        true
     }
 
     pub(super) fn memory(&self) -> usize {

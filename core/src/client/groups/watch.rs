@@ -1,71 +1,99 @@
-//! Notices that a group's distributor has restarted, and may have lost its keys.
+//! Times the checks by which a publisher notices a rekey, or a restart that has lost the keys.
 //!
-//! A distributor keeps the version of its advertisement until it restarts. Members therefore watch
-//! that record at their stations, which costs the distributor nothing.
+//! Either changes the version of the distributor's advertisement. A check looks up that record at
+//! the stations, which costs the distributor nothing, and pulls the current key after a change.
+//! A member checks on a timer, or only when it seals (see `activity`).
 
-use alloc::vec::Vec;
-
-use crate::record::Record;
-use crate::{Duration, Instant, KeyId};
+use crate::keyring::PULL_PATIENCE;
+use crate::{Duration, Instant};
 
 /// Leaves the timeout of one pull before a minute has passed.
 const CHECK_EVERY: Duration = Duration::from_secs(45);
+/// A publication starts a check this early, so that a busy publisher never waits for one.
+const LEAD: Duration = Duration::from_secs(5);
 /// The wait after the first check on a new link. It doubles with each check.
 const FIRST_WAIT: Duration = Duration::from_secs(1);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct DistributorWatch {
-    /// The distributors that were advertised at the last pull, each with its version.
-    starts: Vec<(KeyId, u64)>,
+    /// When the last check ceases to count.
+    stale_at: Instant,
+    /// The time of the next check on the timer. `None` while a check is running.
     check_at: Option<Instant>,
     /// The wait after the next check, while it is shorter than usual.
     short_wait: Option<Duration>,
-    /// Whether the advertisements are yet to be looked up.
-    pub(super) needs_lookup: bool,
+    /// Publications wait for the running check until then.
+    holds_until: Option<Instant>,
 }
 
 impl DistributorWatch {
-    /// Starts or stops the checks. Running ones keep their time.
-    pub(super) fn set_active(&mut self, now: Instant, active: bool) {
-        let next = self
-            .check_at
-            .unwrap_or_else(|| now.saturating_add(CHECK_EVERY));
-        self.check_at = active.then_some(next);
+    pub(super) fn new(now: Instant) -> Self {
+        let stale_at = now.saturating_add(CHECK_EVERY);
+        Self {
+            stale_at,
+            check_at: Some(stale_at),
+            short_wait: None,
+            holds_until: None,
+        }
     }
 
     /// Brings the next check forward to `at`. A distributor can start a little after its station,
     /// so further checks follow soon. A pinned one needs none: its check is a pull that is retried.
     pub(super) fn check_at_once(&mut self, at: Instant, is_pinned: bool) {
-        self.check_at = self.check_at.map(|next| next.min(at));
-        self.short_wait = (!is_pinned).then_some(FIRST_WAIT);
+        self.check_at = Some(at);
+        self.short_wait = Some(if is_pinned { CHECK_EVERY } else { FIRST_WAIT });
     }
 
-    /// Remembers the advertisements with which a pull starts.
-    pub(super) fn remember(&mut self, advertisements: &[Record]) {
-        self.starts = starts(advertisements).collect();
+    /// Whether the checks after a new link are still going on.
+    pub(super) fn follows_new_link(&self) -> bool {
+        self.short_wait.is_some()
     }
 
-    pub(super) fn has_changed(&self, advertisements: &[Record]) -> bool {
-        !starts(advertisements).eq(self.starts.iter().copied())
+    /// Makes the last check count no longer.
+    pub(super) fn outdate(&mut self) {
+        self.stale_at = Instant::ORIGIN;
     }
 
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        self.check_at
+    /// Whether a publication must start a check, if no timer does.
+    #[inline]
+    pub(super) fn is_wanted(&self, now: Instant) -> bool {
+        self.stale_at <= now.saturating_add(LEAD) && !self.is_running()
     }
 
-    /// Returns whether a check is due, and schedules the next.
-    pub(super) fn handle_timeout(&mut self, now: Instant) -> bool {
-        let is_due = self.check_at.is_some_and(|at| at <= now);
-        if is_due {
-            let wait = self.short_wait.unwrap_or(CHECK_EVERY);
-            self.check_at = Some(now.saturating_add(wait));
-            self.short_wait = Some(2 * wait).filter(|next| *next < CHECK_EVERY);
+    /// Starts a check. If it `may_hold` publications, it does so unless the last one still counts.
+    pub(super) fn begin(&mut self, now: Instant, may_hold: bool) {
+        self.check_at = None;
+        if may_hold && self.stale_at <= now {
+            self.holds_until
+                .get_or_insert_with(|| now.saturating_add(PULL_PATIENCE));
         }
-        is_due
     }
-}
 
-fn starts(advertisements: &[Record]) -> impl Iterator<Item = (KeyId, u64)> {
-    let records = advertisements.iter();
-    records.map(|record| (record.signer(), record.version()))
+    /// Ends the running check, also if it has failed, and schedules the next.
+    pub(super) fn finish(&mut self, now: Instant) {
+        let wait = self.short_wait.unwrap_or(CHECK_EVERY);
+        *self = Self {
+            check_at: Some(now.saturating_add(wait)),
+            short_wait: Some(2 * wait).filter(|next| *next < CHECK_EVERY),
+            ..Self::new(now)
+        };
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        self.check_at.is_none()
+    }
+
+    pub(super) fn holds_publications(&self) -> bool {
+        self.holds_until.is_some()
+    }
+
+    pub(super) fn poll_timeout(&self, uses_timer: bool) -> Option<Instant> {
+        crate::soonest(self.holds_until, self.check_at.filter(|_| uses_timer))
+    }
+
+    /// Returns whether a check is due on the timer.
+    pub(super) fn handle_timeout(&mut self, now: Instant) -> bool {
+        self.holds_until.take_if(|at| *at <= now);
+        self.check_at.is_some_and(|at| at <= now)
+    }
 }

@@ -1,0 +1,115 @@
+//! Connects a member's key pulls to the calls and the records of its client.
+
+use super::Client;
+use super::purpose::Waiter;
+use crate::call::CallId;
+use crate::client::groups::{AttemptId, Task};
+use crate::code::UnopenedReason;
+use crate::crypto::PeriodKey;
+use crate::wire::Publication;
+use crate::{GroupId, Now};
+
+impl Client {
+    /// For the check of an export: the key of a sealed publication, as a replay would get it.
+    ///
+    /// Returns `None` while the client pulls the key. No action announces its arrival, so repeat
+    /// the call after each input.
+    ///
+    /// # Errors
+    /// The reason that a replay would report in an `Unopened` notice.
+    #[doc(hidden)]
+    pub fn old_key(
+        &mut self,
+        now: Now,
+        group: GroupId,
+        publication: &Publication<'_>,
+    ) -> Result<Option<PeriodKey>, UnopenedReason> {
+        let now = self.advance_clock(now);
+        self.groups
+            .old_key(now, group, publication, &mut self.actions)
+    }
+
+    pub(crate) fn expect_waiting_calls(&mut self) {
+        self.groups.expect_waiting_calls();
+    }
+
+    pub(crate) fn expects_keys(&self, group: GroupId) -> bool {
+        self.groups.expects_answer(group)
+    }
+
+    /// Performs the tasks of all groups. The caller must then run `update_calls`.
+    pub(super) fn run_pulls(&mut self) {
+        while let Some(group) = self.groups.next_with_tasks() {
+            while let Some(task) = self.groups.poll_task(self.now, group) {
+                self.perform_task(group, task);
+            }
+            self.groups.refresh(self.now, group, &mut self.actions);
+        }
+        self.groups.pulls_due = None;
+    }
+
+    fn perform_task(&mut self, group: GroupId, task: Task) -> Option<()> {
+        let (now, realm) = (self.now, self.groups.realm(group)?);
+        match task {
+            // If this fails, so will the call, which reports it.
+            Task::OpenInbox => self.open_inbox(realm, now.mono).ok()?,
+            Task::Find(lookup) => {
+                let query = self.groups.query(group, lookup)?;
+                self.look_up(query, Waiter::Member(group, lookup));
+            }
+            Task::ForgetCallKey(target) => self.calls.caller.forget_key(target),
+            Task::Call(attempt, target, wish) => {
+                match self.start_call(self.groups.call(group, target, wish)?) {
+                    Ok(call) => drop(self.distribution.attempts.insert(call, (group, attempt))),
+                    Err(error) => {
+                        let pulls = self.groups.pulls(group)?;
+                        pulls.handle_result(now.mono, attempt, Err(error));
+                    }
+                }
+            }
+            Task::Cancel(attempt) => {
+                self.cancel_attempts(|open| open == (group, attempt));
+                self.release_inbox(realm);
+            }
+            Task::Finish(wish, reply) => {
+                self.release_inbox(realm);
+                self.groups.conditions.has_wrong_clock = self.clock_error().is_some();
+                let update = self.groups.finish_pull(now, group, wish, reply)?;
+                self.apply_key_update(update);
+            }
+        }
+        Some(())
+    }
+
+    pub(super) fn cancel_attempts(&mut self, select: impl Fn((GroupId, AttemptId)) -> bool) {
+        self.distribution.attempts.retain(|call, attempt| {
+            let is_selected = select(*attempt);
+            if is_selected {
+                self.calls.caller.cancel(*call);
+            }
+            !is_selected
+        });
+    }
+
+    /// Tells the pulls which of their calls have got the target's key.
+    pub(super) fn report_call_keys(&mut self) {
+        while let Some(call) = self.calls.caller.poll_keyed_pull() {
+            if let Some(&(group, attempt)) = self.distribution.attempts.get(&call)
+                && let Some(pulls) = self.groups.pulls(group)
+            {
+                pulls.handle_call_key(self.now.mono, attempt);
+                self.run_pulls();
+            }
+        }
+    }
+
+    /// Handles a finished call. Returns `None` if it belongs to the application.
+    pub(super) fn finish_attempt(&mut self, call: CallId) -> Option<()> {
+        let (group, attempt) = self.distribution.attempts.remove(&call)?;
+        if let (Some(result), Some(pulls)) = (self.poll_reply(call), self.groups.pulls(group)) {
+            pulls.handle_result(self.now.mono, attempt, result);
+            self.run_pulls();
+        }
+        Some(())
+    }
+}

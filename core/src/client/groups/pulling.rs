@@ -1,0 +1,116 @@
+//! The methods of `Groups` for the groups whose keys the client fetches itself.
+
+use super::activity::Calls;
+use super::pulls::{Lookup, Pulls, Reply, Task, Wish};
+use super::{Groups, KeyUpdate, soon, token_bytes};
+use crate::call::{Call, MAX_TIMEOUT};
+use crate::client::types::Actions;
+use crate::code::UnopenedReason;
+use crate::distributor::{Procedure, Pull, org_of};
+use crate::keyring::KeySelector;
+use crate::record::{Found, Query};
+use crate::{GroupId, NodeId, Now, RealmId};
+
+impl Groups {
+    /// Lets the joined groups be quiet, except those that have seen a non-blocking call.
+    pub(crate) fn expect_waiting_calls(&mut self) {
+        for (_, joined) in self.joined.iter_mut() {
+            joined.activity.record(Calls::Waiting);
+        }
+    }
+
+    pub(crate) fn handle_new_link(&mut self, now: Now, actions: &mut Actions) {
+        (self.conditions.has_link, self.conditions.has_wrong_clock) = (true, false);
+        for id in self.ids() {
+            if let Some(joined) = self.joined.get_mut(id) {
+                joined.handle_new_link(now, soon(now));
+                self.refresh(now, id, actions);
+            }
+        }
+    }
+
+    /// Returns a group whose tasks the client must drain. It then calls `refresh`.
+    pub(crate) fn next_with_tasks(&self) -> Option<GroupId> {
+        let mut all = self.joined.iter();
+        all.find_map(|(id, joined)| joined.pulls.has_work().then_some(id))
+    }
+
+    pub(crate) fn poll_task(&mut self, now: Now, id: GroupId) -> Option<Task> {
+        let has_link = self.conditions.has_link;
+        self.pulls(id)?.poll_task(now, has_link)
+    }
+
+    pub(crate) fn pulls(&mut self, id: GroupId) -> Option<&mut Pulls> {
+        Some(&mut self.joined.get_mut(id)?.pulls)
+    }
+
+    pub(crate) fn realm(&self, id: GroupId) -> Option<RealmId> {
+        Some(self.joined.get(id)?.group.realm)
+    }
+
+    pub(crate) fn query(&self, id: GroupId, lookup: Lookup) -> Option<Query> {
+        let group = &self.joined.get(id)?.group;
+        Some(lookup.query(group.realm, org_of(&group.prefix)?))
+    }
+
+    /// Builds the call of an attempt, with the group's present token.
+    pub(crate) fn call(&self, id: GroupId, target: NodeId, wish: Wish) -> Option<Call> {
+        let group = &self.joined.get(id)?.group;
+        let pull = Pull {
+            which: wish.which,
+            prefix: &group.prefix,
+            token: token_bytes(&group.token),
+        };
+        let procedure = wish.procedure.name(org_of(&group.prefix)?);
+        let mut call = Call::new(group.realm, target, procedure, pull.encode());
+        call.is_pull = true;
+        Some(call.timeout(MAX_TIMEOUT))
+    }
+
+    pub(crate) fn handle_found(&mut self, now: Now, id: GroupId, lookup: Lookup, found: Found) {
+        if let Some(joined) = self.joined.get_mut(id) {
+            joined.handle_found(now, lookup, found);
+        }
+    }
+
+    /// Applies the result of a pull, or an answer that arrives after its pull has failed.
+    pub(crate) fn finish_pull(
+        &mut self,
+        now: Now,
+        id: GroupId,
+        wish: Wish,
+        reply: Reply,
+    ) -> Option<KeyUpdate> {
+        let joined = self.joined.get_mut(id)?;
+        let is_history = wish.procedure == Procedure::History;
+        if !joined.keyring.keep_open(now, wish.which, is_history) {
+            return None;
+        }
+        let keys = reply.and_then(|answer| {
+            let keys = joined.read_answer(now, wish, &answer.0);
+            keys.ok_or(UnopenedReason::NoDistributor)
+        });
+        let update = self.apply_answer(now, id, wish.which, keys)?;
+        let joined = self.joined.get_mut(id)?;
+        match (wish.which, update.failure) {
+            (KeySelector::Current, Some(_)) => joined.keyring.spread_retry(now),
+            // The answer may predate a change that the member has seen meanwhile.
+            (KeySelector::Current, None) if joined.pulls.is_outdated() => {
+                joined.keyring.pull_now(now);
+            }
+            _ => {}
+        }
+        Some(update)
+    }
+
+    pub(crate) fn expects_answer(&self, id: GroupId) -> bool {
+        let joined = self.joined.get(id);
+        joined.is_some_and(|joined| joined.pulls.expects_answer())
+    }
+
+    /// The sum of the stages that the groups' pulls of their current keys have completed.
+    pub(crate) fn pull_stage(&self) -> u8 {
+        let stages = self.joined.iter().map(|(_, joined)| joined.pull_stage());
+        stages.fold(0, |sum, stage| sum.saturating_add(stage as u8))
+    }
+}

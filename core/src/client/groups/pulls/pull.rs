@@ -1,0 +1,154 @@
+//! One request for keys: the distributors that it has yet to try, and its deadlines.
+
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use super::distributors::{Advertised, Trust};
+use crate::base::rng::Rng;
+use crate::call::MAX_TIMEOUT;
+use crate::distributor::Procedure;
+use crate::keyring::KeySelector;
+use crate::rules::patience::Backoff;
+use crate::{Duration, Instant, NodeId};
+
+/// The longest wait after a full queue. Each retry takes time from the host that must empty it.
+const LONGEST_QUEUE_RETRY: Duration = Duration::from_secs(16);
+
+/// What a pull asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Wish {
+    pub(crate) procedure: Procedure,
+    pub(crate) which: KeySelector,
+}
+
+impl Wish {
+    pub(super) fn trust(self) -> Trust {
+        match (self.procedure, self.which) {
+            (Procedure::History, _) => Trust::Recent,
+            (Procedure::Keys, KeySelector::Current) => Trust::Any,
+            // A live fact with an unknown key suggests that its publisher has a new distributor.
+            // The former one would deny that key, and the keyring would remember the denial.
+            (Procedure::Keys, KeySelector::One(_)) => Trust::None,
+        }
+    }
+}
+
+/// The last step that a pull has completed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stage {
+    Started,
+    Directory,
+    Targets,
+    CallKey,
+    Reply,
+    Keys,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Search {
+    NotYet,
+    Running,
+    Done,
+}
+
+#[derive(Debug)]
+pub(super) struct Pull {
+    pub(super) wish: Wish,
+    pub(super) stage: Stage,
+    pub(super) search: Search,
+    /// The time for each step.
+    pub(super) timeout: Duration,
+    /// When the pull fails, unless a step completes first.
+    pub(super) deadline: Instant,
+    /// Until then, the pull tries no further target.
+    pub(super) waits_until: Option<Instant>,
+    started_at: Instant,
+    /// No step moves the deadline beyond this time.
+    ends_at: Instant,
+    untried: VecDeque<Advertised>,
+    /// Every target that has been in `untried`.
+    known: Vec<Advertised>,
+    queue_retries: Backoff,
+}
+
+impl Pull {
+    pub(super) fn new(now: Instant, wish: Wish, timeout: Duration) -> Self {
+        Self {
+            wish,
+            stage: Stage::Started,
+            search: Search::NotYet,
+            timeout,
+            deadline: now.saturating_add(timeout),
+            waits_until: None,
+            started_at: now,
+            ends_at: now.saturating_add(MAX_TIMEOUT),
+            untried: VecDeque::new(),
+            known: Vec::new(),
+            queue_retries: Backoff::default(),
+        }
+    }
+
+    /// The earliest confirmation that counts. Old keys never seal, so they need no new one.
+    pub(super) fn confirm_since(&self) -> Instant {
+        match self.wish.procedure {
+            Procedure::Keys => self.started_at,
+            Procedure::History => Instant::ORIGIN,
+        }
+    }
+
+    /// Adds the targets that are new, or have restarted.
+    pub(super) fn add_targets(&mut self, targets: &[Advertised]) {
+        for target in targets {
+            if !self.known.contains(target) {
+                self.known.push(*target);
+                self.untried.push_back(*target);
+            }
+        }
+    }
+
+    pub(super) fn remove_target(&mut self, node: NodeId) {
+        self.untried.retain(|target| target.node != node);
+    }
+
+    pub(super) fn next_target(&mut self) -> Option<Advertised> {
+        self.untried.pop_front()
+    }
+
+    /// Starts the timeout of a step that begins at `at`.
+    pub(super) fn begin_step(&mut self, at: Instant, completed: Stage) {
+        self.stage = self.stage.max(completed);
+        self.deadline = at.saturating_add(self.timeout).min(self.ends_at);
+    }
+
+    /// Like `begin_step`, for a step of a call. If the target has frozen, the next one gets its
+    /// turn after `patience`.
+    pub(super) fn await_target(&mut self, now: Instant, completed: Stage, patience: Duration) {
+        self.begin_step(now, completed);
+        self.waits_until = Some(now.saturating_add(patience));
+    }
+
+    /// Tries a target with a full queue again later. From the second time on, the others go first.
+    pub(super) fn retry_later(&mut self, now: Instant, target: Advertised, rng: &mut Rng) {
+        match self.queue_retries == Backoff::default() {
+            true => self.untried.push_front(target),
+            false => self.untried.push_back(target),
+        }
+        let retry_at = self.queue_retries.next(now, LONGEST_QUEUE_RETRY, rng);
+        self.waits_until = Some(retry_at);
+        self.begin_step(retry_at, Stage::Targets);
+    }
+
+    /// Tries a target again at once. The deadline stays, so that this cannot go on for long.
+    pub(super) fn repeat(&mut self, target: Advertised) {
+        self.untried.push_front(target);
+        (self.waits_until, self.ends_at) = (None, self.deadline);
+    }
+
+    pub(super) fn poll_timeout(&self) -> Instant {
+        self.deadline.min(self.waits_until.unwrap_or(self.deadline))
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        size_of::<Self>() + 2 * size_of_val(&*self.known)
+    }
+}
