@@ -202,7 +202,7 @@ impl Client {
                 let is_pull = |id: &_| self.calls.caller.is_pull(id);
                 self.calls.sender.handle_answer(now, link, answer, is_pull)
             }
-            Frame::Event(event) => mailboxes.find(link, event.id).map(|address| {
+            Frame::Event(event) => mailboxes.handle_event(link, event).map(|address| {
                 if let Err(fault) = self.receive_call_message(address, event.publication) {
                     self.reports.faults.add(fault);
                 }
@@ -259,6 +259,10 @@ impl Client {
             .get(link)
             .and_then(|found| found.peer());
         if let Some(peer) = peer.filter(|peer| peer.capabilities & capability::CALLS != 0) {
+            let pacing = capability::SLOW_LINKS | capability::CREDIT;
+            if peer.capabilities & pacing == pacing {
+                self.calls.mailboxes.pace(link);
+            }
             self.calls
                 .sender
                 .add_link(link, (peer.max_frame as usize).saturating_sub(MAX_HEAD));
@@ -339,6 +343,7 @@ impl Client {
                 None => Poll::Ready(Ok(())),
             },
         );
+        mailboxes.renew_credit(|link| sender.waiting(link), sink);
         while let Some((question, error)) = sender.poll_failure() {
             match question {
                 Some(id) => caller.handle_failure(&id, error),

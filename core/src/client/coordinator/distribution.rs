@@ -238,6 +238,8 @@ impl Client {
     fn distributor_found(&mut self, waiter: Waiter, found: Found) {
         match waiter {
             Waiter::Member(..) => {}
+            Waiter::Membership(_, request, _)
+                if !self.calls.responder.is_open(self.now.mono, request) => {}
             Waiter::Membership(service, request, pull) => {
                 let answer = match self.distribution.behind(service) {
                     Some(own) => {
