@@ -231,6 +231,9 @@ pub mod grant;
 #[cfg(feature = "alloc")]
 pub mod hub;
 pub mod inbound;
+#[cfg(feature = "alloc")]
+#[doc(hidden)]
+pub mod internal;
 pub mod keyring;
 pub mod link;
 #[cfg(all(doc, feature = "alloc"))]

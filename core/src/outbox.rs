@@ -8,6 +8,7 @@
 
 mod cause;
 mod holds;
+mod pace;
 mod requests;
 mod run;
 mod sender;

@@ -8,6 +8,7 @@ use core::ops::RangeInclusive;
 use core::task::Poll;
 
 use crate::code::{NoticeCode, SubscribeRefusal};
+use crate::internal::peer_patience;
 pub use crate::rules::patience::{PATIENCE, PEER_PATIENCE};
 use crate::{Client, Item, Misuse, Notice, SubscriptionId, WallMs};
 
@@ -111,7 +112,7 @@ impl Reader {
             }
             Notice::Outstanding { waited, .. }
                 if self.until_now
-                    && waited >= PEER_PATIENCE
+                    && waited >= peer_patience(client)
                     && client
                         .subscription(self.id)
                         .is_some_and(|of| of.outstanding > 0) =>

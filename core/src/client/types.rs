@@ -113,7 +113,11 @@ pub(crate) struct StoredPublication {
     /// Its queue and its index there.
     pub(crate) row: (u32, u64),
     pub(crate) object: Bytes,
+    /// The client keeps publications in order if they have the same value here. Rows of several
+    /// epochs that are sent together therefore all name the first of those epochs.
     pub(crate) epoch: u64,
+    /// Whether it may keep a batch signature.
+    pub(crate) may_batch: bool,
     /// How long it may be resent.
     pub(crate) time_left: Duration,
     /// Whether a station may have admitted its number before.

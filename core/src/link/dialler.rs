@@ -54,6 +54,8 @@ pub(crate) struct ConfiguredStation {
     pub(crate) last_error: Option<LinkError>,
     /// Why the last dial failed. A successful dial clears it.
     pub(crate) dial_failure: Option<&'static str>,
+    /// The stages that the driver has completed in the current dial.
+    pub(crate) dial_stages: u8,
 }
 
 impl ConfiguredStation {
@@ -126,6 +128,7 @@ impl Dialler {
             last_end: None,
             last_error: None,
             dial_failure: None,
+            dial_stages: 0,
         };
         match self.get_mut(station) {
             Some(free) => *free = added,
@@ -165,7 +168,7 @@ impl Dialler {
         self.dials_failed
     }
 
-    fn get_mut(&mut self, station: StationRef) -> Option<&mut ConfiguredStation> {
+    pub(crate) fn get_mut(&mut self, station: StationRef) -> Option<&mut ConfiguredStation> {
         self.stations.get_mut(usize::from(station.0))
     }
 
@@ -293,6 +296,7 @@ impl Dialler {
         );
         found.state = DialState::Waiting(at);
         found.since = now;
+        found.dial_stages = 0;
         self.retries.insert(at, station);
     }
 

@@ -20,6 +20,8 @@ pub enum Cause {
     NoGroup,
     NoSubscriber,
     Refused(PublishRefusal),
+    /// The oldest row is so long that it has expired in transit.
+    TooSlow,
     Unanswered,
     /// The node gets no keys, which its clock may explain.
     WrongClock,
@@ -89,6 +91,10 @@ impl fmt::Display for Cause {
                 let code = reason.explain();
                 write!(f, "{} ({reason}); {}", code.means, code.advice)
             }
+            Self::TooSlow => f.write_str(
+                "the link is so slow that a long fact has expired in transit. it is tried again \
+                 in an hour, and set aside after three attempts; use a faster link",
+            ),
             Self::WrongClock => f.write_str(
                 "cannot get the group's keys, and this host's clock was over five minutes off \
                  that of its station when it connected; correct the clocks",
@@ -105,6 +111,7 @@ pub enum Unsendable {
     Damaged,
     Expired,
     TooLarge,
+    TooSlow,
 }
 
 impl fmt::Display for Unsendable {
@@ -113,6 +120,7 @@ impl fmt::Display for Unsendable {
             Self::Damaged => "its row is damaged; check the disk",
             Self::Expired => "its ttl has passed",
             Self::TooLarge => "it is too large for the station (too_large)",
+            Self::TooSlow => "it expires before this link can carry it; publish smaller facts",
         })
     }
 }

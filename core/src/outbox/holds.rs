@@ -5,6 +5,7 @@ use core::ops::RangeBounds;
 
 use super::cause::Cause;
 use super::requests::{Queue, QueueId};
+use crate::code::PublishRefusal::{Expired, NotYetValid};
 use crate::wire::{MAX_TTL_MS, SKEW_MS};
 use crate::{Duration, Instant, Now, soonest};
 
@@ -13,6 +14,9 @@ use crate::{Duration, Instant, Now, soonest};
 const PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(8)];
 /// The same while the first keys are under way. Such a probe writes nothing.
 const KEY_PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(250)];
+/// The same while stations refuse the dates of a wrong clock. The node notices when its own clock is
+/// corrected, but only a probe shows that the station's was.
+const CLOCK_PAUSES: [Duration; 2] = [PAUSES[0], Duration::from_secs(600)];
 /// Only a wrong clock has asked for a longer silence.
 const MAX_SILENCE_MS: i64 = MAX_TTL_MS as i64 + 3 * SKEW_MS as i64;
 
@@ -23,6 +27,8 @@ struct Hold {
     /// The last cause that was reported.
     cause: Option<Cause>,
     pause: Duration,
+    /// The pause while keys are under way. It leaves `pause` as it is.
+    key_pause: Duration,
     probe_at: Instant,
 }
 
@@ -31,6 +37,8 @@ struct Hold {
 pub(super) enum Allowed {
     All,
     Oldest,
+    /// The others may follow as soon as the oldest is signed, because no station has objected.
+    OldestUntilSigned,
     None,
 }
 
@@ -40,28 +48,33 @@ pub(super) struct Holds {
     by_queue: BTreeMap<QueueId, Hold>,
     /// The first probe among the queues that were held or passed over since the last timeout.
     timer: Option<Instant>,
+    is_clock_wrong: bool,
 }
 
 impl Holds {
     /// Holds a queue at `row`. Returns whether the cause must be reported.
     pub(super) fn insert(&mut self, now: Instant, queue: QueueId, row: u64, cause: Cause) -> bool {
-        let earlier = self.by_queue.get(&queue).filter(|hold| hold.row == row);
-        let (reported, pause) = earlier.map_or((None, Duration::ZERO), |it| (it.cause, it.pause));
-        let ([least, most], cause) = match cause {
-            Cause::KeysPending => (KEY_PAUSES, reported),
-            other => (PAUSES, Some(other)),
-        };
-        let pause = pause.saturating_mul(2).clamp(least, most);
-        let probe_at = now.saturating_add(pause);
-        self.timer = soonest(self.timer, Some(probe_at));
-        let hold = Hold {
+        let earlier = self.by_queue.remove(&queue).filter(|hold| hold.row == row);
+        let mut hold = earlier.unwrap_or(Hold {
             row,
-            cause,
-            pause,
-            probe_at,
+            cause: None,
+            pause: Duration::ZERO,
+            key_pause: Duration::ZERO,
+            probe_at: now,
+        });
+        let (pause, [least, most]) = match cause {
+            Cause::KeysPending => (&mut hold.key_pause, KEY_PAUSES),
+            Cause::Refused(Expired | NotYetValid) if self.is_clock_wrong => {
+                (&mut hold.pause, CLOCK_PAUSES)
+            }
+            _ => (&mut hold.pause, PAUSES),
         };
+        *pause = pause.saturating_mul(2).clamp(least, most);
+        hold.probe_at = now.saturating_add(*pause);
+        self.timer = soonest(self.timer, Some(hold.probe_at));
+        let is_new = cause != Cause::KeysPending && hold.cause.replace(cause) != Some(cause);
         self.by_queue.insert(queue, hold);
-        cause != reported
+        is_new
     }
 
     pub(super) fn check(&mut self, now: Now, queue: &Queue) -> Allowed {
@@ -70,7 +83,12 @@ impl Holds {
             _ if (1..=MAX_SILENCE_MS).contains(&queue.silent_until.since(now.wall)) => {
                 now.mono.saturating_add(PAUSES[1])
             }
-            Some(hold) if hold.probe_at <= now.mono => return Allowed::Oldest,
+            Some(hold) if hold.probe_at <= now.mono => {
+                return match hold.cause {
+                    None => Allowed::OldestUntilSigned,
+                    Some(_) => Allowed::Oldest,
+                };
+            }
             Some(hold) => hold.probe_at,
             None => {
                 self.by_queue.remove(&queue.id);
@@ -79,6 +97,16 @@ impl Holds {
         };
         self.timer = soonest(self.timer, Some(probe_at));
         Allowed::None
+    }
+
+    /// Notes whether the clock is known to be wrong. When that ends, every queue probes at once.
+    pub(super) fn handle_clock(&mut self, now: Instant, is_wrong: bool) {
+        if core::mem::replace(&mut self.is_clock_wrong, is_wrong) && !is_wrong {
+            for hold in self.by_queue.values_mut() {
+                hold.probe_at = now;
+            }
+            self.timer = Some(now);
+        }
     }
 
     /// Forgets the queues that have no rows any more.

@@ -10,13 +10,21 @@ use alloc::vec::Vec;
 use bytes::Bytes;
 
 use super::cause::{Cause, Unsendable};
+use super::holds::Allowed;
+use super::pace::Pace;
 use super::requests::{Commit, Held, Queue, QueueId, Row, SetAside};
 use super::signatures::{self, Choice, Signature};
 use crate::client::{Numbered, Settled, StoredPublication};
 use crate::code::PublishRefusal;
 use crate::rules::sequences::SequenceNumber;
-use crate::wire::SKEW_MS;
-use crate::{Duration, Outcome, Publish, RealmId, Refusal, WallMs};
+use crate::wire::{DEFAULT_TTL_MS, SKEW_MS};
+use crate::{Duration, Instant, Now, Outcome, Publish, RealmId, Refusal, WallMs};
+
+/// The slowest link carries a shorter payload in less than half of its time to live. If such a row
+/// expires, something else has delayed it.
+const LONG_PAYLOAD: usize = 256 << 10;
+/// How long a topic leaves the link to others after a long row has expired in transit.
+const TOO_SLOW_SILENCE_MS: u64 = 3_600_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
@@ -40,6 +48,7 @@ struct Slot {
     row: Row,
     /// Whether its last signature was made in this window.
     is_fresh: bool,
+    sent_at: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -50,7 +59,9 @@ pub(super) struct Run {
     /// The index of the first slot.
     first: u64,
     slots: VecDeque<Slot>,
-    is_probe: bool,
+    allowed: Allowed,
+    /// Present while rows of several epochs are under way together: the first of those epochs.
+    joint_epoch: Option<u64>,
     /// Why a row has returned. The topic then takes no further rows.
     stop: Option<Cause>,
     /// When everything that was sent has expired.
@@ -58,14 +69,15 @@ pub(super) struct Run {
 }
 
 impl Run {
-    pub(super) fn new(queue: Queue, is_probe: bool) -> Self {
+    pub(super) fn new(queue: Queue, allowed: Allowed) -> Self {
         Self {
             queue: queue.id,
             realm: queue.realm,
             topic: queue.topic,
             first: queue.rows.start,
             slots: VecDeque::new(),
-            is_probe,
+            allowed,
+            joint_epoch: None,
             stop: None,
             expires_at: WallMs::new(0),
         }
@@ -73,8 +85,13 @@ impl Run {
 
     /// The index of the next row, if the run takes one. An operator may have dropped its rows.
     pub(super) fn next_row(&self, queue: &Queue) -> Option<u64> {
-        let takes = !self.is_probe && self.stop.is_none() && queue.rows.start == self.first;
+        let takes = self.is_flowing() && queue.rows.start == self.first;
         takes.then(|| self.first + self.slots.len() as u64)
+    }
+
+    /// Whether the run is no probe, and none of its rows has returned.
+    pub(super) fn is_flowing(&self) -> bool {
+        self.allowed == Allowed::All && self.stop.is_none()
     }
 
     pub(super) fn add(&mut self, rows: Vec<Option<Row>>) {
@@ -87,16 +104,27 @@ impl Run {
         (self.slots.len(), payloads.sum())
     }
 
-    /// Decides how the loaded rows are sent. Those of a later epoch wait for all earlier answers,
-    /// because a station keeps only one epoch in order.
-    pub(super) fn prepare(&mut self, wall: WallMs) {
+    /// Decides how the loaded rows are sent.
+    ///
+    /// Rows of a later epoch wait for all earlier answers. If the stations keep epochs in order and
+    /// no row is under way, the loaded rows go together instead, and further ones wait for them.
+    pub(super) fn prepare(&mut self, wall: WallMs, stations_order_epochs: bool) {
         let mut open = self.slots.iter().filter(|slot| slot.is_open());
-        let epoch = open.next().map(|slot| slot.row.epoch);
+        let Some(oldest) = open.next() else { return };
+        let mut epoch = oldest.row.epoch;
+        if oldest.state == State::Loaded {
+            let joins = stations_order_epochs && open.any(|slot| slot.row.epoch > epoch);
+            self.joint_epoch = joins.then_some(epoch);
+        } else if self.joint_epoch.is_some() {
+            return;
+        }
         for at in 0..self.slots.len() {
             let slot = &mut self.slots[at];
             if slot.state != State::Loaded {
                 continue;
-            } else if Some(slot.row.epoch) != epoch {
+            } else if self.joint_epoch.is_some() && slot.row.epoch > epoch {
+                epoch = slot.row.epoch;
+            } else if slot.row.epoch != epoch {
                 return;
             }
             let ttl_ms = slot.row.ttl_ms.map(|ttl| {
@@ -165,6 +193,9 @@ impl Run {
             // Its author may have died before an earlier signature was synced.
             (slot.state, commit.must_sync) = (State::Signed, true);
             signed.push(key);
+            if self.allowed == Allowed::OldestUntilSigned {
+                self.allowed = Allowed::All;
+            }
         }
         if let Some((at, cause)) = failure {
             self.return_unsent(at, cause);
@@ -174,7 +205,7 @@ impl Run {
     /// Passes a signed row to `send`. Returns false if it must be offered again.
     pub(super) fn send(
         &mut self,
-        wall: WallMs,
+        now: Now,
         index: u64,
         send: impl FnOnce(StoredPublication) -> Result<(), Refusal>,
     ) -> bool {
@@ -183,7 +214,8 @@ impl Run {
         };
         let row = &self.slots[at].row;
         let usable = row.signatures.last();
-        let Some((signature, time_left)) = usable.and_then(|it| Some((it, it.time_left(wall)?)))
+        let Some((signature, time_left)) =
+            usable.and_then(|it| Some((it, it.time_left(now.wall)?)))
         else {
             self.return_unsent(at, Cause::Unanswered);
             return true;
@@ -192,12 +224,15 @@ impl Run {
         match send(StoredPublication {
             row: (self.queue, index),
             object: signature.object.clone(),
-            epoch: row.epoch,
+            epoch: self.joint_epoch.unwrap_or(row.epoch),
+            // A station that asks for single signatures turns back only one epoch.
+            may_batch: self.joint_epoch.is_none(),
             time_left,
             is_repeat: row.signatures.len() > usize::from(self.slots[at].is_fresh),
         }) {
             Ok(()) => {
                 self.slots[at].state = State::Sent;
+                self.slots[at].sent_at = Some(now.mono);
                 self.expires_at = self.expires_at.max(expires_at);
             }
             Err(Refusal::WouldBlock) => return false,
@@ -206,27 +241,40 @@ impl Run {
         true
     }
 
-    pub(super) fn handle_settled(&mut self, settled: Settled) {
+    pub(super) fn handle_settled(&mut self, now: Instant, settled: Settled, pace: &mut Pace) {
         let Some(at) = self.find(settled.row.1, State::Sent) else {
             return;
         };
         let slot = &mut self.slots[at];
         slot.is_fresh &= !settled.may_have_arrived;
+        let took = now.saturating_since(slot.sent_at.unwrap_or(now));
+        let mut cause = Cause::of_outcome(settled.outcome);
         slot.state = match settled.outcome {
-            Outcome::Routed { .. } => State::Accepted,
+            Outcome::Routed { .. } => {
+                pace.handle_accepted(slot.row.payload.len(), took);
+                State::Accepted
+            }
             Outcome::Refused(PublishRefusal::TooLarge) => State::Unsendable(Unsendable::TooLarge),
+            Outcome::Refused(PublishRefusal::Expired) if slot.is_too_long(took) => {
+                // The row keeps this signature, so its signatures count its attempts across runs.
+                (slot.is_fresh, cause) = (false, Cause::TooSlow);
+                match slot.row.signatures.len() < signatures::KEPT {
+                    true => State::Returned,
+                    false => State::Unsendable(Unsendable::TooSlow),
+                }
+            }
             _ => State::Returned,
         };
         if slot.state == State::Returned {
-            self.return_unsent(at, Cause::of_outcome(settled.outcome));
+            self.return_unsent(at, cause);
         }
     }
 
     /// Gives up the rows from the slot `from` on that have not been sent.
     pub(super) fn return_unsent(&mut self, from: usize, cause: Cause) {
-        // A refusal says more than other causes, and `dedup_full` decides when to try again.
+        // A refusal says more than other causes, and two causes decide when to try again.
         let rank = |cause: &Cause| match cause {
-            Cause::Refused(PublishRefusal::DedupFull) => 3,
+            Cause::Refused(PublishRefusal::DedupFull) | Cause::TooSlow => 3,
             Cause::NoSubscriber | Cause::Refused(_) => 2,
             Cause::Unanswered => 0,
             _ => 1,
@@ -272,17 +320,18 @@ impl Run {
                 commit.signatures.insert(key, slot.row.signatures);
             }
         }
-        // The station cannot tell this number from a copy, for as long as it remembers a signature
-        // of the sequence. Each twin would prolong that.
-        let is_silent = cause == Cause::Refused(PublishRefusal::DedupFull);
+        let silent_until = match cause {
+            // The station cannot tell this number from a copy, for as long as it remembers a
+            // signature of the sequence. Each twin would prolong that.
+            Cause::Refused(PublishRefusal::DedupFull) => self.expires_at.saturating_add(SKEW_MS),
+            Cause::TooSlow => self.expires_at.saturating_add(TOO_SLOW_SILENCE_MS),
+            _ => WallMs::new(0),
+        };
         let held = Held {
             queue: self.queue,
             topic: self.topic,
             cause,
-            silent_until: match is_silent {
-                true => self.expires_at.saturating_add(SKEW_MS),
-                false => WallMs::new(0),
-            },
+            silent_until,
         };
         Some((self.first, held))
     }
@@ -310,7 +359,16 @@ impl Slot {
                 signatures: Vec::new(),
             }),
             is_fresh: false,
+            sent_at: None,
         }
+    }
+
+    /// Whether the row's own length explains that it has expired after `took` in transit. A row
+    /// with a time to live of its own is set aside when that has passed.
+    fn is_too_long(&self, took: Duration) -> bool {
+        self.row.ttl_ms.is_none()
+            && self.row.payload.len() >= LONG_PAYLOAD
+            && took >= Duration::from_millis(DEFAULT_TTL_MS.into())
     }
 
     /// Whether this window may still bring it to a station.

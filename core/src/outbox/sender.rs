@@ -14,6 +14,7 @@ use core::task::Waker;
 
 use super::cause::Cause;
 use super::holds::{Allowed, Holds};
+use super::pace::{Pace, ROW_BYTES, wire_bytes};
 use super::requests::{Answer, Commit, Load, Queue, QueueId, Request};
 use super::run::Run;
 use super::tallying::{Step, Tallying};
@@ -56,6 +57,12 @@ pub struct Sender {
     size: (usize, usize),
     /// The most rows at present. A disk that is nearly full may still take the signatures of a few.
     window: usize,
+    pace: Pace,
+    /// The bytes of the window that count against the budget of `pace`.
+    in_transit: usize,
+    /// Whether stations have put off the whole window with passing refusals, and no row has
+    /// had its outcome since.
+    is_put_off: bool,
     holds: Holds,
     tallying: Tallying,
     commit: Commit,
@@ -85,6 +92,9 @@ impl Sender {
             runs: BTreeMap::new(),
             size: (0, 0),
             window: WINDOW_ROWS,
+            pace: Pace::new(now.mono),
+            in_transit: 0,
+            is_put_off: false,
             holds: Holds::default(),
             tallying: Tallying::default(),
             commit: Commit::default(),
@@ -128,6 +138,11 @@ impl Sender {
         self.has_link
     }
 
+    /// Whether rows are on their way that no station has refused.
+    pub fn is_sending(&self) -> bool {
+        !self.is_put_off && self.runs.values().any(Run::is_flowing)
+    }
+
     /// Takes the client's answers, passes it the synced rows, and signs the loaded ones. Top up the
     /// client's entropy first. The client wakes `waker` when an answer arrives or its links change.
     pub fn drive(&mut self, client: &mut Client, now: Now, waker: &Waker) {
@@ -138,16 +153,21 @@ impl Sender {
         let had_link = replace(&mut self.has_link, !self.is_closed && client.has_link());
         if self.has_link && !had_link {
             self.tallying.handle_new_link();
+            self.pace = Pace::new(now.mono);
         }
+        self.pace.advance(now.mono);
         if take(&mut self.must_recall) || !self.has_link && !self.runs.is_empty() {
             client.recall_stored(now);
         }
         for settled in client.take_settled_stored(waker) {
             if let Some(run) = self.runs.get_mut(&settled.row.0) {
-                run.handle_settled(settled);
+                run.handle_settled(now.mono, settled, &mut self.pace);
+                self.is_put_off = false;
             }
         }
         self.paused_until.take_if(|until| *until <= now.mono);
+        self.holds
+            .handle_clock(now.mono, client.clock_error().is_some());
         self.needs_round |= self.holds.handle_timeout(now.mono);
         if self.has_link {
             self.send(client);
@@ -163,7 +183,7 @@ impl Sender {
         while let Some(&(queue, index)) = self.ready.front() {
             let send = |publication| client.send_stored(self.now, publication);
             let run = self.runs.get_mut(&queue);
-            if run.is_some_and(|run| !run.send(self.now.wall, index, send)) {
+            if run.is_some_and(|run| !run.send(self.now, index, send)) {
                 return;
             }
             self.ready.pop_front();
@@ -172,11 +192,15 @@ impl Sender {
 
     fn sign(&mut self, client: &mut Client) {
         let wall = self.now.wall;
-        self.runs.values_mut().for_each(|run| run.prepare(wall));
+        for run in self.runs.values_mut() {
+            run.prepare(wall, client.stations_order_epochs());
+        }
         let unsigned = self.runs.values().flat_map(Run::unsigned);
         let mut results = client.sign_stored(self.now, unsigned).into_iter();
         for run in self.runs.values_mut() {
+            let was_flowing = run.is_flowing();
             run.handle_signed(wall, &mut results, &mut self.commit, &mut self.signed);
+            self.needs_round |= run.is_flowing() && !was_flowing;
         }
     }
 
@@ -203,6 +227,12 @@ impl Sender {
         self.ready.retain(is_in_window);
         let sizes = self.runs.values().map(Run::size);
         self.size = sizes.fold((0, 0), |sum, run| (sum.0 + run.0, sum.1 + run.1));
+        // Rows that wait out a passing refusal leave the link to other topics.
+        let has_sent_all =
+            self.signed.is_empty() && self.ready.is_empty() && self.commit.is_empty();
+        let is_idle = !self.runs.is_empty() && has_sent_all && !client.awaits_answers();
+        self.is_put_off |= is_idle;
+        self.in_transit = if is_idle { 0 } else { wire_bytes(self.size) };
     }
 
     /// Returns the next request. Each must be answered before there is another.
@@ -247,7 +277,9 @@ impl Sender {
 
     /// Loading resumes when a quarter of the window is free, so that many rows share a sync.
     fn continue_round(&mut self) -> Option<QueueId> {
-        let has_room = self.size.0 <= self.window * 3 / 4 && self.size.1 <= WINDOW_BYTES / 4 * 3;
+        let has_room = self.size.0 <= self.window * 3 / 4
+            && self.size.1 <= WINDOW_BYTES / 4 * 3
+            && self.in_transit <= self.pace.budget() / 4 * 3;
         if !has_room {
             return None;
         }
@@ -272,8 +304,10 @@ impl Sender {
             }
             (Some(Asked::Load(queue)), Answer::Loaded(rows)) => {
                 let payloads = rows.iter().flatten().map(|row| row.payload.len());
+                let bytes = payloads.sum::<usize>();
                 self.size.0 += rows.len();
-                self.size.1 += payloads.sum::<usize>();
+                self.size.1 += bytes;
+                self.in_transit += wire_bytes((rows.len(), bytes));
                 self.runs.entry(queue).and_modify(|run| run.add(rows));
             }
             (Some(Asked::Commit), Answer::Done) => {
@@ -312,7 +346,10 @@ impl Sender {
     /// Plans to load as many rows of a queue as may enter the window.
     fn admit(&mut self, queue: Queue) {
         let (id, end) = (queue.id, queue.rows.end);
-        let room = (self.window - self.size.0).min(self.window.div_ceil(2)) as u64;
+        // The payloads may take one half of what is left, and the rest of their rows the other.
+        let share = (self.pace.budget().saturating_sub(self.in_transit) / 2).max(ROW_BYTES);
+        let room = (self.window - self.size.0).min(self.window.div_ceil(2));
+        let room = room.min(share / ROW_BYTES) as u64;
         let (first, count) = match self.runs.get(&id) {
             Some(run) => (run.next_row(&queue), room),
             None => match self.holds.check(self.now, &queue) {
@@ -321,8 +358,8 @@ impl Sender {
                     return;
                 }
                 allowed => {
-                    let (first, is_probe) = (queue.rows.start, allowed == Allowed::Oldest);
-                    self.runs.insert(id, Run::new(queue, is_probe));
+                    let (first, is_probe) = (queue.rows.start, allowed != Allowed::All);
+                    self.runs.insert(id, Run::new(queue, allowed));
                     (Some(first), if is_probe { 1 } else { room })
                 }
             },
@@ -332,7 +369,9 @@ impl Sender {
             self.load = Some(Load {
                 queue: id,
                 rows: first..end.min(first + count),
-                bytes: (WINDOW_BYTES - self.size.1).min(WINDOW_BYTES / 2),
+                bytes: (WINDOW_BYTES - self.size.1)
+                    .min(WINDOW_BYTES / 2)
+                    .min(share),
             });
         }
     }

@@ -13,7 +13,7 @@ use crate::{Duration, WallMs};
 
 /// The most signatures that a row keeps. Earlier ones matter only if the clock returns to their
 /// time, as it does after an error.
-const KEPT: usize = 3;
+pub(super) const KEPT: usize = 3;
 
 /// A row's signed publication.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -22,6 +22,8 @@ pub struct RefusedRequest {
     pub address: Option<SocketAddr>,
     /// The topic or filter, if the station has read that far. Escape it before printing.
     pub topic: Option<String>,
+    /// The node's clock minus the station's in milliseconds, if the reason is `node_clock`.
+    pub clock_offset_ms: Option<i64>,
 }
 
 #[derive(Debug, Default)]
@@ -80,7 +82,18 @@ impl Reports {
             node,
             address,
             topic,
+            clock_offset_ms: None,
         };
+        self.record_request(now, code, reason, request);
+    }
+
+    pub(super) fn record_request(
+        &mut self,
+        now: Now,
+        code: DiagnosticCode,
+        reason: &'static str,
+        request: RefusedRequest,
+    ) {
         self.latest.insert(code, request);
         let due = self.diagnostics.record(now.mono, code, None, reason);
         self.queue(due);

@@ -5,7 +5,8 @@
 use super::Client;
 use crate::code::CloseReason;
 use crate::link::connection::Ending;
-use crate::{Duration, Instant, Now, SubscriptionId, WallMs};
+use crate::wire::capability;
+use crate::{Duration, Instant, Now, StationRef, SubscriptionId, WallMs};
 
 impl Client {
     /// Probes every link as after a suspend, so that a dead one ends within 5 s.
@@ -59,5 +60,29 @@ impl Client {
     #[doc(hidden)]
     pub fn clock_error(&self) -> Option<i64> {
         self.links.clock_error(self.now)
+    }
+
+    pub(crate) fn handle_dial_stage(&mut self, station: StationRef, stage: u8) {
+        if let Some(dialled) = self.links.dialler.get_mut(station) {
+            dialled.dial_stages = dialled.dial_stages.max(stage);
+        }
+    }
+
+    /// The furthest stage that the driver has reported for a current dial.
+    pub(crate) fn dial_stage(&self) -> u8 {
+        let stages = self.links.dialler.iter().map(|(_, it)| it.dial_stages);
+        stages.max().unwrap_or(0)
+    }
+
+    /// Whether a link owes the answer to a publication.
+    pub(crate) fn awaits_answers(&self) -> bool {
+        self.links.status().iter().any(|link| link.unanswered > 0)
+    }
+
+    /// Whether every linked station keeps the epochs of a topic in order (WIRE.md section 9.9).
+    pub(crate) fn stations_order_epochs(&self) -> bool {
+        let connections = &self.links.connections;
+        let mut live = connections.iter().filter(|(_, it)| it.is_live());
+        live.all(|(link, _)| connections.supports(link, capability::SLOW_LINKS))
     }
 }

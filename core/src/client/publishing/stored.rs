@@ -146,7 +146,8 @@ impl Publishing {
         let object = Object::parse(&stored.object).or(Err(Refusal::Signer))?;
         let (len, epoch) = (object.single_len(), stored.epoch);
         self.choose_links(cx, false);
-        let is_batched = object.is_batch_signed()
+        let is_batched = stored.may_batch
+            && object.is_batch_signed()
             && self.loads.iter().all(|load| load.fits_batched(len))
             && !self.singly.contains(cx.now.mono, epoch);
         let must_wait = self.check_room(cx, epoch, is_batched && len <= SMALL_PAYLOAD)?;

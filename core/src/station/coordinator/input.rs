@@ -187,7 +187,11 @@ impl Station {
             (Frame::Goodbye(goodbye), _) => {
                 self.end_link(now, link, Ending::Remote(goodbye.reason))
             }
-            (Frame::Ping(_) | Frame::Pong(_) | Frame::Received(_) | Frame::Keepalive { .. }, _) => {
+            (Frame::Keepalive { wall, .. }, _) => {
+                self.check_clock(now, link, *wall);
+                self.links.handle_other_frame(now, link, frame)
+            }
+            (Frame::Ping(_) | Frame::Pong(_) | Frame::Received(_), _) => {
                 self.links.handle_other_frame(now, link, frame)
             }
             (Frame::Unknown(_), _) => self.handle_unknown(now, link, peer, frame),

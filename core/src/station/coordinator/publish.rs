@@ -22,7 +22,7 @@ use crate::station::duplicates::Lookup;
 use crate::station::flow::{Cause, Wait};
 use crate::station::logs::LogId;
 use crate::station::types::{Origin, PeerLinks, Rejection, TopicId};
-use crate::wire::{self, Frame, Freshness, Proof, Publication, Route, Via};
+use crate::wire::{self, Frame, Freshness, Proof, Publication, Route, Via, capability};
 use crate::{LinkId, NodeId, call, tally, topic};
 
 /// The result of admitting a publication.
@@ -401,9 +401,15 @@ impl Station {
             && !input.publication.one
             && self.links.resends(link)
         {
-            self.flow
-                .fences
-                .insert(link, &input.publication, Cause::Refused(passing.reason));
+            let (fences, cause) = (&mut self.flow.fences, Cause::Refused(passing.reason));
+            fences.insert(link, &input.publication, cause);
+            if self
+                .links
+                .connections
+                .supports(link, capability::SLOW_LINKS)
+            {
+                fences.insert_topic(link, &input.publication, cause);
+            }
         }
         passing
     }

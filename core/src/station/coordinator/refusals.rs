@@ -1,4 +1,4 @@
-//! What the operator learns about refused publications and subscriptions.
+//! What the operator learns about refused publications and subscriptions, and about wrong clocks.
 
 use core::net::SocketAddr;
 
@@ -6,7 +6,8 @@ use super::Station;
 use crate::base::time::Now;
 use crate::code::DiagnosticCode;
 use crate::station::reports::RefusedRequest;
-use crate::{LinkId, NodeId};
+use crate::wire::SKEW_MS;
+use crate::{LinkId, NodeId, WallMs};
 
 impl Station {
     /// Names the remote address of a link, for [`reported_refusal`](Self::reported_refusal).
@@ -20,7 +21,9 @@ impl Station {
     ///
     /// `None` unless that diagnostic reports the refusal of a node's publication or subscription.
     /// `NearLimit` with the reason `slow_subscriber` names the subscription that holds publishers.
+    /// With `slow_responder`, it names the node for which calls queue.
     /// With `quota_used`, it names the publisher that has reached its quota.
+    /// `ClockJumped` with `node_clock` names a node whose clock is over five minutes off.
     pub fn reported_refusal(&self, code: DiagnosticCode) -> Option<&RefusedRequest> {
         self.reports.reported_refusal(code)
     }
@@ -41,6 +44,25 @@ impl Station {
     ) {
         let sender = (self.links.peer(link), self.link_address(link));
         self.reports.record_refusal(now, code, reason, sender);
+    }
+
+    /// Reports a node whose clock is too far from this station's. Such a node may get no keys, and
+    /// then sends nothing that the station could refuse. A node without a clock states 0.
+    pub(super) fn check_clock(&mut self, now: Now, link: LinkId, stated: WallMs) {
+        let offset = stated.since(now.wall);
+        if stated.as_millis() > 0
+            && offset.unsigned_abs() > SKEW_MS
+            && let Some(node) = self.links.peer(link)
+        {
+            let request = RefusedRequest {
+                node,
+                address: self.link_address(link),
+                topic: None,
+                clock_offset_ms: Some(offset),
+            };
+            self.reports
+                .record_request(now, DiagnosticCode::ClockJumped, "node_clock", request);
+        }
     }
 
     pub(super) fn link_address(&self, link: LinkId) -> Option<SocketAddr> {

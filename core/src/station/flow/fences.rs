@@ -3,6 +3,9 @@
 //! A station sends a publication back to get a single signature (WIRE.md section 9.7), or with a
 //! passing refusal (section 9.9). It then *fences* that sequence on that link: it sends the later
 //! publications back too, until one of them returns.
+//!
+//! An outbox sends several epochs of a topic together. So on a link with the capability
+//! `slow_links`, a passing refusal also fences the whole topic, in the order of epochs and numbers.
 
 use alloc::collections::BTreeMap;
 
@@ -21,21 +24,41 @@ pub(in crate::station) enum Cause {
 #[derive(Debug)]
 struct Fence {
     cause: Cause,
-    /// The highest number that went back.
-    highest: u64,
+    /// The highest epoch and number that went back.
+    highest: (Option<u64>, u64),
+}
+
+/// What a fence applies to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Scope {
+    Topic(SequenceKey),
+    Sequence(SequenceKey),
+}
+
+impl Scope {
+    fn sequence(publication: &Publication<'_>) -> Self {
+        Self::Sequence(sequence_key(publication))
+    }
+
+    fn topic(publication: &Publication<'_>) -> Self {
+        let mut without_epoch = *publication;
+        without_epoch.epoch = None;
+        Self::Topic(sequence_key(&without_epoch))
+    }
 }
 
 #[derive(Debug, Default)]
 pub(in crate::station) struct Fences {
-    by_link: BTreeMap<LinkId, BTreeMap<SequenceKey, Fence>>,
+    by_link: BTreeMap<LinkId, BTreeMap<Scope, Fence>>,
     max_per_link: usize,
 }
 
 impl Fences {
-    pub(super) fn new(max_per_link: usize) -> Self {
+    pub(super) fn new(publish_window: usize) -> Self {
         Self {
             by_link: BTreeMap::new(),
-            max_per_link,
+            // Each publication can start a fence of either scope.
+            max_per_link: publish_window.saturating_mul(2),
         }
     }
 
@@ -46,13 +69,27 @@ impl Fences {
         publication: &Publication<'_>,
         cause: Cause,
     ) {
+        self.start(link, Scope::sequence(publication), publication, cause);
+    }
+
+    /// Also fences the later epochs of its topic.
+    pub(in crate::station) fn insert_topic(
+        &mut self,
+        link: LinkId,
+        publication: &Publication<'_>,
+        cause: Cause,
+    ) {
+        self.start(link, Scope::topic(publication), publication, cause);
+    }
+
+    fn start(&mut self, link: LinkId, scope: Scope, publication: &Publication<'_>, cause: Cause) {
         let fences = self.by_link.entry(link).or_default();
         // Only sequences that their publisher has abandoned can fill the table.
         if fences.len() >= self.max_per_link {
             fences.pop_first();
         }
-        let highest = publication.seq;
-        fences.insert(sequence_key(publication), Fence { cause, highest });
+        let highest = (publication.epoch, publication.seq);
+        fences.insert(scope, Fence { cause, highest });
     }
 
     /// Returns why a publication must go back. A publication that has returned ends its fence.
@@ -61,15 +98,30 @@ impl Fences {
         link: LinkId,
         publication: &Publication<'_>,
     ) -> Option<Cause> {
+        if !self.by_link.contains_key(&link) {
+            return None;
+        }
+        let of_sequence = self.check_scope(link, Scope::sequence(publication), publication);
+        let of_topic = self.check_scope(link, Scope::topic(publication), publication);
+        // Another epoch may end the topic's fence, and this one must stay in order even then.
+        of_sequence.or_else(|| of_topic.inspect(|cause| self.insert(link, publication, *cause)))
+    }
+
+    fn check_scope(
+        &mut self,
+        link: LinkId,
+        scope: Scope,
+        publication: &Publication<'_>,
+    ) -> Option<Cause> {
         let fences = self.by_link.get_mut(&link)?;
-        let key = sequence_key(publication);
-        let fence = fences.get_mut(&key)?;
+        let fence = fences.get_mut(&scope)?;
+        let place = (publication.epoch, publication.seq);
         let is_unchanged = fence.cause == Cause::BatchSigned && publication.batch.is_some();
-        if publication.seq > fence.highest || is_unchanged {
-            fence.highest = fence.highest.max(publication.seq);
+        if place > fence.highest || is_unchanged {
+            fence.highest = fence.highest.max(place);
             return Some(fence.cause);
         }
-        fences.remove(&key);
+        fences.remove(&scope);
         if fences.is_empty() {
             self.remove_link(link);
         }
@@ -81,6 +133,6 @@ impl Fences {
     }
 
     pub(in crate::station) fn memory(&self) -> usize {
-        self.by_link.values().map(BTreeMap::len).sum::<usize>() * 48
+        self.by_link.values().map(BTreeMap::len).sum::<usize>() * 72
     }
 }

@@ -1,0 +1,60 @@
+//! Limits the signed rows to what the link will carry soon.
+//!
+//! A signature starts to expire when it is made. On a slow link, a full window would expire in
+//! transit, and every other topic and every key pull would wait behind it. So the rows in transit
+//! may exceed what the stations have lately accepted only by a fixed amount. On a fast link, that
+//! doubles the budget with each round trip.
+
+use crate::{Duration, Instant};
+
+/// The budget of a link that has carried nothing. The slowest link needs about a minute for it.
+const LEAST_BYTES: usize = 64 << 10;
+/// Accepted rows count for at least this long, and for less than three times as long.
+const INTERVAL: Duration = Duration::from_secs(10);
+/// What a publication needs beside its payload, roughly.
+pub(super) const ROW_BYTES: usize = 256;
+
+/// The bytes on the wire for a number of rows and the bytes of their payloads.
+pub(super) fn wire_bytes((rows, payloads): (usize, usize)) -> usize {
+    rows * ROW_BYTES + payloads
+}
+
+#[derive(Debug)]
+pub(super) struct Pace {
+    /// The start of the current interval.
+    since: Instant,
+    /// The bytes that were accepted in the current interval, and in the one before.
+    current: usize,
+    previous: usize,
+}
+
+impl Pace {
+    pub(super) fn new(now: Instant) -> Self {
+        Self {
+            since: now,
+            current: 0,
+            previous: 0,
+        }
+    }
+
+    pub(super) fn advance(&mut self, now: Instant) {
+        let age = now.saturating_since(self.since);
+        if age >= INTERVAL {
+            self.previous = if age < 2 * INTERVAL { self.current } else { 0 };
+            (self.since, self.current) = (now, 0);
+        }
+    }
+
+    /// Counts an accepted row. One that `took` several intervals counts with its share of one.
+    pub(super) fn handle_accepted(&mut self, payload: usize, took: Duration) {
+        let intervals = (took.as_secs() / INTERVAL.as_secs()).max(1);
+        let share = wire_bytes((1, payload)) as u64 / intervals;
+        self.current = self.current.saturating_add(share as usize);
+    }
+
+    /// The bytes that may be in transit.
+    pub(super) fn budget(&self) -> usize {
+        let accepted = self.current.saturating_add(self.previous);
+        accepted.saturating_add(LEAST_BYTES)
+    }
+}
