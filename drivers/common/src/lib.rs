@@ -12,6 +12,9 @@ mod files;
 #[cfg(feature = "files")]
 #[doc(hidden)]
 pub mod formats;
+#[cfg(feature = "files")]
+#[doc(hidden)]
+pub mod internal;
 mod machine;
 mod net;
 #[doc(hidden)]

@@ -1,5 +1,6 @@
 //! Calls that a driver makes on a client or station, beyond link I/O.
 
+use tidings::internal::{self, DialStage};
 use tidings::pump::Machine;
 use tidings::{
     Answer, AskId, Client, GroupId, LinkId, LinkState, NodeId, Now, Station, StationRef, Subscribe,
@@ -15,6 +16,9 @@ pub trait Hosted: Machine {
 
     /// Reports a failed connection attempt. Called only for machines that dial.
     fn dial_failed(&mut self, _now: Now, _station: StationRef, _reason: &'static str) {}
+
+    /// Reports that a dial has completed a stage.
+    fn dial_advanced(&mut self, _station: StationRef, _stage: DialStage) {}
 
     /// The peer that a station's `Action::Dial` refers to. A client returns `None`.
     fn dialled_peer(&self, _station: StationRef) -> Option<NodeId> {
@@ -64,6 +68,10 @@ impl Hosted for Client {
     fn dial_failed(&mut self, now: Now, station: StationRef, reason: &'static str) {
         // This fails only for a station that was not dialled.
         self.handle_dial_failed(now, station, reason).ok();
+    }
+
+    fn dial_advanced(&mut self, station: StationRef, stage: DialStage) {
+        internal::handle_dial_stage(self, station, stage);
     }
 
     fn answered(&mut self, now: Now, ask: AskId, answer: Answer) {

@@ -13,7 +13,7 @@ pub(crate) mod resolver;
 pub(crate) mod shared_keys;
 pub(crate) mod static_resolver;
 #[cfg(feature = "files")]
-mod steps;
+pub(crate) mod steps;
 
 pub use error::link_failure;
 #[cfg(feature = "files")]

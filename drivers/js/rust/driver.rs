@@ -19,8 +19,9 @@ use crate::renewal::Renewal;
 
 /// How often a link with a full socket tries again. A WebSocket has no event for that.
 const WRITE_RETRY: Duration = Duration::from_millis(4);
-/// The most bytes of one write, and so of one WebSocket message.
-const MAX_WRITE: usize = 64 * 1024;
+/// The most bytes of one write, and so of one WebSocket message: one TLS record. A station reads
+/// only whole messages, so a longer one would make a slow link look silent.
+const MAX_WRITE: usize = 16 * 1024 + 22;
 
 #[derive(Clone)]
 pub(crate) struct Driver(Arc<Shared>);

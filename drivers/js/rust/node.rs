@@ -36,6 +36,7 @@ impl Node {
         target: &Target,
         key: Key,
         resend_for: Option<f64>,
+        probe_every: Option<f64>,
         keeps_epochs: bool,
         renews: bool,
     ) -> Result<Self, Failure> {
@@ -43,6 +44,10 @@ impl Node {
         let settings = target
             .settings(key.0)?
             .resend_for(resend_for.map_or(NodeConfig::RESEND_FOR, duration))
+            .configure(|config| match probe_every {
+                Some(millis) => config.probe_every(duration(millis)),
+                None => config,
+            })
             .configure(|config| match keeps_epochs {
                 true => config.keep_epochs_in_blocks(steps::stored::BLOCK),
                 false => config,
@@ -84,6 +89,12 @@ impl Node {
     /// The node's time, in Unix milliseconds.
     pub fn now(&self) -> f64 {
         self.0.now().wall.as_millis() as f64
+    }
+
+    /// Whether a long frame or a backlog is advancing on a link.
+    #[wasm_bindgen(js_name = isAdvancing)]
+    pub fn is_advancing(&self) -> bool {
+        tidings_common::internal::is_advancing(&self.0)
     }
 
     /// Checks every link at once, because the network has changed.

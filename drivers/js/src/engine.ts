@@ -55,6 +55,11 @@ export class Engine {
     return this.#node !== undefined;
   }
 
+  /** Whether a long frame or a backlog is advancing on a link. */
+  get isAdvancing(): boolean {
+    return this.#node?.isAdvancing() ?? false;
+  }
+
   links(): Link[] {
     const states = this.#node?.links() as [Link["state"], string | undefined][] | undefined;
     return this.#stations.map((station, index) => {

@@ -31,7 +31,7 @@ export interface CallOptions extends Abortable {
 }
 
 export interface CloseOptions {
-  /** How long to wait for outcomes, in milliseconds. Default: a minute. */
+  /** How long to wait for outcomes, in milliseconds. Default: a minute, or more on a slow link. */
   timeout?: number | undefined;
 }
 
@@ -165,7 +165,7 @@ export class Node extends Opaque implements AsyncDisposable {
    */
   async close(options: CloseOptions = {}): Promise<void> {
     checkOptions(options, ["timeout"]);
-    const timeout = millis("timeout", options.timeout) ?? native.finishMs();
+    const timeout = millis("timeout", options.timeout);
     return (this.#closing ??= this.#close(timeout));
   }
 
@@ -173,10 +173,15 @@ export class Node extends Opaque implements AsyncDisposable {
     return this.close();
   }
 
-  async #close(timeout: number): Promise<void> {
+  async #close(timeout: number | undefined): Promise<void> {
     const [engine, failures] = [this.#engine, [] as unknown[]];
     const patience = new AbortController();
-    const timer = setTimeout(() => patience.abort(), Math.min(timeout, MAX_TIMER_MS));
+    const giveUp = () => {
+      // The default timeout lasts while a slow link is still carrying the publications.
+      if (timeout === undefined && engine.isAdvancing) timer = setTimeout(giveUp, native.tickMs());
+      else patience.abort();
+    };
+    let timer = setTimeout(giveUp, Math.min(timeout ?? native.finishMs(), MAX_TIMER_MS));
     const note = (error: unknown) => {
       if (error !== patience.signal.reason) failures.push(error);
     };

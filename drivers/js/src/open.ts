@@ -25,6 +25,8 @@ export interface OpenOptions extends Abortable {
   store?: Store | undefined;
   /** How long to wait for a station and to resend, in milliseconds. Default: five minutes. */
   resendFor?: number | undefined;
+  /** The keepalive interval in milliseconds, from a second to an hour. Default: 30 s. */
+  probeEvery?: number | undefined;
   /** Is called with the links whenever one changes, also while `open` waits. */
   onLinks?: ((links: Link[]) => void) | undefined;
   /** Default: the global one. Under Node, passing it selects an invitation's WebSocket address. */
@@ -33,7 +35,16 @@ export interface OpenOptions extends Abortable {
   wasm?: WasmSource | undefined;
 }
 
-const OPTIONS = ["key", "store", "resendFor", "onLinks", "WebSocket", "wasm", "signal"];
+const OPTIONS = [
+  "key",
+  "store",
+  "resendFor",
+  "probeEvery",
+  "onLinks",
+  "WebSocket",
+  "wasm",
+  "signal",
+];
 
 /**
  * Opens a node, and waits for its first link.
@@ -75,6 +86,7 @@ async function start(
   options: OpenOptions,
 ): Promise<Engine> {
   const resendFor = millis("resendFor", options.resendFor);
+  const probeEvery = millis("probeEvery", options.probeEvery);
   const overWebSocket = options.WebSocket !== undefined || !nodeProcess();
   const parse = (answer: unknown) => new native.Target(targetText(answer), overWebSocket);
   const invite = typeof target === "function" ? target : undefined;
@@ -90,7 +102,7 @@ async function start(
     // The node takes the key over, also if it fails.
     const own = key ?? parsed.key();
     key = undefined;
-    const node = new native.Node(parsed, own, resendFor, stored !== undefined, !!invite);
+    const node = new native.Node(parsed, own, resendFor, probeEvery, !!stored, !!invite);
     const [id, engine] = [node.id(), new Engine(node, parsed, options.WebSocket)];
     if (invite) renew(engine, () => invite(id), parse);
     return engine;

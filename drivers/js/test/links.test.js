@@ -115,6 +115,7 @@ describe("links", { concurrency: 4 }, () => {
       [{}, /no invitation/],
       ["tcp://127.0.0.1:1", /unknown option resend_for/, { resend_for: 1 }],
       ["tcp://127.0.0.1:1", /milliseconds/, { resendFor: "5m" }],
+      ["tcp://127.0.0.1:1", /probe_every/, { probeEvery: 10 }],
       ["tcp://127.0.0.1:1", /must be a function/, { onLinks: true }],
       ["tcp://127.0.0.1:1", /get, set and lock/, { store: new Map() }],
       ["tcp://127.0.0.1:1", /key is empty/, { key: "" }],

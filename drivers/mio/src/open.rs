@@ -131,10 +131,10 @@ impl Node {
         self.until(steps::drain(self, DrainLimit::within(timeout)))
     }
 
-    /// Flushes for up to a minute, and closes the node.
+    /// Flushes for up to a minute, or for longer while a slow link advances, and closes the node.
     ///
-    /// It first drains an outbox while that makes progress, and for 2 s if it cannot. What is left
-    /// is logged, and waits for the next run.
+    /// It first drains an outbox while connecting, pulling a key or sending makes progress. What is
+    /// left is logged, and waits for the next run.
     ///
     /// # Errors
     /// As for [`flush`](Self::flush). Publications that still have no answer count as unknown.

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use tidings::StationRef;
+use tidings::internal::DialStage;
 use tidings_common::{Hosted, StationAddress, dial_failure, tcp, timeouts};
 use tidings_tls::{Session, Tls, TlsFault};
 use tokio::net::TcpSocket;
@@ -66,7 +67,7 @@ async fn dial<H: Host>(
     target: StationAddress,
     tls: Option<Tls>,
 ) {
-    let connected = race(&engine, &target, tls.as_ref()).await;
+    let connected = race(&engine, station, &target, tls.as_ref()).await;
     let attach = |connected| link::attach(&engine, connected, Some(station)).map_err(|_| "");
     if let Err(failure) = connected.and_then(attach) {
         engine.with(|state, now| state.host.machine().dial_failed(now, station, failure));
@@ -76,16 +77,20 @@ async fn dial<H: Host>(
 /// Returns the first connection to succeed, or the last failure. The other attempts are aborted.
 async fn race<H: Host>(
     engine: &Arc<Engine<H>>,
+    station: StationRef,
     target: &StationAddress,
     tls: Option<&Tls>,
 ) -> Result<Connected, &'static str> {
     let mut addresses = resolve(target).await?.into_iter();
+    if target.is_named() {
+        report(engine, station, DialStage::Resolved);
+    }
     let mut attempts = JoinSet::new();
     let mut failure = "";
     loop {
         if let Some(address) = addresses.next() {
             let session = target.session(tls).map_err(TlsFault::text)?;
-            attempts.spawn(attempt(Arc::clone(engine), address, session));
+            attempts.spawn(attempt(Arc::clone(engine), station, address, session));
         }
         tokio::select! {
             () = sleep(timeouts::NEXT_ADDRESS), if addresses.len() > 0 => {}
@@ -111,6 +116,7 @@ async fn resolve(target: &StationAddress) -> Result<Vec<SocketAddr>, &'static st
 
 async fn attempt<H: Host>(
     engine: Arc<Engine<H>>,
+    station: StationRef,
     address: SocketAddr,
     session: Option<Session>,
 ) -> Result<Connected, &'static str> {
@@ -123,6 +129,7 @@ async fn attempt<H: Host>(
         .await?
     };
     let stream = connect.await.map_err(|error| dial_failure(&error))?;
+    report(&engine, station, DialStage::Connected);
     let opened = transport::open(Stream::new(stream), session, None, &engine.clock).await;
     opened.map_err(|(failure, fault)| {
         if let Some(fault) = fault {
@@ -130,4 +137,8 @@ async fn attempt<H: Host>(
         }
         failure
     })
+}
+
+fn report<H: Host>(engine: &Engine<H>, station: StationRef, stage: DialStage) {
+    engine.lock().host.machine().dial_advanced(station, stage);
 }

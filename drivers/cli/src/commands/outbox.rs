@@ -8,6 +8,7 @@ use bytesize::ByteSize;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use tidings_common::formats::parse::counted;
+use tidings_common::internal::has_nothing_to_send;
 use tidings_common::node::outbox::{self, Status, TopicStatus};
 use tidings_tokio::{Node, NodeError, Target};
 
@@ -134,11 +135,16 @@ async fn send(args: SendArgs) -> Result<Exit, Failure> {
     config.group = args.group.or_else(|| file.group.clone());
     config.grant = args.grant.or_else(|| file.grant.clone());
     let failure = |error: NodeError| Failure::usage(error.to_string());
+    // A timer may run this command every minute, and opening an outbox writes to its disk.
+    if has_nothing_to_send(&config) {
+        log("sent 0 facts");
+        return Ok(Exit::Done);
+    }
     let settings = Target::from(config).settings().map_err(failure)?;
     let node = Node::open(settings.log_with(node::log_sink())).await;
     let node = node.map_err(failure)?;
 
-    let left = drain(&node, args.node.wait.unwrap_or(node::CONNECT_TIMEOUT)).await;
+    let left = drain(&node, args.node.wait, node::CONNECT_TIMEOUT).await;
     let is_connected = node::is_connected(&node);
     node::close(&node).await;
     match left? {

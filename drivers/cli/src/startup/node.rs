@@ -8,6 +8,7 @@ use tidings::code::{DiagnosticCode, HandshakeRefusal};
 use tidings::{LinkError, LinkState};
 use tidings_common::NodeSettings;
 use tidings_common::files::NodeConfig;
+use tidings_common::internal::{first_link_while_advancing, plus_round_trips};
 use tidings_common::node::{Log, Subject};
 use tidings_tokio::{Node, NodeBuilder, StaticResolver, TlsFault, WaitError};
 
@@ -18,7 +19,7 @@ use crate::terminal::format;
 use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
 
-/// The default of `--wait` for the first connection.
+/// The default of `--wait` for each stage of the first connection.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The default of `--wait` for resending, and for a run that has lost all stations.
 const OUTAGE_TIMEOUT: Duration = NodeConfig::RESEND_FOR;
@@ -136,9 +137,8 @@ pub(crate) fn clock_advice(node: &Node, args: &NodeArgs) -> String {
     let now = format::utc(format::now());
     match largest.filter(|(offset, _)| offset.unsigned_abs() >= 30_000) {
         Some((offset, station)) => format!(
-            "a clock is wrong: this host's clock is about {} min {} that of {station}. if it is not {now} now, set this host's clock; otherwise set the station's",
-            format::count((offset.unsigned_abs() + 30_000) / 60_000),
-            if offset < 0 { "ahead of" } else { "behind" },
+            "a clock is wrong: this host's clock is {} that of {station}. if it is not {now} now, set this host's clock; otherwise set the station's",
+            format::clock_offset(offset.saturating_neg()),
         ),
         None => format!(
             "publications were out of date. check this host's clock, which shows {now}, and the publisher's clock and --ttl"
@@ -146,12 +146,14 @@ pub(crate) fn clock_advice(node: &Node, args: &NodeArgs) -> String {
     }
 }
 
-/// Waits for the first station, then up to a second for those whose dial has not failed.
+/// Waits for the first station, then up to a second and two round trips for those whose dial has
+/// not failed.
 pub(crate) async fn connected(node: &Node, args: &NodeArgs) -> Result<(), Failure> {
     let all = args.stations.len();
-    wait_for_station(node, args, args.wait.unwrap_or(CONNECT_TIMEOUT)).await?;
+    wait_for_station(node, args, args.wait).await?;
     if all > 1 {
-        let deadline = tokio::time::Instant::now() + Duration::from_secs(1);
+        let patience = plus_round_trips(node, Duration::from_secs(1), 2);
+        let deadline = tokio::time::Instant::now() + patience;
         let reached = loop {
             let links = node.status().links;
             let up = links.iter().filter(|link| link.state == LinkState::Up);
@@ -188,7 +190,7 @@ pub(crate) async fn reconnected(node: &Node, args: &NodeArgs) -> Result<(), Fail
         "no station is connected. waiting up to {} for one",
         format::duration(timeout)
     ));
-    wait_for_station(node, args, timeout).await?;
+    wait_for_station(node, args, Some(timeout)).await?;
     log(format_args!(
         "reconnected after {}",
         format::duration(start.elapsed())
@@ -201,17 +203,22 @@ pub(crate) fn has_connected(node: &Node) -> bool {
     node.status().links.iter().any(|link| link.links > 0)
 }
 
+/// Waits for a link. Without a `timeout`, it waits while connecting advances.
 pub(crate) async fn wait_for_station(
     node: &Node,
     args: &NodeArgs,
-    timeout: Duration,
+    timeout: Option<Duration>,
 ) -> Result<(), Failure> {
-    let why = match node.connected(1, timeout).await {
+    if timeout.is_none() {
+        node.until(first_link_while_advancing(node, CONNECT_TIMEOUT))
+            .await;
+    }
+    let why = match node.connected(1, timeout.unwrap_or_default()).await {
         Ok(_) => return Ok(()),
         Err(WaitError::TimedOut { .. }) => failure_cause(node, args).unwrap_or_else(|| {
             format!(
                 "nothing answered within {}. start a station with {} station{}",
-                format::duration(timeout),
+                format::duration(timeout.unwrap_or(CONNECT_TIMEOUT)),
                 format::program(),
                 args.wait.map_or(", or wait longer with --wait", |_| "")
             )

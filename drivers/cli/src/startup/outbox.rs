@@ -2,17 +2,21 @@
 
 use std::time::Duration;
 
-use tidings_common::node::{self as steps, DrainLimit, FINISH};
+use tidings_common::internal::drain_while_advancing;
+use tidings_common::node::{self as steps, FINISH};
 use tidings_tokio::{Node, NodeError};
 
 use crate::terminal::exit::Failure;
 use crate::terminal::signals::Shutdown;
 
-/// Drains the outbox until it has `stalled` for this long, or a signal comes. Then it syncs and
-/// closes the outbox. Returns why facts were not sent, if any were not.
-pub(crate) async fn drain(node: &Node, stalled: Duration) -> Result<Option<NodeError>, Failure> {
-    let total = Duration::MAX;
-    let step = steps::drain(node, DrainLimit { total, stalled });
+/// Drains the outbox until a signal comes, or until it has stalled for `--wait` or its `default`.
+/// Then it syncs and closes the outbox. Returns why facts were not sent, if any were not.
+pub(crate) async fn drain(
+    node: &Node,
+    wait: Option<Duration>,
+    default: Duration,
+) -> Result<Option<NodeError>, Failure> {
+    let step = drain_while_advancing(node, wait, default);
     let drained = match Shutdown::cancels(node.until(step)).await {
         Some(drained) => drained,
         None => node.drain(Duration::ZERO).await,

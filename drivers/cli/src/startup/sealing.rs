@@ -5,6 +5,7 @@ use std::time::Duration;
 use tidings::code::UnopenedReason;
 use tidings::{Group, GroupId, NodeId, RealmId, Refusal, WallMs};
 use tidings_common::files::{GrantSource, load_group_keys};
+use tidings_common::internal::{KEY_ROUND_TRIPS, plus_round_trips};
 use tidings_tokio::{Node, NodeError, SharedKeys, StaticResolver};
 
 use super::node;
@@ -43,8 +44,9 @@ impl Sealing {
         let (Some(group), Some((_, grants))) = (self.begin_join(node, realm)?, &self.pulled) else {
             return Ok(());
         };
-        node::wait_for_station(node, args, args.wait.unwrap_or(node::CONNECT_TIMEOUT)).await?;
-        let keys = node.first_keys(group, args.wait.unwrap_or(FIRST_KEYS_TIMEOUT));
+        node::wait_for_station(node, args, args.wait).await?;
+        let default = plus_round_trips(node, FIRST_KEYS_TIMEOUT, KEY_ROUND_TRIPS);
+        let keys = node.first_keys(group, args.wait.unwrap_or(default));
         keys.await.map_err(|error| match error {
             // The distributor does not extend grants, so an expired one is the file's fault.
             NodeError::Refused(Refusal::Group {

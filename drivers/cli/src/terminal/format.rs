@@ -96,6 +96,13 @@ fn can_move_cursor() -> bool {
     std::env::var_os("TERM").is_none_or(|name| name != "dumb")
 }
 
+/// Describes a clock that is `ahead_ms` ahead of another, as in `about 7 min behind`.
+pub(crate) fn clock_offset(ahead_ms: i64) -> String {
+    let minutes = count((ahead_ms.unsigned_abs() + 30_000) / 60_000);
+    let side = if ahead_ms > 0 { "ahead of" } else { "behind" };
+    format!("about {minutes} min {side}")
+}
+
 #[cfg(test)]
 mod tests {
     use std::time::Duration;

@@ -67,6 +67,11 @@ impl<S: Socket> Connecting<S> {
         self.until = now.mono.saturating_add(timeouts::CLOSE_LINK);
     }
 
+    /// Whether the TCP connection is up.
+    pub(crate) fn is_connected(&self) -> bool {
+        self.connected
+    }
+
     /// When the current phase times out.
     pub fn deadline(&self) -> Instant {
         self.until

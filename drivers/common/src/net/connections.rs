@@ -7,6 +7,7 @@ use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::time::Duration;
 
 use tidings::code::CloseReason;
+use tidings::internal::DialStage;
 use tidings::{Action, Instant, LinkEvent, LinkId, Now, Ready, StationRef, soonest};
 use tidings_tls::{TlsFault, TlsFaults};
 
@@ -254,7 +255,11 @@ impl<M: Hosted, S: Socket> Connections<M, S> {
             found => found.unwrap_or_else(|_| Err(TlsFault::Io.text())),
         };
         match found {
-            Ok(sockets) => Step::Found(dial, sockets),
+            Ok(sockets) => {
+                self.machine
+                    .dial_advanced(dial.station, DialStage::Resolved);
+                Step::Found(dial, sockets)
+            }
             Err(failure) => {
                 dial.failure = failure;
                 self.dial_failed(dial);
@@ -397,6 +402,9 @@ impl<M: Hosted, S: Socket> Connections<M, S> {
         let opened = connecting.step(now);
         if opened == Ok(None) {
             let (deadline, dialled) = (connecting.deadline(), *dialled);
+            if let Some(station) = dialled.filter(|_| connecting.is_connected()) {
+                self.machine.dial_advanced(station, DialStage::Connected);
+            }
             return self.keep_waiting(number, dialled, deadline, now);
         }
         let Some(Connection::Connecting(connecting, dialled)) = self.remove(number) else {

@@ -4,8 +4,9 @@
 //! repeats it after every change of the node, and at least every [`TICK`].
 
 mod bindings;
+pub(crate) mod distance;
 mod failures;
-mod finishing;
+pub(crate) mod finishing;
 mod grants;
 mod log;
 #[cfg(feature = "outbox")]
@@ -45,7 +46,8 @@ use crate::{ClientRef, EpochFile, NodeError, StartError, secrets};
 /// The longest time between two attempts of a step.
 pub const TICK: Duration = Duration::from_millis(250);
 
-/// How long `finish` waits for outcomes. A node replaces a silent link within this time.
+/// How long `finish` waits for outcomes, unless bytes are still advancing. A node replaces a silent
+/// link within this time.
 pub const FINISH: Duration = Duration::from_secs(60);
 
 /// What the steps need from a driver's node.

@@ -1,6 +1,9 @@
 //! Keeps a node's outbox in an SQLite database, which several processes share.
 //!
-//! # Format version 1
+//! # Format version 2
+//!
+//! A fact changes eight pages on its way through the outbox, so a page has only 1,024 bytes. Version
+//! 1 differs only in its pages of 4,096 bytes, and a file of that version keeps them.
 //!
 //! | File in the folder | Purpose |
 //! |---|---|
@@ -85,8 +88,8 @@ const SETTINGS: &str = "
     PRAGMA temp_store = MEMORY;
     PRAGMA cell_size_check = ON;
     PRAGMA secure_delete = FAST;";
-/// The write-ahead log starts again once it has this many pages.
-const WAL_PAGES: i32 = 1000;
+/// The write-ahead log starts again once it has this many bytes of pages.
+const WAL_BYTES: u64 = 4_000_000;
 /// With this much room, a disk takes any commit of a default window, and its checkpoint.
 const AMPLE_BYTES: u64 = 32 << 20;
 /// The pause between two attempts at the write lock. A longer one would miss the gaps between the
@@ -117,6 +120,16 @@ impl OutboxStore {
     /// Connects to a folder whose [`Locks`] this process holds. A call waits `patience` for other
     /// connections, and then fails with [`Cause::InUse`].
     pub(crate) fn connect(folder: &Folder, patience: Duration) -> Result<Self, Cause> {
+        Self::connect_with(folder, patience, "NORMAL")
+    }
+
+    /// Connects to a folder that no other connection can open meanwhile. SQLite then needs no file
+    /// for its shared memory, so reading writes nothing.
+    fn connect_alone(folder: &Folder) -> Result<Self, Cause> {
+        Self::connect_with(folder, Duration::ZERO, "EXCLUSIVE")
+    }
+
+    fn connect_with(folder: &Folder, patience: Duration, locking: &str) -> Result<Self, Cause> {
         let path = folder.database();
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let mut connection = Connection::open_with_flags(&path, flags)?;
@@ -128,15 +141,17 @@ impl OutboxStore {
             std::thread::sleep(BUSY_PAUSE);
             began.elapsed() < patience
         }))?;
+        let settings = format!("PRAGMA locking_mode = {locking}; {SETTINGS}");
+        diagnose(|| connection.execute_batch(&settings))?;
+        let page_bytes: u32 = connection.query_row("PRAGMA page_size", [], |row| row.get(0))?;
         // SQLite's own checkpoints let the log grow without end while several processes append.
-        connection.wal_hook(Some(|wal: &mut Wal, pages| {
-            if pages >= WAL_PAGES {
+        connection.wal_hook(Some(move |wal: &mut Wal, pages: i32| {
+            if u64::from(pages.unsigned_abs()) * u64::from(page_bytes) >= WAL_BYTES {
                 // The commit has succeeded, and the next one tries again.
                 wal.checkpoint_v2(CheckpointMode::RESTART).ok();
             }
             Ok(())
         }))?;
-        diagnose(|| connection.execute_batch(SETTINGS))?;
         Ok(Self {
             wal: None,
             rows: Rows::new(connection, &path),
@@ -210,7 +225,7 @@ impl OutboxStore {
     /// never start again, and no later commit would fit.
     fn check_room(&self) -> Result<(), Cause> {
         self.rows.connection().cache_flush()?;
-        let bytes = u64::from(self.rows.pragma("PRAGMA page_count")?) * PAGE_BYTES;
+        let bytes = u64::from(self.rows.pragma("PRAGMA page_count")?) * self.rows.page_bytes()?;
         let growth = bytes.saturating_sub(self.rows.path().metadata()?.len());
         // The commit itself writes a few more pages.
         match self.folder.reserve().room() {

@@ -14,8 +14,11 @@ use tungstenite::protocol::frame::{CloseFrame, Frame, FrameHeader};
 use tungstenite::protocol::{Role, WebSocketConfig, WebSocketContext};
 use tungstenite::{Error, Message};
 
-/// The most bytes of a message, in either direction.
+/// The most bytes of an incoming message.
 const MAX_MESSAGE: usize = 128 * 1024;
+/// The most bytes of an outgoing message, which are those of one TLS record. A browser delivers only
+/// whole messages, so a longer one would make a slow link look silent.
+const MAX_SENT: usize = 16 * 1024 + 22;
 /// The most bytes that one read takes from the socket. Endless pings cannot keep the task busy.
 const READ_BUDGET: usize = 2 * MAX_MESSAGE;
 /// The read buffer of an idle link.
@@ -143,7 +146,7 @@ impl Output {
             return Ok(0);
         }
         if self.missing == 0 {
-            self.missing = offered.min(MAX_MESSAGE);
+            self.missing = offered.min(MAX_SENT);
             let header = FrameHeader {
                 opcode: OpCode::Data(Data::Binary),
                 ..FrameHeader::default()

@@ -140,13 +140,17 @@ impl Ledger {
         )
     }
 
-    /// Shows progress until cancelled: every second on a terminal, and otherwise every 5 s.
+    /// Shows progress until cancelled: every second on a terminal, and otherwise every 5 s in
+    /// which a count has changed or an answer is outstanding.
     pub(super) async fn show_progress(&self) {
         let terminal = format::stderr_is_terminal();
         let mut tick = tokio::time::interval(Duration::from_secs(if terminal { 1 } else { 5 }));
         tick.tick().await;
+        let mut before = [0; 3];
         loop {
             tick.tick().await;
+            let counts = [self.published.get(), self.answered(), self.skipped.get()];
+            let has_changed = std::mem::replace(&mut before, counts) != counts;
             if terminal && self.is_stored {
                 stderr::progress(format_args!(
                     "stored {}{}",
@@ -159,7 +163,7 @@ impl Ledger {
                     "published {published}, answered {answered}{}",
                     self.rate()
                 ));
-            } else {
+            } else if has_changed || self.unanswered() > 0 {
                 log(self.line());
             }
         }

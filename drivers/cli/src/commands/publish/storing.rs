@@ -28,7 +28,7 @@ pub(super) async fn store(node: &Node, request: Publish, pauses: bool) -> Result
 
 /// Drains the outbox while that makes progress. What is left is no error.
 pub(super) async fn finish(node: &Node, args: &NodeArgs) -> Result<(), Failure> {
-    let left = outbox::drain(node, args.wait.unwrap_or(STALLED)).await?;
+    let left = outbox::drain(node, args.wait, STALLED).await?;
     if let Some(left @ NodeError::NotDrained { waiting: 1.., .. }) = left {
         let program = program();
         log(format_args!(

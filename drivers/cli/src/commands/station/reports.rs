@@ -12,7 +12,7 @@ use tidings::{NodeId, RefusedRequest};
 use tidings_tokio::{StationServer, TlsFaults};
 use tracing::Level;
 
-use crate::terminal::format::count;
+use crate::terminal::format::{clock_offset, count};
 use crate::terminal::stderr::log_event;
 use crate::values::names::{Names, some_of};
 
@@ -84,6 +84,9 @@ impl ReportLog {
             DiagnosticCode::DeliveryResumed => "service resumed",
             DiagnosticCode::FactsDropped => "publication not admitted",
             DiagnosticCode::RecordRefused => "record refused or not stored",
+            DiagnosticCode::NearLimit if report.reason == "slow_responder" => {
+                "calls wait for an overloaded node"
+            }
             DiagnosticCode::NearLimit if report.reason == "slow_subscriber" => {
                 "publishers wait for a subscriber"
             }
@@ -91,6 +94,9 @@ impl ReportLog {
                 "a publisher is refused until midnight UTC"
             }
             DiagnosticCode::NearLimit => "limit nearly reached",
+            DiagnosticCode::ClockJumped if report.reason == "node_clock" => {
+                "a node connected whose clock differs"
+            }
             DiagnosticCode::ClockJumped if !report.reason.is_empty() => CLOCK_WARNING,
             _ => return,
         };
@@ -194,6 +200,13 @@ fn log_repeated(
         if let Some(topic) = request.topic {
             message += &format!(", topic {topic:?}");
             fields["topic"] = topic.into();
+        }
+        if let Some(offset) = request.clock_offset_ms {
+            message += &format!(
+                " is {} this station, so its keys and facts may be refused. set the clock that is wrong",
+                clock_offset(offset)
+            );
+            fields["clock_offset_ms"] = offset.into();
         }
     }
     log_event(level, message, fields);

@@ -5,7 +5,8 @@
 
 use tidings::SubscriptionStatus;
 use tidings::code::SubscribeRefusal;
-use tidings::reader::PEER_PATIENCE;
+use tidings::internal::peer_patience;
+use tidings_common::node::Driver;
 use tidings_tokio::Node;
 use tokio::time::Instant;
 
@@ -32,7 +33,7 @@ impl Patience {
     ) -> Result<(), Failure> {
         if status.carriers > 0 {
             (self.unserved_since, self.was_served) = (None, true);
-            return self.check_peers(status, args);
+            return self.check_peers(status, node, args);
         }
         self.outstanding_since = None;
         let timeout = match args.wait {
@@ -65,12 +66,18 @@ impl Patience {
         Err(Failure::new(exit, line))
     }
 
-    fn check_peers(&mut self, status: &SubscriptionStatus, args: &NodeArgs) -> Result<(), Failure> {
+    fn check_peers(
+        &mut self,
+        status: &SubscriptionStatus,
+        node: &Node,
+        args: &NodeArgs,
+    ) -> Result<(), Failure> {
         if status.outstanding == 0 {
             self.outstanding_since = None;
             return Ok(());
         }
-        let timeout = args.wait.unwrap_or(PEER_PATIENCE);
+        let default = || node.lock_client(|client| peer_patience(client));
+        let timeout = args.wait.unwrap_or_else(default);
         let since = self.outstanding_since.get_or_insert_with(Instant::now);
         if since.elapsed() < timeout || status.queued + status.waiting > 0 {
             return Ok(());

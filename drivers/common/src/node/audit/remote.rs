@@ -13,6 +13,7 @@ use web_time::Instant;
 
 use super::{AuditError, Watcher};
 use crate::files::{FileError, GrantSource, NodeConfig};
+use crate::internal::{KEY_ROUND_TRIPS, plus_round_trips};
 use crate::node::shared_keys::covers;
 use crate::node::{Driver, join_with_grants, keys, unreachable};
 use crate::requests::OpenRecordRequest;
@@ -53,7 +54,8 @@ pub(super) struct Remote<'a, N> {
     group: Option<PulledGroup>,
     joined: Option<GroupId>,
     periods: BTreeMap<[u8; 8], PeriodKey>,
-    wait: Duration,
+    /// The wait that the user has chosen.
+    wait: Option<Duration>,
     watcher: Watcher<'a>,
     /// The terms that are done, and their total.
     progress: Option<(usize, usize)>,
@@ -71,7 +73,7 @@ impl<'a, N: Driver> Remote<'a, N> {
             group,
             joined: None,
             periods: BTreeMap::new(),
-            wait: wait.unwrap_or(WAIT),
+            wait,
             watcher,
             progress: None,
         }
@@ -89,10 +91,16 @@ impl<'a, N: Driver> Remote<'a, N> {
         };
         self.linked()?;
         let id = join_with_grants(self.node, group.request, group.grants)?;
-        self.until(keys(self.node, id, self.wait))??;
+        let limit = self.wait.unwrap_or_else(|| self.key_wait());
+        self.until(keys(self.node, id, limit))??;
         self.joined = Some(id);
         let policy = self.node.lock_client(|client| client.group(id)?.policy);
         Ok(Some((group.prefix, policy.unwrap_or(SealPolicy::Required))))
+    }
+
+    /// The default wait for a key.
+    fn key_wait(&self) -> Duration {
+        plus_round_trips(self.node, WAIT, KEY_ROUND_TRIPS)
     }
 
     fn covering(&self, realm: RealmId, topic: &str) -> Option<&PulledGroup> {
@@ -113,7 +121,8 @@ impl<'a, N: Driver> Remote<'a, N> {
         };
         if !self.periods.contains_key(&id) {
             self.linked()?;
-            let (node, began, limit) = (self.node, Instant::now(), self.wait.max(WAIT));
+            let (node, began) = (self.node, Instant::now());
+            let limit = self.key_wait().max(self.wait.unwrap_or_default());
             let pulled = self.until(|| {
                 let key = node.with_client(|client, now| client.old_key(now, group, fact));
                 let is_over = began.elapsed() >= limit;
@@ -180,7 +189,7 @@ impl<'a, N: Driver> Remote<'a, N> {
 
     /// Waits until the node has a link.
     fn linked(&mut self) -> Result<(), AuditError> {
-        let (node, began, limit) = (self.node, Instant::now(), self.wait);
+        let (node, began, limit) = (self.node, Instant::now(), self.wait.unwrap_or(WAIT));
         self.until(|| match unreachable(node) {
             Some(error) => (began.elapsed() >= limit).then(|| Err(error.into())),
             None => Some(Ok(())),

@@ -2,8 +2,10 @@
 
 use tidings::Refusal;
 use tidings::call::{Call, CallError};
+use tidings::reader::PATIENCE;
 
 use super::Driver;
+use super::distance::is_advancing;
 use super::wait::Wait;
 use crate::requests::OpenService;
 use crate::{NodeError, OutgoingCall, StartError, WaitError, timeouts};
@@ -100,7 +102,13 @@ pub fn service_accepted(
     let (node, mut wait) = (service.node(), Wait::default());
     move || {
         let accepted = node.poll_client(|client, _| service.poll_accepted(client));
-        let is_over = node.is_closed() || wait.elapsed() >= timeouts::STATION;
+        // The station's answer may be behind a backlog.
+        let limit = if is_advancing(node) {
+            PATIENCE
+        } else {
+            timeouts::STATION
+        };
+        let is_over = node.is_closed() || wait.elapsed() >= limit;
         (accepted.is_some() || is_over).then(|| service.status())
     }
 }

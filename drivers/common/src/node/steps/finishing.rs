@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use super::distance::is_advancing;
 use super::sending::flush;
-use super::wait::{self, DrainLimit, Wait};
+use super::wait::{self, Chosen, DrainLimit, Wait};
 use super::{Driver, FINISH, Subject};
 use crate::NodeError;
 
@@ -16,8 +17,34 @@ pub fn drain(
     node: &impl Driver,
     limit: DrainLimit,
 ) -> impl FnMut() -> Option<Result<(), NodeError>> {
+    drain_until(node, limit, Chosen::ByUser)
+}
+
+/// Like [`drain`], until the outbox has stalled for the time that the user has `given`. Without one,
+/// it allows `default`, and more on a distant link.
+pub fn drain_while_advancing(
+    node: &impl Driver,
+    given: Option<Duration>,
+    default: Duration,
+) -> impl FnMut() -> Option<Result<(), NodeError>> {
+    let limit = DrainLimit {
+        total: Duration::MAX,
+        stalled: given.unwrap_or(default),
+    };
+    drain_until(
+        node,
+        limit,
+        given.map_or(Chosen::ByDefault, |_| Chosen::ByUser),
+    )
+}
+
+fn drain_until(
+    node: &impl Driver,
+    limit: DrainLimit,
+    chosen: Chosen,
+) -> impl FnMut() -> Option<Result<(), NodeError>> {
     let outbox = node.context().outbox.as_ref();
-    let mut drain = outbox.map(|outbox| outbox.drain(node, limit));
+    let mut drain = outbox.map(|outbox| outbox.drain(node, limit, chosen));
     let (mut flush, mut wait) = (drain.is_none().then(|| flush(node)), Wait::started());
     move || match (&mut drain, &mut flush) {
         (Some(drain), _) => drain(),
@@ -45,7 +72,7 @@ pub fn finish(
         stalled: STALLED,
     };
     let outbox = node.context().outbox.as_ref();
-    let mut drain = outbox.map(|outbox| outbox.drain(node, limit));
+    let mut drain = outbox.map(|outbox| outbox.drain(node, limit, Chosen::ByDefault));
     let (mut wait, mut rest) = (Wait::started(), None);
     move || {
         if let Some(step) = &mut drain
@@ -55,8 +82,8 @@ pub fn finish(
             node.context().log.warn(Subject::Outbox, text);
         }
         drain = None;
-        let left = within.map_or(FINISH, |within| within.saturating_sub(wait.elapsed()));
-        rest.get_or_insert_with(|| leave(node, left))()
+        let left = within.map(|within| within.saturating_sub(wait.elapsed()));
+        rest.get_or_insert_with(|| leave_within(node, left))()
     }
 }
 
@@ -66,9 +93,21 @@ pub fn leave(
     node: &impl Driver,
     within: Duration,
 ) -> impl FnMut() -> Option<Result<(), NodeError>> {
+    leave_within(node, Some(within))
+}
+
+/// Without a limit, it waits for [`FINISH`], and beyond that while a link is still carrying what
+/// was submitted.
+fn leave_within(
+    node: &impl Driver,
+    within: Option<Duration>,
+) -> impl FnMut() -> Option<Result<(), NodeError>> {
     let (mut flush, mut wait, mut flushed) = (flush(node), Wait::started(), None);
     move || {
-        let is_over = wait.elapsed() >= within;
+        let is_over = match within {
+            Some(within) => wait.elapsed() >= within,
+            None => wait.elapsed() >= FINISH && !is_advancing(node),
+        };
         if flushed.is_none() {
             flushed = Some(flush().or_else(|| is_over.then_some(Ok(())))?);
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tidings::{NodeId, Publish};
 
-use super::wait::DrainLimit;
+use super::wait::{Chosen, DrainLimit};
 use super::{Driver, Log};
 use crate::files::FileError;
 use crate::{ClientRef, NodeError};
@@ -39,7 +39,7 @@ impl Outbox {
         match *self {}
     }
 
-    pub(super) fn drain(&self, _: &impl Driver, _: DrainLimit) -> Step {
+    pub(super) fn drain(&self, _: &impl Driver, _: DrainLimit, _: Chosen) -> Step {
         match *self {}
     }
 

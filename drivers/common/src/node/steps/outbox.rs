@@ -168,7 +168,15 @@ fn new_epoch(node: &impl Driver, request: &Publish, after: u64) -> Result<u64, N
 /// # Errors
 /// The folder has no usable outbox.
 pub fn status(folder: &Path) -> Result<Status, FileError> {
-    Files::visit(Folder::new(folder), |store| store.status())
+    match Files::peek(folder, OutboxStore::status) {
+        Some(status) => Ok(status),
+        None => Files::visit(Folder::new(folder), |store| store.status()),
+    }
+}
+
+/// The node of the outbox in `folder`, if a look that writes nothing finds nothing to send.
+pub(crate) fn owner_if_idle(folder: &Path) -> Option<NodeId> {
+    Files::peek(folder, OutboxStore::totals)?.owner_if_idle()
 }
 
 /// Deletes the waiting facts of a topic, or with `None` those that were set aside. Returns their

@@ -30,6 +30,14 @@ impl DrainLimit {
     }
 }
 
+/// Who has chosen a timeout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Chosen {
+    /// It grows on a slow or distant link.
+    ByDefault,
+    ByUser,
+}
+
 /// Starts at the first attempt that fails.
 #[derive(Debug, Default)]
 pub(super) struct Wait {

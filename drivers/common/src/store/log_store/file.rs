@@ -13,12 +13,13 @@ use super::meta::{self, Meta};
 use super::tables::{BUCKETS, ENTRIES, MARKS, META, SPANS};
 use crate::store::sqlite::failure::{Cause, diagnose};
 use crate::store::sqlite::file::Layout;
-use crate::store::sqlite::rows::{Rows, Write};
+use crate::store::sqlite::rows::{PAGE_BYTES, Rows, Write};
 use crate::{StateFile, StateFileLock};
 
 pub(super) const LAYOUT: Layout = Layout {
     application_id: *b"tdgs",
     format: 2,
+    page_bytes: PAGE_BYTES,
     tables: &[META, ENTRIES, SPANS, MARKS, BUCKETS],
 };
 

@@ -17,6 +17,7 @@ use super::{Cause, OutboxStore};
 use crate::StateFile;
 use crate::formats::FileError;
 use crate::formats::parse::grouped;
+use crate::store::sqlite::file::wal_bytes;
 
 /// How long opening waits for other processes.
 const OPEN_PATIENCE: Duration = Duration::from_secs(30);
@@ -91,7 +92,7 @@ impl Folder {
             store.rows.connection().set_db_config(setting, keeps)
         };
         keeps_log(true)?;
-        let totals = store.read(|rows| LAYOUT.check(rows).and_then(|()| header::check(rows)))?;
+        let totals = check(&store)?;
         if node.is_some_and(|node| node != totals.node) {
             return Err(Cause::OtherOwner(totals.node.to_string()));
         }
@@ -118,6 +119,24 @@ impl Folder {
             totals,
             loss,
         })
+    }
+
+    /// Lets `read` look at an outbox without writing to its disk. Returns `None` if the outbox is in
+    /// use, or if [`open`](Self::open) has anything to recover or to report.
+    pub(crate) fn peek<T>(&self, read: impl FnOnce(&OutboxStore) -> Result<T, Cause>) -> Option<T> {
+        let path = Some(self.database()).filter(|path| path.exists())?;
+        let _opening = StateFile::new(&path).ok()?.try_lock().ok()?;
+        let open = Self::open_file(&self.0.join("open.lock")).ok()?;
+        if !try_lock(&open).ok()? || wal_bytes(&path).ok()? > 0 {
+            return None;
+        }
+        LAYOUT.check_header(&path).ok()?;
+        let store = OutboxStore::connect_alone(self).ok()?;
+        let totals = check(&store).ok()?;
+        if store.is_behind().ok()? || synced_count(self) > totals.stored {
+            return None;
+        }
+        read(&store).ok()
     }
 
     /// Makes every topic take a new epoch, and records the synced facts that the database lacks.
@@ -211,6 +230,10 @@ impl Locks {
     pub(crate) fn unlock_sending(&self) -> Result<(), Cause> {
         Ok(self.send.unlock()?)
     }
+}
+
+fn check(store: &OutboxStore) -> Result<Totals, Cause> {
+    store.read(|rows| LAYOUT.check(rows).and_then(|()| header::check(rows)))
 }
 
 fn try_lock(file: &File) -> io::Result<bool> {

@@ -23,7 +23,8 @@ pub(super) const BOOKS: &Table = table!(7, "books");
 
 pub(super) const LAYOUT: Layout = Layout {
     application_id: *b"tdgo",
-    format: 1,
+    format: 2,
+    page_bytes: 1024,
     tables: &[QUEUES, BUSY, NAMES, FACTS, SIGNED, ASIDE],
 };
 
@@ -72,6 +73,11 @@ impl Totals {
 
     pub(crate) fn waiting(&self) -> u64 {
         self.stored.saturating_sub(self.removed)
+    }
+
+    /// The outbox's node, if it has neither facts nor tallies to send.
+    pub(crate) fn owner_if_idle(&self) -> Option<NodeId> {
+        (self.waiting() == 0 && self.tally_every == 0).then_some(self.node)
     }
 
     /// Whether a tally is due. `None` if the outbox makes none, or has had no fact since it does.

@@ -10,7 +10,7 @@ use super::layout::{ASIDE, FACTS, SIGNED, aside_row, decode_fact, decode_signatu
 use super::layout::{key, signatures_row};
 use super::{Cause, OutboxStore, number};
 use crate::store::sqlite::failure::diagnose;
-use crate::store::sqlite::rows::{PAGE_BYTES, Rows, Table};
+use crate::store::sqlite::rows::{Rows, Table};
 
 /// The file is rebuilt only if that frees this many bytes, and copies at most the second number.
 const SHRINK_BYTES: [u64; 2] = [256 << 10, 16 << 20];
@@ -76,7 +76,8 @@ impl OutboxStore {
 
     /// Returns unused room to the file system, if few facts are left. A failure loses nothing.
     pub(crate) fn shrink(&self) -> Result<(), Cause> {
-        let free = u64::from(self.rows.pragma("PRAGMA freelist_count")?) * PAGE_BYTES;
+        let free =
+            u64::from(self.rows.pragma("PRAGMA freelist_count")?) * self.rows.page_bytes()?;
         let [least_freed, most_copied] = SHRINK_BYTES;
         if free >= least_freed && self.rows.used_bytes()? <= free.min(most_copied) {
             self.rows.connection().execute_batch("VACUUM")?;

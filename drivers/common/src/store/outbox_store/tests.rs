@@ -9,9 +9,10 @@ use tidings::outbox::{Commit, Fact, Load, Row, SetAside, Signature, Unsendable};
 use tidings::{NodeId, RealmId, Seed, WallMs};
 
 use super::folder::Opened;
-use super::layout::MAX_QUEUES;
+use super::layout::{LAYOUT, MAX_QUEUES};
 use super::*;
 use crate::formats::FileError;
+use crate::store::sqlite::file::wal_bytes;
 use crate::store::sqlite::spare;
 
 const NODE: NodeId = NodeId::new([7; 32]);
@@ -230,7 +231,7 @@ fn a_damaged_table_of_signatures_strands_no_fact() {
     );
     let page = open(folder.path()).unwrap().store.rows.pragma(sql).unwrap();
     let mut bytes = fs::read(&file).unwrap();
-    bytes[(page as usize - 1) * 4096] ^= 1;
+    bytes[(page as usize - 1) * LAYOUT.page_bytes as usize] ^= 1;
     fs::write(file, bytes).unwrap();
 
     let signatures = vec![Signature {
@@ -243,6 +244,58 @@ fn a_damaged_table_of_signatures_strands_no_fact() {
     open(folder.path()).unwrap().store.commit(&commit).unwrap();
     let drained = drain(&open(folder.path()).unwrap().store).unwrap();
     assert_eq!(drained[0].1.as_ref().unwrap().signatures, signatures);
+}
+
+#[test]
+fn a_reading_adds_less_than_ten_kilobytes_to_the_log() {
+    let folder = folder();
+    let store = &mut open(folder.path()).unwrap().store;
+    let lengths = [0, 1].map(|index| {
+        append(store, "a", &[7; 36], 1);
+        let signature = Signature {
+            object: Bytes::from(vec![1; 400]),
+            published_at: WallMs::new(1),
+            expires_at: WallMs::new(2),
+        };
+        let mut commit = Commit::default();
+        commit.signatures.insert((1, index), vec![signature]);
+        store.commit(&commit).unwrap();
+        drain(store).unwrap();
+        wal_bytes(store.rows.path()).unwrap()
+    });
+    assert!(
+        (1..10_000).contains(&(lengths[1] - lengths[0])),
+        "{lengths:?}"
+    );
+}
+
+#[test]
+fn a_peek_writes_nothing() {
+    let folder = folder();
+    append(&mut open(folder.path()).unwrap().store, "a", b"", 1);
+    let file = folder.path().join("outbox.sqlite");
+    let before = fs::read(&file).unwrap();
+    let totals = Folder::new(folder.path()).peek(|store| {
+        assert!(!folder.path().join("outbox.sqlite-shm").exists());
+        store.totals()
+    });
+    assert_eq!(totals.unwrap().waiting(), 1);
+    assert!(fs::read(&file).unwrap() == before);
+}
+
+#[test]
+fn a_peek_declines_an_outbox_that_is_open_or_needs_recovery() {
+    let folder = folder();
+    let peek = || Folder::new(folder.path()).peek(OutboxStore::totals);
+    let mut opened = open(folder.path()).unwrap();
+    assert_eq!(peek(), None);
+    burst(&mut opened.store, &["a"], 1);
+    drop(opened);
+    assert_eq!(peek(), None, "only the journal has the fact");
+    drop(open(folder.path()));
+    assert_eq!(peek().unwrap().waiting(), 1);
+    sync::mark_synced(&Folder::new(folder.path()), 2);
+    assert_eq!(peek(), None, "a synced fact is missing");
 }
 
 /// What became of the facts after one flipped bit.
@@ -277,10 +330,11 @@ fn flip_bits(name: &str, is_closed: bool) -> Fates {
     let used = Vec::from_iter((0..target.len()).filter(|at| target[*at] != 0));
     let (mut rng, mut fates) = (Seed::new([1; 32]).fork(name), Fates::default());
     for _ in 0..400 {
+        let page = LAYOUT.page_bytes;
         // The start of a page has its structure.
         let at = match rng.below(2) {
             0 => used[rng.below(used.len() as u64) as usize],
-            _ => (rng.below(target.len() as u64 / 4096) * 4096 + rng.below(120)) as usize,
+            _ => (rng.below(target.len() as u64 / page) * page + rng.below(120)) as usize,
         };
         let mut flipped = target.clone();
         flipped[at] ^= 1 << rng.below(8);

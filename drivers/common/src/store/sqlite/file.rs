@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use rusqlite::Connection;
 
 use super::failure::{Cause, diagnose};
-use super::rows::{PAGE_BYTES, Rows, Table, Write};
+use super::rows::{Rows, Table, Write};
 
 const HEADER_BYTES: usize = 100;
 
@@ -17,6 +17,8 @@ pub(crate) struct Layout {
     pub(crate) application_id: [u8; 4],
     /// The newest format version.
     pub(crate) format: u32,
+    /// The page size of a new file.
+    pub(crate) page_bytes: u64,
     pub(crate) tables: &'static [&'static Table],
 }
 
@@ -57,10 +59,11 @@ impl Layout {
             "PRAGMA locking_mode = EXCLUSIVE;
         PRAGMA journal_mode = OFF;
         PRAGMA synchronous = OFF;
-        PRAGMA page_size = {PAGE_BYTES};
+        PRAGMA page_size = {};
         PRAGMA auto_vacuum = INCREMENTAL;
         PRAGMA application_id = {};
         PRAGMA user_version = {};",
+            self.page_bytes,
             u32::from_be_bytes(self.application_id),
             self.format
         ))?;
@@ -114,7 +117,7 @@ impl Layout {
         let path = rows.path();
         // The write-ahead log may have a newer header than the file.
         self.check_format(rows.pragma("PRAGMA user_version")?)?;
-        if u64::from(rows.pragma("PRAGMA page_count")?) * PAGE_BYTES
+        if u64::from(rows.pragma("PRAGMA page_count")?) * rows.page_bytes()?
             > path.metadata()?.len() + wal_bytes(path)?
         {
             return Err(Cause::Damaged("it is cut short".into()));

@@ -262,7 +262,11 @@ impl Rows {
     pub(crate) fn used_bytes(&self) -> rusqlite::Result<u64> {
         let free = self.pragma("PRAGMA freelist_count")?;
         let used = self.pragma("PRAGMA page_count")?.saturating_sub(free);
-        Ok(u64::from(used) * PAGE_BYTES)
+        Ok(u64::from(used) * self.page_bytes()?)
+    }
+
+    pub(crate) fn page_bytes(&self) -> rusqlite::Result<u64> {
+        self.pragma("PRAGMA page_size").map(u64::from)
     }
 
     pub(crate) fn pragma(&self, sql: &str) -> rusqlite::Result<u32> {

@@ -3,13 +3,14 @@
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use tidings::Refusal;
+use tidings::internal::Progress;
 use tidings::outbox::QueueId;
+use tidings::{Client, Refusal};
 
 use super::Outbox;
 use crate::NodeError;
 use crate::formats::parse::counted;
-use crate::node::steps::wait::{self, DrainLimit};
+use crate::node::steps::wait::{self, Chosen, DrainLimit};
 use crate::node::steps::{Driver, Subject};
 use crate::store::outbox_store::Cause;
 
@@ -22,6 +23,9 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 struct Drain {
+    limit: DrainLimit,
+    /// Who has chosen `limit.stalled`.
+    chosen: Chosen,
     began: Instant,
     /// The facts that were stored before the call. `None` until the store could be read.
     ends: Option<Vec<(QueueId, u64)>>,
@@ -30,10 +34,20 @@ struct Drain {
     set_aside: u64,
     /// The time of the last look at the store, and the count of commits then.
     looked: Option<(Instant, u64)>,
-    has_link: bool,
-    /// When a fact was last accepted, or the first link came up.
-    moved_at: Instant,
+    /// The progress since a fact was last accepted.
+    progress: Option<Progress>,
     log_at: Instant,
+}
+
+/// What the node knows about the waiting facts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Outlook {
+    /// The node knows why they do not move.
+    Blocked,
+    /// This process has sent some, and awaits their answers.
+    Sending,
+    /// They wait for keys, or another process sends them.
+    Waiting,
 }
 
 impl Outbox {
@@ -41,8 +55,9 @@ impl Outbox {
         &self,
         node: &impl Driver,
         limit: DrainLimit,
+        chosen: Chosen,
     ) -> impl FnMut() -> Option<Result<(), NodeError>> {
-        let mut drain = Drain::new();
+        let mut drain = Drain::new(limit, chosen);
         move || {
             let commits = self.shared.lock().commits;
             let is_due = |(at, seen): (Instant, u64)| seen != commits || at.elapsed() >= LOOK_EVERY;
@@ -52,28 +67,42 @@ impl Outbox {
             if let Err(error) = self.look(&mut drain, commits) {
                 return Some(Err(error));
             }
-            let unreachable = wait::unreachable(node);
-            if unreachable.is_none() && !std::mem::replace(&mut drain.has_link, true) {
-                drain.moved_at = Instant::now();
-            }
-            let failure = self.shared.lock().failure.clone();
-            let reason = failure.map(NodeError::File).or(unreachable);
-            let reason = reason
-                .map(|it| it.to_string())
-                .or_else(|| drain.cause.clone());
+            let (outlook, reason) = self.outlook(node, &drain);
             let is_drained = drain.ends.is_some() && drain.waiting == 0;
-            if is_drained || node.is_closed() || drain.is_over(limit, reason.is_some()) {
+            let is_over = node.poll_client(|client, now| drain.is_over(client, now.mono, outlook));
+            if is_drained || node.is_closed() || is_over {
                 return Some(self.result(&drain, is_drained, reason));
             }
             if drain.log_at <= Instant::now() {
                 drain.log_at = Instant::now() + PROGRESS_EVERY;
                 let left = counted(drain.waiting, "fact");
+                let reason = reason.filter(|_| !node.lock_client(|it| drain.is_connecting(it)));
                 let why = reason.map(|it| format!(" ({it})")).unwrap_or_default();
                 let text = format_args!("draining the outbox: {left} left{why}");
                 node.context().log.warn(Subject::Outbox, text);
             }
             None
         }
+    }
+
+    /// Also returns why facts do not move, if that is known.
+    fn outlook(&self, node: &impl Driver, drain: &Drain) -> (Outlook, Option<String>) {
+        let state = self.shared.lock();
+        let (failure, is_sending) = (state.failure.clone(), state.is_sending);
+        drop(state);
+        if let Some(error) = failure
+            .map(NodeError::File)
+            .or_else(|| wait::unreachable(node))
+        {
+            return (Outlook::Blocked, Some(error.to_string()));
+        }
+        // The stored cause may be that of another topic, or of an earlier run.
+        let outlook = match drain.cause {
+            _ if is_sending => Outlook::Sending,
+            Some(_) => Outlook::Blocked,
+            None => Outlook::Waiting,
+        };
+        (outlook, drain.cause.clone())
     }
 
     fn look(&self, drain: &mut Drain, commits: u64) -> Result<(), NodeError> {
@@ -86,7 +115,7 @@ impl Outbox {
         match looked.ok_or(NodeError::Refused(Refusal::Closed))? {
             Ok(((waiting, cause), set_aside, ends)) => {
                 if waiting < drain.waiting {
-                    drain.moved_at = Instant::now();
+                    drain.progress = None;
                 }
                 (drain.waiting, drain.cause) = (waiting, cause);
                 (drain.set_aside, drain.ends) = (set_aside, Some(ends));
@@ -117,27 +146,45 @@ impl Outbox {
 }
 
 impl Drain {
-    fn new() -> Self {
+    fn new(limit: DrainLimit, chosen: Chosen) -> Self {
         let began = Instant::now();
         Self {
+            limit,
+            chosen,
             began,
             ends: None,
             waiting: 0,
             cause: None,
             set_aside: 0,
             looked: None,
-            has_link: false,
-            moved_at: began,
+            progress: None,
             log_at: began + PROGRESS_EVERY,
         }
     }
 
-    /// `is_blocked` says that the node knows why the facts do not move.
-    fn is_over(&self, limit: DrainLimit, is_blocked: bool) -> bool {
-        let stalled = match is_blocked || limit.stalled.is_zero() {
-            true => limit.stalled,
-            false => limit.stalled.max(ANSWER_PATIENCE),
+    fn is_over(&mut self, client: &Client, now: tidings::Instant, outlook: Outlook) -> bool {
+        if self.began.elapsed() >= self.limit.total || self.limit.stalled.is_zero() {
+            return true;
+        }
+        let progress = self
+            .progress
+            .get_or_insert_with(|| Progress::new(client, now));
+        progress.update(client, now);
+        if outlook == Outlook::Sending {
+            progress.handle_sending(client, now);
+        }
+        let stalled = match self.chosen {
+            Chosen::ByDefault => progress.allowance(client, self.limit.stalled),
+            Chosen::ByUser => self.limit.stalled,
         };
-        self.began.elapsed() >= limit.total || self.moved_at.elapsed() >= stalled
+        let patience = match outlook {
+            Outlook::Blocked => stalled,
+            _ => stalled.max(progress.allowance(client, ANSWER_PATIENCE)),
+        };
+        progress.stalled_for(now) >= patience && !progress.is_in_transit(now)
+    }
+
+    fn is_connecting(&self, client: &Client) -> bool {
+        self.progress.is_some_and(|it| it.is_connecting(client))
     }
 }

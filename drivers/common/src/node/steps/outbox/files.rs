@@ -5,6 +5,7 @@
 //! a fork, and opens again at its next use.
 
 use std::cell::Cell;
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard, TryLockError};
 use std::time::Duration;
@@ -75,6 +76,15 @@ impl Files {
         let result = files.with_worker(call);
         files.close();
         result.map_err(|cause| files.folder.error(&cause))
+    }
+
+    /// See [`Folder::peek`].
+    pub(super) fn peek<T>(
+        folder: &Path,
+        read: impl FnOnce(&OutboxStore) -> Result<T, Cause>,
+    ) -> Option<T> {
+        let _gate = enter();
+        Folder::new(folder).peek(read)
     }
 
     pub(super) fn folder(&self) -> &Folder {

@@ -32,6 +32,8 @@ pub(super) struct State {
     pub(super) commits: u64,
     /// Whether facts wait for a link. A further one then need not wake the thread.
     pub(super) is_offline: bool,
+    /// Whether this process has facts on their way that no station has refused.
+    pub(super) is_sending: bool,
     pub(super) is_stopping: bool,
     pub(super) has_ended: bool,
 }

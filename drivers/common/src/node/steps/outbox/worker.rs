@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
-use tidings::Client;
+use tidings::internal::{Progress, plus_round_trips};
 use tidings::outbox::{self, Answer, Commit, QueueId, Request, Sender};
 
 use super::shared::Shared;
 use crate::formats::parse::counted;
 use crate::node::steps::{Log, STALLED, Subject, TICK};
 use crate::store::outbox_store::{Cause, OutboxStore, Throttle};
-use crate::{ClientRef, Clock, Hosted};
+use crate::{ClientRef, Clock, Hosted, links_up};
 
 /// A fact that nobody waits for is synced at the first tick after this time.
 const SYNC_AFTER: Duration = Duration::from_millis(600);
@@ -23,7 +23,7 @@ const BURST_TICK: Duration = Duration::from_millis(1);
 const SERVE_FOR: Duration = Duration::from_millis(20);
 /// The file shrinks once no commit has come for this time.
 const SHRINK_AFTER: Duration = Duration::from_secs(1);
-/// How long the last process waits for the answer to its closing tally.
+/// How long the last process waits for the answer to its closing tally, at a nearby station.
 const CLOSE_PATIENCE: Duration = Duration::from_secs(10);
 
 struct Worker {
@@ -38,7 +38,8 @@ struct Worker {
     /// The time of the last commit, unless the file was shrunk since.
     committed_at: Option<Instant>,
     failures: Throttle,
-    started_at: Instant,
+    /// How far connecting has come since the start.
+    progress: Progress,
     /// Whether the outbox has a chain of tallies.
     has_tallies: bool,
     closing: Option<Closing>,
@@ -47,7 +48,8 @@ struct Worker {
 /// The end of a node's run.
 #[derive(Clone, Copy)]
 struct Closing {
-    began: Instant,
+    /// When the wait for the closing tally first had a link.
+    linked_at: Option<Instant>,
     /// Whether it is the last node of an outbox with tallies.
     is_last: bool,
     has_tallied: bool,
@@ -64,6 +66,7 @@ pub(super) fn start(shared: &Arc<Shared>, client: ClientRef, log: Log) -> std::i
     let worker = Worker {
         shared: Arc::clone(shared),
         sender: Sender::new(client.with(|_, now| now)),
+        progress: client.with(|client, now| Progress::new(client, now.mono)),
         client,
         clock: Clock::start(),
         log,
@@ -71,7 +74,6 @@ pub(super) fn start(shared: &Arc<Shared>, client: ClientRef, log: Log) -> std::i
         stored: (0, Instant::now()),
         committed_at: None,
         failures: Throttle::default(),
-        started_at: Instant::now(),
         has_tallies: false,
         closing: None,
     };
@@ -104,6 +106,7 @@ impl Worker {
             };
             self.shared.lock().is_offline = has_facts && !self.sender.has_link();
             let served = self.serve();
+            self.shared.lock().is_sending = self.sender.is_sending();
             if is_over && !served.any {
                 break;
             }
@@ -128,19 +131,29 @@ impl Worker {
     /// Lets the last node close the chain of tallies. Returns whether that is still under way.
     fn awaits_closing_tally(&mut self) -> bool {
         let leave = || self.shared.files.with_locks(|locks| locks.leave());
-        let closing = *self.closing.get_or_insert_with(|| Closing {
-            began: Instant::now(),
+        let closing = self.closing.get_or_insert_with(|| Closing {
+            linked_at: None,
             is_last: leave().unwrap_or(false) && self.has_tallies,
             has_tallied: false,
         });
-        if !closing.is_last || closing.began.elapsed() >= CLOSE_PATIENCE {
+        if !closing.is_last {
             return false;
         }
         self.sender.handle_tallies(!closing.has_tallied);
-        // A short run may end before its first link.
-        let may_link = self.started_at.elapsed() < STALLED;
-        let can_send = |client: &mut Client, _| outbox::may_send(client, may_link);
-        self.sender.is_tallying() && self.client.with(can_send)
+        if !self.sender.is_tallying() {
+            return false;
+        }
+        self.client.with(|client, now| {
+            if links_up(client) > 0 {
+                // The answers to the last facts come first, and then the one to the tally.
+                let linked_at = closing.linked_at.get_or_insert_with(Instant::now);
+                return linked_at.elapsed() < plus_round_trips(client, CLOSE_PATIENCE, 2);
+            }
+            // A short run may end before its first link.
+            self.progress.update(client, now.mono);
+            let patience = self.progress.allowance(client, STALLED);
+            outbox::may_send(client, self.progress.stalled_for(now.mono) < patience)
+        })
     }
 
     /// Tells the sender of new facts. Returns whether any may wait.
@@ -171,6 +184,7 @@ impl Worker {
     fn drive(&mut self, waker: &Waker) -> Duration {
         self.client.with(|client, now| {
             client.refresh_entropy();
+            self.progress.update(client, now.mono);
             self.sender.drive(client, now, waker);
             let due = self.sender.poll_timeout();
             due.map_or(TICK, |due| due.saturating_since(now.mono).min(TICK))

@@ -1,0 +1,18 @@
+//! Plumbing for the command and the bindings. It is not part of the public interface.
+
+pub use crate::node::steps::distance::{
+    KEY_ROUND_TRIPS, first_link_while_advancing, is_advancing, plus_round_trips,
+};
+pub use crate::node::steps::finishing::drain_while_advancing;
+
+/// Whether the configuration is usable, and its outbox is known to have nothing to send. Unlike
+/// opening the node, this writes nothing.
+#[cfg(feature = "outbox")]
+pub fn has_nothing_to_send(config: &crate::files::NodeConfig) -> bool {
+    let mut config = config.clone();
+    let folder = config.outbox.take().filter(|_| config.tally.is_none());
+    let Some(owner) = folder.and_then(|it| crate::node::outbox::owner_if_idle(&it)) else {
+        return false;
+    };
+    config.for_open().is_ok_and(|it| it.node_id() == owner) && config.joined_group(owner).is_ok()
+}
