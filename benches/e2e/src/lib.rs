@@ -9,6 +9,8 @@ mod disk;
 mod faults;
 mod history;
 mod job;
+#[cfg(feature = "links")]
+mod links;
 mod load;
 mod measure;
 mod message;
@@ -77,6 +79,9 @@ enum Other {
     Faults(faults::Args),
     /// Compare a backbone's station without subscribers with the publisher's station
     Backbone(backbone::Args),
+    /// Compare the time and the data on slow links with those of Mosquitto
+    #[cfg(feature = "links")]
+    Links(links::Args),
     /// Measure how fast an outbox stores and drains, and what a backlog costs
     #[cfg(feature = "outbox")]
     Outbox(outbox::Args),
@@ -110,6 +115,8 @@ fn run(args: Args) -> Result<()> {
         Some(Other::Disk(disk)) => return disk::run(disk, &programs),
         Some(Other::Faults(faults)) => return faults::run(faults, programs.tidings),
         Some(Other::Backbone(backbone)) => return backbone::run(backbone, &programs),
+        #[cfg(feature = "links")]
+        Some(Other::Links(links)) => return links::run(links, &programs.tidings),
         #[cfg(feature = "outbox")]
         Some(Other::Outbox(outbox)) => return outbox::run(outbox, &programs.tidings),
         #[cfg(feature = "outbox")]

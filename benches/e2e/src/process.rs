@@ -49,8 +49,12 @@ impl Process {
 
     /// Sends an empty line.
     pub(crate) fn signal(&mut self) -> Result<()> {
+        self.send("")
+    }
+
+    pub(crate) fn send(&mut self, line: &str) -> Result<()> {
         let input = self.child.stdin.as_mut().expect("the input is piped");
-        Ok(input.write_all(b"\n")?)
+        Ok(input.write_all(format!("{line}\n").as_bytes())?)
     }
 
     /// Sends SIGTERM, and waits for the end.

@@ -133,13 +133,7 @@ impl Servers {
         let file = self.folder.path().join("config");
         fs::write(&file, self.broker_config(system, address))?;
         self.spawn(Command::new(program).arg("-c").arg(file))?;
-        let started = Instant::now();
-        while let Err(error) = TcpStream::connect(address) {
-            if started.elapsed() > STARTUP {
-                return Err(format!("the server does not listen: {error}").into());
-            }
-            thread::sleep(Duration::from_millis(10));
-        }
+        wait_for_listener(address)?;
         Ok(address.to_string())
     }
 
@@ -199,12 +193,7 @@ impl Servers {
             "tls://127.0.0.1:0",
         ]);
         let up = self.spawn(command.current_dir(self.folder.path()))?;
-        while let Some(line) = up.line(STARTUP)? {
-            if line.ends_with("is ready") {
-                return Ok(());
-            }
-        }
-        Err("the realm did not become ready".into())
+        wait_for_realm(up)
     }
 
     fn spawn(&mut self, command: &mut Command) -> Result<&Process> {
@@ -216,4 +205,24 @@ impl Servers {
             .processes
             .push_mut(Process::start(command.stderr(log))?))
     }
+}
+
+pub(crate) fn wait_for_listener(address: SocketAddr) -> Result<()> {
+    let started = Instant::now();
+    while let Err(error) = TcpStream::connect(address) {
+        if started.elapsed() > STARTUP {
+            return Err(format!("the server does not listen: {error}").into());
+        }
+        thread::sleep(Duration::from_millis(10));
+    }
+    Ok(())
+}
+
+pub(crate) fn wait_for_realm(up: &Process) -> Result<()> {
+    while let Some(line) = up.line(STARTUP)? {
+        if line.ends_with("is ready") {
+            return Ok(());
+        }
+    }
+    Err("the realm did not become ready".into())
 }
