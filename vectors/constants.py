@@ -145,6 +145,13 @@ class K:
     redial_most_ms = 30_000
     redial_growth = 3
 
+    # Section 9.14: slow links.
+    slow_least_bytes = 1000
+    slow_report_bytes = 8192
+    slow_report_ms = 10_000
+    slow_hold_bytes = 20_000
+    slow_longest_interval_ms = 900_000
+
     # Publishing.
     publish_patience_ms = 5_000
     backlog_publications = 4

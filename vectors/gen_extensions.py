@@ -7,6 +7,7 @@ from cast import NOW, REALM, frame
 from family import Family
 from model_cbor import enc
 from model_frames import FRAMES, travels
+from model_slow_links import SLOW_LINKS
 from model_station import Json
 
 CREDIT, HISTORY = 128, 256
@@ -52,6 +53,8 @@ EXAMPLES: dict[str, tuple[int, Json]] = {
     "log_sync": (PEER_LOGS, {"id": 2}),
     "log_end": (PEER_LOGS, {"id": 2}),
     "pass": (PASSES, {"pass": b"checked later"}),
+    "received": (SLOW_LINKS, {"bytes": 62_500}),
+    "keepalive": (SLOW_LINKS, {"wall_ms": NOW, "interval_ms": 600_000}),
 }
 
 

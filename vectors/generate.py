@@ -33,6 +33,7 @@ import gen_runs
 import gen_seal
 import gen_seal_limits
 import gen_sequences
+import gen_slow_links
 import gen_sources
 import gen_station
 import gen_tallies
@@ -85,6 +86,7 @@ FAMILIES = (
     gen_history.family,
     gen_peer_logs.stations,
     gen_peer_logs.readers,
+    gen_slow_links.family,
     gen_sequences.family,
     gen_rfc.rfc8032,
     gen_rfc.rfc8949,

@@ -29,6 +29,7 @@ import model_permissions
 import model_seal
 import model_seal_limits
 import model_sequences
+import model_slow_links
 import model_sources
 import model_station
 import model_tallies
@@ -181,7 +182,7 @@ TRACES |= {"station": model_station.Station, "node": model_node.Node}
 TRACES |= {"hub": model_hub.Topic, "mesh": model_mesh.Mesh}
 TRACES |= {"credit": model_paced.PacedStation, "history": model_paced.PacedStation}
 TRACES |= {"peer_logs": model_peer_logs.Station, "history_reader": model_peer_logs.HistoryReader}
-TRACES |= {"sequences": model_sequences.Subscriber}
+TRACES |= {"sequences": model_sequences.Subscriber, "slow_links": model_slow_links.End}
 
 FAMILIES = {
     "cbor": cbor,

@@ -226,6 +226,8 @@ FRAMES = {
     },
     "log_sync": {"id": (YES, an_id)},
     "log_end": {"id": (YES, an_id)},
+    "received": {"bytes": (YES, uint)},
+    "keepalive": {"wall_ms": (YES, uint), "interval_ms": (YES, uint)},
     "pass": {"pass": (YES, lambda v: type(v) is bytes)},
 }
 FRAMES["subscribe_tallied"] = dict(FRAMES["subscribe_paced"])
@@ -237,6 +239,7 @@ CAPABILITY |= dict.fromkeys(("subscribe_paced", "credit", "caught_up"), 128)
 CAPABILITY |= dict.fromkeys(("put_record", "record_stored", "find_records", "records"), 8)
 CAPABILITY["rules"] = 512
 CAPABILITY["pass"] = 16384
+CAPABILITY |= dict.fromkeys(("received", "keepalive"), 32768)
 CAPABILITY["subscribe_tallied"] = 8192
 CAPABILITY |= dict.fromkeys(("outstanding", "log_sync", "log_end"), 2048)
 

@@ -9,3 +9,4 @@ mod deadlines;
 mod lifecycle;
 mod output;
 mod read_budget;
+mod slow;

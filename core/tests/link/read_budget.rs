@@ -1,9 +1,12 @@
 //! Long incoming frames share a budget, which is charged before a driver has to buffer them.
 
+use std::ops::RangeInclusive;
+
 use tidings::code::CloseReason;
 use tidings::crypto::Signer;
 use tidings::pump::LinkIo;
 use tidings::sim::START;
+use tidings::wire::capability::SLOW_LINKS;
 use tidings::wire::{self, Body, DEFAULT_MAX_FRAME, Draft, Frame, Phase, Route};
 use tidings::{Intake, LinkEvent, NodeId, Now, Station, StationConfig, StationLimits};
 
@@ -287,4 +290,87 @@ fn a_long_frame_whose_link_is_not_read_for_thirty_seconds_in_all_ends_its_link()
         }
         assert_eq!(spent(&station), 0);
     }
+}
+
+/// A node with `slow_links` that sends a long frame at a fixed rate.
+struct Sender {
+    far: Far,
+    frame: Vec<u8>,
+    sent: usize,
+    per_second: usize,
+    has_ended: bool,
+}
+
+impl Sender {
+    fn new(station: &mut Station, key: u64, frame: Vec<u8>, per_second: usize) -> Self {
+        let mut far = Far::dial_with(station, at(0), signer(key), SLOW_LINKS);
+        assert!(far.append(station, at(0), &frame[..1000]).is_ok());
+        Self {
+            far,
+            frame,
+            sent: 1000,
+            per_second,
+            has_ended: false,
+        }
+    }
+
+    fn is_done(&self) -> bool {
+        self.sent == self.frame.len()
+    }
+}
+
+/// Lets each node send for these seconds, as far as the station reads it.
+fn send_during(station: &mut Station, senders: &mut [Sender], seconds: RangeInclusive<u64>) {
+    for now in seconds.map(|second| at(second * 1000)) {
+        move_to(station, now);
+        for sender in senders.iter_mut() {
+            let intake = sender.far.append(station, now, &[]);
+            sender.has_ended = intake.is_err();
+            if intake == Ok(Intake::Open) {
+                let end = sender.frame.len().min(sender.sent + sender.per_second);
+                let piece = &sender.frame[sender.sent..end];
+                assert!(sender.far.append(station, now, piece).is_ok());
+                sender.sent = end;
+            }
+        }
+    }
+}
+
+#[test]
+fn a_hundred_trickling_links_delay_a_fast_publisher_by_thirty_seconds() {
+    let mut station = station(64);
+    let frame = long_publish(1, 1);
+    let trickle = |n: usize| Sender::new(&mut station, 1000 + n as u64, frame.clone(), 1100 + n);
+    let mut senders: Vec<_> = (0..100).map(trickle).collect();
+    senders.push(Sender::new(&mut station, 1, frame.clone(), frame.len()));
+    send_during(&mut station, &mut senders, 1..=30);
+    let bodies = senders[100].far.read(&mut station, at(30_000));
+    let frames = bodies
+        .iter()
+        .map(|body| Frame::decode_with(body, SLOW_LINKS).unwrap());
+    let frames: Vec<_> = frames.collect();
+    // The station has repeated its count while the publisher waited.
+    assert!(matches!(frames[..], [Frame::Received(a), Frame::Received(b), ..] if a == b));
+    assert_eq!(kind(frames.last().unwrap()), "published 1 no_subscriber");
+    // The budget holds 71 of these frames, so the slowest 30 make room for those that waited.
+    let ended: Vec<_> = (0..100).filter(|n| senders[*n].has_ended).collect();
+    assert_eq!(ended, (0..30).collect::<Vec<_>>());
+}
+
+#[test]
+fn slow_frames_may_fill_the_budget_while_nobody_waits() {
+    let mut station = station(4);
+    let sender = |key| Sender::new(&mut station, key, long_publish(key, 1), 12_500);
+    let mut senders: Vec<_> = (1..=4).map(sender).collect();
+    send_during(&mut station, &mut senders, 1..=81);
+    assert!(senders.iter().all(Sender::is_done));
+}
+
+#[test]
+fn frames_that_have_come_far_are_not_given_up_for_newer_ones() {
+    let mut station = station(4);
+    let sender = |key| Sender::new(&mut station, key, long_publish(key, 1), 12_500);
+    let mut senders: Vec<_> = (1..=12).map(sender).collect();
+    send_during(&mut station, &mut senders, 1..=81);
+    assert_eq!(senders.iter().filter(|sender| sender.is_done()).count(), 2);
 }

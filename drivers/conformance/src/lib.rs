@@ -73,6 +73,7 @@ families![
     ("seal", wire::seal::run),
     ("seal_limits", wire::seal::item_limit),
     ("sequences", traces::sequences::run),
+    ("slow_links", traces::slow_links::run),
     ("sources", traces::sources::run),
     ("station", traces::station::run),
     ("tallies", traces::tallies::run),

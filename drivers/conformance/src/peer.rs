@@ -46,7 +46,12 @@ pub(crate) fn station(config: StationConfig, entropy: u8) -> Result<Station> {
 
 /// Like `station`, for one that starts at `now`.
 pub(crate) fn station_at(config: StationConfig, entropy: u8, now: Now) -> Result<Station> {
-    let config = config.allow_local(true).probe_every(PROBE_EVERY_MAX);
+    probing_station(config.probe_every(PROBE_EVERY_MAX), entropy, now)
+}
+
+/// Like `station_at`, with the probe interval of `config`.
+pub(crate) fn probing_station(config: StationConfig, entropy: u8, now: Now) -> Result<Station> {
+    let config = config.allow_local(true);
     let (seed, entropy) = (Seed::new([7; 32]), Entropy::from_hardware([entropy; 32]));
     Ok(Station::new(config.build()?, seed, entropy, now))
 }

@@ -20,6 +20,7 @@ pub(crate) mod permissions;
 pub(crate) mod resume;
 pub(crate) mod ring;
 pub(crate) mod sequences;
+pub(crate) mod slow_links;
 pub(crate) mod sources;
 pub(crate) mod station;
 pub(crate) mod tallies;

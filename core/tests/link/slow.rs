@@ -1,0 +1,157 @@
+//! How long a client waits on a link with `slow_links`. The vectors of that name have the exact
+//! deadlines, and the simulator has whole transfers.
+
+use tidings::record::{Query, RecordError};
+use tidings::wire::capability::{RECORDS, SLOW_LINKS};
+use tidings::wire::{self, Frame};
+use tidings::{Action, Client, ClientConfig, KeyId, Publish, StationRef};
+
+use crate::common::{self, Far, TOPIC, at, id_of, move_to, realm, signer};
+
+/// A client and its scripted station, which move in steps of a second.
+struct Pair {
+    client: Client,
+    far: Far,
+    seconds: u64,
+    settled_at: Option<u64>,
+}
+
+impl Pair {
+    fn new() -> Self {
+        let config = ClientConfig::new(signer(1)).station(None);
+        let mut client = common::probing_client(config.trust(realm(), KeyId::new([5; 32])));
+        let far = Far::answer_as(&mut client, at(0), signer(100), StationRef(0), |link| {
+            link.capabilities = RECORDS | SLOW_LINKS;
+        });
+        Self {
+            client,
+            far,
+            seconds: 0,
+            settled_at: None,
+        }
+    }
+
+    fn publish(&mut self, bytes: usize) {
+        let payload = wire::to_payload(&"x".repeat(bytes)).unwrap();
+        let request = Publish::raw(realm(), TOPIC, payload);
+        self.client
+            .publish(at(self.seconds * 1000), request)
+            .unwrap();
+        self.read();
+    }
+
+    fn read(&mut self) {
+        self.far.read(&mut self.client, at(self.seconds * 1000));
+    }
+
+    fn send(&mut self, frame: &Frame<'_>) {
+        let now = at(self.seconds * 1000);
+        assert!(self.far.frame(&mut self.client, now, frame).is_ok());
+    }
+
+    /// Sends about 2,000 bytes that answer nothing.
+    fn send_backlog(&mut self) {
+        self.send(&Frame::Unknown(&"x".repeat(2000)));
+    }
+
+    /// Reports every 10 s that 2,000 bytes have arrived in each second.
+    fn report(&mut self) {
+        if self.seconds.is_multiple_of(10) {
+            self.send(&Frame::Received(self.seconds * 2000));
+        }
+    }
+
+    /// Calls `each` once a second. Returns the second in which the client has ended the link.
+    fn run(&mut self, until: u64, mut each: impl FnMut(&mut Self)) -> Option<u64> {
+        while self.seconds < until {
+            self.seconds += 1;
+            move_to(&mut self.client, at(self.seconds * 1000));
+            let mut has_ended = false;
+            while let Some(action) = self.client.poll_action() {
+                has_ended |= matches!(action, Action::Close { .. });
+                if matches!(action, Action::Settle { .. }) {
+                    self.settled_at.get_or_insert(self.seconds);
+                }
+            }
+            if has_ended {
+                return Some(self.seconds);
+            }
+            each(self);
+        }
+        None
+    }
+}
+
+#[test]
+fn a_silent_station_leaves_a_short_publication_unknown_after_five_seconds() {
+    let mut pair = Pair::new();
+    pair.publish(100);
+    assert_eq!(pair.run(100, Pair::read), Some(30));
+    assert_eq!(pair.settled_at, Some(5));
+}
+
+#[test]
+fn a_silent_station_loses_its_link_as_soon_after_a_long_publication() {
+    let mut pair = Pair::new();
+    pair.publish(500_000);
+    assert_eq!(pair.run(100, Pair::read), Some(30));
+}
+
+#[test]
+fn a_ticket_a_lookup_and_a_subscription_wait_behind_a_long_publication() {
+    let mut pair = Pair::new();
+    pair.publish(500_000);
+    let query = Query::Member(realm(), id_of(&signer(7)));
+    let lookup = pair.client.find_records(at(0), query).unwrap();
+    pair.client.subscribe(at(0), common::open()).unwrap();
+    // The transport accepts nothing more, so this also covers the timeout of a write.
+    assert_eq!(pair.run(200, Pair::report), None);
+    assert_eq!(pair.settled_at, None);
+    assert_eq!(pair.client.poll_found(lookup), None);
+    assert_eq!(pair.run(300, |_| {}), Some(230));
+    let found = pair.client.poll_found(lookup);
+    assert_eq!(found, Some(Err(RecordError::Unanswered)));
+}
+
+#[test]
+fn reports_of_later_bytes_do_not_excuse_a_request_that_has_been_read() {
+    let mut pair = Pair::new();
+    pair.client.subscribe(at(0), common::open()).unwrap();
+    pair.publish(500_000);
+    // The report of the 20th second is the first that the wait sees, and the last that counts.
+    assert_eq!(pair.run(200, Pair::report), Some(50));
+}
+
+#[test]
+fn a_count_beyond_the_bytes_that_were_sent_keeps_no_link_for_ever() {
+    let mut pair = Pair::new();
+    pair.publish(100);
+    let ended = pair.run(2000, Pair::report).unwrap();
+    assert!(ended <= 30 + 1049 + 30, "{ended}");
+}
+
+#[test]
+fn arriving_bytes_excuse_an_answer_for_the_time_of_the_largest_frame() {
+    let mut pair = Pair::new();
+    pair.far.answers = false;
+    pair.publish(100);
+    let ended = pair.run(2000, |pair| {
+        pair.send_backlog();
+        pair.read();
+    });
+    assert!(
+        (30 + 1048..=30 + 1049 + 30).contains(&ended.unwrap()),
+        "{ended:?}"
+    );
+}
+
+#[test]
+fn arriving_bytes_excuse_no_answer_once_a_probe_has_returned_promptly() {
+    let mut pair = Pair::new();
+    pair.publish(100);
+    let ended = pair.run(2000, |pair| {
+        pair.send_backlog();
+        pair.read();
+    });
+    assert_eq!(ended, Some(59));
+}
