@@ -69,7 +69,7 @@ link_error! {
         "a frame's version is not 1",
         "update the older side";
     FrameTimeout, "frame_timeout",
-        "a frame was still incomplete 30 s after its first byte",
+        "a frame arrived too slowly, and was still incomplete after 30 s or more",
         "reconnect";
     FrameTooLarge, "frame_too_large",
         "a frame exceeds the size limit that this side announced",

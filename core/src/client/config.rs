@@ -236,6 +236,9 @@ impl ClientConfig {
 
     /// Sets the keepalive interval, from 1 second to 1 hour. Default: 30 seconds. A probe must be
     /// answered within one interval, and two missed probes end the link.
+    ///
+    /// A longer interval saves data, because the station follows it up to 15 minutes. Both sides
+    /// then notice a dead link later, and the windows of gaps start earlier.
     #[must_use]
     pub fn probe_every(mut self, every: Duration) -> Self {
         self.probe_every = every;

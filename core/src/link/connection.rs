@@ -29,9 +29,6 @@ use crate::wire::{
 /// The largest capacity that an empty priority queue retains, in bytes.
 const RETAINED_CAPACITY: usize = 64 * 1024;
 
-/// A dialler waits for the `challenge`, and then for the `hello`.
-const HANDSHAKE_ROUND_TRIPS: u32 = 2;
-
 /// The clock drift, or the lateness of a deadline, that indicates a suspended process.
 const SLEEP_THRESHOLD: Duration = Duration::from_secs(10);
 
@@ -104,7 +101,7 @@ pub(crate) struct Connection<T> {
     /// The deadline that is registered in [`Connections`].
     deadline: Option<Instant>,
     since: Now,
-    /// The round trip during a dialler's handshake.
+    /// The round trip during the handshake.
     round_trip: Duration,
     transit: TransitTime,
     receipts: Receipts,
@@ -192,7 +189,6 @@ impl<T> Connection<T> {
         let new = self.receipts.handle_buffer(now, buffered);
         if let Some(slow) = self.slow.as_mut().filter(|_| new > 0) {
             slow.traffic.handle_arrived(now, new);
-            self.queue_report(now);
         }
     }
 
@@ -230,7 +226,10 @@ impl<T> Connection<T> {
     }
 
     fn establish(&mut self, now: Now) {
-        self.round_trip = now.mono.saturating_since(self.since.mono) / HANDSHAKE_ROUND_TRIPS;
+        // A dialler has waited for the `challenge` and the `hello`, and its peer for the `connect`.
+        let has_dialled = self.peer().is_some_and(|peer| peer.mesh.is_some());
+        let round_trips = if has_dialled { 2 } else { 1 };
+        self.round_trip = now.mono.saturating_since(self.since.mono) / round_trips;
         self.transit = TransitTime::new(now);
         self.since = now;
         self.was_established = true;
@@ -260,10 +259,10 @@ impl<T> Connection<T> {
         true
     }
 
-    fn handle_received(&mut self, now: Instant, bytes: u64) {
-        if let Some(slow) = &mut self.slow {
-            slow.handle_received(now, &mut self.link, bytes);
-        }
+    /// Handles a `received`, and returns whether it shows that the link advances.
+    pub(crate) fn handle_received(&mut self, now: Instant, bytes: u64) -> bool {
+        let slow = self.slow.as_mut();
+        slow.is_some_and(|slow| slow.handle_received(now, &mut self.link, bytes))
     }
 
     fn handle_keepalive(&mut self, interval_ms: u64) {
@@ -289,9 +288,8 @@ impl<T> Connection<T> {
     }
 
     /// Records whether a station waits for memory before it reads the rest of a frame.
-    pub(crate) fn hold(&mut self, now: Instant, is_holding: bool) {
+    pub(crate) fn hold(&mut self, is_holding: bool) {
         self.receipts.is_holding = is_holding;
-        self.queue_report(now);
     }
 
     /// The traffic of a link with the capability `slow_links`.

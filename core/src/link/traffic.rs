@@ -52,6 +52,8 @@ pub(crate) struct Traffic {
     /// How long the latest bytes may have taken to arrive. TLS releases only whole records, so a
     /// slow link seems silent for this long at a time.
     stride: Duration,
+    /// The time between the latest bytes and those before them.
+    silence: Duration,
     round_trip: Duration,
     /// When the last probe was due that was answered promptly.
     clear_at: Option<Instant>,
@@ -65,6 +67,7 @@ impl Traffic {
             arrived: nothing,
             confirmed: nothing,
             stride: Duration::ZERO,
+            silence: Duration::ZERO,
             round_trip,
             clear_at: None,
             max_frame,
@@ -73,9 +76,11 @@ impl Traffic {
 
     pub(super) fn handle_arrived(&mut self, now: Instant, bytes: u64) {
         if now > self.arrived.at {
-            let silence = now.saturating_since(self.arrived.at);
-            self.stride = silence.min(transfer_time(bytes));
+            self.silence = now.saturating_since(self.arrived.at);
+            self.stride = Duration::ZERO;
         }
+        let needed = self.stride.saturating_add(transfer_time(bytes));
+        self.stride = needed.min(self.silence);
         let bytes = self.arrived.bytes.saturating_add(bytes);
         self.arrived = Count { bytes, at: now };
     }

@@ -43,6 +43,7 @@ impl LinkClock {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wait {
     began: Instant,
+    extended_to: Instant,
     pub(crate) timer: AnswerTimer,
     extension: Extension,
 }
@@ -66,6 +67,7 @@ impl Wait {
     fn new(clock: &LinkClock, request_end: u64) -> Self {
         Self {
             began: clock.read.now,
+            extended_to: clock.read.now,
             timer: AnswerTimer::start(clock.read),
             extension: Extension::new(clock.traffic.as_ref(), request_end),
         }
@@ -90,7 +92,10 @@ impl Wait {
     pub(crate) fn extend(&mut self, clock: &LinkClock, timeout: Duration) -> Option<Instant> {
         let (now, traffic) = (clock.read.now, clock.traffic.as_ref()?);
         let timeout = traffic.stretch(timeout, clock.backlog);
-        let first = Some(self.began.saturating_add(timeout)).filter(|at| *at > now);
-        first.or_else(|| self.extension.extend(now, traffic, timeout))
+        self.extended_to = self.extended_to.max(self.began.saturating_add(timeout));
+        if self.extended_to <= now {
+            self.extended_to = self.extension.extend(now, traffic, timeout)?;
+        }
+        Some(self.extended_to)
     }
 }

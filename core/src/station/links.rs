@@ -219,7 +219,7 @@ impl Links {
             NextFrame::More { whole } => {
                 let must_wait = !self.read_budget.reserve(now.mono, link, whole);
                 if let Some(connection) = self.connections.get_mut(link) {
-                    connection.hold(now.mono, must_wait);
+                    connection.hold(must_wait);
                 }
                 if must_wait {
                     self.pause(now, link);
@@ -618,6 +618,11 @@ impl PeerLinks for Links {
             let frame = found.last_received().unwrap_or_else(|| found.since());
             now.saturating_since(frame.mono.max(found.last_arrival()))
         })
+    }
+
+    fn round_trip(&self, link: LinkId) -> Option<Duration> {
+        let connection = self.connections.get(link)?;
+        connection.traffic().map(|_| connection.round_trip())
     }
 
     fn send(&mut self, link: LinkId, frame: &Frame<'_>) {

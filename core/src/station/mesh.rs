@@ -47,6 +47,8 @@ use crate::{LinkId, NodeId, StationRef};
 const FEED_ID: u64 = 1;
 /// The longest wait between two dials. Waiting uses up the time in which a replay is possible.
 const MAX_REDIAL_WAIT: Duration = Duration::from_secs(5);
+/// The longest time that distant peers get for an answer that holds something else up.
+pub(super) const MAX_ANSWER_TIME: Duration = Duration::from_secs(10);
 /// Two links within this time come from simultaneous dials.
 const DIAL_RACE: Duration = Duration::from_secs(10);
 
@@ -156,6 +158,16 @@ impl Mesh {
         self.dials.retain(|other| *other != peer.station);
         let dialled = self.dialler.remove(peer.station, undialled);
         Some([self.take_rival(peer.station), peer.link, dialled])
+    }
+
+    /// The time that the most distant peer should get for an answer.
+    pub(super) fn answer_time(&self, links: &impl PeerLinks) -> Duration {
+        let round_trips = self
+            .peers
+            .iter()
+            .filter_map(|peer| links.round_trip(peer.link?));
+        let longest = round_trips.max().unwrap_or_default();
+        longest.saturating_mul(2).min(MAX_ANSWER_TIME)
     }
 
     /// A removed peer whose wait ends by `at`.

@@ -6,7 +6,7 @@ use super::types::{Attached, CursorId, FilterKey};
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Duration, Instant};
 
-/// The longest wait for the peers.
+/// The longest wait for the peers, unless they are distant.
 const MAX_WAIT: Duration = Duration::from_secs(1);
 /// The further wait of a reader without the capability `batch` for batches that are on their way.
 const BATCH_WAIT: Duration = Duration::from_secs(3);
@@ -23,11 +23,12 @@ impl PendingAnswers {
     pub(super) fn insert(
         &mut self,
         now: Instant,
+        answer_time: Duration,
         cursor: CursorId,
         key: FilterKey,
         answer: Attached,
     ) {
-        let deadline = now.saturating_add(MAX_WAIT);
+        let deadline = now.saturating_add(MAX_WAIT.max(answer_time));
         self.deadlines.insert(deadline, cursor);
         self.by_filter
             .entry(key.clone())

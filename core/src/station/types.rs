@@ -128,8 +128,10 @@ pub(super) trait RealmIndex {
 pub(super) trait PeerLinks {
     /// Whether both ends have the capability `batch`.
     fn has_batches(&self, link: LinkId) -> bool;
-    /// How long no frame has arrived on a link. Zero while this side does not read it.
+    /// How long no byte has arrived on a link. Zero while this side does not read it.
     fn silence(&self, now: Instant, link: LinkId) -> Duration;
+    /// The round trip of a link's handshake, if the link has the capability `slow_links`.
+    fn round_trip(&self, link: LinkId) -> Option<Duration>;
     /// Queues a frame ahead of the feed.
     fn send(&mut self, link: LinkId, frame: &Frame<'_>);
     /// Announces that the link's feed has output.

@@ -1,10 +1,10 @@
-//! How long a client waits on a link with `slow_links`. The vectors of that name have the exact
+//! How long each side waits on a link with `slow_links`. The vectors of that name have the exact
 //! deadlines, and the simulator has whole transfers.
 
 use tidings::record::{Query, RecordError};
-use tidings::wire::capability::{RECORDS, SLOW_LINKS};
-use tidings::wire::{self, Frame};
-use tidings::{Action, Client, ClientConfig, KeyId, Publish, StationRef};
+use tidings::wire::capability::{MESH, RECORDS, SLOW_LINKS};
+use tidings::wire::{self, Frame, Role};
+use tidings::{Action, Client, ClientConfig, KeyId, Publish, StationConfig, StationRef};
 
 use crate::common::{self, Far, TOPIC, at, id_of, move_to, realm, signer};
 
@@ -154,4 +154,20 @@ fn arriving_bytes_excuse_no_answer_once_a_probe_has_returned_promptly() {
         pair.read();
     });
     assert_eq!(ended, Some(59));
+}
+
+#[test]
+fn a_subscription_waits_two_round_trips_for_a_distant_peer_to_learn_its_filter() {
+    let config = StationConfig::new(signer(100)).peer(id_of(&signer(101)));
+    let mut station = common::station(config);
+    let mut peer = Far::connect(&mut station, at(0), signer(101), None, |link| {
+        (link.role, link.capabilities) = (Role::Station, 1 | MESH | SLOW_LINKS);
+    });
+    peer.shake_hands(&mut station, at(2000));
+    let mut node = Far::dial(&mut station, at(2000), signer(1));
+    assert!(node.subscribe(&mut station, at(2000), 1, TOPIC).is_ok());
+    move_to(&mut station, at(5999));
+    assert_eq!(node.types(&mut station, at(5999)), common::NOTHING);
+    move_to(&mut station, at(6000));
+    assert_eq!(node.types(&mut station, at(6000))[0], "subscribed 1");
 }

@@ -59,6 +59,8 @@ pub struct StationLimits {
     ///
     /// A frame is counted as soon as its length is known. If it does not fit, its link waits
     /// ([`crate::Intake::Later`]). The driver buffers these bytes, and may allocate twice as much.
+    /// While a link waits, frames older than 30 s may hold half of the bytes. Beyond that, the
+    /// station ends the slowest of their links.
     ///
     /// The station may use as much again for publications that wait for slow subscribers. Beyond
     /// that, their links wait.

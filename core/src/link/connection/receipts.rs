@@ -66,7 +66,11 @@ impl Receipts {
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let is_owed = self.is_holding || self.received - self.reported >= MIN_UNREPORTED;
-        is_owed.then(|| self.reported_at.saturating_add(self.every))
+        is_owed.then(|| {
+            self.reported_at
+                .saturating_add(self.every)
+                .max(self.arrived_at)
+        })
     }
 
     /// Returns the count to send, if a report is due.

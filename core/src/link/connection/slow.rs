@@ -39,8 +39,9 @@ impl SlowLink {
         self.probe = Extension::new(Some(&self.traffic), link.queued());
     }
 
-    /// Handles the peer's byte count. A station repeats its count while it waits for memory.
-    pub(super) fn handle_received(&mut self, now: Instant, link: &mut Link, bytes: u64) {
+    /// Handles the peer's byte count, and returns whether it has advanced. A station repeats its
+    /// count while it waits for memory.
+    pub(super) fn handle_received(&mut self, now: Instant, link: &mut Link, bytes: u64) -> bool {
         let rise = self.traffic.handle_confirmed(now, bytes.min(link.queued()));
         let is_held = rise == 0 && !is_to_node(link);
         if is_held {
@@ -50,6 +51,7 @@ impl SlowLink {
         if is_held || rise >= MIN_ADVANCE {
             link.writes.restart(now);
         }
+        rise >= MIN_ADVANCE
     }
 
     /// Handles the peer's probe interval, and returns it within its limits.

@@ -214,7 +214,7 @@ impl<T: PendingOutput> Connections<T> {
             Frame::Pong(nonce) => {
                 self.counts.stray_pongs += u64::from(!connection.handle_pong(now, nonce));
             }
-            Frame::Received(bytes) => connection.handle_received(now.mono, bytes),
+            Frame::Received(bytes) => _ = connection.handle_received(now.mono, bytes),
             Frame::Keepalive { interval_ms, .. } => connection.handle_keepalive(interval_ms),
             _ => self.counts.unknown_frames += 1,
         }

@@ -184,6 +184,12 @@ impl Station {
         }
         let mut intake = Intake::Open;
         match (frame, self.links.station(link)) {
+            (&Frame::Received(bytes), None) => {
+                let connection = self.links.connections.get_mut(link);
+                if connection.is_some_and(|found| found.handle_received(now.mono, bytes)) {
+                    self.handle_link_advanced(now, link, bytes);
+                }
+            }
             (Frame::Goodbye(goodbye), _) => {
                 self.end_link(now, link, Ending::Remote(goodbye.reason))
             }

@@ -13,7 +13,7 @@ use crate::link::{Binding, Peer};
 use crate::station::config::PEER_LIMIT;
 use crate::station::flow::Wait;
 use crate::station::logs::{KeptLog, LogId};
-use crate::station::mesh::{MeshEvent, REFUSED_AFTER, Verdict};
+use crate::station::mesh::{MAX_ANSWER_TIME, MeshEvent, REFUSED_AFTER, Verdict};
 use crate::station::types::{
     CursorId, Demand, FilterKey, Hole, MIN_PEER_FRAME, PeerLinks, Queue, Terms, WHOLE_REALM,
     new_run_id,
@@ -43,7 +43,7 @@ impl Station {
     pub fn add_peer(&mut self, now: Now, peer: NodeId) -> Result<bool, ConfigError> {
         let now = self.advance_clock(now);
         // A removed peer gives up its place, to itself or at the limit.
-        while let Some(leaving) = self.mesh.leaving(now.mono.saturating_add(LEAVE_TIMEOUT))
+        while let Some(leaving) = self.mesh.leaving(now.mono.saturating_add(MAX_ANSWER_TIME))
             && (self.is_leaving(peer) || self.config.check_peers(self.mesh.len() + 1).is_err())
         {
             self.delete_peer(now, leaving);
@@ -84,9 +84,10 @@ impl Station {
         for log in &mut self.logs.kept {
             must_wait |= log.sources.begin_removal(peer);
         }
+        let wait = LEAVE_TIMEOUT.max(self.mesh.answer_time(&self.links));
         match self.mesh.link(station).zip(self.mesh.get_mut(station)) {
             Some((link, leaving)) if must_wait => {
-                leaving.leaves_at = Some(now.mono.saturating_add(LEAVE_TIMEOUT));
+                leaving.leaves_at = Some(now.mono.saturating_add(wait));
                 self.end_logs(link);
             }
             _ => self.delete_peer(now, peer),

@@ -186,7 +186,9 @@ impl Station {
         if !replays {
             self.logs.rings.set_aside(id);
         }
-        self.pending.insert(now.mono, id, key.clone(), attached);
+        let answer_time = self.mesh.answer_time(&self.links);
+        self.pending
+            .insert(now.mono, answer_time, id, key.clone(), attached);
         self.update_mesh(now);
         self.answer_if_confirmed(now, &key);
     }

@@ -95,6 +95,7 @@ impl FarEnd {
             let piece = self.unsent.get(..count).ok_or("the frame is shorter")?;
             self.peer.send_bytes(machine, step.now()?, piece)?;
             self.unsent.drain(..count);
+            advance(machine, step.now()?)?;
         }
         self.read(machine)?;
         step.check("out", std::mem::take(&mut self.out))
