@@ -3,9 +3,11 @@
 mod access;
 mod bursts;
 mod derived;
+mod distant;
 mod outages;
 mod passes;
 mod periods;
+mod quiet;
 mod renewals;
 mod restarts;
 mod storage;
@@ -37,6 +39,17 @@ fn site(configure: impl FnOnce(DistributorConfig) -> DistributorConfig) -> Deplo
     }
     site.delegate(DISTRIBUTOR);
     site.distribute(DISTRIBUTOR, configure);
+    site
+}
+
+/// One station and these members.
+fn lone_station(nodes: &[u64]) -> Deployment {
+    let mut site = Deployment::new(1, false);
+    site.add_mesh(1, |config| config);
+    for &node in nodes {
+        site.add_node(node, &[0]);
+        site.admit(node);
+    }
     site
 }
 

@@ -174,14 +174,15 @@ impl Pulls {
     pub(super) fn handle_found(&mut self, now: Now, lookup: Lookup, found: Found) -> bool {
         self.has_work = true;
         let running = self.running.iter_mut();
-        let searching = running.filter(|pull| pull.search == Search::Running);
         match (self.distributors).handle_found(now, lookup, found, &mut self.rng) {
-            Some(Finding::Directory) => searching
+            Some(Finding::Directory) => running
                 .filter(|pull| pull.stage == Stage::Started)
                 .for_each(|pull| pull.begin_step(now.mono, Stage::Directory)),
             Some(Finding::Targets(targets)) => {
-                for pull in searching {
-                    pull.search = Search::Done;
+                for pull in running {
+                    if pull.search == Search::Running {
+                        pull.search = Search::Done;
+                    }
                     pull.add_targets(&targets);
                 }
                 return !targets.is_empty();

@@ -53,7 +53,7 @@ fn now(site: &mut Deployment) -> u64 {
 }
 
 /// Moves every clock, and issues the records again.
-fn jump(site: &mut Deployment, by: i64) {
+pub(super) fn jump(site: &mut Deployment, by: i64) {
     site.net.step_wall(by);
     site.run_ms(10);
     for node in [DISTRIBUTOR, WRITER, READER] {

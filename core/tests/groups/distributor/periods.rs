@@ -143,12 +143,19 @@ fn a_member_fails_closed_and_keeps_pulling_while_the_distributor_is_silent() {
     });
     let writer = Member::join(site, WRITER);
     let (group, reason) = (writer.group, NoDistributor);
-    for (failures, backoff_s) in (1..).zip([1, 2, 4, 8, 16]) {
-        site.run_ms((15 + backoff_s) * 1000 - 100);
+    // The tenths of a second until the request ends or begins.
+    let time_until = |site: &mut Deployment, pending: bool| {
+        (1..1000).find(|_| {
+            site.run_ms(100);
+            writer.keys(site).pending == pending
+        })
+    };
+    for (failures, (timeout, backoff)) in (1..).zip([(150, 10), (300, 20), (600, 40), (600, 80)]) {
+        assert_eq!(time_until(site, false), Some(timeout));
         assert_eq!(writer.publish(site), Err(Refusal::Group { group, reason }));
         assert_eq!(writer.keys(site).stats.pulls, failures);
-        site.run_ms(100);
-        assert!(writer.keys(site).pending);
+        let waited = time_until(site, true).unwrap();
+        assert!((backoff / 2..=backoff).contains(&waited), "{waited}");
     }
     let clear = Publish::raw(Deployment::realm(), PREFIX, vec![1]);
     let refused = site

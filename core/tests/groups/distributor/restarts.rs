@@ -11,7 +11,7 @@ fn restart(site: &mut Deployment, configure: impl FnOnce(DistributorConfig) -> D
     site.distribute(DISTRIBUTOR, configure);
 }
 
-fn pin(site: &mut Deployment, node: u64) {
+pub(super) fn pin(site: &mut Deployment, node: u64) {
     let grant = site.grant(node).sign(&site.signer(Deployment::ORG_KEY));
     let group = Group::new(Deployment::realm(), PREFIX)
         .token(Token::new(grant.unwrap()))

@@ -5,13 +5,17 @@ use std::time::Duration;
 
 use serde::Serialize;
 use tidings::code::UnopenedReason;
-use tidings::{Accepted, GroupId, Outcome, Publish, Refusal, Refused};
+use tidings::reader::PATIENCE;
+use tidings::{Accepted, GroupId, GroupStatus, Outcome, Publish, Refusal, Refused, internal};
 
 use super::wait::{self, Wait};
 use super::{Context, Driver, Outbox, Subject};
 use crate::files::FileError;
 use crate::formats::times;
-use crate::{NodeError, requests, timeouts};
+use crate::{NodeError, links_up, requests, timeouts};
+
+/// Covers one step of a pull that times out, and a retry.
+const ONE_PULL: Duration = Duration::from_secs(20);
 
 /// A publication in the realm of its topic.
 ///
@@ -89,13 +93,19 @@ pub fn submit(
     request: Publish,
 ) -> impl FnMut() -> Option<Result<(), NodeError>> {
     let mut step = match outbox_for(node, &request) {
-        Some(outbox) => Ok(outbox.append(node, request)),
-        None => Err(submit_to_client(node, request)),
+        Some(outbox) => Destination::Outbox(outbox.append(node, request)),
+        None => Destination::Client(submit_to_client(node, request)),
     };
     move || match &mut step {
-        Ok(append) => append(),
-        Err(submit) => submit(),
+        Destination::Outbox(append) => append(),
+        Destination::Client(submit) => submit(),
     }
+}
+
+/// Where a submission goes, with the step that takes it there.
+enum Destination<O, C> {
+    Outbox(O),
+    Client(C),
 }
 
 fn submit_to_client(
@@ -141,7 +151,7 @@ fn offer<T>(
     request: Publish,
     attempt: impl Fn(Publish) -> Result<T, Refused<Publish>>,
 ) -> impl FnMut() -> Option<Result<T, NodeError>> {
-    let mut request = Some(request.covering_group());
+    let mut request = Some(internal::waiting(request.covering_group()));
     let (mut for_room, mut for_keys, mut limit) = (Wait::default(), KeyWait::default(), None);
     move || {
         let refused = match attempt(request.take()?) {
@@ -178,14 +188,19 @@ pub(super) fn epoch_error(node: &impl Driver, refusal: Refusal) -> NodeError {
 }
 
 /// The step that waits for the first keys of a group, which also bring its seal policy.
+///
+/// Without a `limit`, it waits for 20 s, and for up to five minutes while the request advances or
+/// may be in a distributor's queue.
 pub fn keys(
     node: &impl Driver,
     group: GroupId,
-    limit: Duration,
+    limit: impl Into<Option<Duration>>,
 ) -> impl FnMut() -> Option<Result<(), NodeError>> {
-    let mut wait = KeyWait::default();
+    let (mut wait, limit) = (KeyWait::default(), limit.into());
     move || match node.poll_client(|client, _| client.group(group)) {
         Some(status) if status.policy.is_none() => {
+            let is_expected = node.lock_client(|client| internal::expects_keys(client, group));
+            let limit = limit.unwrap_or(if is_expected { PATIENCE } else { ONE_PULL });
             wait.check(node, group, status.failed, limit).map(Err)
         }
         _ => {
@@ -216,6 +231,9 @@ impl KeyWait {
             return Some(error);
         }
         self.failed = failed.or(self.failed);
+        if self.failed.is_none() && self.wait.elapsed() < ONE_PULL && is_routine(node, group) {
+            return None;
+        }
         let reason = self.failed.unwrap_or(UnopenedReason::NoDistributor);
         let refusal = Refusal::Group { group, reason };
         let log = || {
@@ -226,6 +244,15 @@ impl KeyWait {
         let is_over = !refusal.is_passing() || node.is_closed() || self.wait.is_over(limit, log);
         is_over.then_some(NodeError::Refused(refusal))
     }
+}
+
+/// Whether a member that has had keys merely checks or renews them, as it does after each pause.
+/// On a distant link that takes seconds, which deserve neither a warning nor an error.
+fn is_routine(node: &impl Driver, group: GroupId) -> bool {
+    node.lock_client(|client| {
+        let is_healthy = |status: GroupStatus| status.policy.is_some() && status.failed.is_none();
+        client.group(group).is_some_and(is_healthy) && links_up(client) > 0
+    })
 }
 
 /// Fails if the configured group can never have keys.
