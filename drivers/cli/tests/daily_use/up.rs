@@ -7,6 +7,7 @@ mod invitations;
 mod operator;
 mod passes;
 mod secrets;
+mod slow_links;
 mod sources;
 mod terms;
 mod unattended;
@@ -23,7 +24,7 @@ use tidings_faults::pipeline::reserve_port;
 
 use crate::common::{numbers, wait_until};
 use crate::daily_use::monitoring::between;
-use crate::daily_use::site::{Process, Site};
+use crate::daily_use::site::{Process, Site, is_available};
 
 /// The site's port stands in for the default one.
 const UP: &str = "up team --group demo/acme --listen tcp://127.0.0.1:PORT";
@@ -102,6 +103,30 @@ fn four_commands_seal_a_message_and_a_restart_loses_no_fact() {
     assert_eq!((hello.len(), lines.len() as u64), (1, LINES));
     assert_eq!(lines.join("\n") + "\n", numbers(0, LINES));
     service.stops("-TERM", 0);
+}
+
+#[test]
+fn a_script_gets_both_ready_lines() {
+    let site = Site::new();
+    let up = site.start(UP).awaits("distributor is ready");
+    assert!(up.out().contains("\ngroup demo/acme is ready\n"));
+    let log = up.stops("-TERM", 0).err();
+    let ready = log.lines().filter(|line| *line == "distributor is ready");
+    assert_eq!(ready.count(), 1, "{log}");
+}
+
+#[test]
+fn a_terminal_gets_one_ready_line() {
+    if !is_available("script -qec true /dev/null") {
+        return;
+    }
+    let site = Site::new();
+    let up = site.shell(&format!(
+        "script -qec 'exec \"$T\" {UP_ON_PORT_0}' /dev/null"
+    ));
+    let ctrl_c = "\x03";
+    let screen = up.awaits("invite team").feed(ctrl_c).exits(0).out();
+    assert_eq!(screen.matches("is ready").count(), 1, "{screen}");
 }
 
 #[test]
