@@ -229,6 +229,10 @@ impl Service {
         })
     }
 
+    pub(super) fn id(&self) -> NodeId {
+        self.node.id()
+    }
+
     /// How long a key stays after its period.
     pub(super) fn keeps_keys_for(&self) -> Option<Duration> {
         Some(self.distributor.status()?.keep_keys)

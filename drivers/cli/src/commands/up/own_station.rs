@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use tidings::record::Record;
-use tidings::{Station, WallMs};
+use tidings::{NodeId, Station, WallMs};
 use tidings_tokio::StationHandle;
 
 use super::folder::{Folder, Realm};
@@ -34,6 +34,16 @@ impl<'a> OwnStation<'a> {
             station,
             adopted: RefCell::default(),
         }
+    }
+
+    /// Says so if members queue at the station for the keys of `distributor`.
+    pub(super) fn overload(&self, distributor: NodeId) -> Option<String> {
+        let is_slow = self
+            .station
+            .with(|station, now| station.is_slow_responder(now, distributor));
+        is_slow.then(|| {
+            "the distributor is overloaded, so members wait for their keys. give this process more CPU time".to_owned()
+        })
     }
 
     /// Adopts the station's records whenever they change. The renewal reports a failure.

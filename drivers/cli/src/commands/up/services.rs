@@ -62,8 +62,10 @@ impl Services<'_> {
         // If this fails, the distributor logs why it is not ready, and keeps trying.
         Shutdown::cancels(distributor.connected(&node)).await;
         let mut greeting = Some(self.greeting);
+        let distributor_id = distributor.id();
         // The services keep running if standard output is closed.
-        let on_check = |is_ready: bool, problem| {
+        let on_check = |is_ready: bool, problem: Option<String>| {
+            let problem = problem.or_else(|| station.overload(distributor_id));
             self.metrics.distributor.set(problem);
             if let Some(text) = greeting.take_if(|_| is_ready) {
                 print(&text).ok();
