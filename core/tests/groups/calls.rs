@@ -1,5 +1,6 @@
 //! Calls between real clients through real stations.
 
+mod overload;
 pub(crate) mod tampering;
 
 use tidings::call::{Call, CallError, CallId, MAX_BODY, ServiceId, Suite};

@@ -96,6 +96,14 @@ fn a_backlog_towards_a_device_keeps_its_slow_link() {
 }
 
 #[test]
+fn a_publisher_waits_for_a_paced_reader_whose_link_is_slow() {
+    let mut work = link(16_000, 100);
+    work.ring_items = 256;
+    work.to_device = vec![Burst::readings(2000)];
+    ends_with_any_send_buffer(work);
+}
+
+#[test]
 fn a_distant_member_gets_its_key_and_delivers() {
     for bits_per_second in [10_000_000, 50_000] {
         let mut work = link(bits_per_second, 2000);

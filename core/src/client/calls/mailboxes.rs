@@ -202,7 +202,7 @@ impl Mailboxes {
     }
 
     /// Returns the mailbox that has the subscription `id` on a link.
-    pub(in crate::client) fn find(&self, link: LinkId, id: u64) -> Option<Address> {
+    fn find(&self, link: LinkId, id: u64) -> Option<Address> {
         self.open
             .iter()
             .find_map(|(address, mailbox)| (mailbox.links.get(&link)?.id == id).then_some(*address))

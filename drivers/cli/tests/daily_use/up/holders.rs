@@ -1,19 +1,24 @@
 //! A crowd of pass holders at one `up`. The test prints what each of them costs it.
 //!
 //! `TIDINGS_HOLDERS` (5,000) sets their number. Each needs a descriptor in this process.
+//! `TIDINGS_UP_PERCENT` (33) is the share of a core that `up` gets, and `TIDINGS_UP_BINARY` names
+//! another build of the command for it.
 #![cfg(target_os = "linux")]
+
+mod overload;
+mod rig;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, future, stream};
-use rustix::process::{Resource, getrlimit, setrlimit};
 use tidings::Delivery;
 use tidings_tokio::files::{NodeConfig, key_text, load_key};
 use tidings_tokio::{Node, PassOptions, Reader, Sources, Start, invite};
 
-use super::{realm, up};
+use self::rig::{Throttle, allow_many_files, measured_up};
+use super::realm;
 use crate::common::setting;
 use crate::common::usage::{resident, ticks};
 use crate::daily_use::site::Site;
@@ -28,9 +33,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 #[ignore = "it connects 5,000 times, and waits for a key rotation"]
 async fn holders_read_across_a_key_rotation_and_no_file_grows_with_them() {
     let count = setting("TIDINGS_HOLDERS", 5000);
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    setrlimit(Resource::Nofile, limit).unwrap();
+    allow_many_files();
 
     let (site, first_run) = realm(&["alice"]);
     let inviter = site.start("invite team site --inviter demo/acme/** --json");
@@ -38,7 +41,8 @@ async fn holders_read_across_a_key_rotation_and_no_file_grows_with_them() {
     first_run.stops("-TERM", 0);
     site.start("distributor rekey team/distributor.key --rotation 1m")
         .exits(0);
-    let service = up(&site, "");
+    let service = measured_up(&site);
+    let _throttle = Throttle::start(&service, setting("TIDINGS_UP_PERCENT", 33));
     let process = service.running.0.id();
     let alice = Node::open(site.folder.join("alice/node.toml"));
     let alice = alice.await.unwrap();
