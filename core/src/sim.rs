@@ -31,6 +31,7 @@ mod group_keys;
 mod hash;
 mod held_subscription;
 mod keys;
+mod link_progress;
 mod lookups;
 mod lossless;
 mod membership;

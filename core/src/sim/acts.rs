@@ -226,6 +226,7 @@ impl Run {
         let number = self.oracle.publications.len() as u32;
         let topic = self.plan.topics.name(wanted.topic);
         let payload = payload_of(number, wanted.size);
+        let payload_bytes = payload.len() as u64;
         let mut request = Publish::raw(Keys::realm(), topic, payload);
         if let Some(ttl) = wanted.ttl {
             request = request.ttl(ttl);
@@ -258,6 +259,7 @@ impl Run {
                     client_run,
                     topic: wanted.topic,
                     one: wanted.one,
+                    payload_bytes,
                     at,
                     ticket,
                     fact: None,

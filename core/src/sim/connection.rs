@@ -91,8 +91,8 @@ pub(super) struct Pipe {
     /// The arrival time of the last byte. `busy` is the end of its transmission.
     last: Instant,
     busy: Instant,
-    /// Chunks sent during a partition.
-    held: Vec<Vec<u8>>,
+    /// Chunks sent during a partition, and whether each has jitter.
+    held: Vec<(Vec<u8>, bool)>,
     /// The frames in flight, in order.
     pub(super) records: VecDeque<Record>,
     /// The `publish` frames that the station has consumed and not yet decided.
@@ -121,17 +121,18 @@ impl Pipe {
         self.bytes
     }
 
-    /// Sends bytes and returns their arrival time, or `None` during a partition.
+    /// Sends bytes and returns their arrival time, or `None` during a partition. Without `rng`, they
+    /// have no jitter.
     pub(super) fn send(
         &mut self,
         now: Instant,
         model: &LinkModel,
-        rng: &mut Rng,
+        rng: Option<&mut Rng>,
         bytes: Vec<u8>,
     ) -> Option<Instant> {
         self.bytes += bytes.len();
         if model.partitioned {
-            self.held.push(bytes);
+            self.held.push((bytes, rng.is_some()));
             return None;
         }
         Some(self.launch(now, model, rng, bytes))
@@ -141,7 +142,7 @@ impl Pipe {
         &mut self,
         now: Instant,
         model: &LinkModel,
-        rng: &mut Rng,
+        rng: Option<&mut Rng>,
         bytes: Vec<u8>,
     ) -> Instant {
         let headers = if model.is_segmented {
@@ -157,7 +158,8 @@ impl Pipe {
             .busy
             .max(now)
             .saturating_add(Duration::from_micros(micros));
-        let jitter = Duration::from_micros(rng.below(model.jitter.as_micros() as u64 + 1));
+        let jitter = rng.map_or(0, |rng| rng.below(model.jitter.as_micros() as u64 + 1));
+        let jitter = Duration::from_micros(jitter);
         let at = self.busy.saturating_add(model.delay).saturating_add(jitter);
         self.last = self.last.max(at);
         let at = self.last;
@@ -184,10 +186,9 @@ impl Pipe {
             (self.busy, self.last) = (self.busy.min(now), self.last.min(soon.max(now)));
         }
         let held = core::mem::take(&mut self.held);
-        times.extend(
-            held.into_iter()
-                .map(|bytes| self.launch(now, model, rng, bytes)),
-        );
+        times.extend(held.into_iter().map(|(bytes, has_jitter)| {
+            self.launch(now, model, has_jitter.then_some(&mut *rng), bytes)
+        }));
         times
     }
 

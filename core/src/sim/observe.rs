@@ -3,10 +3,12 @@
 use alloc::vec::Vec;
 
 use super::Habit;
+use super::connection::CLIENT;
 use super::frame_log::number_of;
 use super::group_keys::GroupKeys;
 use super::hash::Hash;
 use super::keys::Keys;
+use super::link_progress::LinkProgress;
 use super::net::{Kind, Observation};
 use super::plan::SubscriptionPlan;
 use super::run::{End, Run, StreamItem, Sub};
@@ -28,6 +30,7 @@ impl Run {
             if let Err(how) = self.credit.observe(seen, &self.net.saboteur) {
                 self.violation("credit", how);
             }
+            self.note_progress(now, *seen);
             match *seen {
                 Observation::Up { conn } => {
                     let hosts = self.net.connections[conn].hosts;
@@ -75,6 +78,39 @@ impl Run {
         }
         if self.options.habit != Habit::Prompt {
             self.read_lazily();
+        }
+    }
+
+    fn note_progress(&mut self, now: Instant, seen: Observation) {
+        match seen {
+            Observation::Up { conn } => {
+                let client_run = self.oracle.current[self.net.connections[conn].hosts[CLIENT]];
+                self.progress
+                    .insert(conn, LinkProgress::new(now, client_run));
+            }
+            Observation::Wrote {
+                conn,
+                side: CLIENT,
+                note,
+                ..
+            } => self.progress.entry(conn).or_default().on_written(note),
+            Observation::Received {
+                conn,
+                side: CLIENT,
+                note,
+                ..
+            } => {
+                let pipe = &self.net.connections[conn].pipes[CLIENT];
+                let arrived = pipe.written.saturating_sub(pipe.bytes() as u64);
+                self.progress
+                    .entry(conn)
+                    .or_default()
+                    .on_received(now, note, arrived);
+            }
+            Observation::Ended {
+                conn, side: CLIENT, ..
+            } => self.progress.entry(conn).or_default().ended = Some(now),
+            _ => {}
         }
     }
 

@@ -22,6 +22,7 @@ pub(super) struct PublicationRecord {
     pub(super) client_run: usize,
     pub(super) topic: u8,
     pub(super) one: bool,
+    pub(super) payload_bytes: u64,
     pub(super) at: Instant,
     pub(super) ticket: Ticket,
     /// The wire fields, once the publication was written to a link.

@@ -13,6 +13,7 @@ use super::extra_faults::ExtraFaults;
 use super::group_keys::GroupKeys;
 use super::hash::Hash;
 use super::keys::Keys;
+use super::link_progress::LinkProgress;
 use super::lookups::Lookups;
 use super::net::{Kind, Net};
 use super::oracle::Oracle;
@@ -123,6 +124,8 @@ pub(super) struct Run {
     pub(super) net: Net,
     pub(super) oracle: Oracle,
     pub(super) credit: CreditAudit,
+    /// By connection.
+    pub(super) progress: BTreeMap<usize, LinkProgress>,
     pub(super) nodes: Vec<NodeState>,
     pub(super) stations: Vec<StationState>,
     pub(super) subs: Vec<Sub>,
@@ -176,6 +179,7 @@ impl Run {
         let mut run = Self {
             oracle: Oracle::default(),
             credit: CreditAudit::default(),
+            progress: BTreeMap::new(),
             net,
             nodes: Vec::new(),
             stations: Vec::new(),

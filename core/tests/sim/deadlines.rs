@@ -225,11 +225,16 @@ fn the_only_station_blocks_until_its_link_is_replaced() {
     let mut rig = Rig::new(1);
     rig.script(withhold(FrameKind::Published));
     (0..256).for_each(|_| rig.publish());
-    rig.run_ms(20_000);
+    // The slowest link would need all this time for a full window.
+    rig.run_ms(29_000);
     rig.assert_blocked();
-    assert_eq!(rig.outcomes(), [Outcome::Unknown; 256]);
+    assert_eq!(rig.outcomes(), []);
     rig.script(Script::default());
-    rig.run_ms(15_000);
+    rig.run_ms(6000);
+    assert_eq!(rig.outcomes(), [Outcome::Unknown; 256]);
+    // The link ends 30 s after the station has confirmed the bytes, which it does after 10 s.
+    rig.assert_blocked();
+    rig.run_ms(10_000);
     rig.publish();
     assert_eq!(rig.outcomes(), [Outcome::NoSubscriber]);
 }
@@ -255,13 +260,11 @@ fn a_backlog_times_out_ten_seconds_after_the_last_answer() {
 }
 
 #[test]
-fn no_publication_waits_longer_than_a_minute() {
+fn a_backlog_that_advances_may_take_longer_than_a_minute() {
     let mut rig = Rig::new(1);
     rig.publish_to_slow_station(20, 4);
-    rig.run_ms(60_000);
-    let outcomes = rig.outcomes();
-    assert_eq!(outcomes[..14], [Outcome::NoSubscriber; 14]);
-    assert_eq!(outcomes[15..], [Outcome::Unknown; 5]);
+    rig.run_ms(80_000);
+    assert_eq!(rig.outcomes(), [Outcome::NoSubscriber; 20]);
 }
 
 #[test]

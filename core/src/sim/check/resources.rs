@@ -40,7 +40,11 @@ impl Run {
             }
             let deadline = deadline.min(made.at.saturating_add(BACKLOG_TIMEOUT));
             let late = at > deadline.saturating_add(Duration::from_millis(1));
-            if late && !self.sleeps() {
+            let is_link_slow = || {
+                let mut links = self.progress.values();
+                links.any(|link| link.explains(&self.oracle.publications, number, at))
+            };
+            if late && !self.sleeps() && !is_link_slow() {
                 found.add("tickets", || {
                     format!("#{number} was settled after its deadline")
                 });

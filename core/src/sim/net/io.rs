@@ -366,6 +366,8 @@ impl Net {
             if let Some(liar) = &mut self.liar {
                 bytes = liar.rewrite(hosts[1 - side], bytes);
             }
+            // Reports on the link itself draw no jitter, so they leave the draws of a seed alone.
+            let mut has_jitter = self.watch.is_none();
             if let Some((topics, profile)) = &self.watch {
                 let since = pipe.behind.unwrap_or(self.now);
                 let (mut at, mut run) = (0, Run::default());
@@ -384,6 +386,8 @@ impl Net {
                     {
                         *reader = client.reader_of(io.link(), *id);
                     }
+                    has_jitter |=
+                        !matches!(notes[0], FrameSummary::Other("received" | "keepalive"));
                     let wrote = |note| Observation::Wrote {
                         conn: index,
                         side,
@@ -425,7 +429,7 @@ impl Net {
             let now = self
                 .now
                 .saturating_add(Duration::from_micros(self.saboteur.unseeded()));
-            if let Some(at) = pipe.send(now, &model, rng, bytes) {
+            if let Some(at) = pipe.send(now, &model, has_jitter.then_some(rng), bytes) {
                 self.due
                     .push(Reverse((at, EventKind::Arrive, index, 1 - side)));
             }
