@@ -54,8 +54,8 @@ impl Progress {
     pub fn update(&mut self, client: &Client, now: Instant) {
         let stage = Stage::of(client);
         if stage > self.current && self.counted & stage.bit() == 0 {
-            // This includes the stages that have passed between two updates.
-            self.counted |= (stage.bit() - self.current.bit()) << 1;
+            // Stages of connecting may have passed between two updates. A pull may be yet to come.
+            self.counted |= stage.bit() | (stage.min(Stage::Linked(0)).bit() - 1);
             self.last_stage = now.saturating_since(self.moved_at);
             self.moved_at = now;
         }

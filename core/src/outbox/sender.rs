@@ -228,9 +228,8 @@ impl Sender {
         let sizes = self.runs.values().map(Run::size);
         self.size = sizes.fold((0, 0), |sum, run| (sum.0 + run.0, sum.1 + run.1));
         // Rows that wait out a passing refusal leave the link to other topics.
-        let has_sent_all =
-            self.signed.is_empty() && self.ready.is_empty() && self.commit.is_empty();
-        let is_idle = !self.runs.is_empty() && has_sent_all && !client.awaits_answers();
+        let has_offered_all = self.signed.is_empty() && self.commit.is_empty();
+        let is_idle = !self.runs.is_empty() && has_offered_all && !client.awaits_answers();
         self.is_put_off |= is_idle;
         self.in_transit = if is_idle { 0 } else { wire_bytes(self.size) };
     }

@@ -1,23 +1,36 @@
 //! What an outbox's sender asks of its store while a station refuses it or is silent. The simulator
 //! checks that the facts arrive.
 
+mod progress;
+mod slow_links;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::task::Waker;
 
-use tidings::code::PublishRefusal::{DedupFull, NotPermitted};
-use tidings::outbox::{Answer, Cause, Queue, Request, Row, Sender, Signature};
+use tidings::code::PublishRefusal::{DedupFull, NotPermitted, TopicsFull};
+use tidings::outbox::{Answer, Cause, Queue, Request, Row, Sender, Signature, Unsendable, admit};
 use tidings::sim::{FrameKind, Net, Script, ScriptedStation};
-use tidings::{ClientConfig, Duration, StationConfig, WallMs};
+use tidings::{ClientConfig, Duration, Publish, StationConfig, WallMs};
 
 use crate::common::{TOPIC, realm, secs, signer};
 
-/// A sender, and a store with one queue whose rows follow from their indices.
+const OTHER_TOPIC: &str = "other";
+/// The index of the second queue's first row. The first queue never reaches it.
+const OTHER: u64 = 1 << 32;
+
+/// A sender, and a store with two queues whose rows follow from their indices.
 struct Outbox {
     net: Net,
     sender: Sender,
     rows: Range<u64>,
+    other_rows: Range<u64>,
     rows_per_epoch: u64,
+    /// The length of each payload in the first queue. With 0, a payload is the row's index.
+    length: usize,
+    /// How far the node's clock is ahead of the station's.
+    ahead_ms: u64,
+    set_aside: Vec<Unsendable>,
     /// A commit with more signatures fails.
     room: usize,
     signatures: BTreeMap<u64, Vec<Signature>>,
@@ -33,13 +46,22 @@ impl Outbox {
         let station = ScriptedStation::new(config, net.now());
         net.scripted_station(station.unwrap());
         net.at_scripted(0).set_script(script);
+        Self::in_net(rows, net)
+    }
+
+    /// Adds the outbox's client to a net with one station.
+    fn in_net(rows: u64, mut net: Net) -> Self {
         let config = ClientConfig::new(signer(1)).resend_for(secs(300));
         net.client(config, &[0]);
         Self {
             sender: Sender::new(net.now()),
             net,
             rows: 0..rows,
+            other_rows: OTHER..OTHER,
             rows_per_epoch: rows,
+            length: 0,
+            ahead_ms: 0,
+            set_aside: Vec::new(),
             room: usize::MAX,
             signatures: BTreeMap::new(),
             silent_until: WallMs::new(0),
@@ -50,7 +72,8 @@ impl Outbox {
 
     fn run_for(&mut self, seconds: u64) {
         for _ in 0..seconds * 4 {
-            let now = self.net.now();
+            let mut now = self.net.now();
+            now.wall = now.wall.saturating_add(self.ahead_ms);
             self.sender.drive(self.net.at(0), now, Waker::noop());
             while let Some(request) = self.sender.poll_request() {
                 let answer = self.serve(request);
@@ -64,6 +87,14 @@ impl Outbox {
     fn serve(&mut self, request: Request) -> Answer {
         match request {
             Request::Tally => unreachable!("this outbox makes no tallies"),
+            Request::Find(1) if !self.other_rows.is_empty() => Answer::Found(Some(Queue {
+                id: 1,
+                realm: realm(),
+                topic: OTHER_TOPIC.to_owned(),
+                rows: self.other_rows.clone(),
+                silent_until: WallMs::new(0),
+            })),
+            Request::Find(0) if self.rows.is_empty() => self.serve(Request::Find(1)),
             Request::Find(from) => Answer::Found((from == 0).then(|| Queue {
                 id: 0,
                 realm: realm(),
@@ -71,7 +102,9 @@ impl Outbox {
                 rows: self.rows.clone(),
                 silent_until: self.silent_until,
             })),
-            Request::Load(load) => {
+            Request::Load(mut load) => {
+                let fitting = load.bytes.div_ceil(self.length.max(1)) as u64;
+                load.rows.end = load.rows.end.min(load.rows.start + fitting);
                 self.loads.push(load.rows.clone());
                 Answer::Loaded(load.rows.map(|index| Some(self.row(index))).collect())
             }
@@ -81,6 +114,9 @@ impl Outbox {
                 self.signatures
                     .extend(signatures.map(|((_, index), all)| (index, all)));
                 self.rows.start = commit.removed.get(&0).copied().unwrap_or(self.rows.start);
+                self.other_rows.start = *commit.removed.get(&1).unwrap_or(&self.other_rows.start);
+                self.set_aside
+                    .extend(commit.set_aside.iter().map(|it| it.reason));
                 for held in commit.held {
                     self.silent_until = held.silent_until;
                     self.causes.push(held.cause);
@@ -91,24 +127,45 @@ impl Outbox {
         }
     }
 
-    fn row(&self, index: u64) -> Row {
+    fn row(&mut self, index: u64) -> Row {
+        let request = match self.length {
+            1.. if index < OTHER => Publish::new(realm(), TOPIC, &"x".repeat(self.length)),
+            _ => Publish::new(realm(), TOPIC, &index),
+        };
+        let request = request.unwrap();
         Row {
             epoch: (1 << 40) + index / self.rows_per_epoch,
             seq: index % self.rows_per_epoch + 1,
             stored_at: WallMs::new(0),
             ttl_ms: None,
             group_len: 0,
-            payload: vec![0].into(),
+            payload: admit(self.net.at(0), &request)
+                .unwrap()
+                .payload
+                .to_vec()
+                .into(),
             signatures: self.signatures.get(&index).cloned().unwrap_or_default(),
         }
     }
 }
 
 #[test]
-fn a_silent_station_leaves_one_window_of_a_backlog_in_memory() {
+fn a_silent_station_gets_only_what_the_slowest_link_carries_in_a_minute() {
     let mut outbox = Outbox::new(10_000_000, Script::default().withhold(FrameKind::Published));
     outbox.run_for(3);
-    assert_eq!(outbox.loads, [0..1024, 1024..2048]);
+    let loaded = outbox.loads.last().unwrap().end;
+    assert!((128..=256).contains(&loaded), "{loaded} rows");
+}
+
+#[test]
+fn a_station_that_puts_off_a_backlog_leaves_one_window_of_it_in_memory() {
+    let mut outbox = Outbox::new(
+        10_000_000,
+        Script::default().refuse_publications(TopicsFull),
+    );
+    outbox.run_for(20);
+    assert!(outbox.loads.last().unwrap().end <= 2048);
+    assert!(!outbox.sender.is_sending());
 }
 
 #[test]
@@ -120,9 +177,11 @@ fn a_disk_that_takes_few_signatures_gets_a_smaller_window() {
 }
 
 #[test]
-fn a_later_epoch_is_not_signed_before_the_earlier_one_has_its_answers() {
-    let mut outbox = Outbox::new(9, Script::default().withhold(FrameKind::Published));
-    outbox.rows_per_epoch = 3;
+fn a_later_epoch_waits_for_the_answers_to_rows_that_are_already_under_way() {
+    let mut outbox = Outbox::new(3, Script::default().withhold(FrameKind::Published));
+    outbox.run_for(1);
+    outbox.rows.end = 9;
+    outbox.sender.handle_stored();
     outbox.run_for(3);
     assert!(outbox.signatures.into_keys().eq(0..3));
 }

@@ -164,7 +164,9 @@ impl Node {
         group: Group,
         grants: tidings_common::files::GrantSource,
     ) -> Result<GroupId, NodeError> {
-        steps::join_with_grants(self, group, grants)
+        let group = steps::join_with_grants(self, group, grants)?;
+        self.lock_client(tidings::internal::expect_waiting_calls);
+        Ok(group)
     }
 
     /// Waits for the first keys of a group, for the command.

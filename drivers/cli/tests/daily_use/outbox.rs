@@ -200,6 +200,32 @@ fn facts_that_were_stored_in_1970_arrive_once_the_clock_is_right() {
 }
 
 #[test]
+fn the_station_names_a_sensor_whose_clock_is_seven_minutes_off() {
+    let Some(realm) = Realm::start() else { return };
+    let _sensor = realm.publish_at("-7m", "demo/acme/pump", "node");
+    let up = realm.up.awaits("about 7 min behind this station");
+    up.logged("node_clock; node pump");
+}
+
+#[test]
+fn an_idle_publisher_logs_nothing_and_an_idle_send_writes_nothing() {
+    let realm = Realm::start_with(Site::new(), "", "");
+    let idle = realm.publish("node", "").awaits("sealed for group");
+    std::thread::sleep(Duration::from_millis(5500));
+    assert!(!idle.err().contains("stored"), "{}", idle.err());
+    idle.exits(0);
+
+    let file = realm.site.folder.join("pump/outbox/outbox.sqlite");
+    let before = std::fs::read(&file).unwrap();
+    realm.send("").exits(0).logged("sent 0 facts");
+    assert!(std::fs::read(&file).unwrap() == before);
+    let stranger = realm
+        .site
+        .start("outbox send pump/outbox --config desk/node.toml");
+    stranger.exits(2).logged("is the outbox of node");
+}
+
+#[test]
 fn a_window_that_was_signed_in_2099_does_not_stall_its_topic() {
     let Some(realm) = Realm::start() else { return };
     let future = "@2099-01-01 00:00:00";

@@ -183,6 +183,9 @@ impl<N: Driver> Read<N> {
         }
         log_subscription(&request);
         let id = node.with_client(|client, now| client.subscribe(now, request))?;
+        if context.grant.is_some() {
+            node.lock_client(tidings::internal::expect_waiting_calls);
+        }
         if let Some(hint) = topic::wildcard_hint(&filter) {
             let text = format_args!("reading {filter:?}: {hint}");
             context.log.warn(Subject::Reader, text);

@@ -138,6 +138,9 @@ pub fn connect(
     if let Some((group, grants)) = node.context().grant.clone() {
         join_with_grants(node, group, grants)?;
     }
+    if node.context().outbox.is_some() {
+        node.lock_client(tidings::internal::expect_waiting_calls);
+    }
     let mut first_link = node.context().outbox.is_none().then(|| first_link(node));
     Ok(move || first_link.as_mut().map_or(Some(Ok(())), |step| step()))
 }

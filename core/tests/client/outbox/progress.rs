@@ -1,0 +1,89 @@
+//! When `finish` and `pub` stop waiting for a station.
+
+use tidings::internal::{DialStage, Progress, handle_dial_stage};
+use tidings::sim::Net;
+use tidings::{Client, ClientConfig, Duration, Publish, StationConfig, StationRef};
+
+use crate::common::{TOPIC, at, client, ms, realm, secs, signer};
+
+const STALLED: Duration = Duration::from_secs(2);
+
+fn dialling() -> (Client, Progress) {
+    let client = client(ClientConfig::new(signer(1)).station(None));
+    let progress = Progress::new(&client, at(0).mono);
+    (client, progress)
+}
+
+fn net() -> (Net, Progress) {
+    let mut net = Net::new(1);
+    net.station(StationConfig::new(signer(100)));
+    net.client(ClientConfig::new(signer(1)).resend_for(secs(300)), &[0]);
+    let now = net.now().mono;
+    let progress = Progress::new(net.at(0), now);
+    (net, progress)
+}
+
+/// Lets a tenth of a second pass, and returns whether the wait goes on.
+fn waits(net: &mut Net, progress: &mut Progress) -> bool {
+    net.run_for(ms(100));
+    let (now, client) = (net.now().mono, net.at(0));
+    progress.update(client, now);
+    progress.handle_sending(client, now);
+    progress.stalled_for(now) < progress.allowance(client, STALLED) || progress.is_in_transit(now)
+}
+
+#[test]
+fn an_unanswered_dial_gets_five_seconds_and_a_refused_one_two() {
+    let (mut client, progress) = dialling();
+    assert_eq!(progress.allowance(&client, STALLED), secs(5));
+    client
+        .handle_dial_failed(at(10), StationRef(0), "connection_refused")
+        .unwrap();
+    assert_eq!(progress.allowance(&client, STALLED), secs(2));
+}
+
+#[test]
+fn each_stage_of_a_dial_restarts_the_wait() {
+    let (mut client, mut progress) = dialling();
+    for (stage, now) in [
+        (DialStage::Resolved, at(2000)),
+        (DialStage::Connected, at(4000)),
+    ] {
+        handle_dial_stage(&mut client, StationRef(0), stage);
+        progress.update(&client, now.mono);
+        assert_eq!(progress.stalled_for(now.mono), Duration::ZERO);
+        assert_eq!(progress.allowance(&client, STALLED), secs(7));
+    }
+}
+
+#[test]
+fn a_link_that_keeps_failing_restarts_the_wait_only_once() {
+    let (mut net, mut progress) = net();
+    for tenth in 1..=600 {
+        waits(&mut net, &mut progress);
+        if tenth % 50 == 0 {
+            net.cut(0, 0);
+        }
+    }
+    assert!(net.at(0).status().links[0].links > 2);
+    assert!(progress.stalled_for(net.now().mono) > secs(59));
+}
+
+#[test]
+fn the_wait_lasts_until_a_photo_has_crossed_a_slow_and_distant_link() {
+    let (mut net, mut progress) = net();
+    net.delay(0, 0, secs(1));
+    net.throttle(0, 0, 50_000, 1 << 20);
+    while net.at(0).status().links[0].links == 0 {
+        assert!(waits(&mut net, &mut progress));
+    }
+    let (now, photo) = (net.now(), "x".repeat(250_000));
+    net.at(0)
+        .publish(now, Publish::new(realm(), TOPIC, &photo).unwrap())
+        .unwrap();
+    while net.settled(0).is_empty() {
+        assert!(waits(&mut net, &mut progress));
+    }
+    assert!(net.now().mono.saturating_since(now.mono) > secs(40));
+    assert!(!(0..100).all(|_| waits(&mut net, &mut progress)));
+}
