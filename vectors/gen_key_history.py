@@ -41,8 +41,8 @@ def pulls(name: str, number: int = OLD) -> list[Json]:
 
 
 def family() -> Family:
-    f = Family("key_history", "WIRE.md section 13.4: old keys for history, and extended grants.")
-    for part in (terms, ranges, grants):
+    f = Family("key_history", "WIRE.md section 13.4: old keys, slow pulls and extended grants.")
+    for part in (terms, ranges, grants, slow_pulls):
         part(f)
     return f
 
@@ -111,3 +111,18 @@ def grants(f: Family) -> None:
         ("with_a_proof", delegated(GROUP_KEYS, GROUP_KEYS)),
     ):
         f.refuse(f"grant_{name}", inputs(data), "expired")
+
+
+def slow_pulls(f: Family) -> None:
+    member = {"kind": "pull", "prefix": PREFIX, "now": NOW, "current": answer_of([period(0)]).hex()}
+    for name, refusals, seconds, failures in (
+        ("answered_in_time", 0, 14, 0),
+        ("answered_late", 0, 16, 1),
+        ("within_the_doubled_timeout", 0, 44, 1),
+        ("beyond_the_doubled_timeout", 0, 48, 2),
+        ("answered_after_almost_five_minutes", 0, 285, 5),
+        ("behind_a_full_queue", 10, 0, 0),
+        ("with_a_whole_timeout_after_a_full_queue", 3, 14, 0),
+    ):
+        inputs = member | {"queue_full": refusals, "answer_after_ms": 1000 * seconds}
+        f.accept(f"pull_{name}", inputs, periods=1, failures=failures)

@@ -1,4 +1,4 @@
-"""What a distributor offers with `keeps` and `extends`: WIRE.md sections 6.2 and 13.4."""
+"""Slow pulls, and what `keeps` and `extends` offer: WIRE.md sections 6.2 and 13.4."""
 
 import model_grants
 import model_keys
@@ -73,5 +73,24 @@ def grant(entry: Json) -> Json:
     return {"root": wire.key_id(model_grants.issuers(data, now)[-1]).hex()}
 
 
+def timeouts_within(span_ms: int, jitter: float) -> int:
+    """How many pulls time out while the distributor is silent, if each backoff has this factor."""
+    count, start = 0, 0.0
+    while (end := start + K.keys_patience_ms * min(2**count, 4)) <= span_ms:
+        start = end + jitter * K.keys_backoff_ms * 2**count
+        count += 1
+    return count
+
+
+def pull(entry: Json) -> Json:
+    """A full queue is no failure, and a late answer counts."""
+    delay = entry["answer_after_ms"]
+    periods = read_answer(entry["current"], entry["prefix"])["epochs"]
+    model_keys.check("current", periods, entry["now"] + delay)
+    # An entry must not depend on the jitter.
+    (failures,) = {timeouts_within(delay, jitter) for jitter in (0.5, 1)}
+    return {"periods": len(periods), "failures": failures}
+
+
 def family(entry: Json) -> Json:
-    return grant(entry) if entry["kind"] == "grant" else fact(entry)
+    return {"fact": fact, "grant": grant, "pull": pull}[entry["kind"]](entry)

@@ -1,6 +1,6 @@
 //! A whole client whose station accepts every request and has history.
 
-use tidings::code::OutcomeCode;
+use tidings::code::{OutcomeCode, PublishRefusal};
 use tidings::crypto::Profile;
 use tidings::record::Record;
 use tidings::wire::capability::{BATCH, CREDIT, HISTORY, RECORDS};
@@ -17,6 +17,8 @@ pub(super) struct Party {
     pub(super) client: Client,
     /// The records with which the station answers lookups.
     pub(super) records: Vec<Record>,
+    /// How many further publications the station refuses as `queue_full`.
+    pub(super) refusals: u64,
     link: Peer,
     /// The id and the topic of each subscription.
     subscriptions: Vec<(u64, String)>,
@@ -37,6 +39,7 @@ impl Party {
         Ok(Self {
             client,
             records: Vec::new(),
+            refusals: 0,
             link,
             subscriptions: Vec::new(),
         })
@@ -52,6 +55,17 @@ impl Party {
                 Frame::Subscribe(request) => self.accept(request.id, request.filter),
                 Frame::SubscribePaced(paced) => {
                     self.accept(paced.subscribe.id, paced.subscribe.filter)
+                }
+                Frame::Ping(probe) => Frame::Pong(probe),
+                Frame::Publish(publish) if self.refusals > 0 => {
+                    self.refusals -= 1;
+                    Frame::Published(Published {
+                        id: publish.id,
+                        limit: None,
+                        reason: Some(PublishRefusal::QueueFull),
+                        outcome: OutcomeCode::Refused,
+                        subscribers: 0,
+                    })
                 }
                 Frame::Publish(publish) => {
                     publications.push(publish.publication.to_vec());
