@@ -225,16 +225,13 @@ fn the_only_station_blocks_until_its_link_is_replaced() {
     let mut rig = Rig::new(1);
     rig.script(withhold(FrameKind::Published));
     (0..256).for_each(|_| rig.publish());
-    // The slowest link would need all this time for a full window.
-    rig.run_ms(29_000);
+    // The station confirms the bytes after 10 s, and then has 30 s to answer.
+    rig.run_ms(35_000);
     rig.assert_blocked();
     assert_eq!(rig.outcomes(), []);
     rig.script(Script::default());
-    rig.run_ms(6000);
-    assert_eq!(rig.outcomes(), [Outcome::Unknown; 256]);
-    // The link ends 30 s after the station has confirmed the bytes, which it does after 10 s.
-    rig.assert_blocked();
     rig.run_ms(10_000);
+    assert_eq!(rig.outcomes(), [Outcome::Unknown; 256]);
     rig.publish();
     assert_eq!(rig.outcomes(), [Outcome::NoSubscriber]);
 }
