@@ -1,7 +1,7 @@
 //! Plumbing for the command and the bindings. It is not part of the public interface.
 
 pub use crate::node::steps::distance::{
-    KEY_ROUND_TRIPS, first_link_while_advancing, is_advancing, plus_round_trips,
+    first_link_while_advancing, is_advancing, plus_round_trips,
 };
 pub use crate::node::steps::finishing::drain_while_advancing;
 

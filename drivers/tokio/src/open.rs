@@ -174,8 +174,12 @@ impl Node {
     /// # Errors
     /// The distributor has refused the node, or has not answered in time.
     #[doc(hidden)]
-    pub async fn first_keys(&self, group: GroupId, within: Duration) -> Result<(), NodeError> {
-        self.until(steps::keys(self, group, within)).await
+    pub async fn first_keys(
+        &self,
+        group: GroupId,
+        within: impl Into<Option<Duration>>,
+    ) -> Result<(), NodeError> {
+        self.until(steps::keys(self, group, within.into())).await
     }
 
     /// Like `until`, for a publication. Other tasks get a turn first.

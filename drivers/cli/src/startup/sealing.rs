@@ -1,11 +1,8 @@
 //! Selects the sealed group of a `pub` or `sub` run.
 
-use std::time::Duration;
-
 use tidings::code::UnopenedReason;
 use tidings::{Group, GroupId, NodeId, RealmId, Refusal, WallMs};
 use tidings_common::files::{GrantSource, load_group_keys};
-use tidings_common::internal::{KEY_ROUND_TRIPS, plus_round_trips};
 use tidings_tokio::{Node, NodeError, SharedKeys, StaticResolver};
 
 use super::node;
@@ -13,9 +10,6 @@ use crate::settings::node_args::NodeArgs;
 use crate::settings::sealing::SealArgs;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
-
-/// The default of `--wait` for the first keys. It covers one pull that times out, and a retry.
-const FIRST_KEYS_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The secrets of a run and the group that it uses.
 #[derive(Debug, Default)]
@@ -45,8 +39,7 @@ impl Sealing {
             return Ok(());
         };
         node::wait_for_station(node, args, args.wait).await?;
-        let default = plus_round_trips(node, FIRST_KEYS_TIMEOUT, KEY_ROUND_TRIPS);
-        let keys = node.first_keys(group, args.wait.unwrap_or(default));
+        let keys = node.first_keys(group, args.wait);
         keys.await.map_err(|error| match error {
             // The distributor does not extend grants, so an expired one is the file's fault.
             NodeError::Refused(Refusal::Group {

@@ -13,13 +13,15 @@ use web_time::Instant;
 
 use super::{AuditError, Watcher};
 use crate::files::{FileError, GrantSource, NodeConfig};
-use crate::internal::{KEY_ROUND_TRIPS, plus_round_trips};
+use crate::internal::plus_round_trips;
 use crate::node::shared_keys::covers;
 use crate::node::{Driver, join_with_grants, keys, unreachable};
 use crate::requests::OpenRecordRequest;
 
 /// The default wait. It covers one pull that times out, and a retry.
 const WAIT: Duration = Duration::from_secs(20);
+/// The round trips that an old key may take beyond that.
+const KEY_ROUND_TRIPS: u32 = 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// The most lookups at a time.
 const WINDOW: usize = 256;
@@ -91,16 +93,10 @@ impl<'a, N: Driver> Remote<'a, N> {
         };
         self.linked()?;
         let id = join_with_grants(self.node, group.request, group.grants)?;
-        let limit = self.wait.unwrap_or_else(|| self.key_wait());
-        self.until(keys(self.node, id, limit))??;
+        self.until(keys(self.node, id, self.wait))??;
         self.joined = Some(id);
         let policy = self.node.lock_client(|client| client.group(id)?.policy);
         Ok(Some((group.prefix, policy.unwrap_or(SealPolicy::Required))))
-    }
-
-    /// The default wait for a key.
-    fn key_wait(&self) -> Duration {
-        plus_round_trips(self.node, WAIT, KEY_ROUND_TRIPS)
     }
 
     fn covering(&self, realm: RealmId, topic: &str) -> Option<&PulledGroup> {
@@ -122,7 +118,8 @@ impl<'a, N: Driver> Remote<'a, N> {
         if !self.periods.contains_key(&id) {
             self.linked()?;
             let (node, began) = (self.node, Instant::now());
-            let limit = self.key_wait().max(self.wait.unwrap_or_default());
+            let limit =
+                plus_round_trips(node, WAIT, KEY_ROUND_TRIPS).max(self.wait.unwrap_or_default());
             let pulled = self.until(|| {
                 let key = node.with_client(|client, now| client.old_key(now, group, fact));
                 let is_over = began.elapsed() >= limit;

@@ -7,9 +7,6 @@ use tidings::internal::{self, Progress};
 use super::Driver;
 use crate::links_up;
 
-/// The round trips to allow for a group's first keys, including one retry.
-pub const KEY_ROUND_TRIPS: u32 = 10;
-
 /// Lengthens a timeout that suits a nearby station by `count` round trips of the node's links.
 pub fn plus_round_trips(node: &impl Driver, timeout: Duration, count: u32) -> Duration {
     node.lock_client(|client| internal::plus_round_trips(client, timeout, count))
