@@ -8,7 +8,7 @@ from pathlib import Path
 
 from history import ALL, EXPORT, UP, member
 from positions import expect_key
-from releases import Release
+from releases import CURRENT, FIFTH, Release
 from scene import LINES, Check, Scene
 from terms import start_up, wait_until
 
@@ -17,16 +17,19 @@ DESK = "--config desk/node.toml --from invited"
 
 
 def checks(release: Release) -> Iterator[Check]:
+    old = release.command
     for name, one, other in release.directions:
-        yield f"the outbox of a killed {name} publisher", partial(check_backlog, one, other)
-        yield f"{name} tallies, proofs, exports and saved keys", partial(check_audit, one, other)
+        yield f"the outbox of a killed {name} publisher", partial(check_backlog, old, one, other)
+        yield f"{name} tallies, exports and saved keys", partial(check_audit, old, one, other)
+    if release == FIFTH:
+        yield "it refuses an outbox of format 2", partial(check_refusal, old)
 
 
-def check_backlog(writer: Path, reader: Path) -> None:
+def check_backlog(released: Path, writer: Path, reader: Path) -> None:
     """The other version sends what a closed and a killed run have stored, once and in order."""
     with Scene() as scene:
         up = start_up(scene, writer, UP)
-        invite(scene, writer)
+        invite(scene, released)
         scene.run(writer, f"pub {member('pump')} -m sent")
         up.stop()
         scene.run(writer, f"pub {member('pump')} -m stored --wait 0s")
@@ -42,11 +45,11 @@ def check_backlog(writer: Path, reader: Path) -> None:
         sub.expect(stdout=f"sent\nstored\n{ALL}last\n")
 
 
-def check_audit(writer: Path, reader: Path) -> None:
+def check_audit(released: Path, writer: Path, reader: Path) -> None:
     """The other version continues a chain of tallies and a saved proof, and verifies the export."""
     with Scene() as scene:
         up = start_up(scene, writer, f"{UP} --keep demo=forever --keep-full refuse")
-        invite(scene, writer)
+        invite(scene, released)
         scene.run(writer, f"pub {member('pump')} input --tally 15m")
         sub = f"sub demo/acme/** {DESK} {EXPORT} --complete"
         scene.start(writer, f"{sub} --resume resume").expect(stdout=ALL)
@@ -75,10 +78,27 @@ def check_audit(writer: Path, reader: Path) -> None:
             scene.start(reader, verify).output(code=1)
 
 
+def check_refusal(released: Path) -> None:
+    """The release names the format of a new outbox, and leaves its facts to the current command."""
+    with Scene() as scene:
+        up = start_up(scene, CURRENT, UP)
+        invite(scene, CURRENT)
+        up.stop()
+        scene.run(CURRENT, f"pub {member('pump')} input --wait 0s")
+        start_up(scene, CURRENT, "up team")
+        refusing = scene.start(released, f"outbox send {PUMP}")
+        refusing.expect(code=2)
+        refusing.wait_for("has format 2, which this release cannot read")
+        scene.run(CURRENT, f"outbox send {PUMP}")
+        scene.start(released, f"sub demo/acme/** {DESK} {EXPORT}").expect(stdout=ALL)
+
+
 def invite(scene: Scene, binary: Path) -> None:
+    """Invites a reader and a publisher, whose empty outbox gets the format of `binary`."""
     for name in ("pump", "desk"):
         scene.run(binary, f"invite team {name}")
     scene.write("pump/node.toml", scene.read("pump/node.toml") + 'outbox = "outbox"\n')
+    scene.run(binary, f"pub {member('pump')} /dev/null --wait 0s")
 
 
 def waiting(scene: Scene, binary: Path) -> int:

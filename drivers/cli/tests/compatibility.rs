@@ -44,6 +44,9 @@
 //! `outbox-v1/` holds the first outbox, of `NODE`, as a killed process has left it. It has 1 to 20
 //! on `demo/a`, a fact for the group of `v1/`, and one that was set aside. Three facts have
 //! signatures, and the last four are only in the journal.
+//!
+//! `outbox-v2/` holds a closed outbox of `NODE` with pages of 1 KiB. Two runs have stored 1 to 20
+//! on `demo/a`.
 #![cfg(unix)]
 
 use std::fs;
@@ -460,4 +463,17 @@ fn the_outbox_of_a_killed_process_delivers_its_facts() {
     assert_eq!(stdout(&plain), numbers(1, 21));
     let sealed = run(&[&["sub", "demo/acme/pay"][..], &replay, &shared].concat());
     assert_eq!(stdout(&sealed), "sealed\n");
+}
+
+#[test]
+fn an_outbox_with_small_pages_delivers_its_facts() {
+    let (files, outbox) = (Files::new(), Files::of("outbox-v2"));
+    let station = Station::start(&["--data", &files.path("data"), "--keep", "demo"]);
+    let at = format!("--station={}", station.address);
+    let key = files.path("node.key");
+    let sent = run(&["outbox", "send", &outbox.path(""), "--key", &key, &at]);
+    assert!(sent.status.success(), "{}", stderr(&sent));
+    let from = format!("--from={NODE}");
+    let replay = run(&["sub", "demo/a", &from, "--since=start", "--until-now", &at]);
+    assert_eq!(stdout(&replay), numbers(1, 21));
 }
