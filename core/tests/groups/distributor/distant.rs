@@ -89,6 +89,7 @@ fn members_turn_from_a_revoked_distributor_to_its_successor_within_a_minute() {
         site.run_ms(46_000);
         writer.publish(site).unwrap();
         assert_ne!(reader.read_one(site).seal_key_id(), key);
+        assert_eq!(reader.keys(site).stats.pulls, 2);
     }
 }
 

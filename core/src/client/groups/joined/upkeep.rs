@@ -82,9 +82,10 @@ impl JoinedGroup {
         }
     }
 
-    /// Passes on the result of a lookup, and pulls the current key if the distributors have changed.
+    /// Applies the result of a lookup. A check pulls the current key after a change.
     pub(crate) fn handle_found(&mut self, now: Now, lookup: Lookup, found: Found) {
-        if self.pulls.handle_found(now, lookup, found) && self.pulls.is_outdated() {
+        let has_targets = self.pulls.handle_found(now, lookup, found);
+        if has_targets && self.watch.is_running() && self.pulls.is_outdated() {
             self.keyring.pull_now(now);
         }
     }
