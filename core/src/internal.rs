@@ -1,11 +1,11 @@
-//! Plumbing between the core and the drivers of this project. It is not part of the public
-//! interface.
+//! Plumbing between the core and the drivers of this project. It is unstable, and not part of the
+//! public interface.
 
 mod progress;
 
 pub use self::progress::Progress;
 use crate::rules::patience::{PATIENCE, PEER_PATIENCE};
-use crate::{Client, Duration, GroupId, Instant, Publish, StationRef};
+use crate::{Client, Duration, GroupId, Instant, NodeId, Now, Publish, Station, StationRef};
 
 /// A link with a shorter round trip is taken to be fast.
 const DISTANT: Duration = Duration::from_millis(250);
@@ -62,4 +62,10 @@ pub fn expect_waiting_calls(client: &mut Client) {
 /// Whether a request for a group's keys is advancing, or may still be in a distributor's queue.
 pub fn expects_keys(client: &Client, group: GroupId) -> bool {
     client.expects_keys(group)
+}
+
+/// Whether calls for `node` have queued at a station throughout the last 15 s, because it serves
+/// them more slowly than they come. The diagnostic `NearLimit` reports that as `slow_responder`.
+pub fn is_slow_responder(station: &Station, now: Now, node: NodeId) -> bool {
+    station.is_slow_responder(now, node)
 }

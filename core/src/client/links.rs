@@ -114,8 +114,11 @@ fn held_until(connection: &Connection<ClientLink>, resend_for: Duration) -> Opti
 
 #[inline]
 fn clock_of(connection: &Connection<ClientLink>, now: Instant) -> LinkClock {
-    let state = &connection.state;
-    LinkClock::of(connection, now).behind(state.unanswered.bytes() + state.encoded_bytes)
+    let (state, clock) = (&connection.state, LinkClock::of(connection, now));
+    match state.queue.is_empty() {
+        true => clock.with_transmitted(state.unanswered.bytes()),
+        false => clock.with_queued(state.unanswered.bytes() + state.encoded_bytes),
+    }
 }
 
 impl Links {

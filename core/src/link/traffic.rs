@@ -105,6 +105,11 @@ impl Traffic {
         }
     }
 
+    /// How many of this side's first `sent` bytes the peer has not reported yet.
+    pub(super) fn unconfirmed(&self, sent: u64) -> u64 {
+        sent.saturating_sub(self.confirmed.bytes)
+    }
+
     /// Lengthens a short timeout to the time that this link may need for a first sign of progress,
     /// if `unanswered` bytes are on their way to the peer.
     pub(crate) fn stretch(&self, timeout: Duration, unanswered: u64) -> Duration {

@@ -10,8 +10,8 @@ use crate::base::time::{Duration, Instant};
 pub(crate) struct LinkClock {
     pub(crate) read: ReadClock,
     traffic: Option<Traffic>,
-    /// The bytes that the driver has taken.
-    transmitted: u64,
+    /// The byte of the output by which all present requests end, at the latest.
+    output_end: u64,
     /// The bytes of requests that are queued or unanswered.
     backlog: u64,
 }
@@ -26,14 +26,21 @@ impl LinkClock {
                 is_paused: connection.is_paused(),
             },
             traffic: connection.traffic().copied(),
-            transmitted: connection.link.queued(),
+            output_end: connection.link.queued(),
             backlog: 0,
         }
     }
 
-    /// Adds bytes that the station may have to read before it can answer a new request.
+    /// Adds requests of which the driver may not have taken all bytes yet.
     #[inline]
-    pub(crate) fn behind(mut self, bytes: usize) -> Self {
+    pub(crate) fn with_queued(mut self, bytes: usize) -> Self {
+        self.output_end += bytes as u64;
+        self.with_transmitted(bytes)
+    }
+
+    /// Adds unanswered requests that the driver has taken.
+    #[inline]
+    pub(crate) fn with_transmitted(mut self, bytes: usize) -> Self {
         self.backlog += bytes as u64;
         self
     }
@@ -54,7 +61,7 @@ impl Wait {
     /// The request's exact place in the output is not known yet, so this assumes the latest one.
     #[inline]
     pub(crate) fn for_answer(clock: &LinkClock) -> Self {
-        Self::new(clock, clock.transmitted.saturating_add(clock.backlog))
+        Self::new(clock, clock.output_end)
     }
 
     /// Starts to wait for a frame that the station sends without a request.
@@ -91,7 +98,8 @@ impl Wait {
     /// Returns a later deadline for a wait whose `timeout` has passed, if the link is merely slow.
     pub(crate) fn extend(&mut self, clock: &LinkClock, timeout: Duration) -> Option<Instant> {
         let (now, traffic) = (clock.read.now, clock.traffic.as_ref()?);
-        let timeout = traffic.stretch(timeout, clock.backlog);
+        let in_transit = clock.backlog.min(traffic.unconfirmed(clock.output_end));
+        let timeout = traffic.stretch(timeout, in_transit);
         self.extended_to = self.extended_to.max(self.began.saturating_add(timeout));
         if self.extended_to <= now {
             self.extended_to = self.extension.extend(now, traffic, timeout)?;

@@ -225,13 +225,14 @@ fn the_only_station_blocks_until_its_link_is_replaced() {
     let mut rig = Rig::new(1);
     rig.script(withhold(FrameKind::Published));
     (0..256).for_each(|_| rig.publish());
-    // The station confirms the bytes after 10 s, and then has 30 s to answer.
-    rig.run_ms(35_000);
+    rig.run_ms(20_000);
     rig.assert_blocked();
-    assert_eq!(rig.outcomes(), []);
-    rig.script(Script::default());
-    rig.run_ms(10_000);
     assert_eq!(rig.outcomes(), [Outcome::Unknown; 256]);
+    rig.script(Script::default());
+    // The station has confirmed the bytes after 10 s, and has 30 s from then.
+    rig.run_ms(19_000);
+    rig.assert_blocked();
+    rig.run_ms(6000);
     rig.publish();
     assert_eq!(rig.outcomes(), [Outcome::NoSubscriber]);
 }

@@ -55,7 +55,7 @@ impl PublishWindow {
     #[inline]
     pub(super) fn insert(&mut self, clock: LinkClock, id: u64, ticket: Ticket, len: usize) {
         if self.unanswered.is_empty() {
-            self.restart_timer(&clock.behind(len));
+            self.restart_timer(&clock.with_queued(len));
         }
         self.unanswered.push_back((id, ticket, len));
         self.bytes += len;

@@ -12,9 +12,7 @@ use crate::wire::{Publication, Via, capability};
 use crate::{LinkId, NodeId, StationRef, call};
 
 impl Station {
-    /// Whether calls have queued here for `node` throughout the last 15 s, because it serves them
-    /// more slowly than they came. The diagnostic `NearLimit` reports that as `slow_responder`.
-    pub fn is_slow_responder(&self, now: Now, node: NodeId) -> bool {
+    pub(crate) fn is_slow_responder(&self, now: Now, node: NodeId) -> bool {
         let mut slow = self.flow.requests.slow_links(now.mono);
         slow.any(|link| self.links.peer(link) == Some(node))
     }

@@ -43,7 +43,7 @@ impl CallerAndTarget {
 
     fn is_slow(&mut self) -> bool {
         let (now, target) = (self.site.net.now(), self.site.id(TARGET));
-        self.site.net.at_station(0).is_slow_responder(now, target)
+        tidings::internal::is_slow_responder(self.site.net.at_station(0), now, target)
     }
 
     fn held_bytes(&mut self) -> usize {

@@ -40,7 +40,7 @@ impl<'a> OwnStation<'a> {
     pub(super) fn overload(&self, distributor: NodeId) -> Option<String> {
         let is_slow = self
             .station
-            .with(|station, now| station.is_slow_responder(now, distributor));
+            .with(|station, now| tidings::internal::is_slow_responder(station, now, distributor));
         is_slow.then(|| {
             "the distributor is overloaded, so members wait for their keys. give this process more CPU time".to_owned()
         })
