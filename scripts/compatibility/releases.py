@@ -187,9 +187,10 @@ def extract(release: Release) -> None:
     partial = release.tree.with_suffix(".partial")
     partial.mkdir(parents=True, exist_ok=True)
     subprocess.run(["tar", "-x"], cwd=partial, input=archive.stdout, check=True)
-    # The first two releases have the version 0.1.0 in their manifests, which one lock file cannot hold.
-    manifest = partial / "Cargo.toml"
-    manifest.write_text(manifest.read_text().replace('"0.1.0"', f'"{release.version}"'))
+    if release == SECOND:
+        # Its manifest has the version of the first release, and one lock file cannot hold both.
+        manifest = partial / "Cargo.toml"
+        manifest.write_text(manifest.read_text().replace('"0.1.0"', f'"{release.version}"'))
     partial.rename(release.tree)
 
 
