@@ -621,6 +621,9 @@ closed_set! {
         PeerBehind = 17, "peer_behind",
             "the backlog for a peer has filled 40 % of its ring, and an overflow causes a gap; local only",
             "restore the link, or raise the limit that the reason names";
+        NodeClock = 18, "node_clock",
+            "a node's clock was over five minutes from its station's when it connected; local only",
+            "set the clock that is wrong";
     }
 }
 

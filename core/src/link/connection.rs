@@ -8,6 +8,7 @@ mod runs;
 mod slow;
 mod table;
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use self::receipts::Receipts;
@@ -106,7 +107,7 @@ pub(crate) struct Connection<T> {
     transit: TransitTime,
     receipts: Receipts,
     /// Present on an established link with the capability `slow_links`.
-    slow: Option<SlowLink>,
+    slow: Option<Box<SlowLink>>,
     last_received: Option<Now>,
     /// The total length of finished pauses. A silent peer adds nothing here, so a peer cannot
     /// extend its own deadlines.
@@ -235,7 +236,7 @@ impl<T> Connection<T> {
         self.was_established = true;
         if self.link.capabilities() & capability::SLOW_LINKS != 0 {
             let traffic = Traffic::new(now.mono, self.round_trip, self.link.frame_cap());
-            self.slow = Some(SlowLink::new(traffic));
+            self.slow = Some(Box::new(SlowLink::new(traffic)));
             let every = self.link.probe_every();
             // A station's interval matters to its peer only if it calls for more frequent reports.
             if self.link.settings.role == Role::Node || every < PROBE_EVERY {
@@ -476,7 +477,7 @@ impl<T> Connection<T> {
 
     /// Allocated bytes, without those of `state`.
     pub(crate) fn memory(&self) -> usize {
-        self.priority_out.capacity()
+        self.priority_out.capacity() + self.slow.as_deref().map_or(0, size_of_val)
     }
 }
 

@@ -14,8 +14,8 @@ use crate::{Duration, Instant, Now, soonest};
 const PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(8)];
 /// The same while the first keys are under way. Such a probe writes nothing.
 const KEY_PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(250)];
-/// The same while stations refuse the dates of a wrong clock. The node notices when its own clock is
-/// corrected, but only a probe shows that the station's was.
+/// The same while stations refuse the dates of a wrong clock. The node notices when its own clock
+/// is corrected, but only a probe shows that the station's was.
 const CLOCK_PAUSES: [Duration; 2] = [PAUSES[0], Duration::from_secs(600)];
 /// Only a wrong clock has asked for a longer silence.
 const MAX_SILENCE_MS: i64 = MAX_TTL_MS as i64 + 3 * SKEW_MS as i64;

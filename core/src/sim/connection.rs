@@ -121,8 +121,8 @@ impl Pipe {
         self.bytes
     }
 
-    /// Sends bytes and returns their arrival time, or `None` during a partition. Without `rng`, they
-    /// have no jitter.
+    /// Sends bytes and returns their arrival time, or `None` during a partition. Without `rng`,
+    /// they have no jitter.
     pub(super) fn send(
         &mut self,
         now: Instant,

@@ -22,7 +22,7 @@ pub struct RefusedRequest {
     pub address: Option<SocketAddr>,
     /// The topic or filter, if the station has read that far. Escape it before printing.
     pub topic: Option<String>,
-    /// The node's clock minus the station's in milliseconds, if the reason is `node_clock`.
+    /// The node's clock minus the station's in milliseconds, if the code is `node_clock`.
     pub clock_offset_ms: Option<i64>,
 }
 

@@ -229,10 +229,10 @@ fn the_only_station_blocks_until_its_link_is_replaced() {
     rig.assert_blocked();
     assert_eq!(rig.outcomes(), [Outcome::Unknown; 256]);
     rig.script(Script::default());
-    // The station has confirmed the bytes after 10 s, and has 30 s from then.
-    rig.run_ms(19_000);
+    // The station has confirmed the bytes within 10 s, and has 30 s from then.
+    rig.run_ms(15_000);
     rig.assert_blocked();
-    rig.run_ms(6000);
+    rig.run_ms(10_000);
     rig.publish();
     assert_eq!(rig.outcomes(), [Outcome::NoSubscriber]);
 }

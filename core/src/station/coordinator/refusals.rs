@@ -23,7 +23,7 @@ impl Station {
     /// `NearLimit` with the reason `slow_subscriber` names the subscription that holds publishers.
     /// With `slow_responder`, it names the node for which calls queue.
     /// With `quota_used`, it names the publisher that has reached its quota.
-    /// `ClockJumped` with `node_clock` names a node whose clock is over five minutes off.
+    /// `NodeClock` names a node whose clock is over five minutes off.
     pub fn reported_refusal(&self, code: DiagnosticCode) -> Option<&RefusedRequest> {
         self.reports.reported_refusal(code)
     }
@@ -61,7 +61,7 @@ impl Station {
                 clock_offset_ms: Some(offset),
             };
             self.reports
-                .record_request(now, DiagnosticCode::ClockJumped, "node_clock", request);
+                .record_request(now, DiagnosticCode::NodeClock, "wrong_clock", request);
         }
     }
 

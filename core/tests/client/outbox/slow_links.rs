@@ -150,7 +150,7 @@ fn a_station_names_a_node_whose_clock_is_over_five_minutes_off() {
         let report = outbox
             .net
             .at_station(0)
-            .reported_refusal(DiagnosticCode::ClockJumped)?;
+            .reported_refusal(DiagnosticCode::NodeClock)?;
         Some((report.node, (report.clock_offset_ms? + 500) / 1000))
     };
     assert_eq!(reported(4), None);

@@ -204,7 +204,7 @@ fn the_station_names_a_sensor_whose_clock_is_seven_minutes_off() {
     let Some(realm) = Realm::start() else { return };
     let _sensor = realm.publish_at("-7m", "demo/acme/pump", "node");
     let up = realm.up.awaits("about 7 min behind this station");
-    up.logged("node_clock; node pump");
+    up.logged("wrong_clock; node pump");
 }
 
 #[test]

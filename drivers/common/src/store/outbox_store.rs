@@ -2,8 +2,8 @@
 //!
 //! # Format version 2
 //!
-//! A fact changes eight pages on its way through the outbox, so a page has only 1,024 bytes. Version
-//! 1 differs only in its pages of 4,096 bytes, and a file of that version keeps them.
+//! A fact changes eight pages on its way through the outbox, so a page has only 1,024 bytes.
+//! Version 1 differs only in its pages of 4,096 bytes, and a file of that version keeps them.
 //!
 //! | File in the folder | Purpose |
 //! |---|---|

@@ -16,8 +16,8 @@ use tungstenite::{Error, Message};
 
 /// The most bytes of an incoming message.
 const MAX_MESSAGE: usize = 128 * 1024;
-/// The most bytes of an outgoing message, which are those of one TLS record. A browser delivers only
-/// whole messages, so a longer one would make a slow link look silent.
+/// The most bytes of an outgoing message, which are those of one TLS record. A browser delivers
+/// only whole messages, so a longer one would make a slow link look silent.
 const MAX_SENT: usize = 16 * 1024 + 22;
 /// The most bytes that one read takes from the socket. Endless pings cannot keep the task busy.
 const READ_BUDGET: usize = 2 * MAX_MESSAGE;

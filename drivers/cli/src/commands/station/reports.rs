@@ -94,9 +94,7 @@ impl ReportLog {
                 "a publisher is refused until midnight UTC"
             }
             DiagnosticCode::NearLimit => "limit nearly reached",
-            DiagnosticCode::ClockJumped if report.reason == "node_clock" => {
-                "a node connected whose clock differs"
-            }
+            DiagnosticCode::NodeClock => "a node connected whose clock differs",
             DiagnosticCode::ClockJumped if !report.reason.is_empty() => CLOCK_WARNING,
             _ => return,
         };

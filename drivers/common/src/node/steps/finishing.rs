@@ -20,8 +20,8 @@ pub fn drain(
     drain_until(node, limit, Chosen::ByUser)
 }
 
-/// Like [`drain`], until the outbox has stalled for the time that the user has `given`. Without one,
-/// it allows `default`, and more on a distant link.
+/// Like [`drain`], until the outbox has stalled for the time that the user has `given`. Without
+/// one, it allows `default`, and more on a distant link.
 pub fn drain_while_advancing(
     node: &impl Driver,
     given: Option<Duration>,

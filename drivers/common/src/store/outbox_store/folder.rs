@@ -121,8 +121,8 @@ impl Folder {
         })
     }
 
-    /// Lets `read` look at an outbox without writing to its disk. Returns `None` if the outbox is in
-    /// use, or if [`open`](Self::open) has anything to recover or to report.
+    /// Lets `read` look at an outbox without writing to its disk. Returns `None` if the outbox is
+    /// in use, or if [`open`](Self::open) has anything to recover or to report.
     pub(crate) fn peek<T>(&self, read: impl FnOnce(&OutboxStore) -> Result<T, Cause>) -> Option<T> {
         let path = Some(self.database()).filter(|path| path.exists())?;
         let _opening = StateFile::new(&path).ok()?.try_lock().ok()?;
