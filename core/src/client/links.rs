@@ -494,7 +494,10 @@ impl PublishSink for Links {
     fn answer_expected_by(&self, now: Instant, link: LinkId) -> Option<Instant> {
         let connection = self.connections.get(link)?;
         let window = &connection.state.unanswered;
-        window.expected_by(&clock_of(connection, now), ANSWER_TIMEOUT)
+        // An application that resends only briefly wants to learn of a silent station as soon.
+        let limit = self.resend_for.unwrap_or(Duration::MAX);
+        let clock = clock_of(connection, now).excusing_at_most(limit);
+        window.expected_by(&clock, ANSWER_TIMEOUT)
     }
 
     fn send(

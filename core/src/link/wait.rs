@@ -44,6 +44,13 @@ impl LinkClock {
         self.backlog += bytes as u64;
         self
     }
+
+    /// Lets the backlog excuse a silence of at most `limit`, at a millisecond for each byte.
+    pub(crate) fn excusing_at_most(mut self, limit: Duration) -> Self {
+        let bytes = u64::try_from(limit.as_millis()).unwrap_or(u64::MAX);
+        self.backlog = self.backlog.min(bytes);
+        self
+    }
 }
 
 /// One wait. Its owner schedules the checks.
