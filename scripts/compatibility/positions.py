@@ -14,7 +14,7 @@ from scene import Check, Failure, Scene
 HOLES = 20
 # Above this many sequences, a current position has the key `expires`, which 0.1.3 refuses.
 MOST_SHARED_SEQUENCES = 4096
-# A position forgets the sequences beyond these.
+# A position that exceeds this many sequences keeps fifteen sixteenths of them.
 MOST_SEQUENCES = 8192
 SUB = "sub demo/** --from open --since start --resume resume"
 # The command publishes to only one topic in a run.
@@ -101,7 +101,7 @@ def save_sequences(scene: Scene, writer: Path, count: int) -> str:
     arguments = f"publish.py {station.address} {count}"
     scene.start(Path(sys.executable), arguments, under=WITH_PACKAGE).expect()
     scene.start(writer, f"{SUB} --until-now {station.flag}").expect(stdout=count * "old\n")
-    expect_key(scene, "publisher", min(count, MOST_SEQUENCES))
+    expect_key(scene, "publisher", kept_of(count))
     return station.flag
 
 
@@ -109,7 +109,11 @@ def expect_resume(scene: Scene, reader: Path, at: str, count: int) -> None:
     """Expects only a new fact, and then a position that adds its sequence to the saved ones."""
     scene.run(CURRENT, f"pub demo/new -m new {at}")
     scene.start(reader, f"{SUB} --until-now {at}").expect(stdout="new\n")
-    expect_key(scene, "publisher", min(count + 1, MOST_SEQUENCES))
+    expect_key(scene, "publisher", kept_of(count) + 1)
+
+
+def kept_of(count: int) -> int:
+    return count if count <= MOST_SEQUENCES else MOST_SEQUENCES // 16 * 15
 
 
 def expect_key(scene: Scene, key: str, count: int) -> None:
