@@ -1,6 +1,7 @@
 //! The configurable limits of clients and stations, and reports of their memory use.
 
 mod client;
+pub(crate) mod fleet;
 mod station;
 
 pub use self::client::ClientLimits;

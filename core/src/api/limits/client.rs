@@ -1,5 +1,6 @@
 //! The limits of a client, and the memory that they allow.
 
+use super::fleet::{SEQUENCES, room_for};
 use super::{DEDUP_COUNTERS, FLOOR, TOPIC, sum};
 use crate::inbound::verdicts::SourceLimits;
 
@@ -54,7 +55,7 @@ pub struct ClientLimits {
     /// announcements is allowed in addition to `tickets`. At the limit, opening a publisher is
     /// refused.
     pub open_publishers: usize,
-    /// Topics with their own sequence numbers. Default 65,536. At the limit, the least recently
+    /// Topics with their own sequence numbers. Default 131,072. At the limit, the least recently
     /// used sequence is dropped and later restarts in a new epoch. Its subscribers get `Restarted`.
     pub counters: usize,
     /// Signature checks that the driver has not answered. Default 1024. At most 16 are for
@@ -97,7 +98,7 @@ impl Default for ClientLimits {
             batch_window: 1000,
             tickets: 1024,
             open_publishers: 256,
-            counters: 65_536,
+            counters: room_for(SEQUENCES),
             pending_verifications: 1024,
             publishers: 4096,
             answers: 64,

@@ -1,0 +1,16 @@
+//! The fleet that clients and stations serve with their default limits.
+//!
+//! Each limit that a fleet can reach derives its default from these sizes, so that no table fills
+//! long before the others.
+
+/// The members of a realm.
+pub(crate) const MEMBERS: usize = 50_000;
+
+/// The sequences that they publish. A sequence is one run of one publisher on one topic.
+pub(crate) const SEQUENCES: usize = 2 * MEMBERS;
+
+/// The default limit of a table in which such a fleet needs `entries`. The fleet stays below the
+/// warning, which comes at four fifths of a limit.
+pub(crate) const fn room_for(entries: usize) -> usize {
+    (entries + entries / 4 + 1).next_power_of_two()
+}
