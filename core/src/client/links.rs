@@ -420,8 +420,8 @@ impl Links {
         nearest.filter(|offset| offset.unsigned_abs() > SKEW_MS)
     }
 
-    pub(super) fn status(&self) -> Vec<LinkStatus> {
-        let stations = self.dialler.iter().map(|(station, configured)| {
+    pub(super) fn status(&self) -> impl Iterator<Item = LinkStatus> {
+        self.dialler.iter().map(|(station, configured)| {
             let link = configured.link();
             let connection = link.and_then(|link| self.connections.get(link));
             LinkStatus {
@@ -446,8 +446,7 @@ impl Links {
                 last_error: configured.last_error,
                 dial_failure: configured.dial_failure,
             }
-        });
-        stations.collect()
+        })
     }
 
     pub(super) fn memory(&self) -> usize {

@@ -59,12 +59,18 @@ struct Lookup {
 #[derive(Debug)]
 struct Exchange {
     request: RecordRequest,
-    unanswered: Vec<RecordLink>,
-    /// The waits that a slow link can extend. A lookup has none after its first answer.
-    waits: Vec<(LinkId, Wait)>,
+    unanswered: Vec<Asked>,
     timeout: Duration,
     deadline: Option<Instant>,
     answers: Answers,
+}
+
+/// A station that owes an exchange its answer.
+#[derive(Debug)]
+struct Asked {
+    to: RecordLink,
+    /// The wait that a slow link can extend. It ends when another station answers the lookup.
+    wait: Option<Wait>,
 }
 
 #[derive(Debug)]
@@ -78,9 +84,8 @@ impl Exchange {
         let position = self
             .unanswered
             .iter()
-            .position(|asked| asked.link == link)?;
-        self.waits.retain(|(awaited, _)| *awaited != link);
-        Some(self.unanswered.remove(position).station)
+            .position(|asked| asked.to.link == link)?;
+        Some(self.unanswered.remove(position).to.station)
     }
 }
 
@@ -284,7 +289,7 @@ impl<P> Records<P> {
         now: Instant,
         id: u64,
         request: RecordRequest,
-        unanswered: Vec<RecordLink>,
+        asked: Vec<RecordLink>,
         answers: Answers,
     ) {
         let timeout = match answers {
@@ -293,12 +298,12 @@ impl<P> Records<P> {
         };
         let deadline = now.saturating_add(timeout);
         self.deadlines.insert(deadline, id);
+        let unanswered = asked.into_iter().map(|to| Asked { to, wait: None });
         self.exchanges.insert(
             id,
             Exchange {
                 request,
-                unanswered,
-                waits: Vec::new(),
+                unanswered: unanswered.collect(),
                 timeout,
                 deadline: Some(deadline),
                 answers,
@@ -308,8 +313,10 @@ impl<P> Records<P> {
 
     /// Notes that the frame of an exchange has been queued on a link.
     pub(super) fn handle_queued(&mut self, id: u64, link: LinkId, clock: &LinkClock) {
-        if let Some(exchange) = self.exchanges.get_mut(&id) {
-            exchange.waits.push((link, Wait::for_answer(clock)));
+        if let Some(exchange) = self.exchanges.get_mut(&id)
+            && let Some(asked) = exchange.unanswered.iter_mut().find(|it| it.to.link == link)
+        {
+            asked.wait = Some(Wait::for_answer(clock));
         }
     }
 
@@ -320,7 +327,9 @@ impl<P> Records<P> {
             if let (Answers::Find(key, evidence), None) = (&mut exchange.answers, frame.reason)
                 && evidence.merge(self.profile, key, frame.records).is_some()
             {
-                exchange.waits.clear();
+                for asked in &mut exchange.unanswered {
+                    asked.wait = None;
+                }
                 let grace = now.mono.saturating_add_millis(GRACE_MS);
                 self.deadlines
                     .advance(frame.id, &mut exchange.deadline, Some(grace));
@@ -367,8 +376,8 @@ impl<P> Records<P> {
         };
         self.deadlines.cancel(exchange.deadline, id);
         for silent in exchange.unanswered {
-            exchange.answers.add_failure(silent.station);
-            self.demote(silent.link);
+            exchange.answers.add_failure(silent.to.station);
+            self.demote(silent.to.link);
         }
         let request = exchange.request;
         match (self.requests.remove(&request), exchange.answers) {
@@ -456,9 +465,9 @@ impl<P> Records<P> {
         let Request::Finding(Some(_), _) = self.requests.get(&exchange.request)? else {
             return None;
         };
-        let pauses = exchange.unanswered.iter_mut().map(|asked| {
-            let before = core::mem::replace(&mut asked.paused, paused(asked.link));
-            asked.paused.saturating_sub(before)
+        let pauses = exchange.unanswered.iter_mut().map(|Asked { to, .. }| {
+            let before = core::mem::replace(&mut to.paused, paused(to.link));
+            to.paused.saturating_sub(before)
         });
         let pause = pauses.max().filter(|pause| *pause >= MIN_PAUSE)?;
         let pause = pause.min(exchange.timeout);
@@ -474,9 +483,10 @@ impl<P> Records<P> {
         clock: impl Fn(LinkId) -> Option<LinkClock>,
     ) -> Option<()> {
         let exchange = self.exchanges.get_mut(&id)?;
-        let waits = exchange.waits.iter_mut();
-        let deadlines =
-            waits.filter_map(|(link, wait)| wait.extend(&clock(*link)?, exchange.timeout));
+        let deadlines = exchange.unanswered.iter_mut().filter_map(|asked| {
+            let wait = asked.wait.as_mut()?;
+            wait.extend(&clock(asked.to.link)?, exchange.timeout)
+        });
         let latest = deadlines.max()?;
         self.deadlines.set(id, &mut exchange.deadline, Some(latest));
         Some(())

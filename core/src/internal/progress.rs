@@ -64,12 +64,12 @@ impl Progress {
 
     /// Whether the client has no link, but is making an attempt that follows no failure.
     pub fn is_connecting(&self, client: &Client) -> bool {
-        let is_hopeful = |link: &LinkStatus| {
+        let is_hopeful = |link: LinkStatus| {
             matches!(link.state, LinkState::Dialling | LinkState::Handshaking)
                 && link.dial_failure.is_none()
                 && link.last_error.is_none()
         };
-        !client.has_link() && client.status().links.iter().any(is_hopeful)
+        !client.has_link() && client.has_link_that(is_hopeful)
     }
 
     /// Lengthens a default `timeout` to what the current stage may need on a distant link.
@@ -101,10 +101,10 @@ impl Progress {
 
 impl Stage {
     fn of(client: &Client) -> Self {
-        let is_handshaking = |link: &LinkStatus| link.state == LinkState::Handshaking;
+        let is_handshaking = |link: LinkStatus| link.state == LinkState::Handshaking;
         if client.has_link() {
             Self::Linked(client.pull_stage())
-        } else if client.status().links.iter().any(is_handshaking) {
+        } else if client.has_link_that(is_handshaking) {
             Self::Handshaking
         } else {
             Self::Dialling(client.dial_stage())

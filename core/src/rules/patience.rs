@@ -19,11 +19,11 @@ pub(crate) const LONGEST_RETRY: Duration = Duration::from_secs(8);
 
 /// Spaces the retries of a key pull by the keyring's [`backoff`], with jitter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Backoff {
+pub(crate) struct PullRetries {
     failures: u32,
 }
 
-impl Backoff {
+impl PullRetries {
     /// Counts a failure, and returns the time of the retry.
     pub(crate) fn next(&mut self, now: Instant, longest: Duration, rng: &mut Rng) -> Instant {
         self.failures = self.failures.saturating_add(1);

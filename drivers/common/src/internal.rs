@@ -1,9 +1,15 @@
 //! Plumbing for the command and the bindings. It is not part of the public interface.
 
+#[cfg(feature = "files")]
 pub use crate::node::steps::distance::{
     first_link_while_advancing, is_advancing, plus_round_trips,
 };
+#[cfg(feature = "files")]
 pub use crate::node::steps::finishing::drain_while_advancing;
+
+/// The most bytes of an outgoing WebSocket message, which are those of one TLS record. Browsers and
+/// stations read only whole messages, so a longer one would make a slow link look silent.
+pub const MAX_WEBSOCKET_WRITE: usize = 16 * 1024 + 22;
 
 /// Whether the configuration is usable, and its outbox is known to have nothing to send. Unlike
 /// opening the node, this writes nothing.

@@ -12,7 +12,6 @@ mod files;
 #[cfg(feature = "files")]
 #[doc(hidden)]
 pub mod formats;
-#[cfg(feature = "files")]
 #[doc(hidden)]
 pub mod internal;
 mod machine;

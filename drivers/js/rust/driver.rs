@@ -7,6 +7,7 @@ use std::time::Duration;
 use tidings::code::{PublishRefusal, UnopenedReason};
 use tidings::pump::{Pump, Step};
 use tidings::{Action, Client, Instant, Now, Outcome, Publish, Refused, Ticket};
+use tidings_common::internal::MAX_WEBSOCKET_WRITE;
 use tidings_common::node::{self as steps, Context};
 use tidings_common::requests::{self, NodeHandle};
 use tidings_common::{ClientRef, Clock, EpochFile, NodeSettings, StartError};
@@ -19,9 +20,6 @@ use crate::renewal::Renewal;
 
 /// How often a link with a full socket tries again. A WebSocket has no event for that.
 const WRITE_RETRY: Duration = Duration::from_millis(4);
-/// The most bytes of one write, and so of one WebSocket message: one TLS record. A station reads
-/// only whole messages, so a longer one would make a slow link look silent.
-const MAX_WRITE: usize = 16 * 1024 + 22;
 
 #[derive(Clone)]
 pub(crate) struct Driver(Arc<Shared>);
@@ -110,7 +108,7 @@ impl Driver {
                 Order::Dial => sockets.dial(station),
                 Order::HangUp => sockets.hang_up(station),
                 Order::Write(bytes) => {
-                    let parts = bytes.chunks(MAX_WRITE);
+                    let parts = bytes.chunks(MAX_WEBSOCKET_WRITE);
                     parts.for_each(|part| sockets.write(station, part));
                 }
             }

@@ -76,7 +76,12 @@ impl Client {
 
     /// Whether a link owes the answer to a publication.
     pub(crate) fn awaits_answers(&self) -> bool {
-        self.links.status().iter().any(|link| link.unanswered > 0)
+        self.has_link_that(|link| link.unanswered > 0)
+    }
+
+    /// Whether the link to any station passes the test. This is cheaper than the whole status.
+    pub(crate) fn has_link_that(&self, test: impl FnMut(crate::LinkStatus) -> bool) -> bool {
+        self.links.status().any(test)
     }
 
     /// Whether every linked station keeps the epochs of a topic in order (WIRE.md section 9.9).

@@ -39,7 +39,7 @@ impl Client {
         let counts = self.links.connections.counts();
         ClientStatus {
             id: self.id,
-            links: self.links.status(),
+            links: self.links.status().collect(),
             subscriptions: self.subscriptions.len(),
             unsettled: self.publishing.len(),
             lanes: self.subscriptions.lanes(),

@@ -1,7 +1,7 @@
 //! Times the requests to a failing distributor while a fact or a publication waits for it.
 
 use crate::base::rng::Rng;
-use crate::rules::patience::{Backoff, LONGEST_RETRY};
+use crate::rules::patience::{LONGEST_RETRY, PullRetries};
 use crate::{Duration, Instant};
 
 /// The longest time between two requests while the clock is wrong, so that they cannot succeed.
@@ -12,7 +12,7 @@ pub(super) struct Outage {
     /// When a fact first found the distributor failing.
     since: Option<Instant>,
     retry_at: Option<Instant>,
-    backoff: Backoff,
+    backoff: PullRetries,
     rng: Rng,
 }
 
@@ -21,7 +21,7 @@ impl Outage {
         Self {
             since: None,
             retry_at: None,
-            backoff: Backoff::default(),
+            backoff: PullRetries::default(),
             rng,
         }
     }
@@ -33,7 +33,7 @@ impl Outage {
 
     /// Ends the outage, because the distributor has answered or no fact waits any more.
     pub(super) fn end(&mut self) {
-        (self.since, self.backoff) = (None, Backoff::default());
+        (self.since, self.backoff) = (None, PullRetries::default());
     }
 
     /// Schedules one repetition of the failed requests.
@@ -49,7 +49,7 @@ impl Outage {
     /// Brings a scheduled repetition forward to `at`, because the cause may be gone.
     pub(super) fn reset_backoff(&mut self, at: Instant) {
         self.retry_at = self.retry_at.map(|retry_at| retry_at.min(at));
-        self.backoff = Backoff::default();
+        self.backoff = PullRetries::default();
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {

@@ -34,8 +34,8 @@ pub struct SourceLimits {
     pub refresh_margin_ms: u64,
     /// The lifetime of a refusal in ms. Default 10,000. With zero, refusals are not cached.
     pub refusal_ttl_ms: u64,
-    /// The timeout of a lookup in ms, and the minimum interval between refreshes. Default 5000, at
-    /// least 1.
+    /// How long a lookup waits for each answer in ms, and the minimum interval between refreshes.
+    /// Default 5000, at least 1.
     pub lookup_timeout_ms: u64,
 }
 

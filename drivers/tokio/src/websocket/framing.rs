@@ -8,6 +8,7 @@ use std::net::SocketAddr;
 
 use bytes::{Buf, Bytes};
 use tidings_common::Socket;
+use tidings_common::internal::MAX_WEBSOCKET_WRITE;
 use tungstenite::error::ProtocolError;
 use tungstenite::protocol::frame::coding::{CloseCode, Data, OpCode};
 use tungstenite::protocol::frame::{CloseFrame, Frame, FrameHeader};
@@ -16,9 +17,6 @@ use tungstenite::{Error, Message};
 
 /// The most bytes of an incoming message.
 const MAX_MESSAGE: usize = 128 * 1024;
-/// The most bytes of an outgoing message, which are those of one TLS record. A browser delivers
-/// only whole messages, so a longer one would make a slow link look silent.
-const MAX_SENT: usize = 16 * 1024 + 22;
 /// The most bytes that one read takes from the socket. Endless pings cannot keep the task busy.
 const READ_BUDGET: usize = 2 * MAX_MESSAGE;
 /// The read buffer of an idle link.
@@ -146,7 +144,7 @@ impl Output {
             return Ok(0);
         }
         if self.missing == 0 {
-            self.missing = offered.min(MAX_SENT);
+            self.missing = offered.min(MAX_WEBSOCKET_WRITE);
             let header = FrameHeader {
                 opcode: OpCode::Data(Data::Binary),
                 ..FrameHeader::default()

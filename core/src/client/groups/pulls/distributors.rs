@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use crate::base::rng::Rng;
 use crate::record::{Found, Query, Record, RecordError, Statement, Subject};
-use crate::rules::patience::{Backoff, LONGEST_RETRY};
+use crate::rules::patience::{LONGEST_RETRY, PullRetries};
 use crate::{Duration, Instant, KeyId, NodeId, Now, RealmId};
 
 /// How long the result of a search or a confirmation may be reused.
@@ -59,7 +59,7 @@ struct Confirmation {
     confirmed_at: Option<Now>,
     is_running: bool,
     retry_at: Option<Instant>,
-    backoff: Backoff,
+    backoff: PullRetries,
 }
 
 #[derive(Debug, Default)]
@@ -144,7 +144,7 @@ impl Distributors {
                 confirmed_at: None,
                 is_running: false,
                 retry_at: None,
-                backoff: Backoff::default(),
+                backoff: PullRetries::default(),
             });
             all.len() - 1
         });
@@ -209,7 +209,7 @@ impl Distributors {
         known.is_running = false;
         match found {
             Ok(records) if records.iter().any(delegates_distributor) => {
-                (known.confirmed_at, known.backoff) = (Some(now), Backoff::default());
+                (known.confirmed_at, known.backoff) = (Some(now), PullRetries::default());
                 self.org_key = org_key(records);
                 None
             }

@@ -8,7 +8,7 @@ use crate::base::rng::Rng;
 use crate::call::MAX_TIMEOUT;
 use crate::distributor::Procedure;
 use crate::keyring::KeySelector;
-use crate::rules::patience::Backoff;
+use crate::rules::patience::PullRetries;
 use crate::{Duration, Instant, NodeId};
 
 /// The longest wait after a full queue. Each retry takes time from the host that must empty it.
@@ -68,7 +68,7 @@ pub(super) struct Pull {
     untried: VecDeque<Advertised>,
     /// Every target that has been in `untried`.
     known: Vec<Advertised>,
-    queue_retries: Backoff,
+    queue_retries: PullRetries,
 }
 
 impl Pull {
@@ -84,7 +84,7 @@ impl Pull {
             ends_at: now.saturating_add(MAX_TIMEOUT),
             untried: VecDeque::new(),
             known: Vec::new(),
-            queue_retries: Backoff::default(),
+            queue_retries: PullRetries::default(),
         }
     }
 
@@ -129,7 +129,7 @@ impl Pull {
 
     /// Tries a target with a full queue again later. From the second time on, the others go first.
     pub(super) fn retry_later(&mut self, now: Instant, target: Advertised, rng: &mut Rng) {
-        match self.queue_retries == Backoff::default() {
+        match self.queue_retries == PullRetries::default() {
             true => self.untried.push_front(target),
             false => self.untried.push_back(target),
         }

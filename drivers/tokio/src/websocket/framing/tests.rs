@@ -114,7 +114,7 @@ proptest! {
         prop_assert!(read == stream);
         let mut echoed = Vec::new();
         for message in messages(socket.output) {
-            prop_assert!(message.len() <= MAX_SENT);
+            prop_assert!(message.len() <= MAX_WEBSOCKET_WRITE);
             match message {
                 Message::Binary(part) => echoed.extend_from_slice(&part),
                 other => prop_assert_eq!(other, Message::Pong("ping".into())),
