@@ -7,6 +7,8 @@ mod backbone;
 mod client;
 mod disk;
 mod faults;
+#[cfg(feature = "growth")]
+mod growth;
 mod history;
 mod job;
 #[cfg(feature = "links")]
@@ -79,6 +81,9 @@ enum Other {
     Faults(faults::Args),
     /// Compare a backbone's station without subscribers with the publisher's station
     Backbone(backbone::Args),
+    /// Compare the cost of a fleet's jobs with that at ten times its size
+    #[cfg(feature = "growth")]
+    Growth(growth::Args),
     /// Compare the time and the data on slow links with those of Mosquitto
     #[cfg(feature = "links")]
     Links(links::Args),
@@ -115,6 +120,8 @@ fn run(args: Args) -> Result<()> {
         Some(Other::Disk(disk)) => return disk::run(disk, &programs),
         Some(Other::Faults(faults)) => return faults::run(faults, programs.tidings),
         Some(Other::Backbone(backbone)) => return backbone::run(backbone, &programs),
+        #[cfg(feature = "growth")]
+        Some(Other::Growth(growth)) => return growth::run(growth, &programs.tidings),
         #[cfg(feature = "links")]
         Some(Other::Links(links)) => return links::run(links, &programs.tidings),
         #[cfg(feature = "outbox")]

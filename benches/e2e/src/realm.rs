@@ -16,7 +16,7 @@ pub(crate) const FOLDER: &str = "team";
 
 /// Writes the folder of each member, and admits them all.
 ///
-/// `invite` rewrites the list of all members each time, which is too slow for thousands. So only
+/// A baseline may lack `invite --names`, and single runs are too slow for thousands. So only
 /// the first member is invited. The others get files like its own, and one command admits them.
 pub(crate) fn admit(tidings: &Path, folder: &Path, members: usize) -> Result<()> {
     let run = |line: String| run_in(folder, Command::new(tidings).args(line.split(' ')));
