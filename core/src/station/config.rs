@@ -219,7 +219,7 @@ impl StationConfig {
     ///
     /// Once a publisher has reached that, the station refuses its publications as `not_stored`
     /// until midnight. The count includes what other stations have accepted, and starts at zero
-    /// with each start. Beyond 16,384 publishers in a realm, the station forgets the lighter half.
+    /// with each start. Beyond 65,536 publishers in a realm, the station forgets the lighter half.
     #[must_use]
     pub fn keep_quota(mut self, bytes: u64) -> Self {
         self.keep_quota = Some(bytes);

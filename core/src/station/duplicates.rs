@@ -12,6 +12,7 @@ use core::num::NonZeroU64;
 
 use super::types::{SequenceKey, sequence_key};
 use crate::api::limits::MemoryReport;
+use crate::api::limits::fleet::{SEQUENCES, room_for};
 use crate::base::rng::Rng;
 use crate::base::time::Now;
 use crate::collections::interner::{self, Interner};
@@ -20,7 +21,7 @@ use crate::wire::{Identity, NUMBER_LIMIT, Publication, Via};
 use crate::{NodeId, PublicationHash, RealmId};
 
 /// The most sequences whose range is tracked.
-const MAX_SEQUENCES: usize = 1 << 16;
+const MAX_SEQUENCES: usize = room_for(SEQUENCES);
 /// The entries examined in one step of eviction.
 const EVICTION_SCAN: usize = 4096;
 /// The insertions between two steps that evict entries which lie far behind.

@@ -1,17 +1,23 @@
 //! The limits of a station, and the memory that they allow.
 
+use super::fleet::{MEMBERS, SEQUENCES, room_for};
 use super::{DEDUP_COUNTERS, FLOOR, TOPIC, sum};
 
+/// The room in the record store for one member's endorsement and term, with former members' share.
+const RECORD_BYTES_PER_MEMBER: usize = 4096;
+
 /// The limits of a [`crate::Station`].
+///
+/// The defaults serve 50,000 members on 100,000 topics. Tables take their memory as they fill.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct StationLimits {
-    /// Concurrent links. Default 16,384. A further connection is closed and reported.
+    /// Concurrent links. Default 65,536. A further connection is closed and reported.
     pub links: usize,
     /// Realms with subscriptions, not counting pinned realms. Default 1000. One node may open a
     /// quarter of them. A further subscription is refused with `too_many_realms`.
     pub subscribed_realms: usize,
-    /// Topics with a ring, over all realms. Default 10,000.
+    /// Topics with a ring, over all realms. Default 131,072.
     ///
     /// At the limit, a ring may be evicted if it has no subscriber, or if it is fully sent and its
     /// publisher has opened over a quarter of the rings. Otherwise a publication on a new topic is
@@ -20,7 +26,7 @@ pub struct StationLimits {
     /// The same limit applies to filters that linger after their last subscription. A node with
     /// many of them loses its oldest first. A resume across either eviction is `expired`.
     pub topics: usize,
-    /// Subscriptions per topic or filter. Default 10,000. A further one is refused with
+    /// Subscriptions per topic or filter. Default 65,536. A further one is refused with
     /// `too_many_subscriptions`.
     pub subscribers_per_topic: usize,
     /// Subscriptions per link. Default 1024. A further one is refused with
@@ -71,7 +77,7 @@ pub struct StationLimits {
     /// Peers in the mesh: at most 1000. Default 64. The links that the station dials to its peers
     /// may exceed `links`.
     pub peers: usize,
-    /// Topics and filters that one peer may claim. Default 32,768. A further claim is dropped and
+    /// Topics and filters that one peer may claim. Default 131,072. A further claim is dropped and
     /// reported. Its subscribers receive a gap every 10 s until the claim fits.
     pub claims_per_peer: usize,
     /// Publications retained for one peer. Default 100,000. If the peer misses an evicted one, all
@@ -82,34 +88,34 @@ pub struct StationLimits {
     /// Unread dead letters. Default 256. A further one replaces the oldest. With 0, dead letters
     /// are only counted.
     pub dead_letters: usize,
-    /// Memory for stored records, in bytes. Default 64 MiB. A record that does not fit is refused.
+    /// Memory for stored records, in bytes. Default 256 MiB. A record that does not fit is refused.
     pub record_bytes: usize,
 }
 
 impl Default for StationLimits {
     fn default() -> Self {
         Self {
-            links: 16_384,
+            links: room_for(MEMBERS),
             subscribed_realms: 1000,
-            topics: 10_000,
-            subscribers_per_topic: 10_000,
+            topics: room_for(SEQUENCES),
+            subscribers_per_topic: room_for(MEMBERS),
             subscriptions_per_link: 1024,
             filters_per_link: 64,
             ring_items: 10_000,
             ring_bytes: 256 << 20,
             dedup_entries: 1 << 22,
             publish_window: 1024,
-            publishers: 65_536,
+            publishers: room_for(MEMBERS),
             answers: 4096,
             ones_per_link: 64,
             read_bytes: 64 << 20,
             publication_bytes: 1_048_000,
             peers: 64,
-            claims_per_peer: 32_768,
+            claims_per_peer: room_for(SEQUENCES),
             peer_ring_items: 100_000,
             peer_ring_bytes: 64 << 20,
             dead_letters: 256,
-            record_bytes: 64 << 20,
+            record_bytes: room_for(MEMBERS) * RECORD_BYTES_PER_MEMBER,
         }
     }
 }
@@ -191,7 +197,7 @@ impl StationLimits {
             // Lingering filters.
             (self.topics, 2 * TOPIC + 512),
             (self.dedup_entries, 160),
-            (1 << 16, 256),
+            (room_for(SEQUENCES), 256),
             (self.publishers, 1024),
             (realms, 512),
             // Each segment of a filter may be a node in two tries.

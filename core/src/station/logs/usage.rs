@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::effect::Effect;
+use crate::api::limits::fleet::{MEMBERS, room_for};
 use crate::base::time::{Duration, Instant};
 use crate::code::DiagnosticCode;
 use crate::{NodeId, WallMs};
@@ -12,7 +13,7 @@ use crate::{NodeId, WallMs};
 const DAY_MS: u64 = 86_400_000;
 /// The most publishers that a log counts without a quota, and with one.
 const MAX_WATCHED: usize = 256;
-const MAX_RATIONED: usize = 16_384;
+const MAX_RATIONED: usize = room_for(MEMBERS);
 /// The most publishers that a warning names.
 const MAX_NAMED: usize = 3;
 /// A log at its size limit evicts all the time, so it warns only this often.

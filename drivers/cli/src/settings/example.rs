@@ -51,10 +51,10 @@ batch_signatures = false               # faster, but refuses subscribers that ca
 #tls_key = "station-key.pem"           # its private key
 
 [station.limits]                       # at a limit, the station refuses the request or reports the loss
-links = 16384                          # concurrent links
+links = 65536                          # concurrent links
 subscribed_realms = 1000               # one node may use a quarter of them
-topics = 10000                         # topics with retained publications, in all realms
-subscribers_per_topic = 10000
+topics = 131072                        # topics with retained publications, in all realms
+subscribers_per_topic = 65536
 subscriptions_per_link = 1024
 filters_per_link = 64                  # subscriptions with wildcards
 ring_items = 10000                     # publications retained per topic for slow or returning subscribers
@@ -67,10 +67,10 @@ ones_per_link = 64                     # queued anycast publications per link
 read_bytes = "64MiB"                   # buffers for long incoming frames, on all links together
 publication_bytes = 1048000            # the longest publication
 peers = 64                             # other stations of the mesh
-claims_per_peer = 32768                # topics and filters that one peer may ask for
+claims_per_peer = 131072               # topics and filters that one peer may ask for
 peer_ring_items = 100000               # publications retained per peer, for replay after a partition
 peer_ring_bytes = "64MiB"              # their total size, per peer
-record_bytes = "64MiB"                 # memberships and other records, about 1.3 KB each
+record_bytes = "256MiB"                # memberships and other records, about 1.3 KB each
 dead_letters = 256                     # unread dead letters; with 0 they are counted but not logged
 
 [station.connection_limits]            # checked before any handshake work
@@ -111,7 +111,7 @@ publish_window = 256                   # unanswered publications per link
 batch_window = 1000                    # the same for batch-signed publications of up to 16 KiB
 tickets = 1024                         # publications without an outcome
 open_publishers = 256
-counters = 65536                       # topics that this node publishes to
+counters = 131072                      # topics that this node publishes to
 pending_verifications = 1024           # signatures being checked on other threads
 publishers = 4096                      # cached public keys
 answers = 64                           # unread answers per station
