@@ -12,6 +12,7 @@ import sys
 from pathlib import Path
 
 import paho.mqtt.client as mqtt
+import paho.mqtt.publish
 import pytest
 from conftest import PATIENCE, history, payloads, take, until
 from paho.mqtt.enums import CallbackAPIVersion
@@ -19,6 +20,7 @@ from paho.mqtt.enums import CallbackAPIVersion
 import tidings
 
 ROOT = Path(__file__).parents[3]
+BRIDGE = ROOT / "drivers/python/examples/mqtt_bridge.py"
 
 
 def test_a_later_run_sends_what_was_stored_without_a_station(nowhere, station, node, key, caplog):
@@ -168,8 +170,8 @@ def test_the_recipe_runs_as_it_is_printed():
 
 
 @pytest.fixture
-def broker(spawn):
-    """The port of a Mosquitto, which logs each packet."""
+def broker(spawn, request):
+    """The port of a Mosquitto, which logs each packet. A parameter adds settings."""
     program = shutil.which("mosquitto") or shutil.which("mosquitto", path="/usr/sbin")
     assert program, "install mosquitto"
     with socket.socket() as reserved:
@@ -178,6 +180,7 @@ def broker(spawn):
         port = reserved.getsockname()[1]
         Path("mosquitto.conf").write_text(
             f"listener {port} 127.0.0.1\nallow_anonymous true\nlog_type all\n"
+            + getattr(request, "param", "")
         )
         process = spawn(program, "-c", "mosquitto.conf")
         process.expect("running")
@@ -193,8 +196,7 @@ def test_the_bridge_loses_no_message_through_a_kill_and_an_outage(team, broker, 
     device.loop_start()
 
     def start_bridge():
-        program = ROOT / "drivers/python/examples/mqtt_bridge.py"
-        return spawn(sys.executable, program, config, "127.0.0.1", str(broker.port))
+        return spawn(sys.executable, BRIDGE, config, "127.0.0.1", str(broker.port))
 
     def publish(topic, bodies):
         for sent in [device.publish(topic, body, qos=1) for body in bodies]:
@@ -229,3 +231,61 @@ def test_the_bridge_loses_no_message_through_a_kill_and_an_outage(team, broker, 
         ]
     # The broker repeats the messages whose acknowledgements the kill has lost.
     assert list(dict.fromkeys(bodies)) == list(range(200))
+
+
+@pytest.fixture
+def bridge_arguments(station, key, broker):
+    settings = f"[node]\nstations = ['{station.address}']\nkey = '{key}'\noutbox = 'box'\n"
+    Path("bridge.toml").write_text(settings)
+    return BRIDGE, "bridge.toml", "127.0.0.1", str(broker.port)
+
+
+def publish_mqtt(broker, messages, retain=False):
+    messages = [(topic, body, 1, retain) for topic, body in messages]
+    paho.mqtt.publish.multiple(messages, "127.0.0.1", broker.port)
+
+
+def test_the_bridge_keeps_up_with_a_burst_on_a_slow_disk(bridge_arguments, broker, script, node):
+    slow_disk = """
+        import runpy, sys, time, tidings
+        def slowly(call):
+            return lambda *arguments: (time.sleep(0.3), call(*arguments))
+        tidings.Node.send, tidings.Node.flush = map(slowly, (tidings.Node.send, tidings.Node.flush))
+        del sys.argv[0]
+        runpy.run_path(sys.argv[0], run_name="__main__")
+    """
+    script(slow_disk, *bridge_arguments)
+    broker.expect("Sending SUBACK")
+    # Mosquitto queues only 1,000 messages.
+    bodies = [str(number) for number in range(1500)]
+    publish_mqtt(broker, [("sensors/pump", body) for body in bodies])
+    facts = take(node.read("demo/acme/mqtt/**", sources="open", since="start"), len(bodies))
+    assert [fact.payload["body"] for fact in facts] == bodies
+
+
+def test_a_new_filter_replaces_that_of_the_last_run(bridge_arguments, broker, spawn, node):
+    reader = node.read("demo/**", sources="open")
+    first = spawn(sys.executable, *bridge_arguments)
+    saved = Path("bridge.toml.mqtt-filter")
+    until(lambda: saved.exists() and saved.read_text())
+    first.kill()
+    publish_mqtt(broker, [("cameras/", "retained")], retain=True)
+    second = spawn(sys.executable, *bridge_arguments, "cameras/#")
+    broker.expect("Received PUBACK")
+    until(lambda: saved.read_text() == "cameras/#")
+    assert payloads(take(reader, 1))[0]["body"] == "retained"
+    second.kill()
+
+    # All these topics are invalid in tidings, so their facts share one topic and its order.
+    spawn(sys.executable, *bridge_arguments, "cameras/#")
+    broker.expect("Sending SUBACK")
+    publish_mqtt(broker, [("sensors/", "old"), ("cameras/", bytes(2 << 20)), ("cameras/", "new")])
+    large, last = payloads(take(reader, 2))
+    assert (large["dropped_bytes"], last["body"]) == (2 << 20, "new")
+
+
+@pytest.mark.parametrize(
+    ("broker", "topics"), [("max_qos 0\n", "sensors/#"), ("", "a/#/b")], indirect=["broker"]
+)
+def test_a_refused_subscription_ends_the_bridge(bridge_arguments, spawn, topics):
+    assert "cannot subscribe" in spawn(sys.executable, *bridge_arguments, topics).finish(1)
