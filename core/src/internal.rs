@@ -1,6 +1,7 @@
 //! Plumbing between the core and the drivers of this project. It is unstable, and not part of the
 //! public interface.
 
+pub mod backbone;
 mod progress;
 
 pub use self::progress::Progress;

@@ -49,6 +49,7 @@ pub use self::config::{SlowSubscribers, StationConfig, ValidStationConfig};
 pub use self::coordinator::Station;
 pub use self::dead_letters::{DeadLetter, DeadLetterReason};
 pub use self::link_verifier::LinkVerifier;
+pub use self::logs::{LogReader, LogState, LogWriter, Piece, StreamReader, StreamWriter};
 pub use self::records::{AccessRules, Admission, RecordWrites};
 pub use self::reports::RefusedRequest;
 pub use self::status::{PeerStatus, RealmInfo, StationLink, StationStatus, TopicInfo};

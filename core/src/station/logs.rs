@@ -9,6 +9,7 @@ mod kept;
 mod losses;
 mod milestones;
 mod output;
+mod piece;
 mod rings;
 mod usage;
 
@@ -18,9 +19,12 @@ use alloc::vec::Vec;
 pub(super) use self::effect::Effect;
 use self::external::ExternalLog;
 pub(super) use self::external::{Decoder, ENTRY_OVERHEAD, INVALID_ENTRY};
+pub use self::external::{LogState, StreamReader, StreamWriter};
 pub(super) use self::interface::{DurableLog, Log};
 pub(super) use self::kept::{FrameResult, KeptLog, Stored};
+pub use self::kept::{LogReader, LogWriter};
 pub(super) use self::output::{Output, OutputCounts};
+pub use self::piece::Piece;
 pub(super) use self::rings::Rings;
 use self::usage::Usage;
 use crate::RealmId;
@@ -29,6 +33,7 @@ use crate::backbone::Request;
 use crate::base::rng::Entropy;
 use crate::base::settled_clock::EXPIRY_HELD;
 use crate::base::time::{Duration, Instant, Now, soonest};
+use crate::store::KeptRealm;
 
 /// Which realm has which log.
 #[derive(Debug)]
@@ -172,6 +177,14 @@ impl Logs {
             LogId::External(index) => self.external.get_mut(index),
             _ => None,
         }
+    }
+
+    /// The state of each log that has history.
+    pub(super) fn kept_realms(&self) -> Vec<KeptRealm> {
+        let external = self.external.iter().filter_map(ExternalLog::status);
+        external
+            .chain(self.kept.iter().map(KeptLog::status))
+            .collect()
     }
 
     pub(super) fn are_available(&self) -> bool {

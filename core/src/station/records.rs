@@ -59,6 +59,8 @@ pub(super) struct Records {
     rates: BTreeMap<LinkId, (Instant, u32)>,
     /// False while the store may lack records that its storage has.
     pub(super) available: bool,
+    /// Whether handshakes wait, because the driver reads the records for the first time.
+    pub(super) is_loading: bool,
     counts: Counts,
 }
 
@@ -78,7 +80,8 @@ impl Records {
             storage: Storage::new(config.durable),
             sharing: Sharing::default(),
             rates: BTreeMap::new(),
-            available: true,
+            available: !config.loads_later,
+            is_loading: config.loads_later,
             counts: Counts::default(),
         };
         for record in initial {
@@ -331,13 +334,20 @@ impl Records {
     ) -> Result<(), PublishRefusal> {
         let table = self.available.then_some(&self.table);
         let evidence = &Evidence { now, table };
-        match self.holders.get(link) {
+        let checked = match self.holders.get(link) {
             Some(holder) => self
                 .access
                 .check_holder_publish(evidence, holder, publication),
             None => self.access.check_publish(evidence, sender, publication),
+        };
+        match checked {
+            Err(PublishRefusal::NotAllowed | PublishRefusal::NotPermitted)
+                if self.is_undecided(&publication.realm) =>
+            {
+                Err(PublishRefusal::Draining)
+            }
+            _ => checked.inspect_err(|_| self.counts.not_admitted += 1),
         }
-        .inspect_err(|_| self.counts.not_admitted += 1)
     }
 
     /// Checks the access of a new subscription.
@@ -347,8 +357,17 @@ impl Records {
         from: (LinkId, NodeId),
         wanted: Wanted<'_>,
     ) -> Result<(), SubscribeRefusal> {
-        self.judge_subscription(now, from, wanted, self.available)
-            .inspect_err(|_| self.counts.not_admitted += 1)
+        let (realm, ..) = wanted;
+        match self.judge_subscription(now, from, wanted, self.available) {
+            Err(_) if self.is_undecided(&realm) => Err(SubscribeRefusal::Draining),
+            checked => checked.inspect_err(|_| self.counts.not_admitted += 1),
+        }
+    }
+
+    /// Whether records that the store cannot vouch for now might admit a node. A refusal must then
+    /// be a passing one.
+    fn is_undecided(&self, realm: &RealmId) -> bool {
+        !self.available && self.access.realm_key(realm).is_some()
     }
 
     /// Checks an existing subscription again. A store that is not up to date does not end it.

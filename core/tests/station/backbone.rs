@@ -4,7 +4,10 @@ mod clients;
 mod cluster;
 mod frames;
 mod history;
+mod idle;
 mod passes;
+mod starting;
+mod transfer;
 
 use tidings::{StationConfig, StationLimits};
 

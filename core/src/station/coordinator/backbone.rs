@@ -7,11 +7,11 @@ use super::publish::Admitted;
 use super::submission::Submission;
 use crate::backbone::{Event, Request};
 use crate::base::time::Now;
-use crate::call;
 use crate::code::{ObjectFault, PublishRefusal};
-use crate::station::logs::{Decoder, DurableLog, Effect};
+use crate::station::logs::{Decoder, DurableLog, Effect, LogState};
 use crate::station::types::{Origin, Rejection};
 use crate::wire::{Publication, Via};
+use crate::{RealmId, call};
 
 impl Station {
     /// Returns the next request to the [backbone](crate::backbone). No action announces one, so
@@ -29,6 +29,13 @@ impl Station {
         let effects = self.pass_to_backbone(now, event);
         self.apply(now, effects.unwrap_or_default());
         self.schedule_sweep(now);
+    }
+
+    pub(crate) fn handle_log_state(&mut self, now: Now, realm: RealmId, state: LogState) {
+        let now = self.advance_clock(now);
+        if let Some(log) = self.logs.external(&realm) {
+            log.handle_state(now.mono, state);
+        }
     }
 
     fn pass_to_backbone(&mut self, now: Now, event: Event) -> Option<Vec<Effect>> {

@@ -104,6 +104,10 @@ impl Station {
                     }
                     self.links.finish_frame(link);
                 }
+                None if self.records.is_loading => {
+                    self.links.pause(now, link);
+                    return Ok(Intake::Later);
+                }
                 None => self.handshake(now, link, body)?,
             }
             input.advance(taken);

@@ -110,10 +110,16 @@ impl Station {
         {
             return Err(PublishRefusal::RouteMismatch.into());
         }
-        self.check_access(now, (link, sender), &publication)?;
+        let access = self.check_access(now, (link, sender), &publication);
         let mut input = self.submission(sender, Via::Direct, publication);
         (input.origin, input.verified) = (Some((link, frame.id)), verified);
-        Ok(input)
+        match access {
+            Ok(()) => Ok(input),
+            Err(passing) if passing.reason == PublishRefusal::Draining => {
+                Err(self.fence(&input, passing))
+            }
+            Err(rejection) => Err(rejection),
+        }
     }
 
     /// Decides on a checked `publish`, or returns what it must wait for.

@@ -1,15 +1,23 @@
 //! How records reach the store, the peers and the driver, and how a membership ends.
 
 use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
 
 use super::Station;
-use crate::LinkId;
 use crate::base::settled_clock::EXPIRY_HELD;
 use crate::base::time::Now;
 use crate::code::{DiagnosticCode, RecordRefusal};
 use crate::record::Record;
 use crate::station::records::{RecordWrites, Submission};
 use crate::wire::{FindRecords, Frame, PutRecord, RecordStored, Records, capability};
+use crate::{LinkId, StationConfig};
+
+impl StationConfig {
+    pub(crate) fn start_without_records(mut self) -> Self {
+        self.records.loads_later = true;
+        self
+    }
+}
 
 impl Station {
     /// Returns changes to store. No action announces them, so poll after draining the actions.
@@ -71,9 +79,17 @@ impl Station {
 
     /// Sets whether the store has every record that its storage has. Default: true.
     ///
-    /// While it does not, the station answers `unavailable` and admits no further members.
+    /// While it does not, the station answers `unavailable` to lookups. It admits no further
+    /// members, and refuses their requests as `draining`, so that they try again.
     pub fn set_records_available(&mut self, available: bool) {
         self.records.available = available;
+    }
+
+    pub(crate) fn finish_start(&mut self) {
+        self.records.is_loading = false;
+        for link in Vec::from_iter(self.links.connections.iter().map(|(link, _)| link)) {
+            self.links.retry_input(link);
+        }
     }
 
     pub(super) fn handle_put_record(&mut self, now: Now, link: LinkId, put: &PutRecord<'_>) {

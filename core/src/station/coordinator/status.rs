@@ -4,7 +4,6 @@ use alloc::vec::Vec;
 
 use super::Station;
 use crate::api::limits::MemoryReport;
-use crate::station::logs::KeptLog;
 use crate::station::status::{StationLink, StationStatus};
 
 impl Station {
@@ -36,7 +35,7 @@ impl Station {
             interests: self.realms.interests(),
             topics: self.logs.rings.len(),
             subscriptions: self.subscriptions.len(),
-            kept: self.logs.kept.iter().map(KeptLog::status).collect(),
+            kept: self.logs.kept_realms(),
             warnings: self.logs.rings.warnings().cloned().collect(),
             faults: self.faults.clone(),
             counters: self.counters(),

@@ -10,6 +10,8 @@ mod reader;
 mod readers;
 mod resume;
 mod search;
+mod state;
+mod transfer;
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -22,6 +24,8 @@ use self::last_values::LastValues;
 use self::reader::{Stop, View};
 use self::readers::Readers;
 use self::search::Answered;
+pub use self::state::LogState;
+pub use self::transfer::{StreamReader, StreamWriter};
 use super::effect::Effect;
 use super::interface::{DurableLog, Log, Written};
 use super::output::Output;
@@ -34,6 +38,7 @@ use crate::code::PublishRefusal;
 use crate::station::cursor::Cursor;
 use crate::station::status::TopicInfo;
 use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Rejection, new_run_id};
+use crate::store::KeptRealm;
 use crate::wire::{NUMBER_LIMIT, Position, Publication, Via};
 use crate::{RealmId, WallMs};
 
@@ -43,6 +48,8 @@ const OUTAGE: Duration = Duration::from_secs(15);
 /// A station appends an empty entry to a log that has been silent for this long. That reveals an
 /// outage, and keeps the positions of idle subscribers from ageing out of the log.
 const HEARTBEAT: Duration = Duration::from_secs(5);
+/// While the driver confirms the end of the log, a heartbeat waits this many times as long.
+const RARE_HEARTBEAT: u32 = 12;
 /// The wait before a station tries a full log again.
 const RETRY_FULL: Duration = Duration::from_secs(1);
 /// The reason in the report of anything in a log that is not a valid publication.
@@ -86,6 +93,10 @@ pub(in crate::station) struct ExternalLog {
     heartbeat: Duration,
     /// The start of an outage while entries are unconfirmed, and otherwise the next heartbeat.
     deadline: Instant,
+    /// When the newest entry arrived.
+    head_at: Instant,
+    /// `None` unless the driver reports it.
+    state: Option<LogState>,
     pub(super) invalid_entries: u64,
     pub(super) outages: u64,
     pub(super) resets: u64,
@@ -119,6 +130,8 @@ impl ExternalLog {
             budget,
             heartbeat: HEARTBEAT - Duration::from_millis(4 * u64::from(entropy.draw()[0])),
             deadline: now,
+            head_at: now,
+            state: None,
             invalid_entries: 0,
             outages: 0,
             resets: 0,
@@ -196,6 +209,26 @@ impl ExternalLog {
         }
     }
 
+    /// A state that ends with the head shows that the log responds, so the heartbeat can wait.
+    pub(in crate::station) fn handle_state(&mut self, now: Instant, state: LogState) {
+        self.state = Some(state);
+        let is_idle = self.appends.bytes() == 0 && self.is_writable();
+        let is_current = self.follower == Follower::Running
+            && self
+                .cache
+                .end()
+                .is_some_and(|head| state.ends_with(head.sequence));
+        if is_idle && is_current && state.allows_rare_heartbeats() {
+            let latest = self.head_at.saturating_add(self.heartbeat * RARE_HEARTBEAT);
+            self.deadline = now.saturating_add(self.heartbeat).min(latest);
+        }
+    }
+
+    pub(super) fn status(&self) -> Option<KeptRealm> {
+        let state = self.state.filter(|_| self.has_history())?;
+        Some(state.status(self.realm, !self.has_room))
+    }
+
     pub(in crate::station) fn handle_following(&mut self, now: Instant) {
         self.follower = Follower::Restarted;
         // The log may have lost entries that it confirmed.
@@ -218,6 +251,7 @@ impl ExternalLog {
         {
             return effects;
         }
+        self.head_at = now;
         let own = self.appends.confirm(&entry.bytes);
         let parsed = decoder.decode(self.realm, entry, own.is_some(), &mut self.recent);
         if own.is_none() {

@@ -18,6 +18,7 @@ mod sources;
 mod start;
 mod tail;
 mod timeline;
+mod transfer;
 
 use alloc::vec::Vec;
 
@@ -32,6 +33,7 @@ pub(in crate::station) use self::sources::FrameResult;
 use self::sources::Sources;
 use self::tail::Tail;
 use self::timeline::Timeline;
+pub use self::transfer::{LogReader, LogWriter};
 use super::effect::Effect;
 use super::usage::Usage;
 use crate::api::error::ConfigError;

@@ -10,5 +10,7 @@ pub(crate) struct RecordsConfig {
     pub(crate) rules: AccessRules,
     /// Whether the driver stores the records.
     pub(crate) durable: bool,
+    /// Whether the driver reads the stored records only after the start.
+    pub(crate) loads_later: bool,
     pub(crate) initial: Vec<Record>,
 }

@@ -180,6 +180,13 @@ impl Appends {
         origins.flatten().map(|(link, _)| link)
     }
 
+    /// Takes all entries, for a writer that reads none of them back.
+    pub(super) fn take_all(&mut self) -> impl Iterator<Item = Bytes> {
+        self.close();
+        self.closed_bytes = 0;
+        self.closed.drain(..).map(|entry| entry.bytes)
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.closed_bytes + self.open.len()
     }

@@ -50,7 +50,7 @@ pub(super) fn marker(until: WallMs) -> Vec<u8> {
     [*MARKER, until.as_millis().to_be_bytes()].concat()
 }
 
-fn parse_marker(object: &[u8]) -> Option<WallMs> {
+pub(super) fn parse_marker(object: &[u8]) -> Option<WallMs> {
     let millis = object.strip_prefix(MARKER)?.try_into().ok()?;
     Some(WallMs::new(u64::from_be_bytes(millis)))
 }

@@ -1,0 +1,45 @@
+//! What the store of an external log says about it.
+
+use crate::store::{Extent, KeptRealm, Retention};
+use crate::{Duration, RealmId};
+
+/// The limits and the contents of an external log, as its driver has just read them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LogState {
+    /// The limits that the store applies.
+    pub retention: Retention,
+    /// The log's entries, each of which can hold many publications or none.
+    pub extent: Extent,
+    /// The entries that the size limit has removed early since the station started.
+    pub evicted: u64,
+}
+
+impl LogState {
+    /// Whether the log keeps its entries for so long that a heartbeat each minute is enough for the
+    /// positions of idle subscribers.
+    pub fn allows_rare_heartbeats(&self) -> bool {
+        self.retention.age >= Duration::from_mins(30)
+    }
+
+    /// Whether the log's newest entry has this number.
+    pub(super) fn ends_with(&self, sequence: u64) -> bool {
+        self.extent.last == sequence && self.extent.removed < sequence
+    }
+
+    /// The station has no disk of its own, so the figures for commits and reads stay at zero.
+    pub(super) fn status(&self, realm: RealmId, is_full: bool) -> KeptRealm {
+        KeptRealm {
+            realm,
+            retention: self.retention,
+            extent: self.extent,
+            is_writable: true,
+            is_full,
+            commits: 0,
+            commit_time: Duration::ZERO,
+            failed_commits: 0,
+            damaged_reads: 0,
+            failed_reads: 0,
+            evicted: self.evicted,
+        }
+    }
+}
