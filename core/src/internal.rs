@@ -2,6 +2,7 @@
 //! public interface.
 
 pub mod backbone;
+pub mod issuer;
 mod progress;
 
 pub use self::progress::Progress;

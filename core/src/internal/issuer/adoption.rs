@@ -1,0 +1,96 @@
+//! Lists what other hosts with the same key have issued, or what a restored list has lost.
+
+use alloc::vec::Vec;
+
+use super::{Issued, Issuer, List, Listed, member};
+use crate::WallMs;
+use crate::record::{Record, Subject};
+
+/// An issuer sends a member's term within this time after its record.
+const TERM_DELAY_MS: i64 = 10_000;
+
+/// What is known about whether a station's record should be renewed.
+enum Evidence {
+    Lasting,
+    Limited,
+    /// The term that will tell may still be on its way.
+    Awaited,
+    Missing,
+}
+
+impl<L: List> Issuer<'_, L> {
+    /// Adopts those of a station's records and terms that this key has signed, if they are newer
+    /// than the listed ones.
+    ///
+    /// A guest's record of 30 days looks like a member's, so an adopted record is renewed only on
+    /// evidence. Without evidence, it is listed only to displace an outdated entry.
+    pub fn adopt(self, now: WallMs, held: &[Record]) -> Result<(), L::Error> {
+        let is_own = |it: &&Record| (it.realm(), it.signer()) == (self.realm, self.key_id);
+        let (held_terms, held): (Vec<_>, Vec<_>) =
+            (held.iter().filter(is_own)).partition(|record| record.term().is_some());
+        let terms = self.terms.map(|list| {
+            self.adopt_terms(now, &list.all()?, &held_terms)?;
+            list.all()
+        });
+        // A damaged list of terms must not keep a tombstone out of the other list.
+        let (terms, failure) = match terms.transpose() {
+            Ok(terms) => (terms, None),
+            Err(failure) => (None, Some(failure)),
+        };
+        let listed = self.records.all()?;
+        let news = Vec::from_iter(held.into_iter().filter_map(|record| {
+            let own = listed.get(&record.key());
+            let renew = match self.evidence(now, record, own, terms.as_ref()) {
+                Evidence::Lasting => true,
+                Evidence::Limited => false,
+                Evidence::Awaited if own.is_some_and(Issued::is_lasting) => false,
+                Evidence::Missing if own.is_some() => false,
+                Evidence::Awaited | Evidence::Missing => return None,
+            };
+            let new = Issued::new(record.clone(), renew);
+            own.is_none_or(|own| new.replaces(own)).then_some(new)
+        }));
+        if !news.is_empty() {
+            self.remember(now, &news)?;
+        }
+        failure.map_or(Ok(()), Err)
+    }
+
+    fn evidence(
+        self,
+        now: WallMs,
+        record: &Record,
+        own: Option<&Issued>,
+        terms: Option<&Listed>,
+    ) -> Evidence {
+        if record.is_tombstone() {
+            // A list that lacked the tombstone shows that outdated copies exist.
+            return match own {
+                Some(own) if own.record == *record && !own.renew => Evidence::Limited,
+                _ => Evidence::Lasting,
+            };
+        }
+        if record.retain_until() <= now {
+            return Evidence::Missing;
+        }
+        if own.is_some_and(|own| own.is_renewed_by(record)) {
+            return Evidence::Lasting;
+        }
+        let Some(terms) = terms else {
+            return Evidence::Missing;
+        };
+        let Some(node) = member(record) else {
+            return Evidence::Limited;
+        };
+        let says_lasting = |term: &Record| term.term().is_some_and(|term| term.lasting);
+        let term = terms.get(&self.key_of(&Subject::Term(node)));
+        match term.map(|listed| &listed.record) {
+            Some(term) if term.version() == record.version() && says_lasting(term) => {
+                Evidence::Lasting
+            }
+            Some(term) if term.version() >= record.version() => Evidence::Limited,
+            _ if now.since(record.issued_at()) <= TERM_DELAY_MS => Evidence::Awaited,
+            _ => Evidence::Limited,
+        }
+    }
+}

@@ -1,0 +1,44 @@
+//! Chooses the records that a round of the renewal need not send.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::record::{Record, RecordKey};
+
+/// How many confirmed records a round sends again, to learn of changes from other hosts.
+const REPEATS: usize = 64;
+
+/// The records of one list that the stations are known to hold.
+#[derive(Debug, Default)]
+pub(super) struct Confirmed {
+    records: BTreeMap<RecordKey, Record>,
+    /// The key at which the next repeats begin.
+    repeated: RecordKey,
+}
+
+impl Confirmed {
+    /// Forgets the records whose turn it is to be sent again.
+    pub(super) fn forget_next(&mut self) {
+        let (later, earlier) = (
+            self.records.range(self.repeated..),
+            self.records.range(..self.repeated),
+        );
+        let due = Vec::from_iter(later.chain(earlier).take(REPEATS + 1).map(|(key, _)| *key));
+        self.repeated = due.get(REPEATS).copied().unwrap_or_default();
+        for key in due.iter().take(REPEATS) {
+            self.records.remove(key);
+        }
+    }
+
+    pub(super) fn clear(&mut self) {
+        self.records.clear();
+    }
+
+    pub(super) fn contains(&self, record: &Record) -> bool {
+        self.records.get(&record.key()) == Some(record)
+    }
+
+    pub(super) fn insert(&mut self, record: Record) {
+        self.records.insert(record.key(), record);
+    }
+}

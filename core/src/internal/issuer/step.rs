@@ -1,0 +1,72 @@
+//! How an issuer asks its driver for lookups and submissions.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::fmt;
+
+use super::{Answers, List};
+use crate::WallMs;
+use crate::record::{Found, Record, RecordKey};
+
+/// Work that needs the stations, and that ends with a `T` unless it fails.
+///
+/// A driver may drop a job at any step. The next renewal then sends what the job has saved.
+pub type Job<'a, T, L> = Result<Step<'a, T, L>, <L as List>::Error>;
+
+/// Continues a job with the present time and the answers, in the order of the requests. A driver
+/// that is stopping may leave out the last answers.
+pub type Resume<'a, A, T, L> = Box<dyn FnOnce(WallMs, Vec<A>) -> Job<'a, T, L> + 'a>;
+
+/// What a job needs next.
+#[must_use = "the driver must carry it out"]
+pub enum Step<'a, T, L: List> {
+    /// Look up these keys. Stations give terms only to a link that has the issuer's key.
+    Find(Vec<RecordKey>, Resume<'a, Found, T, L>),
+    /// Submit these records to every station, in order.
+    Submit(Vec<Record>, Resume<'a, Answers, T, L>),
+    /// The job has ended.
+    Done(T),
+}
+
+impl<'a, T: 'a, L: List + 'a> Step<'a, T, L> {
+    pub(super) fn find(
+        keys: Vec<RecordKey>,
+        resume: impl FnOnce(WallMs, Vec<Found>) -> Job<'a, T, L> + 'a,
+    ) -> Job<'a, T, L> {
+        Ok(Self::Find(keys, Box::new(resume)))
+    }
+
+    pub(super) fn submit(
+        records: Vec<Record>,
+        resume: impl FnOnce(WallMs, Vec<Answers>) -> Job<'a, T, L> + 'a,
+    ) -> Job<'a, T, L> {
+        Ok(Self::Submit(records, Box::new(resume)))
+    }
+
+    /// Returns a job that runs this one to its end, and then passes the result to `next`.
+    pub(super) fn then<U: 'a>(
+        self,
+        now: WallMs,
+        next: impl FnOnce(WallMs, T) -> Job<'a, U, L> + 'a,
+    ) -> Job<'a, U, L> {
+        match self {
+            Self::Find(keys, resume) => {
+                Step::find(keys, |now, found| resume(now, found)?.then(now, next))
+            }
+            Self::Submit(records, resume) => Step::submit(records, |now, answers| {
+                resume(now, answers)?.then(now, next)
+            }),
+            Self::Done(result) => next(now, result),
+        }
+    }
+}
+
+impl<T, L: List> fmt::Debug for Step<'_, T, L> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Find(keys, _) => write!(f, "Find({} keys)", keys.len()),
+            Self::Submit(records, _) => write!(f, "Submit({} records)", records.len()),
+            Self::Done(_) => f.write_str("Done"),
+        }
+    }
+}
