@@ -63,6 +63,9 @@ pub struct DistributorStatus {
     pub keys: usize,
     /// The number of secrets. See [`DistributorConfig::secrets`].
     pub secrets: usize,
+    /// Whether the stored keys are from a run with a secret, although this run has none. It then
+    /// draws random keys, and cannot serve those of that run.
+    pub has_lost_secret: bool,
     /// Whether the clock fell back by a third of a rotation after it had served a derived key.
     /// Members may then hold keys of the future. A new first secret ends that.
     pub clock_fell_back: bool,
@@ -126,6 +129,8 @@ pub(crate) struct Distributor {
     realm_key: KeyId,
     keys: GroupKeys,
     derived: DerivedKeys,
+    /// Whether the run that stored the keys had a secret.
+    had_secret: bool,
     are_keys_held: bool,
     /// `None` if the keys exist only in memory.
     storage: Option<Storage>,
@@ -152,6 +157,7 @@ impl Distributor {
             realm_key,
             keys,
             derived,
+            had_secret: false,
             are_keys_held: false,
             storage: None,
             pulls: BTreeMap::new(),
@@ -172,6 +178,7 @@ impl Distributor {
             must: "a whole snapshot of this realm and organisation",
         })?;
         if let Some(notes) = notes {
+            self.had_secret = true;
             self.derived.restore(now, notes);
         }
         // Only a stated time shortens that of the snapshot.
@@ -443,6 +450,7 @@ impl Distributor {
             groups: self.keys.len(),
             keys: self.keys.keys(),
             secrets: self.derived.secrets(),
+            has_lost_secret: self.had_secret && self.derived.secrets() == 0,
             clock_fell_back: self.derived.has_clock_fallen_back(now),
             keep_keys: self.keys.kept_for(),
             removed: self.config.removed.len(),
