@@ -10,6 +10,7 @@ pub(crate) mod example;
 pub(crate) mod keep;
 pub(crate) mod node_args;
 mod permissions;
+pub(crate) mod prepared;
 pub(crate) mod restart;
 pub(crate) mod sealing;
 pub(crate) mod station;

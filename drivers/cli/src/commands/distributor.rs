@@ -1,8 +1,9 @@
 //! `tidings distributor`: runs a key distributor, and edits its removed set and its secret.
 
+mod revocations;
 mod secret;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{IsTerminal, stderr, stdout};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -14,11 +15,13 @@ use tidings::record::RecordError;
 use tidings::wire::SKEW_MS;
 use tidings::{NodeId, RealmId};
 use tidings_common::files::{KeyStore, SecretFile};
+use tidings_common::requests::NodeHandle;
 use tidings_tokio::{Distributor, DistributorError, Node, RemovedFile, StaticResolver};
 use tokio::time::Instant;
 
 use self::secret::RekeyArgs;
 pub(crate) use self::secret::{derive_keys, secret_files};
+use super::membership::Issuer;
 use super::up::folder::Folder;
 use crate::files::keyfile;
 use crate::settings::keep;
@@ -142,7 +145,8 @@ async fn serve(args: &RunArgs) -> Result<(), Failure> {
     if let Some(key) = &args.node.key {
         args.prepare_secret(key)?;
     }
-    let mut service = Service::start(config, &args.node, removed, data)?;
+    let issuer = revocations::find_issuer(&args.node);
+    let mut service = Service::start(config, &args.node, removed, data, issuer.as_ref())?;
     keyfile::log_identity(service.node.id(), true);
     let running = async {
         service.connected(&args.node).await?;
@@ -155,20 +159,27 @@ async fn serve(args: &RunArgs) -> Result<(), Failure> {
 }
 
 /// A running distributor with its node.
-pub(super) struct Service {
+pub(super) struct Service<'a> {
     node: Node,
     distributor: Distributor,
     removed: PathBuf,
+    /// The nodes in the file `removed`, when it was last read.
+    listed: BTreeSet<NodeId>,
+    /// The realm's key, if this host has it.
+    issuer: Option<&'a Issuer>,
+    /// The members that this key has revoked.
+    revoked: BTreeSet<NodeId>,
     key_file: PathBuf,
 }
 
-impl Service {
+impl<'a> Service<'a> {
     /// Derives the keys if the key file of `args` has a secret beside it.
     pub(super) fn start(
         config: DistributorConfig,
         args: &NodeArgs,
         removed: Option<&Path>,
         data: Option<&Path>,
+        issuer: Option<&'a Issuer>,
     ) -> Result<Self, Failure> {
         let Some(key) = &args.key else {
             return Err(Failure::usage(
@@ -181,7 +192,14 @@ impl Service {
         let lost = data.map(KeyStore::path_in);
         let lost =
             lost.filter(|keys| secrets.is_empty() && !keys.exists() && has_run(key, &removed));
-        let config = config.secrets(secrets);
+        let revoked = issuer
+            .map(revocations::revoked)
+            .transpose()?
+            .unwrap_or_default();
+        let config = config.secrets(secrets).removed(revoked.iter().copied());
+        // `up` creates the file of removed nodes, and so does each run that has stored keys.
+        let expects_removed = Folder::new(key.with_file_name("")).operator_file().exists()
+            || data.is_some_and(|data| KeyStore::path_in(data).exists());
         let store = data.map(KeyStore::open).transpose()?;
         let node = node::start(args, false, StaticResolver::new())?;
         let file = RemovedFile::new(&removed);
@@ -190,7 +208,14 @@ impl Service {
                 "created {} with no removed nodes",
                 removed.display()
             ));
+            if expects_removed {
+                log(format_args!(
+                    "warning: this distributor had such a file before. if you have moved its key, stop it and also move every {}.*",
+                    key.display()
+                ));
+            }
         }
+        let listed = file.read().map_err(|error| failure(&removed, &error))?;
         let started = match store {
             Some(store) => node.start_distributor_with_store(config, file, store),
             None => node.start_distributor(config, file),
@@ -199,8 +224,21 @@ impl Service {
             distributor: started.map_err(|error| failure(&removed, &error))?,
             node,
             removed,
+            listed,
+            issuer,
+            revoked,
             key_file: key.clone(),
         };
+        if service
+            .distributor
+            .status()
+            .is_some_and(|it| it.has_lost_secret)
+        {
+            log(format_args!(
+                "warning: the last run derived its keys, but {}.secret is missing. this run draws random keys, and cannot open the sealed history. stop it and restore that file",
+                key.display()
+            ));
+        }
         if let Some(keys) = lost.filter(|_| service.keeps_keys_for() > Some(LIVE_KEYS)) {
             log(format_args!(
                 "warning: this distributor has run before, but {} is missing. the sealed history of those runs cannot be opened. stop it and restore that file, if there is a copy",
@@ -233,6 +271,10 @@ impl Service {
         self.node.id()
     }
 
+    pub(super) fn node(&self) -> Node {
+        self.node.clone()
+    }
+
     /// How long a key stays after its period.
     pub(super) fn keeps_keys_for(&self) -> Option<Duration> {
         Some(self.distributor.status()?.keep_keys)
@@ -251,18 +293,25 @@ impl Service {
         mut is_quiet: bool,
         mut on_check: impl FnMut(bool, Option<String>),
     ) {
-        let [mut removed, mut secrets, mut clock, mut ready, mut counted] =
-            [const { String::new() }; 5];
+        let [
+            mut removed,
+            mut revoked,
+            mut secrets,
+            mut clock,
+            mut ready,
+            mut counted,
+        ] = [const { String::new() }; 6];
+        let mut stamps = None;
         let mut counted_at = Instant::now();
         loop {
-            let reloaded = self.distributor.reload();
+            let reloaded = self.reload_removed();
             let rekeyed = self.reload_secrets();
             let Some(status) = self.distributor.status() else {
                 return;
             };
             is_quiet &= reloaded.is_ok()
                 && rekeyed.is_ok()
-                && status.removed == 0
+                && self.listed.is_empty()
                 && status.secrets <= 1
                 && matches!(
                     status.ready,
@@ -273,7 +322,7 @@ impl Service {
                 false => log_change(last, line),
             };
             let line = match reloaded.map_err(|error| failure(&self.removed, &error)) {
-                Ok(()) => format!("removed nodes: {}", status.removed),
+                Ok(()) => format!("removed nodes: {}", self.listed.len()),
                 Err(failure) => format!("{failure}. the previous list still applies"),
             };
             log_routine(&mut removed, line);
@@ -305,8 +354,51 @@ impl Service {
                 counted_at = Instant::now();
                 log_change(&mut counted, counts(&status));
             }
-            tokio::time::sleep(CHECK_INTERVAL).await;
+            let next_check = Instant::now() + CHECK_INTERVAL;
+            while Instant::now() < next_check {
+                tokio::time::sleep(revocations::CHECK_INTERVAL).await;
+                let current = self.issuer.map(Issuer::stamps);
+                if current == stamps {
+                    continue;
+                }
+                match self.reload_revoked() {
+                    Ok(()) => (stamps, revoked) = (current, String::new()),
+                    Err(failure) => {
+                        let line =
+                            format!("warning: {failure}. the previous revocations still apply");
+                        log_change(&mut revoked, line);
+                        tokio::time::sleep_until(next_check).await;
+                    }
+                }
+            }
         }
+    }
+
+    fn reload_removed(&mut self) -> Result<(), DistributorError> {
+        let listed = RemovedFile::new(&self.removed).read()?;
+        if listed != self.listed {
+            self.listed = listed;
+            self.apply_removals();
+        }
+        Ok(())
+    }
+
+    fn reload_revoked(&mut self) -> Result<(), Failure> {
+        if let Some(issuer) = self.issuer {
+            self.revoked = revocations::revoked(issuer)?;
+            self.apply_removals();
+        }
+        Ok(())
+    }
+
+    /// A node that leaves one of the two sets stays removed while it is in the other.
+    fn apply_removals(&self) {
+        let all = &self.listed | &self.revoked;
+        self.node.with_client(|client, _| {
+            if let Some(removed) = client.removed_nodes() {
+                *removed = all;
+            }
+        });
     }
 
     fn reload_secrets(&mut self) -> Result<(), Failure> {

@@ -6,6 +6,7 @@ mod host;
 mod list;
 mod member;
 mod pass;
+mod untrusted;
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -22,9 +23,9 @@ use self::addresses::Addresses;
 use self::member::Member;
 use super::membership::{DeliveryArgs, StolenArg, restore_all};
 use super::up::folder::Folder;
-use crate::settings::config::Config;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
+use crate::terminal::stderr::log;
 use crate::values::parse;
 use crate::values::time::parse_since;
 
@@ -47,10 +48,14 @@ pub(crate) struct InviteArgs {
     /// wss://HOST/PATH of a proxy [default: where up listens]
     #[arg(long, value_name = "HOST[:PORT]")]
     host: Option<String>,
-    /// Write the folder of another host of this realm, which members reach at this name; needs an
-    /// up with --backbone
+    /// Write the folder of another host of this realm, which members reach at this name; needs
+    /// --untrusted, or an up with --backbone
     #[arg(long, value_name = "HOST[:PORT]", requires = "name", conflicts_with_all = ["id", "life", "json", "list", "renew", "revoke", "all", "stolen"])]
     station: Option<String>,
+    /// With --station, give that host only a station, which cannot read sealed facts or admit
+    /// anyone; later members use it in place of this host
+    #[arg(long, requires = "station", conflicts_with_all = ["id", "host", "life", "json", "inviter", "read", "since", "list", "renew", "revoke", "all", "stolen"])]
+    untrusted: bool,
     /// End the invitation after this time, at most 30d; it cannot be renewed. A pass lasts 15m by
     /// default, and at most 24h
     #[arg(long = "for", value_name = "TIME", value_parser = parse_life)]
@@ -70,13 +75,14 @@ pub(crate) struct InviteArgs {
     /// Show each member's name, id, state and end, and an inviter's filters
     #[arg(long, conflicts_with_all = ["name", "id", "host", "life", "renew", "revoke"])]
     list: bool,
-    /// Restore a lapsed membership, and write a new NAME/node.grant
+    /// Restore a lapsed membership, and write a new NAME/node.grant; for an untrusted station,
+    /// write a new NAME/station.toml
     #[arg(long, conflicts_with_all = ["id", "host", "life", "json", "revoke"])]
     renew: bool,
     /// With --renew, restore all lapsed members that are not revoked, and write no files
     #[arg(long, requires = "renew", conflicts_with_all = ["name", "id", "host", "life", "json", "list", "revoke"])]
     all: bool,
-    /// Remove the member; its node id can stand for the name
+    /// Remove the member or the untrusted station; its node id can stand for the name
     #[arg(long, conflicts_with_all = ["id", "host", "life", "json"])]
     revoke: bool,
     #[command(flatten)]
@@ -108,10 +114,19 @@ pub(crate) async fn run(args: InviteArgs) -> Result<Exit, Failure> {
         )
         .await;
     }
-    let station_file = folder.station_file();
+    let is_inviter = !args.inviter.is_empty();
     let member = Member::new(folder, realm, args.name, args.json)?.passing_on(args.inviter)?;
     // A revocation must also work on a full disk, where no lock file can be created.
     let lock = member.lock();
+    match untrusted::find(&member) {
+        Ok(Some(station)) if args.revoke => return untrusted::revoke(&member, &station),
+        Ok(Some(station)) if args.renew => return untrusted::renew(&member, &station),
+        Ok(Some(station)) => return Err(untrusted::name_is_taken(&station)),
+        Ok(None) => {}
+        // A damaged file about a station must not block the revocation of a member.
+        Err(failure) if args.revoke => log(format_args!("warning: {failure}")),
+        Err(failure) => return Err(failure),
+    }
     if args.revoke {
         return member.revoke(args.stolen.since()).await;
     }
@@ -121,18 +136,19 @@ pub(crate) async fn run(args: InviteArgs) -> Result<Exit, Failure> {
     }
     if let Some(other) = &args.station {
         member.check_vacant(None)?;
+        if args.untrusted {
+            return untrusted::invite(&member, other);
+        }
         return host::invite(&member, operator.stations, args.host.as_deref(), other).await;
     }
-    // Only an invitation in JSON has a place for the WebSocket listener.
-    let listener = match args.json {
-        true => {
-            let settings = Config::load_or_default(Some(&station_file))?.station;
-            settings.websocket.address
-        }
-        false => None,
-    };
-    let addresses = Addresses::new(operator.stations, listener, args.host.as_deref())?;
+    let host = args.host.as_deref();
+    let addresses = Addresses::of(&member.folder, operator.stations, host, args.json)?;
     member.check_vacant(args.id)?;
+    if is_inviter {
+        log(
+            "an inviter is a full member, and --inviter limits only its passes. its own key can read and publish on every topic, unless the station's may_subscribe and may_publish restrict it",
+        );
+    }
     match args.json {
         true => member.print_invitation(args.id, addresses, args.life).await,
         false => member.invite(args.id, &addresses.stations, args.life).await,

@@ -1,11 +1,15 @@
 //! `tidings up`: runs the station, the renewal and the distributor of one folder.
 
 pub(super) mod folder;
+pub(super) mod last_start;
 mod member_log;
 mod own_station;
+#[cfg(unix)]
+mod private_files;
 mod services;
 mod setup;
 pub(super) mod station_file;
+pub(super) mod untrusted;
 
 use std::fs;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -15,26 +19,32 @@ use std::time::Duration;
 use clap::Args;
 use tidings::distributor::DistributorConfig;
 use tidings::record::Record;
+use tidings::store::Retention;
 use tidings::{RecordWrites, topic};
-use tidings_common::{ListenAddress, RecordStore};
+use tidings_common::files::KeyStore;
+use tidings_common::{RecordStore, StateFile};
 use tidings_tokio::StationServer;
 
 use self::folder::{Folder, Realm};
 use self::member_log::MemberLog;
 use self::own_station::OwnStation;
 use self::services::Services;
+use self::untrusted::{Untrusted, Watch};
 use super::membership::{Grants, Lapses};
 use super::monitor::RenewalMetrics;
 use super::station::{RunningStation, StationArgs};
 use crate::settings::config::Config;
 use crate::settings::keep::KeepKeys;
+use crate::settings::prepared;
 use crate::settings::station::StationPart;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
+use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
 use crate::values::{parse, realm};
 
 const RENEW_EVERY: Duration = Duration::from_secs(60);
+const KEY_STORE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Args)]
 #[command(
@@ -52,8 +62,8 @@ pub(crate) struct UpArgs {
     /// The sealed group, as REALM/ORGANISATION, such as demo/acme; only a new folder needs it
     #[arg(long, value_name = "PREFIX", value_parser = parse_group)]
     group: Option<String>,
-    /// How long sealed history stays readable, such as 30d, or log to follow --keep [default: log
-    /// in a new folder, otherwise an hour or the time of the last run]
+    /// How long sealed history stays readable, in this run and later ones, such as 30d, or log to
+    /// follow --keep [default: log in a new folder, otherwise an hour or the time of the last run]
     #[arg(long, value_name = "TIME", value_parser = KeepKeys::parse)]
     keep_keys: Option<KeepKeys>,
     /// From now on, issue terms in a folder of an earlier release, so that --from invited accepts
@@ -85,7 +95,7 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     }
     flags.private_realm = Some(realm::name(None, &realm.group).to_owned());
     let metrics = flags.renewal.insert(RenewalMetrics::default()).clone();
-    let (settings, mut stored) = (flags.clone().into_settings()?, Vec::new());
+    let (mut settings, mut stored) = (flags.clone().into_settings()?, Vec::new());
     if let Some(data) = &settings.admission.data {
         warn_if_records_are_lost(&folder, data);
         stored = store_revocations(&realm, data)?;
@@ -105,6 +115,9 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     };
     let server = station.server();
+    settings.listen = Some(listen_text(server));
+    settings.websocket.address = server.websocket_addr();
+    settings.keep_keys = args.keep_keys.or(settings.keep_keys);
     let (local, has_backbone) = (local_address(server), settings.backbone.is_requested());
     let log_age = log_age(&realm, server, &settings);
     let greeting = match flags.alone {
@@ -118,26 +131,57 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
         true => Grants::Extended,
         false => Grants::EndingInFolder,
     };
-    let services = Services {
-        folder: &folder,
-        station: OwnStation::new(&realm, server.handle()),
-        // A host that is down must not delay the services of another.
-        only_station: (has_backbone || flags.alone).then_some(local),
-        log_age,
-        distributor: distributor_config(&realm, &settings, args.keep_keys, log_age),
-        lapses: Lapses::new(Some(RENEW_EVERY), grants, flags.names, metrics.clone()),
-        metrics,
-        greeting,
+    let (handle, mut greeting) = (server.handle(), Some(greeting));
+    // A node's stations are fixed, so the services start again when the untrusted ones change.
+    let services = async {
+        loop {
+            let untrusted = (!flags.alone).then(|| Untrusted::of(&folder)).transpose()?;
+            // A host that is down must not delay the services of another.
+            let is_local = untrusted
+                .as_ref()
+                .is_none_or(|all| has_backbone && all.is_empty());
+            let names = flags.names.clone();
+            let services = Services {
+                folder: &folder,
+                station: OwnStation::new(&realm, handle.clone()),
+                only_station: is_local.then(|| local.clone()),
+                untrusted: Watch {
+                    folder: &folder,
+                    realm: &realm,
+                    stations: untrusted,
+                    own_station: handle.clone(),
+                    names: names.clone(),
+                    problem: None.into(),
+                },
+                log_age,
+                distributor: distributor_config(&realm, &settings, log_age),
+                lapses: Lapses::new(Some(RENEW_EVERY), grants, names, metrics.clone()),
+                metrics: metrics.clone(),
+                greeting: &mut greeting,
+            };
+            services.run().await?;
+            if Shutdown::is_requested() {
+                return Ok::<_, Failure>(());
+            }
+            await_key_store(&folder);
+        }
     };
     let mut result = Ok(());
     let services = async {
         tokio::select! {
-            ended = services.run() => result = ended,
+            ended = services => result = ended,
             () = members.follow() => {}
         }
     };
     station.serve(services).await;
     result.map(|()| Exit::Done)
+}
+
+/// A distributor that has just stopped may still be writing its keys.
+fn await_key_store(folder: &Folder) {
+    let store = StateFile::new(&KeyStore::path_in(&folder.data()));
+    // The next distributor explains a store that stays locked.
+    drop(store.and_then(|store| store.lock(KEY_STORE_TIMEOUT)));
 }
 
 /// Saves what later runs and invitations need to know of this run's `settings`.
@@ -147,23 +191,35 @@ fn save_settings(
     flags: &StationArgs,
     (settings, saved): (&StationPart, &StationPart),
 ) -> Result<(), Failure> {
-    let (listen, has_backbone) = (listen_text(server), settings.backbone.is_requested());
+    let warn = |failure: Failure| log(format_args!("warning: {failure}"));
+    let has_backbone = settings.backbone.is_requested();
     if has_backbone {
         warn_of_unserved_log(folder);
-        station_file::save_backbone(folder, &settings.backbone, &saved.backbone)?;
     }
-    if ListenAddress::parse(&listen).ok() != saved.listen_address() {
-        station_file::save_listen(folder, &listen)?;
+    if !prepared::is_read_only(&folder.station_file()) {
+        if has_backbone {
+            station_file::save_backbone(folder, &settings.backbone, &saved.backbone)?;
+        }
+        if settings.listen_address() != saved.listen_address() {
+            station_file::save_listen(folder, &listen_text(server)).unwrap_or_else(warn);
+        }
+        if settings.websocket != saved.websocket {
+            station_file::save_websocket(folder, &settings.websocket).unwrap_or_else(warn);
+        }
+        station_file::save_flags(folder, flags, saved).unwrap_or_else(warn);
+        station_file::save_keep_keys(folder, settings.keep_keys, saved).unwrap_or_else(warn);
     }
-    let mut websocket = settings.websocket.clone();
-    websocket.address = server.websocket_addr();
-    if websocket != saved.websocket {
-        station_file::save_websocket(folder, &websocket)?;
-    }
-    if let Err(failure) = station_file::save_flags(folder, flags, saved) {
-        log(format_args!("warning: {failure}"));
-    }
+    last_start::note(folder, settings, retention(realm, server)).unwrap_or_else(warn);
     setup::save_address(folder, realm, &local_address(server), has_backbone)
+}
+
+/// The limits of the realm's log, if the station has one.
+fn retention(realm: &Realm, server: &StationServer) -> Option<Retention> {
+    let mut kept = server.status().kept.into_iter();
+    Some(
+        kept.find(|kept| kept.realm == realm.issuer.realm())?
+            .retention,
+    )
 }
 
 fn listen_text(server: &StationServer) -> String {
@@ -172,22 +228,20 @@ fn listen_text(server: &StationServer) -> String {
 
 /// How long the station keeps the realm's publications.
 fn log_age(realm: &Realm, server: &StationServer, settings: &StationPart) -> Option<Duration> {
-    let mut kept = server.status().kept.into_iter();
-    let kept = kept.find(|kept| kept.realm == realm.issuer.realm());
     let name = realm::name(None, &realm.group);
-    kept.map(|kept| kept.retention.age)
+    retention(realm, server)
+        .map(|retention| retention.age)
         .or_else(|| settings.keep.realms().get(name).copied().flatten())
 }
 
 fn distributor_config(
     realm: &Realm,
     settings: &StationPart,
-    keep_keys: Option<KeepKeys>,
     log_age: Option<Duration>,
 ) -> DistributorConfig {
     let config = DistributorConfig::new(realm.issuer.realm(), realm.org())
         .extend_grants(settings.extend_grants);
-    match (keep_keys.or(settings.keep_keys), log_age) {
+    match (settings.keep_keys, log_age) {
         (Some(KeepKeys::For(time)), _) | (Some(KeepKeys::Log), Some(time)) => {
             config.keep_keys(time)
         }

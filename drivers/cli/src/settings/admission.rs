@@ -1,13 +1,13 @@
 //! A station's settings for records and admission, as flags and as keys of `[station]`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 use tidings::{AccessRules, Admission, KeyId, RealmId};
 
-use super::permissions::{Mistake, PermissionSettings, parse_who};
+use super::permissions::{Mistake, PermissionSettings, parse_who, who_text};
 use super::readers::{report_error, trust};
 use crate::files::tomlfile::{Context, Section};
 use crate::terminal::exit::Failure;
@@ -73,6 +73,36 @@ impl AdmissionSettings {
 
     pub(crate) fn rules(&self) -> AccessRules {
         self.permissions.apply(self.realm_rules())
+    }
+
+    /// The rules in force, as the keys of a file with their entries.
+    pub(crate) fn entries(&self) -> [(&'static str, Vec<String>); 4] {
+        let mut all = self
+            .permissions
+            .missing_from(&PermissionSettings::default());
+        let sealed = self.permissions.sealed.iter();
+        all.extend(sealed.map(|filter| ("sealed", filter.clone())));
+        // A later rule replaces an earlier one.
+        let mut admit = BTreeMap::new();
+        admit.extend(self.admit.iter().cloned());
+        for (realm, who) in admit {
+            let realm = realm.map(|name| name + "=").unwrap_or_default();
+            match who {
+                Admission::Nodes(nodes) if !nodes.is_empty() => {
+                    all.extend(
+                        nodes
+                            .iter()
+                            .map(|id| ("admit", format!("{realm}node:{id}"))),
+                    );
+                }
+                who => all.push(("admit", realm + &who_text(&who))),
+            }
+        }
+        let all = BTreeSet::from_iter(all);
+        ["admit", "may_publish", "may_subscribe", "sealed"].map(|key| {
+            let own = all.iter().filter(|(other, _)| *other == key);
+            (key, own.map(|(_, entry)| entry.clone()).collect())
+        })
     }
 
     /// The rules that cover whole realms.

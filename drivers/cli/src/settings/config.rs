@@ -7,6 +7,7 @@ use std::path::Path;
 
 use tidings_common::files::NodeConfig;
 
+use super::prepared;
 use super::readers::report_error;
 use super::station::StationPart;
 use crate::files::tomlfile::{self, Context, Fault, Section};
@@ -39,18 +40,21 @@ impl Config {
         if let Some(invited) = Self::invited(file, &text) {
             return invited;
         }
-        tomlfile::parse(file, &text, |top, context| {
-            let config = Self::read(file, top, context);
-            if context.faults.is_empty() {
-                report_error(context, "station.peers", config.station.start_conflict());
-            }
-            config
+        prepared::parse(file, &text, |text| {
+            tomlfile::parse(file, text, |top, context| {
+                let config = Self::read(file, top, context);
+                if context.faults.is_empty() {
+                    report_error(context, "station.peers", config.station.start_conflict());
+                }
+                config
+            })
         })
     }
 
     pub(crate) fn parse(file: &Path, text: &str) -> Result<Self, Vec<Fault>> {
-        let toml = || tomlfile::parse(file, text, |top, context| Self::read(file, top, context));
-        Self::invited(file, text).unwrap_or_else(toml)
+        let toml =
+            |text: &str| tomlfile::parse(file, text, |top, context| Self::read(file, top, context));
+        Self::invited(file, text).unwrap_or_else(|| prepared::parse(file, text, toml))
     }
 
     /// Reads the output of `tidings invite --json`, if the text is JSON.

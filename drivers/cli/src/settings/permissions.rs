@@ -157,7 +157,7 @@ pub(super) fn parse_who(text: &str) -> Result<Admission, String> {
 }
 
 /// The inverse of [`parse_who`].
-fn who_text(who: &Admission) -> String {
+pub(super) fn who_text(who: &Admission) -> String {
     match who {
         Admission::Open => "open".to_owned(),
         Admission::Members => "members".to_owned(),

@@ -40,6 +40,10 @@ pub(crate) fn start(
         true => publisher_settings(args, None)?.resend_for(outage_timeout(args)),
         false => args.merged().subscriber()?,
     };
+    let settings = match args.is_service {
+        true => settings.configure(tidings::ClientConfig::retry_promptly),
+        false => settings,
+    };
     start_with(settings, resolver)
 }
 

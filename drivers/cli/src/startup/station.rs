@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use tidings_common::RecordStoreHealth;
+use tidings_common::files::SecretFile;
 use tidings_tokio::{RecordStore, StationServer, StationServerBuilder};
 
 use super::backbone::{self, Health};
@@ -50,6 +51,7 @@ pub(crate) async fn start(
     builder: StationServerBuilder,
     health: Health,
 ) -> Result<Option<(StationServer, Option<RecordStoreHealth>)>, Failure> {
+    warn_of_left_secret(settings);
     let mut records = None;
     let builder = settings.apply(builder);
     let started = match settings.backbone.is_requested() {
@@ -61,6 +63,21 @@ pub(crate) async fn start(
         warn_of_rules(settings, station);
     }
     Ok(station.map(|station| (station, records)))
+}
+
+/// Whoever has moved the distributor out of a folder of `up` wants this host to read nothing.
+fn warn_of_left_secret(settings: &StationPart) {
+    let Some(key) = &settings.key else { return };
+    let distributor = key.with_file_name("distributor.key");
+    let secret = SecretFile::beside(&distributor);
+    let [file, marker] = secret.paths();
+    if file.exists() && !distributor.exists() {
+        log(format_args!(
+            "warning: {} lets this host read all sealed facts. move it and {} to the distributor's key",
+            file.display(),
+            marker.display()
+        ));
+    }
 }
 
 pub(crate) fn warn_of_rules(settings: &StationPart, station: &StationServer) {

@@ -9,6 +9,7 @@ mod passes;
 mod secrets;
 mod slow_links;
 mod sources;
+mod starts;
 mod terms;
 mod unattended;
 mod websocket;
@@ -383,19 +384,22 @@ fn an_invitation_names_the_host_behind_a_wildcard_address() {
 }
 
 #[test]
-fn the_services_of_the_manual_take_a_folder_over() {
+fn separate_services_take_a_folder_over() {
     let (site, service) = realm(&["alice"]);
     publish(&site, "alice", "-m before").exits(0);
     service.stops("-TERM", 0);
-    let page = include_str!("../../../../docs/up.md");
-    let (_, section) = page.split_once("## Splitting the services").unwrap();
-    let commands = section
-        .lines()
-        .filter_map(|line| line.strip_prefix("    tidings "));
-    let services = commands.zip(["listening on", "renewed", "is ready"]);
-    let services = services.map(|(line, sign)| site.start(line).awaits(sign));
-    let running = Vec::from_iter(services);
-    assert_eq!(running.len(), 3);
+    let start = |line: &str| {
+        site.start(&format!(
+            "{line} --extend-grants --config team/operator.toml"
+        ))
+    };
+    let _running = [
+        site.start("station --config team/station.toml")
+            .awaits("listening on"),
+        start("record renew team/realm.key team/org.key --every 1m").awaits("renewed"),
+        start("distributor run acme --key team/distributor.key --data team/data")
+            .awaits("is ready"),
+    ];
     site.start("invite team bob").exits(0);
     publish(&site, "alice", "-m after").exits(0);
     let history = sub(&site, "bob", "--since start --until-now");

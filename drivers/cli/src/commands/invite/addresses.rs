@@ -5,7 +5,9 @@ use std::net::{Ipv6Addr, SocketAddr};
 
 use tidings_common::{StationAddress, WebSocketAddress};
 
-use crate::commands::up::reachable;
+use crate::commands::up::folder::Folder;
+use crate::commands::up::untrusted::Untrusted;
+use crate::commands::up::{last_start, reachable};
 use crate::terminal::exit::Failure;
 use crate::terminal::stderr::log;
 
@@ -16,6 +18,38 @@ pub(super) struct Addresses {
 }
 
 impl Addresses {
+    /// The folder's untrusted stations if it has any, and otherwise the operator's `stations`. Only
+    /// an invitation in JSON has a place for the WebSocket listener.
+    pub(super) fn of(
+        folder: &Folder,
+        stations: Vec<String>,
+        host: Option<&str>,
+        as_json: bool,
+    ) -> Result<Self, Failure> {
+        let untrusted = Untrusted::of(folder)?;
+        let Some(first) = untrusted.first() else {
+            let settings = as_json.then(|| last_start::read(folder)).transpose()?;
+            let listener = settings.and_then(|(_, settings)| settings.websocket.address);
+            return Self::new(stations, listener, host);
+        };
+        let url = match host.map(str::trim) {
+            None if as_json => untrusted_url(folder, first),
+            None => None,
+            Some(proxy) if as_json && WebSocketAddress::has_scheme(proxy) => Some(proxy.to_owned()),
+            Some(_) => {
+                return Err(refuse(format_args!(
+                    "members use the untrusted station {}. omit it, or with --json name that station's proxy as wss://HOST/PATH",
+                    first.name
+                )));
+            }
+        };
+        let websocket = url.map(|url| WebSocketAddress::parse(&url, Some(first.id)));
+        Ok(Self {
+            websocket: websocket.transpose().map_err(refuse)?,
+            stations: untrusted.into_iter().map(|it| it.address).collect(),
+        })
+    }
+
     /// The first of `stations` is that of `up`, and `listener` is its WebSocket listener. `host`
     /// replaces the host of each that other hosts can reach, or names a proxy for the listener.
     pub(super) fn new(
@@ -83,6 +117,18 @@ impl Addresses {
             websocket: websocket.transpose().map_err(refuse)?,
         })
     }
+}
+
+fn untrusted_url(folder: &Folder, station: &Untrusted) -> Option<String> {
+    let (listener, (host, _)) = (station.listener(folder)?, station.endpoint());
+    if listener.ip().is_loopback() {
+        log(format_args!(
+            "warning: this WebSocket address works only on the host of {}. for a proxy there, invite with --host wss://HOST/PATH",
+            station.name
+        ));
+        return Some(local_url(listener));
+    }
+    Some(format!("ws://{host}:{}/", listener.port()))
 }
 
 fn local_url(bound: SocketAddr) -> String {

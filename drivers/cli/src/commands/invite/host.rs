@@ -4,16 +4,20 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
+use tempfile::TempDir;
+use tidings::NodeId;
 use tidings_common::StationAddress;
 
 use super::addresses::{Addresses, split_host};
 use super::member::Member;
 use crate::commands::distributor::secret_files;
 use crate::commands::membership::Terms;
-use crate::commands::up::folder::{Folder, Realm, stations_line, unwritable};
+use crate::commands::up::folder::{Folder, Realm, stations_line, unwritable, write};
 use crate::commands::up::station_file;
+use crate::commands::up::untrusted::Untrusted;
 use crate::files::keyfile;
 use crate::settings::config::Config;
+use crate::settings::prepared;
 use crate::settings::station::StationPart;
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
@@ -38,35 +42,17 @@ pub(super) async fn invite(
         Some(_) => Addresses::new(stations, None, host)?.stations,
         None => stations,
     };
-    let (name, port) = split_host(other, "--station")?;
-    let port = port.map_or_else(|| Ok(own.port()), str::parse::<u16>).ok();
-    let port = port.filter(|port| *port != 0);
-    let port = port.ok_or_else(|| refuse("a port is a number from 1 to 65535"))?;
-    let endpoint = format!("@{name}:{port}");
-    if known.iter().any(|address| address.ends_with(&endpoint)) {
-        return Err(refuse(format_args!(
-            "a station already has that address. if its host is lost, first remove it from stations in {}",
-            folder.operator_file().display()
-        )));
-    }
-
-    let draft = member.draft_folder()?;
-    #[cfg(unix)]
-    fs::set_permissions(
-        draft.path(),
-        std::os::unix::fs::PermissionsExt::from_mode(0o700),
-    )
-    .map_err(|error| unwritable(draft.path(), error))?;
+    let (name, port) = endpoint(other, own.port())?;
+    let (draft, _, address) = draft_station(member, &known, &name, port)?;
     let new = Folder::new(draft.path().to_owned());
-    let address = format!(
-        "tls://{}{endpoint}",
-        keyfile::create(&new.station_key())?.node_id()
-    );
-    StationAddress::parse(&address).map_err(refuse)?;
     let distributor = keyfile::create(&new.distributor_key())?.node_id();
     for file in shared_files(folder, &settings) {
         copy(folder, &new, &file)?;
     }
+    write(
+        &new.station_file(),
+        &station_file::read(folder)?.to_string(),
+    )?;
     let ip = match own.ip() {
         ip if ip.is_loopback() || ip.is_unspecified() => ip,
         _ => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
@@ -92,8 +78,49 @@ pub(super) async fn invite(
     .map(|_| exit)
 }
 
+/// Parses the value of `--station`.
+pub(super) fn endpoint(text: &str, default_port: u16) -> Result<(String, u16), Failure> {
+    let (host, port) = split_host(text.trim(), "--station")?;
+    let port = port.map_or(Ok(default_port), str::parse::<u16>).ok();
+    let port = port.filter(|port| *port != 0);
+    let port = port.ok_or_else(|| refuse("a port is a number from 1 to 65535"))?;
+    Ok((host, port))
+}
+
+/// Creates a private folder with the key of a new station. Also returns its id and its address.
+pub(super) fn draft_station(
+    member: &Member,
+    known: &[String],
+    host: &str,
+    port: u16,
+) -> Result<(TempDir, NodeId, String), Failure> {
+    let endpoint = format!("@{host}:{port}");
+    if known.iter().any(|address| address.ends_with(&endpoint)) {
+        return Err(refuse(format_args!(
+            "a station already has that address. if its host is lost, first remove it from stations in {}",
+            member.folder.operator_file().display()
+        )));
+    }
+    let draft = member.draft_folder()?;
+    #[cfg(unix)]
+    fs::set_permissions(
+        draft.path(),
+        std::os::unix::fs::PermissionsExt::from_mode(0o700),
+    )
+    .map_err(|error| unwritable(draft.path(), error))?;
+    let id = keyfile::create(&Folder::new(draft.path().to_owned()).station_key())?.node_id();
+    let address = format!("tls://{id}{endpoint}");
+    StationAddress::parse(&address).map_err(refuse)?;
+    Ok((draft, id, address))
+}
+
 /// Checks that several hosts can share the realm. Returns where this one listens.
 fn check(folder: &Folder, realm: &Realm, settings: &StationPart) -> Result<SocketAddr, Failure> {
+    if !Untrusted::of(folder)?.is_empty() {
+        return Err(refuse(
+            "the new host would get every key, but this realm has an untrusted station. add --untrusted",
+        ));
+    }
     let listen = settings.listen_address().filter(|listen| listen.secure);
     let missing = [
         (listen.is_none(), "--listen tls://0.0.0.0:7400"),
@@ -111,8 +138,12 @@ fn check(folder: &Folder, realm: &Realm, settings: &StationPart) -> Result<Socke
     match listen.filter(|_| missing.is_empty()) {
         Some(listen) => Ok(listen.socket),
         None => Err(refuse(format_args!(
-            "this realm cannot have several hosts yet. restart up with {}",
-            missing.join(" ")
+            "this realm cannot have several hosts yet. restart up with {}{}. for a station without the realm's keys, add --untrusted instead",
+            missing.join(" "),
+            match prepared::is_read_only(&folder.station_file()) {
+                true => ", and put its listener and its backbone into the read-only station.toml",
+                false => "",
+            }
         ))),
     }
 }
@@ -128,7 +159,7 @@ fn lists(folder: &Folder) -> [PathBuf; 3] {
 /// The files that every host has a copy of. Those of the backbone's login count if they are inside
 /// the folder.
 fn shared_files(folder: &Folder, settings: &StationPart) -> Vec<PathBuf> {
-    let mut files = vec![folder.realm_key(), folder.org_key(), folder.station_file()];
+    let mut files = vec![folder.realm_key(), folder.org_key()];
     files.extend(lists(folder));
     files.extend(secret_files(&folder.distributor_key()));
     files.extend(Some(folder.removed_file()).filter(|file| file.exists()));
@@ -150,6 +181,6 @@ fn copy(from: &Folder, to: &Folder, file: &Path) -> Result<(), Failure> {
     copied.map_err(|error| unwritable(&target, error))
 }
 
-fn refuse(why: impl std::fmt::Display) -> Failure {
+pub(super) fn refuse(why: impl std::fmt::Display) -> Failure {
     Failure::usage(format!("cannot use --station: {why}"))
 }

@@ -78,6 +78,15 @@ impl Folder {
         self.0.join("members")
     }
 
+    /// Holds the files about each [untrusted station](super::untrusted).
+    pub(crate) fn untrusted(&self) -> PathBuf {
+        self.0.join("untrusted")
+    }
+
+    pub(super) fn last_start_file(&self) -> PathBuf {
+        self.0.join("last-start.toml")
+    }
+
     /// The name of each invited node.
     pub(crate) fn names(&self, issuer: &Issuer) -> BTreeMap<NodeId, String> {
         with_terms(self.filed_names(), issuer)
@@ -112,7 +121,7 @@ impl Folder {
 
     /// Gives a new file or folder to the owner of this folder, as when root has created it.
     pub(crate) fn hand_over(&self, path: &Path) {
-        // Other users may not, and need not.
+        // Only root may give a file away, and any other user has created it as its owner.
         StateFile::copy_owner(&self.0, path).ok();
     }
 

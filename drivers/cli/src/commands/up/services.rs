@@ -8,6 +8,7 @@ use tidings::distributor::DistributorConfig;
 use super::folder::Folder;
 use super::own_station::OwnStation;
 use super::setup;
+use super::untrusted::Watch;
 use crate::commands::distributor::Service;
 use crate::commands::membership::{Lapses, Renewal};
 use crate::commands::monitor::RenewalMetrics;
@@ -22,17 +23,18 @@ pub(super) struct Services<'a> {
     pub(super) station: OwnStation<'a>,
     /// The only station to use. `None` stands for those in the operator's file.
     pub(super) only_station: Option<String>,
+    pub(super) untrusted: Watch<'a>,
     /// How long the station keeps the realm's publications.
     pub(super) log_age: Option<Duration>,
     pub(super) distributor: DistributorConfig,
     pub(super) lapses: Lapses,
     pub(super) metrics: RenewalMetrics,
     /// What to print once the distributor is ready.
-    pub(super) greeting: String,
+    pub(super) greeting: &'a mut Option<String>,
 }
 
 impl Services<'_> {
-    /// Runs until a signal.
+    /// Runs until a signal, or until the folder has other untrusted stations.
     pub(super) async fn run(self) -> Result<(), Failure> {
         let (folder, station, realm) = (self.folder, &self.station, self.station.realm);
         let (throwaway, node) = (self.node(None)?, self.node(Some(folder.distributor_key()))?);
@@ -48,7 +50,13 @@ impl Services<'_> {
         station.warn_if_terms_are_lost(folder);
         // The distributor needs its delegation at the station.
         Shutdown::cancels(renewal.round(prepare())).await;
-        let mut distributor = Service::start(self.distributor, &node, None, Some(&folder.data()))?;
+        let mut distributor = Service::start(
+            self.distributor,
+            &node,
+            None,
+            Some(&folder.data()),
+            Some(&realm.issuer),
+        )?;
         if let Some((facts, keys)) = self.log_age.zip(distributor.keeps_keys_for())
             && facts > keys
         {
@@ -61,24 +69,30 @@ impl Services<'_> {
         }
         // If this fails, the distributor logs why it is not ready, and keeps trying.
         Shutdown::cancels(distributor.connected(&node)).await;
-        let mut greeting = Some(self.greeting);
+        let changed = self
+            .untrusted
+            .until_changed(distributor.node(), &node.stations);
         let distributor_id = distributor.id();
         // The services keep running if standard output is closed.
         let on_check = |is_ready: bool, problem: Option<String>| {
             let problem = problem.or_else(|| station.overload(distributor_id));
+            let problem = problem.or_else(|| self.untrusted.problem.borrow().clone());
             self.metrics.distributor.set(problem);
-            if let Some(text) = greeting.take_if(|_| is_ready) {
+            if let Some(text) = self.greeting.take_if(|_| is_ready) {
                 print(&text).ok();
             }
         };
-        Shutdown::cancels(async {
+        let running = async {
             tokio::join!(
                 renewal.repeat(prepare),
                 distributor.watch(true, on_check),
                 station.follow()
             )
-        })
-        .await;
+        };
+        tokio::select! {
+            _ = Shutdown::cancels(running) => {}
+            () = changed => {}
+        }
         tokio::join!(renewal.close(), distributor.close());
         Ok(())
     }
@@ -88,6 +102,7 @@ impl Services<'_> {
             config: Some(self.folder.operator_file()),
             stations: Vec::from_iter(self.only_station.clone()),
             key,
+            is_service: true,
             ..NodeArgs::default()
         };
         args.apply_config().map(|()| args)

@@ -12,12 +12,14 @@ use tidings_common::{StateFile, StateFileError, StateFileLock, secrets};
 use tidings_tokio::RemovedFile;
 
 use super::folder::{Folder, Realm, unwritable, write};
+use super::untrusted::Untrusted;
 use super::{UpArgs, station_file};
 use crate::commands::distributor::derive_keys;
 use crate::commands::membership::{self, Issued, Issuer, TermNotes, Terms};
 use crate::files::keyfile;
 use crate::files::tomlfile::quoted;
 use crate::settings::keep::KeepKeys;
+use crate::settings::prepared;
 use crate::terminal::exit::Failure;
 use crate::terminal::format;
 use crate::terminal::stderr::log;
@@ -37,6 +39,8 @@ pub(super) fn prepare(folder: &Folder, args: &UpArgs) -> Result<(Realm, StateFil
         ),
         other => unwritable(folder.path(), other),
     })?;
+    #[cfg(unix)]
+    super::private_files::restore(folder);
     let operator = folder.operator()?.unwrap_or_default();
     let realm = match (operator.group.as_deref(), group) {
         (Some(own), Some(named)) if own != named => {
@@ -49,13 +53,16 @@ pub(super) fn prepare(folder: &Folder, args: &UpArgs) -> Result<(Realm, StateFil
         _ => folder.realm(&operator)?,
     };
     folder.require(&[folder.station_key(), folder.distributor_key()])?;
-    if !folder.station_file().exists() {
+    let settings = folder.station_file();
+    if !settings.exists() {
         // After the first run, the file may have had permissions that a new one would lack.
         if !operator.stations.is_empty() {
             let why = "station.toml is missing. restore it. a new folder has one to start from, without your permissions";
             return Err(refuse(folder, why));
         }
-        station_file::create(folder, &realm, &args.station.keep)?;
+        station_file::create(&settings, &realm, args)?;
+    } else if operator.stations.is_empty() && prepared::is_read_only(&settings) {
+        station_file::create(&prepared::defaults_file(&settings), &realm, args)?;
     }
     if args.terms {
         Terms::enable(&realm.issuer, &folder.names(&realm.issuer))?;
@@ -72,8 +79,8 @@ pub(super) fn prepare(folder: &Folder, args: &UpArgs) -> Result<(Realm, StateFil
 
 /// Creates the folder, unless it has the files of something else.
 fn claim(folder: &Folder, group: Option<&str>) -> Result<(), Failure> {
+    let settings = folder.station_file();
     let own = [
-        folder.station_file(),
         folder.realm_key(),
         folder.org_key(),
         folder.station_key(),
@@ -84,6 +91,13 @@ fn claim(folder: &Folder, group: Option<&str>) -> Result<(), Failure> {
         let why = format!(
             "it has {}, but no operator.toml from tidings up. name a new folder",
             file.display()
+        );
+        return Err(refuse(folder, &why));
+    }
+    if settings.exists() && !prepared::is_read_only(&settings) {
+        let why = format!(
+            "it has {}, but no operator.toml from tidings up. name a new folder, or make that file read-only if you have prepared it for up",
+            settings.display()
         );
         return Err(refuse(folder, &why));
     }
@@ -214,7 +228,10 @@ pub(super) fn save_address(
             "warning: the station's address is now {address}. change stations in the node.toml of each earlier member"
         ));
     }
-    let others = stations.into_iter().skip(1).filter(|_| has_backbone);
+    let others = match has_backbone {
+        true => Vec::from_iter(stations.into_iter().skip(1)),
+        false => Vec::from_iter(Untrusted::of(folder)?.into_iter().map(|it| it.address)),
+    };
     folder.write_operator(
         realm,
         &Vec::from_iter(once(address.to_owned()).chain(others)),

@@ -1,13 +1,17 @@
 //! What `up` writes into `station.toml`. Every change keeps the operator's other lines.
 
-use toml_edit::{Array, DocumentMut, Item, Value, value};
+use std::path::Path;
 
+use toml_edit::{Array, DocumentMut, Item, value};
+
+use super::UpArgs;
 use super::folder::{Folder, Realm, write};
 use crate::commands::station::StationArgs;
 use crate::files::tomlfile::{self, quoted};
 use crate::settings::backbone::BackboneSettings;
 use crate::settings::config::Config;
-use crate::settings::keep::{KeepSettings, age_text};
+use crate::settings::keep::{KeepKeys, age_text};
+use crate::settings::prepared::{self, list_of, set_for_realm};
 use crate::settings::station::StationPart;
 use crate::settings::websocket::WebSocketSettings;
 use crate::terminal::exit::Failure;
@@ -17,24 +21,25 @@ use crate::values::realm;
 /// How long a new folder keeps its realm, so that a reader can be away for a weekend.
 const KEEP: &str = "7d";
 
-/// `flags` may name another age, which is saved even if it is shorter.
-pub(super) fn create(folder: &Folder, realm: &Realm, flags: &KeepSettings) -> Result<(), Failure> {
+/// `args` may name another age, which is saved even if it is shorter.
+pub(super) fn create(file: &Path, realm: &Realm, args: &UpArgs) -> Result<(), Failure> {
     let (group, name) = (&realm.group, realm::name(None, &realm.group));
-    let age = flags.realms().get(name).copied().flatten();
+    let age = args.station.keep.realms().get(name).copied().flatten();
     let age = age.map_or_else(|| KEEP.into(), age_text);
     let text = format!(
         "# The station of tidings up. You may edit it; tidings config example lists all keys.\n\
          [station]\nkey = \"station.key\"\ndata = \"data\"\ntrust = [{}]\nadmit = [{}, \"none\"]\n\
          # Members need no new grant files.\nextend_grants = true\n\
-         keep = [{}]\n# Sealed facts stay readable for as long as they are kept.\n\
-         keep_keys = \"log\"\nsealed = [{}, {}]\n",
+         keep = [{}]\n# How long sealed facts stay readable. With log, as long as they are kept.\n\
+         keep_keys = {}\nsealed = [{}, {}]\n",
         quoted(&realm.issuer.public_name()),
         quoted(&format!("{name}=members")),
         quoted(&format!("{name}={age}")),
+        quoted(&keep_keys_text(args.keep_keys)),
         quoted(group),
         quoted(&format!("{group}/**")),
     );
-    write(&folder.station_file(), &text)
+    write(file, &text)
 }
 
 pub(crate) fn save_listen(folder: &Folder, listen: &str) -> Result<(), Failure> {
@@ -42,19 +47,12 @@ pub(crate) fn save_listen(folder: &Folder, listen: &str) -> Result<(), Failure> 
 }
 
 /// Saves the backbone, which takes the place of the data folder. Its files stay.
-pub(super) fn save_backbone(
+pub(crate) fn save_backbone(
     folder: &Folder,
     used: &BackboneSettings,
     saved: &BackboneSettings,
 ) -> Result<(), Failure> {
-    let text = |of: &BackboneSettings| {
-        Vec::from_iter(
-            of.lasting_keys()
-                .iter()
-                .map(|(key, value)| (*key, value.to_string())),
-        )
-    };
-    if text(used) == text(saved) {
+    if has_backbone(saved, used) {
         return Ok(());
     }
     edit(folder, |station| {
@@ -109,10 +107,10 @@ pub(super) fn save_flags(
     edit(folder, |station| {
         for (key, entry) in &lasting {
             let mut list = list_of(station.get(key));
-            if *key == "keep" {
-                list.retain(|old| old.as_str().map(kept_realm) != Some(kept_realm(entry)));
+            match *key {
+                "keep" => set_for_realm(&mut list, entry),
+                _ => list.push(entry),
             }
-            list.push(entry);
             list.fmt();
             station[key] = value(list);
         }
@@ -132,19 +130,55 @@ pub(super) fn save_flags(
     Ok(())
 }
 
-/// A file may have a single string in place of a list.
-fn list_of(item: Option<&Item>) -> Array {
-    match item.and_then(Item::as_value) {
-        Some(Value::Array(list)) => list.clone(),
-        other => Array::from_iter(other.cloned()),
+/// Saves `--keep-keys`, without which a later run would hand out older keys again, or erase some.
+pub(super) fn save_keep_keys(
+    folder: &Folder,
+    used: Option<KeepKeys>,
+    saved: &StationPart,
+) -> Result<(), Failure> {
+    if keeps_keys(saved, used) {
+        return Ok(());
+    }
+    let text = keep_keys_text(used);
+    edit(folder, |station| station["keep_keys"] = value(&text))?;
+    log(format_args!(
+        "saved keep_keys = {text:?} in {} for later runs",
+        folder.station_file().display()
+    ));
+    Ok(())
+}
+
+/// Whether a run with the `saved` settings keeps its keys as long as `used` says. Without that
+/// setting, the distributor takes the time of its last run.
+pub(super) fn keeps_keys(saved: &StationPart, used: Option<KeepKeys>) -> bool {
+    saved.keep_keys == used || saved.keep_keys.is_none() && used != Some(KeepKeys::Log)
+}
+
+fn keep_keys_text(setting: Option<KeepKeys>) -> String {
+    match setting {
+        Some(KeepKeys::For(time)) => age_text(time),
+        Some(KeepKeys::Log) | None => "log".to_owned(),
     }
 }
 
-fn kept_realm(entry: &str) -> &str {
-    entry
-        .rsplit_once('=')
-        .map_or(entry, |(name, _)| name)
-        .trim()
+/// Whether the `saved` settings have all that [`save_backbone`] would write.
+pub(super) fn has_backbone(saved: &BackboneSettings, used: &BackboneSettings) -> bool {
+    let text = |of: &BackboneSettings| {
+        let keys = of.lasting_keys().into_iter();
+        Vec::from_iter(keys.map(|(key, value)| (key, value.to_string())))
+    };
+    text(used) == text(saved)
+}
+
+/// Reads the file as plain TOML. A prepared file comes with its defaults.
+pub(crate) fn read(folder: &Folder) -> Result<DocumentMut, Failure> {
+    let file = folder.station_file();
+    let text = prepared::complete(&file, &tomlfile::read_text(&file)?);
+    let text = text.map_err(|faults| tomlfile::config_error(&file, &faults))?;
+    text.parse::<DocumentMut>().map_err(|error| {
+        let (file, why) = (file.display(), error.message());
+        Failure::usage(format!("cannot use {file}: {why}. correct it"))
+    })
 }
 
 /// Changes the table `[station]`. Writes nothing if the file would then prevent a start.
@@ -156,10 +190,7 @@ fn edit(folder: &Folder, change: impl FnOnce(&mut Item)) -> Result<(), Failure> 
             file.display()
         ))
     };
-    let text = tomlfile::read_config(&file).map_err(|faults| refuse(tomlfile::first(&faults)))?;
-    let mut document = text
-        .parse::<DocumentMut>()
-        .map_err(|error| refuse(error.message().to_owned()))?;
+    let mut document = read(folder)?;
     change(document.entry("station").or_insert_with(toml_edit::table));
     let text = document.to_string();
     Config::parse(&file, &text).map_err(|faults| refuse(tomlfile::first(&faults)))?;

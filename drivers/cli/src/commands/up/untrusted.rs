@@ -1,0 +1,74 @@
+//! The stations on other hosts that serve a folder's members without having its keys.
+//!
+//! The operator's file lists such a station after the folder's own, so the services and `invite`
+//! use both. `untrusted/NAME.id` marks it as untrusted, and `untrusted/NAME.toml` is a copy of the
+//! settings that it was last given.
+
+mod settings;
+mod watch;
+
+use std::path::PathBuf;
+use std::{fs, io};
+
+use tidings::NodeId;
+use tidings_common::StationAddress;
+
+pub(super) use self::watch::Watch;
+use super::folder::{Folder, read_id};
+use crate::terminal::exit::Failure;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Untrusted {
+    pub(crate) name: String,
+    pub(crate) id: NodeId,
+    /// As in the operator's file.
+    pub(crate) address: String,
+}
+
+impl Untrusted {
+    /// The untrusted stations in the operator's file, in its order.
+    pub(crate) fn of(folder: &Folder) -> Result<Vec<Self>, Failure> {
+        let marks = folder.untrusted();
+        let files = match fs::read_dir(&marks) {
+            Ok(files) => files.flatten(),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
+            Err(error) => {
+                return Err(Failure::usage(format!(
+                    "cannot read {}: {error}. check its permissions",
+                    marks.display()
+                )));
+            }
+        };
+        let mut named = Vec::new();
+        for file in files {
+            // An archive from macOS adds a hidden `._NAME.id`.
+            if let Some(name) = file.file_name().to_string_lossy().strip_suffix(".id")
+                && !name.starts_with('.')
+            {
+                named.extend(read_id(&file.path())?.map(|id| (id, name.to_owned())));
+            }
+        }
+        let stations = folder.operator()?.unwrap_or_default().stations;
+        let untrusted = stations.into_iter().filter_map(|address| {
+            let pin = StationAddress::parse(&address).ok()?.pin?;
+            let (id, name) = named.iter().find(|(id, _)| *id == pin)?.clone();
+            Some(Self { name, id, address })
+        });
+        Ok(untrusted.collect())
+    }
+
+    /// The host and the port at which members reach it. An IPv6 address has brackets.
+    pub(crate) fn endpoint(&self) -> (&str, &str) {
+        let endpoint = self.address.rsplit('@').next().unwrap_or_default();
+        let endpoint = endpoint.trim().trim_end_matches('/');
+        endpoint.rsplit_once(':').unwrap_or_default()
+    }
+
+    pub(crate) fn id_file(&self, folder: &Folder) -> PathBuf {
+        folder.untrusted().join(format!("{}.id", self.name))
+    }
+
+    pub(crate) fn settings_file(&self, folder: &Folder) -> PathBuf {
+        folder.untrusted().join(format!("{}.toml", self.name))
+    }
+}

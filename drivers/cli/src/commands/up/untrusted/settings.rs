@@ -1,0 +1,96 @@
+//! Derives the `station.toml` of an untrusted station from the settings of its folder.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use toml_edit::{Array, DocumentMut, Item, Table, Value, value};
+
+use super::Untrusted;
+use crate::commands::up::folder::{Folder, Realm};
+use crate::commands::up::last_start;
+use crate::files::tomlfile;
+use crate::terminal::exit::Failure;
+use crate::values::realm;
+
+const HEAD: &str = "# An untrusted station. Start it with tidings station --config FILE.\n";
+
+/// The keys that concern only the host of `up`.
+const LOCAL_KEYS: [&str; 6] = [
+    "backbone",
+    "extend_grants",
+    "keep_keys",
+    "mesh_name",
+    "metrics",
+    "peers",
+];
+
+impl Untrusted {
+    /// The text of its `station.toml`, with the folder's present retention, permissions and limits.
+    pub(crate) fn settings(&self, folder: &Folder, realm: &Realm) -> Result<String, Failure> {
+        let (own, settings) = last_start::read(folder)?;
+        let name = realm::name(None, &realm.group);
+        let checked = settings.admission.check_private(name);
+        checked.map_err(|why| Failure::usage(format!("cannot serve realm {name:?}: {why}")))?;
+
+        let mut station = own.get("station").map(bare_table).unwrap_or_default();
+        station.retain(|key, _| !LOCAL_KEYS.contains(&key));
+        let (host, port) = self.endpoint();
+        let listen = SocketAddr::new(listen_ip(host), port.parse().unwrap_or_default());
+        station["listen"] = value(format!("tls://{listen}"));
+        station["key"] = value("station.key");
+        station["data"] = value("data");
+        if let Some(mut listener) = settings.websocket.address {
+            if listener.port() == listen.port() {
+                return Err(Failure::usage(format!(
+                    "cannot use port {port} for {}: the WebSocket listener has it. choose another",
+                    self.name
+                )));
+            }
+            // Behind a proxy, a listener on loopback stays there.
+            if settings.websocket.proxies.is_empty() || !listener.ip().is_loopback() {
+                listener.set_ip(listen.ip());
+            }
+            station["websocket"] = value(listener.to_string());
+        }
+        station.sort_values();
+        let mut document = DocumentMut::new();
+        document.insert("station", Item::Table(station));
+        Ok(format!("{HEAD}{document}"))
+    }
+
+    /// The WebSocket listener in the settings that it was last given.
+    pub(crate) fn listener(&self, folder: &Folder) -> Option<SocketAddr> {
+        let text = tomlfile::read_config(&self.settings_file(folder)).ok()?;
+        let document = text.parse::<DocumentMut>().ok()?;
+        let listener = document.get("station")?.get("websocket")?;
+        listener.as_str()?.parse().ok()
+    }
+}
+
+/// A rented host often does not have its public address itself, so it listens on all.
+fn listen_ip(host: &str) -> IpAddr {
+    match host.trim_matches(['[', ']']).parse::<IpAddr>() {
+        Ok(ip) if ip.is_loopback() => ip,
+        Ok(IpAddr::V6(_)) => Ipv6Addr::UNSPECIFIED.into(),
+        _ if host.eq_ignore_ascii_case("localhost") => Ipv4Addr::LOCALHOST.into(),
+        _ => Ipv4Addr::UNSPECIFIED.into(),
+    }
+}
+
+/// Copies a table without the operator's comments, which are not meant for the other host.
+fn bare_table(table: &Item) -> Table {
+    let entries = table.as_table_like().into_iter().flat_map(|it| it.iter());
+    let entries = entries.map(|(key, item)| match item.as_value() {
+        Some(plain) if !item.is_table_like() => (key, value(bare_value(plain))),
+        _ => (key, Item::Table(bare_table(item))),
+    });
+    entries.collect()
+}
+
+fn bare_value(plain: &Value) -> Value {
+    let mut bare = match plain {
+        Value::Array(list) => Array::from_iter(list.iter().map(bare_value)).into(),
+        other => other.clone(),
+    };
+    bare.decor_mut().clear();
+    bare
+}

@@ -1,0 +1,105 @@
+//! Tells the operator of `up` what keeps an untrusted station from serving the members.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tidings::{LinkState, NodeId};
+use tidings_tokio::{Node, StationHandle};
+
+use super::Untrusted;
+use crate::commands::up::folder::{Folder, Realm};
+use crate::files::tomlfile;
+use crate::terminal::format;
+use crate::terminal::stderr::log;
+use crate::values::names::Names;
+
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+pub(crate) struct Watch<'a> {
+    pub(crate) folder: &'a Folder,
+    pub(crate) realm: &'a Realm,
+    /// The stations for which the services were started. `None` in a drill, which uses none.
+    pub(crate) stations: Option<Vec<Untrusted>>,
+    pub(crate) own_station: StationHandle,
+    pub(crate) names: Names,
+    /// Why the members of one station get no keys.
+    pub(crate) problem: RefCell<Option<String>>,
+}
+
+impl Watch<'_> {
+    /// Runs until the folder has other untrusted stations. `node` is that of the distributor, and
+    /// `addresses` are its stations.
+    pub(crate) async fn until_changed(&self, node: Node, addresses: &[String]) {
+        let Some(stations) = &self.stations else {
+            return std::future::pending().await;
+        };
+        let (mut was_connected, mut warned) = (BTreeMap::new(), BTreeSet::new());
+        let mut compared = None;
+        // A file that cannot be read may be in the middle of an edit.
+        while !Untrusted::of(self.folder).is_ok_and(|now| now != *stations) {
+            if !stations.is_empty() {
+                let mut first_problem = None;
+                for station in stations {
+                    let problem = link_problem(station, &node, addresses);
+                    let is_connected = problem.is_none();
+                    if was_connected.insert(station.id, is_connected) != Some(is_connected) {
+                        log(match &problem {
+                            Some(problem) => format!("warning: {problem}"),
+                            None => format!("connected to the untrusted station {}", station.name),
+                        });
+                    }
+                    first_problem = first_problem.or(problem);
+                }
+                self.problem.replace(first_problem);
+                self.warn_of_local_members(&mut warned);
+                let text = tomlfile::read_config(&self.folder.station_file()).ok();
+                if text != compared {
+                    compared = text;
+                    self.warn_of_old_settings(stations);
+                }
+            }
+            tokio::time::sleep(CHECK_INTERVAL).await;
+        }
+    }
+
+    /// The stations exchange no publications, so a member with an earlier invitation is cut off.
+    fn warn_of_local_members(&self, warned: &mut BTreeSet<NodeId>) {
+        let links = self.own_station.with(|station, _| station.status().links);
+        for node in links.iter().filter_map(|link| link.peer) {
+            if self.names.get(node).is_some() && warned.insert(node) {
+                log(format_args!(
+                    "warning: {} uses this host's station, which exchanges no facts with an untrusted one. check stations in its node.toml",
+                    self.names.show(node)
+                ));
+            }
+        }
+    }
+
+    fn warn_of_old_settings(&self, stations: &[Untrusted]) {
+        let (folder, program) = (self.folder, format::program());
+        for station in stations {
+            let given = tomlfile::read_config(&station.settings_file(folder)).unwrap_or_default();
+            let current = station.settings(folder, self.realm);
+            if current.is_ok_and(|current| !current.lines().eq(given.lines())) {
+                let name = &station.name;
+                log(format_args!(
+                    "warning: the untrusted station {name} was given other settings than {folder} has now. run {program} invite {folder} --renew {name}"
+                ));
+            }
+        }
+    }
+}
+
+fn link_problem(station: &Untrusted, node: &Node, addresses: &[String]) -> Option<String> {
+    let mut links = node.status().links.into_iter();
+    let link =
+        links.find(|link| addresses.get(usize::from(link.station.0)) == Some(&station.address))?;
+    let ((host, port), name) = (station.endpoint(), &station.name);
+    (link.state != LinkState::Up).then(|| {
+        let reason = link.dial_failure.unwrap_or("no link");
+        format!(
+            "cannot reach the untrusted station {name} at {host}:{port} ({reason}), so its members get no keys. check that it runs. up keeps trying"
+        )
+    })
+}
