@@ -35,6 +35,17 @@ pub use crate::deprecated::Subkey1;
 /// Terminates the label in signed data.
 pub(crate) const SEPARATOR: &[u8] = &[0];
 
+/// Returns the SHA-256 of a short message that is not secret.
+#[inline]
+pub(crate) fn sha256(message: &[u8]) -> [u8; 32] {
+    // Without the SHA extensions, `sha2` runs portable code, which takes 1.6 times as long.
+    #[cfg(all(feature = "aws-lc", target_arch = "x86_64"))]
+    if !std::is_x86_feature_detected!("sha") {
+        return aws_lc::sha256(message);
+    }
+    <sha2::Sha256 as sha2::Digest>::digest(message).into()
+}
+
 /// A boxed signer whose `Debug` output hides the key.
 #[cfg(feature = "alloc")]
 pub(crate) struct SignerBox(pub(crate) alloc::boxed::Box<dyn Signer>);

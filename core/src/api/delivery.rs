@@ -374,10 +374,10 @@ impl Delivery {
     /// # Errors
     /// The payload does not match `T`.
     pub fn decode<'de, T: serde::Deserialize<'de>>(&'de self) -> Result<T, PayloadError> {
-        match self.seal {
-            // A clear payload was validated when its publication was parsed.
-            None => wire::from_checked(self.payload()),
-            Some(_) => wire::from_payload(self.payload()),
+        match self.is_readable() {
+            // The payload was validated when its publication was parsed, or when it was opened.
+            true => wire::from_checked(self.payload()),
+            false => wire::from_payload(self.payload()),
         }
     }
 

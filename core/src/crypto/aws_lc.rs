@@ -1,4 +1,4 @@
-//! Sealing and signing with AWS-LC, whose results equal those of the portable code.
+//! Hashing, sealing and signing with AWS-LC, whose results equal those of the portable code.
 //!
 //! It is no faster at verifying, so every build verifies with the same code.
 
@@ -8,6 +8,15 @@ use aws_lc_rs::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, Nonce, UnboundKey};
 use aws_lc_rs::signature::{Ed25519KeyPair, KeyPair};
 
 use super::{Profile, SEAL_TAG, SignError, Signer};
+
+#[cfg(target_arch = "x86_64")]
+pub(super) fn sha256(message: &[u8]) -> [u8; 32] {
+    use aws_lc_rs::digest::{SHA256, digest};
+
+    let mut hash = [0; 32];
+    hash.copy_from_slice(digest(&SHA256, message).as_ref());
+    hash
+}
 
 /// Encrypts `text` in place, and returns the tag.
 pub(super) fn encrypt(

@@ -10,8 +10,6 @@ mod partial;
 #[cfg(feature = "alloc")]
 mod tree;
 
-use sha2::{Digest, Sha256};
-
 #[cfg(feature = "alloc")]
 pub(crate) use self::memo::PathMemo;
 #[cfg(feature = "alloc")]
@@ -20,7 +18,7 @@ pub(super) use self::partial::PartialTree;
 pub use self::tree::{BatchTree, SignedBatch};
 use super::object::BATCH_LABEL;
 use crate::PublicationHash;
-use crate::crypto::PublicKey;
+use crate::crypto::{PublicKey, sha256};
 
 /// The maximum number of publications under one signature.
 pub const MAX_BATCH: usize = 128;
@@ -252,14 +250,14 @@ pub(super) fn is_batch_size(count: usize) -> bool {
 fn leaf(hash: &PublicationHash) -> Node {
     let mut input = [0; 49];
     input[1..].copy_from_slice(hash.as_bytes());
-    Sha256::digest(input).into()
+    sha256(&input)
 }
 
 fn parent(left: &Node, right: &Node) -> Node {
     let mut input = [1; 65];
     input[1..33].copy_from_slice(left);
     input[33..].copy_from_slice(right);
-    Sha256::digest(input).into()
+    sha256(&input)
 }
 
 /// Returns count ‖ root, which takes the place of `tbs` in the signed bytes.
