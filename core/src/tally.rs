@@ -13,6 +13,7 @@ mod checker;
 mod codec;
 #[cfg(test)]
 mod tests;
+mod verdict;
 
 use alloc::format;
 use alloc::string::String;
@@ -26,10 +27,12 @@ pub use self::chain::{Fate, Received};
 pub use self::checker::Checker;
 pub(crate) use self::checker::MAX_CHAINS;
 #[doc(hidden)]
+pub use self::verdict::Verdict;
+#[doc(hidden)]
 pub use crate::api::proof::Demand;
 pub use crate::api::proof::Proof;
 use crate::topic::TALLY_PREFIX;
-use crate::wire::{Body, Publication};
+use crate::wire::{Body, Publication, SKEW_MS};
 use crate::{Delivery, NodeId, WallMs};
 
 /// The epoch and the number of a tally. They grow along a chain.
@@ -49,6 +52,17 @@ pub struct Tally {
     /// Whether facts of this tally or a later one may have reached a station before `prev` did.
     pub is_early: bool,
     pub ranges: Vec<Range>,
+}
+
+impl Tally {
+    /// The time after which the next tally is overdue, in ms.
+    pub fn patience(&self) -> u64 {
+        patience(self.every)
+    }
+}
+
+fn patience(every: u64) -> u64 {
+    every.saturating_mul(2).saturating_add(SKEW_MS)
 }
 
 /// Consecutive numbers of one sequence.

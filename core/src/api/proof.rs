@@ -2,6 +2,7 @@
 
 use core::fmt;
 
+use crate::code::UnprovenReason;
 use crate::{NodeId, WallMs};
 
 /// The span of time in which a reader has every fact of a publisher, within its filter.
@@ -49,4 +50,21 @@ pub struct Demand {
     pub from: Option<WallMs>,
     /// The earliest end of a proof.
     pub until: Option<WallMs>,
+}
+
+impl Demand {
+    /// Whether a loss that a tally of this date reveals lies before the demanded time.
+    pub fn starts_after(&self, date: WallMs) -> bool {
+        Some(date) <= self.from
+    }
+
+    /// Why a publisher's proof falls short, if it does.
+    pub fn shortfall(&self, proof: Option<Proof>) -> Option<UnprovenReason> {
+        match proof {
+            None => Some(UnprovenReason::NoTally),
+            Some(proof) if proof.from > self.from => Some(UnprovenReason::StartsLate),
+            Some(proof) if Some(proof.until) < self.until => Some(UnprovenReason::EndsEarly),
+            Some(_) => None,
+        }
+    }
 }

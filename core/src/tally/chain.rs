@@ -9,9 +9,8 @@ use alloc::vec::Vec;
 use core::mem::replace;
 
 use super::codec::{Out, read_all, read_flag, read_id, read_time, write_id};
-use super::{Id, Proof, Range, Signed};
+use super::{Id, Proof, Range, Signed, patience};
 use crate::code::UnprovenReason;
-use crate::wire::SKEW_MS;
 use crate::wire::cbor::Reader;
 use crate::{NodeId, Notice, SequenceId, WallMs};
 
@@ -188,11 +187,10 @@ impl Chain {
     /// When the proof becomes overdue, unless it is already or the publisher has closed.
     pub(super) fn overdue_at(&self) -> Option<WallMs> {
         let is_watched = self.overdue == Overdue::No && !self.head.is_closed;
-        let patience = self.head.every.saturating_mul(2).saturating_add(SKEW_MS);
         let until = self.proof.until.max(self.head.until);
         // A proof that starts after its end is empty, and has only just begun.
         let since = until.max(self.proof.from.unwrap_or_default());
-        is_watched.then(|| since.saturating_add(patience + 1))
+        is_watched.then(|| since.saturating_add(patience(self.head.every) + 1))
     }
 
     pub(super) fn handle_overdue(&mut self) {
@@ -214,6 +212,8 @@ impl Chain {
             return None;
         }
         if !replace(&mut self.is_told, true) {
+            // In a fleet, the room of paid debts would take more memory than the chains.
+            (self.links, self.numbers) = Default::default();
             if self.head.until > self.proof.until && self.overdue == Overdue::Told {
                 self.overdue = Overdue::No;
             }

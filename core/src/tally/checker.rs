@@ -1,21 +1,26 @@
 //! Judges the tallies of one realm against the facts that a reader has had. Subscriptions and the
 //! check of an export both use it.
 
+use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::chain::{Chain, Received};
 use super::{Demand, Proof, Signed};
+use crate::api::limits::fleet::{MEMBERS, SEQUENCES, room_for};
 use crate::code::UnprovenReason;
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::wire::cbor::{Reader, Writer};
 use crate::{NodeId, Notice, WallMs, topic};
 
 /// The most publishers of a subscription.
-pub(crate) const MAX_CHAINS: usize = 8192;
-/// The most debts of all publishers. A reader's credit admits half as many facts.
-const MAX_DEBTS: usize = 8192;
+pub(crate) const MAX_CHAINS: usize = room_for(MEMBERS);
+/// The most debts of all publishers. A fleet's tallies may overtake a fact on each of its topics.
+const MAX_DEBTS: usize = room_for(SEQUENCES);
+/// The most debts of one publisher, because a change after a commit copies them all. A reader's
+/// credit admits half as many facts.
+const MAX_DEBTS_EACH: usize = 8192;
 
 /// After each input, call [`poll`](Self::poll) until it returns `None`.
 #[derive(Debug)]
@@ -25,12 +30,13 @@ pub struct Checker {
     limit: usize,
     debts: usize,
     /// The chains that have changed since the last commit, as they were then.
-    committed: BTreeMap<NodeId, Option<Chain>>,
+    committed: BTreeMap<NodeId, Option<Box<Chain>>>,
     /// The chains that may have a notice.
     pending: BTreeSet<NodeId>,
     /// The notices that a position does not cover. They follow those of the chains.
     notices: VecDeque<Notice>,
-    has_evicted: bool,
+    /// The percentage of the last warning.
+    reported_fill: u8,
 }
 
 impl Checker {
@@ -44,7 +50,7 @@ impl Checker {
             committed: BTreeMap::new(),
             pending: BTreeSet::new(),
             notices: VecDeque::new(),
-            has_evicted: false,
+            reported_fill: 0,
         }
     }
 
@@ -72,10 +78,18 @@ impl Checker {
         let wanted = ranges.filter(|range| topic::matches(&self.filter, &range.topic));
         let lacking = wanted.filter(|range| received.lacking(publisher, range).is_some());
         let lacking = Vec::from_iter(lacking.cloned());
-        self.change(publisher, |chain| chain.add(signed, lacking.into_iter()));
+        self.change(publisher, |chain| {
+            chain.add(signed, lacking.into_iter());
+            if chain.debts() > MAX_DEBTS_EACH {
+                chain.pay_all(received);
+                if chain.debts() > nearly_all(MAX_DEBTS_EACH) {
+                    chain.review(true);
+                }
+            }
+        });
         if self.debts > MAX_DEBTS {
             self.change_indebted(|chain| chain.pay_all(received));
-            if self.debts > MAX_DEBTS / 4 * 3 {
+            if self.debts > nearly_all(MAX_DEBTS) {
                 self.change_indebted(|chain| chain.review(true));
             }
         }
@@ -114,11 +128,8 @@ impl Checker {
         all.extend(listed.iter().chain(self.chains.keys()).copied());
         for publisher in all {
             let proof = self.chains.get(&publisher).map(Chain::proof);
-            let reason = match proof {
-                None => UnprovenReason::NoTally,
-                Some(proof) if proof.from > demand.from => UnprovenReason::StartsLate,
-                Some(proof) if Some(proof.until) < demand.until => UnprovenReason::EndsEarly,
-                Some(_) => continue,
+            let Some(reason) = demand.shortfall(proof) else {
+                continue;
             };
             self.notices.push_back(Notice::Unproven {
                 publisher,
@@ -159,7 +170,7 @@ impl Checker {
     /// The chains at the last commit, for [`restore`](Self::restore).
     pub(crate) fn encode_committed(&self) -> Vec<u8> {
         let mut all: BTreeMap<_, _> = self.chains.iter().map(|(id, it)| (id, Some(it))).collect();
-        all.extend(self.committed.iter().map(|(id, it)| (id, it.as_ref())));
+        all.extend(self.committed.iter().map(|(id, it)| (id, it.as_deref())));
         let mut out = Vec::new();
         for chain in all.into_values().flatten() {
             chain.write(&mut Writer::new(&mut out));
@@ -170,6 +181,8 @@ impl Checker {
     fn insert(&mut self, chain: Chain) {
         if self.chains.len() >= self.limit {
             self.evict();
+        } else if self.chains.len() >= nearly_all(self.limit) {
+            self.warn(80);
         }
         let publisher = chain.proof().publisher;
         self.debts += chain.debts();
@@ -178,15 +191,34 @@ impl Checker {
         self.chains.insert(publisher, chain);
     }
 
-    /// Forgets the proof that ends first. That publisher's next tally starts another.
+    /// Forgets the proofs that end first. Finding them is slow, so it takes a sixteenth at once.
     #[cold]
     fn evict(&mut self) {
-        let rank = |chain: &&Chain| (chain.debts() > 0, chain.proof().until);
-        let oldest = self.chains.values().min_by_key(rank).map(Chain::proof);
-        let Some(chain) = oldest.and_then(|proof| self.chains.remove(&proof.publisher)) else {
+        let mut oldest = BTreeSet::new();
+        for (publisher, chain) in &self.chains {
+            oldest.insert((chain.debts() > 0, chain.proof().until, *publisher));
+        }
+        for (.., publisher) in oldest.into_iter().take(self.limit.div_ceil(16)) {
+            self.forget(publisher);
+        }
+        self.warn(100);
+    }
+
+    /// Reports each fill of the table once.
+    fn warn(&mut self, fill: u8) {
+        if self.reported_fill < fill {
+            self.reported_fill = fill;
+            let table = "proofs";
+            self.notices.push_back(Notice::Warning { table, fill });
+        }
+    }
+
+    /// The publisher's next tally starts another proof.
+    fn forget(&mut self, publisher: NodeId) {
+        let Some(chain) = self.chains.remove(&publisher) else {
             return;
         };
-        let (publisher, proof) = (chain.proof().publisher, Some(chain.proof()));
+        let proof = Some(chain.proof());
         if chain.debts() > 0 {
             let reason = UnprovenReason::Forgotten;
             self.debts -= chain.debts();
@@ -196,15 +228,11 @@ impl Checker {
                 proof,
             });
         }
-        if !core::mem::replace(&mut self.has_evicted, true) {
-            let (table, fill) = ("proofs", 100);
-            self.notices.push_back(Notice::Warning { table, fill });
-        }
         // A reader that never commits must not keep a note for every publisher.
         if self
             .committed
             .entry(publisher)
-            .or_insert(Some(chain))
+            .or_insert_with(|| Some(Box::new(chain)))
             .is_none()
         {
             self.committed.remove(&publisher);
@@ -226,7 +254,7 @@ impl Checker {
     fn change<R>(&mut self, publisher: NodeId, change: impl FnOnce(&mut Chain) -> R) -> Option<R> {
         let chain = self.chains.get_mut(&publisher)?;
         let committed = self.committed.entry(publisher);
-        committed.or_insert_with(|| Some(chain.clone()));
+        committed.or_insert_with(|| Some(Box::new(chain.clone())));
         self.debts -= chain.debts();
         let result = change(chain);
         self.debts += chain.debts();
@@ -238,7 +266,12 @@ impl Checker {
         let all = self
             .chains
             .values()
-            .chain(self.committed.values().flatten());
+            .chain(self.committed.values().filter_map(Option::as_deref));
         all.map(Chain::memory).sum()
     }
+}
+
+/// Four fifths of a limit, rounded up.
+const fn nearly_all(limit: usize) -> usize {
+    limit - limit / 5
 }

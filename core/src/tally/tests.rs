@@ -293,3 +293,93 @@ fn a_tally_is_due_by_its_interval_and_ends_at_the_oldest_waiting_fact() {
         "the clock was set back"
     );
 }
+
+#[test]
+fn the_table_warns_before_it_is_full_and_then_forgets_a_sixteenth() {
+    let (mut checker, had) = (Checker::new("a", 160), Had::default());
+    let mut warnings = Vec::new();
+    for node in 1..=161 {
+        let publisher = NodeId::new([node; 32]);
+        checker.handle_tally(
+            &Signed {
+                publisher,
+                ..signed(node.into())
+            },
+            &had,
+        );
+        for notice in drain(&mut checker, &had) {
+            if let Notice::Warning { fill, .. } = notice {
+                warnings.push((node, fill));
+            }
+        }
+    }
+    assert_eq!(warnings, [(129, 80), (161, 100)]);
+    assert!(
+        checker
+            .proofs()
+            .map(|it| it.publisher.as_bytes()[0])
+            .eq(11..=161)
+    );
+}
+
+#[test]
+fn the_tallies_of_a_fleet_may_all_overtake_their_facts() {
+    let (mut checker, mut had) = (Checker::new("*", MAX_CHAINS), Had::default());
+    let mut tallies = [signed(1), signed(2)];
+    tallies[1].tally.ranges.push(range("b", 1, 2));
+    for node in 0..50_000_u32 {
+        let mut id = [0; 32];
+        id[..4].copy_from_slice(&node.to_be_bytes());
+        for tally in &mut tallies {
+            tally.publisher = NodeId::new(id);
+            checker.handle_tally(tally, &had);
+        }
+        assert_eq!(drain(&mut checker, &had), []);
+    }
+    had.0.extend([1, 2]);
+    checker.review(true, None);
+    let notices = drain(&mut checker, &had);
+    assert_eq!(notices.len(), 50_000);
+    assert!(
+        notices
+            .iter()
+            .all(|it| matches!(it, Notice::Tally { proof } if proof.from.is_none()))
+    );
+}
+
+/// Whether a reader of these tallies, which lacks this number, passes from this minute on.
+fn is_excused(tallies: &[Signed], lost: u64, minute: u64) -> bool {
+    let from = Some(WallMs::new(minute * MINUTE));
+    let mut verdict = Verdict::new(Demand { from, until: None });
+    let had = Had((1..=10).filter(|seq| *seq != lost).collect());
+    let mut checker = Checker::new("a", 4);
+    for tally in tallies {
+        checker.handle_tally(tally, &had);
+        verdict.add(tally.clone());
+    }
+    checker.review(true, None);
+    drain(&mut checker, &had)
+        .iter()
+        .for_each(|it| verdict.handle_notice(it));
+    verdict.excuses_losses()
+}
+
+#[test]
+fn a_loss_has_the_date_of_the_tally_that_reveals_it() {
+    for tallies in [&[1, 2, 3, 4].map(signed)[..], &[1, 3, 4].map(signed)] {
+        let lost = if tallies.len() == 4 { 3 } else { 0 };
+        assert!(is_excused(tallies, lost, 3));
+        assert!(!is_excused(tallies, lost, 2));
+    }
+}
+
+#[test]
+fn a_break_is_not_excused_while_the_older_outbox_goes_on() {
+    let replica = Signed {
+        id: (10, 1),
+        ..signed(1)
+    };
+    let tallies = [signed(1), replica, signed(2), signed(3)];
+    assert!(is_excused(&tallies, 0, 3));
+    assert!(!is_excused(&tallies, 0, 2));
+}
