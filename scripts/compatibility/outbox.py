@@ -9,7 +9,7 @@ from pathlib import Path
 from history import ALL, EXPORT, UP, member
 from positions import expect_key
 from releases import CURRENT, FIFTH, Release
-from scene import LINES, Check, Scene
+from scene import LINES, Check, Failure, Scene
 from terms import start_up, wait_until
 
 PUMP = "--config pump/node.toml"
@@ -71,6 +71,8 @@ def check_audit(released: Path, writer: Path, reader: Path) -> None:
         whole.output()
         whole.wait_for(f"verified {len(LINES) + 1},")
         whole.wait_for(r"pump .* complete on \*\* from the beginning until .*, closed")
+        if scene.run(CURRENT, verify) != scene.run(released, verify):
+            raise Failure("the two versions print different reports for one export")
         lines = export.splitlines(keepends=True)
         shortened = "".join(line for line in lines if "refunded" not in line)
         for damaged in (shortened, export.replace("refunded", "retained")):

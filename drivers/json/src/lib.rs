@@ -26,8 +26,8 @@
 //!
 //! Each fact can be verified alone, even if its publisher signed a batch. You can therefore append
 //! to an export, join exports in any order, or select whole topics along with the terms. Fields are
-//! compared by value, so spaces and escapes may change. However, the keys of a payload must keep
-//! their order, and a float must stay a float.
+//! compared by value, so spaces, escapes and the order of keys may change. However, a float must
+//! stay a float.
 //!
 //! # What fails the check
 //!
@@ -37,6 +37,7 @@
 //! - With the source `invited`, a publisher has no term from the trusted key, or a fact is dated
 //!   outside that term or after the theft of the key.
 //! - A number is missing. That includes a real loss, and the output of the mode `latest_only`.
+//!   A loss passes only if a tally dates it before [`Verifier::complete_from`].
 //! - Two publications with the same number differ, and are not twins.
 //! - A fact is sealed and its key is missing, or it is unsealed against its group's policy.
 //! - The file has no facts, unless tallies prove that there were none.
@@ -45,8 +46,8 @@
 //! check. Its other codes say nothing about the facts: 2 means an unreadable file, 3 an absent
 //! station, and 4 a key or a term that it could not get.
 //!
-//! With `--config` and `--from invited`, the command fetches each publisher's current term. If the
-//! stations no longer have one, it warns and uses the term in the file.
+//! With `--config`, the command fetches each publisher's current term. If the stations no longer
+//! have one, it uses the term in the file, and with `--from invited` it warns of that.
 //!
 //! The check decrypts each sealed fact to compare its printed payload. It never takes a key from
 //! the export, because one ciphertext can open as two payloads under two keys. Whoever can replace
@@ -56,9 +57,12 @@
 //!
 //! A line may have 192 MiB. A file may have 1,048,576 publishers, and as many ranges of numbers,
 //! where a fact that is out of order may begin another range. A file of saved keys holds up to
-//! 1,048,576 keys. The check keeps its temporary file in the folder that `TMPDIR` names.
+//! 1,048,576 keys. Tallies may form 1,048,576 unbroken series, and 65,536 of one publisher. Several
+//! files count as one. The check keeps its temporary files in the folder that `TMPDIR` names.
 
 mod fact;
+#[doc(hidden)]
+pub mod internal;
 mod invitation;
 mod notice;
 mod object;

@@ -1,28 +1,35 @@
 //! Checks saved lines: their signatures, their printed fields, their numbers and their terms.
 
+mod chains;
 mod digest;
 mod error;
+#[doc(hidden)]
+pub(crate) mod findings;
 mod line;
+mod listed;
 mod lookups;
 mod opener;
 mod proofs;
 mod sequences;
 mod signatures;
+mod tallies;
 mod terms;
 #[cfg(test)]
 mod tests;
+mod verdict;
 
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{BufRead, Read};
 
 use tidings::record::Record;
-use tidings::tally::{Demand, Proof};
+use tidings::tally::Proof;
 use tidings::wire::Publication;
 use tidings::{KeyId, NodeId, RealmId, WallMs};
 
 use self::digest::Digest;
 pub use self::error::VerifyError;
+use self::findings::{Fault, Faults, Findings, Remark};
 use self::line::Line;
 pub use self::lookups::Lookups;
 use self::lookups::Offline;
@@ -33,6 +40,7 @@ pub use self::sequences::SequenceRange;
 use self::sequences::{Arrival, Sequences};
 pub use self::signatures::Signatures;
 use self::terms::Terms;
+use self::verdict::Requirements;
 use crate::fact::{self, SignedFields};
 use crate::object::Object;
 use crate::term;
@@ -51,7 +59,8 @@ const MAX_LINE_BYTES: u64 = 192 << 20;
 ///
 /// Memory grows with the number of [ranges](Report::ranges), of publishers and of late facts, not
 /// with the number of lines. Beyond 1 MiB, the hashes that recognise a repeated line go to a
-/// temporary file. It takes 80 bytes per fact, and [`invited`](Self::invited) adds 24.
+/// temporary file. It takes 80 bytes per fact, and [`invited`](Self::invited) adds 24. Tallies
+/// are sorted in such a file too.
 ///
 /// ```no_run
 /// # use std::{fs::File, io::BufReader};
@@ -73,7 +82,7 @@ pub struct Verifier {
     terms: Terms,
     /// The topics on which the file must be complete.
     complete: Option<String>,
-    demand: Demand,
+    required: Requirements,
     proofs: Option<Proofs>,
     report: Report,
 }
@@ -100,8 +109,13 @@ pub struct Report {
     /// [date](Record::issued_at).
     pub terms: Vec<Record>,
     /// With [`complete`](Verifier::complete), the span in which the file has every fact of each
-    /// publisher.
+    /// publisher. One with several outboxes has a span for each, and the others may have sent more
+    /// than their spans cover.
     pub proofs: Vec<Proof>,
+    /// With [`complete`](Verifier::complete), the numbered facts that no tally lists.
+    pub unlisted: u64,
+    #[doc(hidden)]
+    pub remarks: Vec<Remark>,
 }
 
 impl Verifier {
@@ -141,26 +155,48 @@ impl Verifier {
     }
 
     /// Requires [tallies](tidings::tally) which prove that the file has every fact on the topics of
-    /// `filter`. Each publisher that is [listed](Self::publishers) or in the file needs a proof
-    /// from its beginning. The file must hold one realm.
+    /// `filter`. Each publisher that is [listed](Self::publishers), has tallies, or has facts on
+    /// those topics needs a proof from its beginning. The file must hold one realm.
+    ///
+    /// A fact on those topics that no tally lists is an error, unless its date is within two tally
+    /// intervals and five minutes of the end of a proof.
     pub fn complete(mut self, filter: &str) -> Self {
         self.complete = Some(filter.into());
         self
     }
 
-    /// With [`complete`](Self::complete), lets a proof start as late as this.
+    /// With [`complete`](Self::complete), lets a proof start as late as this. Losses and new
+    /// outboxes before this time are then no error.
     pub fn complete_from(mut self, start: WallMs) -> Self {
-        self.demand.from = Some(start);
+        self.required.demand.from = Some(start);
         self
     }
 
-    /// With [`complete`](Self::complete), requires each proof to reach this time.
+    /// With [`complete`](Self::complete), requires each proof to reach this time. A former member
+    /// need only have closed shortly before it left, if a term from after this time shows that end.
+    /// Unless a publisher is listed or required, at least one proof must still reach the time.
     pub fn complete_until(mut self, end: WallMs) -> Self {
-        self.demand.until = Some(end);
+        self.required.demand.until = Some(end);
         self
     }
 
-    /// Reads `input` to its end. Empty lines, CRLF and byte order marks are accepted.
+    /// Requires a proof of this publisher, even if the file has nothing of it. Without
+    /// [`complete`](Self::complete), the file must be complete on all topics.
+    pub fn require(mut self, publisher: NodeId) -> Self {
+        self.complete.get_or_insert_with(|| "**".into());
+        self.required.publishers.insert(publisher);
+        self
+    }
+
+    /// With [`complete`](Self::complete), accepts that this publisher has given up an outbox, for a
+    /// new one or at the end of its membership. A station can hide the last facts of that outbox.
+    pub fn new_outbox(mut self, publisher: NodeId) -> Self {
+        self.required.new_outboxes.insert(publisher);
+        self
+    }
+
+    /// Reads `input` to its end. Empty lines, CRLF and byte order marks are accepted. To check
+    /// several exports together, [chain](Read::chain) them in any order.
     ///
     /// # Errors
     /// Returns the first invalid line. If all lines are valid, it returns the first fact that the
@@ -198,16 +234,44 @@ impl Verifier {
                 Err(error) => return Err(VerifyError::Read(error).into()),
             }
         }
-        if self.report.facts == 0 && self.proofs.as_ref().is_none_or(Proofs::is_empty) {
+        self.finish(lookups)
+    }
+
+    /// Runs the checks that need all lines.
+    fn finish<L: Lookups>(mut self, lookups: &mut L) -> Result<Report, L::Error> {
+        let (mut report, mut required) = (self.report, self.required);
+        if report.facts == 0 && self.proofs.as_ref().is_none_or(Proofs::is_empty) {
             return Err(VerifyError::NoFacts.into());
         }
-        self.report.terms = self.terms.finish(lookups)?;
-        self.report.ranges = self.sequences.finish()?;
-        if let Some(proofs) = self.proofs {
-            let listed = Vec::from_iter(self.publishers.into_iter().flatten());
-            self.report.proofs = proofs.finish(&self.demand, &listed, &self.sequences)?;
+        if let Some(realm) = self.proofs.as_ref().and_then(|proofs| proofs.realm) {
+            required.publishers.extend(self.publishers.iter().flatten());
+            for publisher in &required.publishers {
+                self.terms.add_required(realm, *publisher)?;
+            }
         }
-        Ok(self.report)
+        report.terms = self.terms.finish(lookups)?;
+        report.remarks.extend(self.terms.thefts());
+        let faults = match self.proofs {
+            Some(proofs) => {
+                proofs.finish(&required, &mut self.sequences, &self.terms, &mut report)?
+            }
+            None => Faults::default(),
+        };
+        self.sequences.check_holes(&self.terms)?;
+        if faults.first.is_empty() {
+            report.ranges = self.sequences.ranges();
+            return Ok(report);
+        }
+        Err(L::Error::from(VerifyError::Incomplete {
+            losses: faults.first.iter().map(Fault::to_notice).collect(),
+            proofs: report.proofs,
+            findings: Box::new(Findings {
+                faults: faults.first,
+                omitted: faults.omitted,
+                remarks: report.remarks,
+                terms: self.terms.active_terms().cloned().collect(),
+            }),
+        }))
     }
 
     fn check_line<L: Lookups>(
@@ -243,9 +307,7 @@ impl Verifier {
             .map_err(invalid)?;
         self.terms.add_fact(number, &publication)?;
         if let Some(proofs) = &mut self.proofs {
-            proofs
-                .check_realm(publication.realm)
-                .map_err(|why| invalid(why.into()))?;
+            proofs.check_realm(number, publication.realm)?;
         }
         let payload = self.opener.payload(number, &publication, lookups)?;
         if !is_conflicting {
@@ -288,8 +350,7 @@ impl Verifier {
         self.check_publisher(tally.publisher).map_err(invalid)?;
         self.terms.add_fact(number, &tally)?;
         let mut proofs = self.proofs.iter_mut();
-        let added = proofs.try_for_each(|proofs| proofs.add_tally(&tally, &self.sequences));
-        added.map_err(|why| invalid(why.into()))
+        proofs.try_for_each(|proofs| proofs.add_tally(number, &tally))
     }
 
     fn check_publisher(&self, publisher: NodeId) -> Result<(), String> {

@@ -5,15 +5,17 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 
 use pyo3::prelude::*;
-use tidings::{Sources, WallMs};
+use tidings::{NodeId, Sources, WallMs};
 use tidings_common::formats::parse;
-use tidings_common::node::audit::{Audit, AuditError, Options, Passed};
+use tidings_common::node::audit::{Audit, AuditError, Files, Names, Options, Passed};
 use tidings_common::secrets;
 use tidings_mio::files::NodeConfig;
+use tidings_mio::json::internal::Findings;
 use tidings_mio::{Node, json};
 
 use crate::arguments;
 use crate::errors::{Failure, FileError, InvalidArgument, Refused, VerifyError};
+use crate::notice::Notice;
 use crate::reader::demand;
 
 /// The fields of `_verify.Report`.
@@ -28,6 +30,8 @@ pub(crate) struct Report {
     terms: Vec<(String, Option<String>, u64, Option<u64>)>,
     unconfirmed: usize,
     proofs: Vec<(String, Option<u64>, u64, bool)>,
+    unlisted: u64,
+    warnings: Vec<String>,
 }
 
 /// The options of `verify`, from the keys of a dict.
@@ -43,10 +47,12 @@ pub(crate) struct Arguments<'py> {
     complete: Bound<'py, PyAny>,
     complete_from: Option<Bound<'py, PyAny>>,
     topics: String,
+    require: Vec<String>,
+    new_outbox: Vec<String>,
 }
 
 #[pyfunction]
-pub(crate) fn verify(file: PathBuf, options: Arguments<'_>) -> Result<Report, Failure> {
+pub(crate) fn verify(paths: Vec<PathBuf>, options: Arguments<'_>) -> Result<Report, Failure> {
     let Arguments {
         sources,
         group_keys,
@@ -57,17 +63,22 @@ pub(crate) fn verify(file: PathBuf, options: Arguments<'_>) -> Result<Report, Fa
         complete,
         complete_from,
         topics,
+        require,
+        new_outbox,
     } = options;
     let py = sources.py();
     let complete = demand(&complete, complete_from.as_ref())?.map(|demand| (topics, demand));
+    let require = publishers("require", &require, complete.is_some())?;
+    let new_outbox = publishers("new_outbox", &new_outbox, complete.is_some())?;
     let sources = accepted(&sources, config.is_some() || !trust.is_empty())?;
     let trust = trust.iter().map(|(realm, key)| {
         let key = parse::key_id(key).map_err(InvalidArgument::new_err)?;
-        Ok((arguments::realm(realm)?, key))
+        Ok((arguments::realm(realm.trim_start_matches('\u{feff}'))?, key))
     });
     let trust = trust.collect::<PyResult<_>>()?;
     let wait = timeout.map(|value| arguments::duration("timeout", &value));
     let wait = wait.transpose()?;
+    let mut files = Files::new(&paths, Interruptible::open);
     let passed = py.detach(|| {
         let config = config.map(NodeConfig::load).transpose()?;
         let audit = Audit::new(Options {
@@ -79,13 +90,23 @@ pub(crate) fn verify(file: PathBuf, options: Arguments<'_>) -> Result<Report, Fa
             wait,
             complete,
         })?;
-        let input = Interruptible(File::open(&file).map_err(json::VerifyError::Read)?);
+        let audit = audit.require(&require).new_outboxes(&new_outbox);
+        files.open_next().map_err(json::VerifyError::Read)?;
         let node = audit.settings()?.map(Node::start).transpose();
         let node = node.map_err(|error| AuditError::Node(error.into()))?;
-        let input = BufReader::with_capacity(1 << 16, input);
+        let input = BufReader::with_capacity(1 << 16, &mut files);
         audit.run(input, node.as_ref(), &mut |_| check_signals())
     });
-    passed.map(report).map_err(|error| failure(&file, error))
+    passed.map(report).map_err(|error| failure(&files, error))
+}
+
+fn publishers(name: &str, ids: &[String], is_complete: bool) -> PyResult<Vec<NodeId>> {
+    if !ids.is_empty() && !is_complete {
+        return Err(InvalidArgument::new_err(format!(
+            "{name} needs complete=True"
+        )));
+    }
+    ids.iter().map(|id| arguments::node(id)).collect()
 }
 
 fn accepted(sources: &Bound<'_, PyAny>, has_trust: bool) -> PyResult<Sources> {
@@ -114,7 +135,11 @@ fn report(passed: Passed) -> Report {
         let (from, until) = (it.from.map(WallMs::as_millis), it.until.as_millis());
         (it.publisher.to_string(), from, until, it.is_closed)
     });
+    let names = Names::new(&report.terms);
+    let warnings = report.remarks.iter().map(|it| names.describe_remark(it));
     Report {
+        unlisted: report.unlisted,
+        warnings: warnings.collect(),
         proofs: proofs.collect(),
         facts: report.facts,
         late: report.late,
@@ -127,26 +152,46 @@ fn report(passed: Passed) -> Report {
     }
 }
 
-fn failure(file: &Path, error: AuditError) -> Failure {
-    let error = match error {
+fn failure(files: &Files<'_, Interruptible>, error: AuditError) -> Failure {
+    let mut error = match error {
         AuditError::Verify(json::VerifyError::Read(error)) => match error.downcast::<PyErr>() {
             Ok(raised) => return raised.into(),
             Err(error) => json::VerifyError::Read(error).into(),
         },
         other => other,
     };
-    let text = secrets::hide(&format!("cannot verify {}: {error}", file.display()));
+    let file = files.locate(&mut error);
+    let why = match &error {
+        AuditError::Verify(json::VerifyError::Incomplete { findings, .. }) => describe(findings),
+        other => other.to_string(),
+    };
+    let text = secrets::hide(&format!("cannot verify {}: {why}", files.name(file)));
     Failure::from(match error {
         AuditError::Node(error) => return error.into(),
         AuditError::Key(..) | AuditError::Term(_) => Refused::new_err(text),
         AuditError::Verify(error) => match error {
-            json::VerifyError::Line { line, .. } => VerifyError::new_err((text, line)),
-            json::VerifyError::Incomplete { .. } | json::VerifyError::NoFacts => {
-                VerifyError::new_err((text, None::<u64>))
+            json::VerifyError::Line { line, .. } => {
+                let file = file.map(|path| path.as_os_str().to_owned());
+                VerifyError::new_err((text, line, Vec::<Notice>::new(), file))
             }
+            json::VerifyError::Incomplete { losses, .. } => {
+                let losses = Vec::from_iter(losses.iter().map(|it| Notice::new(it, &[])));
+                VerifyError::new_err((text, None::<u64>, losses))
+            }
+            json::VerifyError::NoFacts => VerifyError::new_err((text, None::<u64>)),
             _ => FileError::new_err(text),
         },
     })
+}
+
+/// Lists each loss on a line of its own.
+fn describe(findings: &Findings) -> String {
+    let names = Names::new(&findings.terms);
+    let mut lines = Vec::from_iter(findings.faults.iter().map(|it| names.describe_fault(it)));
+    if findings.omitted > 0 {
+        lines.push(format!("and {} more", parse::grouped(findings.omitted)));
+    }
+    format!("it is not proved complete. {}", lines.join("\n"))
 }
 
 /// Runs Python's signal handlers, so that Ctrl-C ends a long check. The error wraps theirs.
@@ -157,6 +202,12 @@ fn check_signals() -> io::Result<()> {
 }
 
 struct Interruptible(File);
+
+impl Interruptible {
+    fn open(path: &Path) -> io::Result<Self> {
+        File::open(path).map(Self)
+    }
+}
 
 impl Read for Interruptible {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {

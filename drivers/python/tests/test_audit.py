@@ -1,5 +1,6 @@
 """Tallies, and the recipe of docs/audit.md."""
 
+import copy
 import json
 import re
 import subprocess
@@ -18,20 +19,21 @@ REPLAY = {"sources": "open", "since": "start", "until_now": True}
 @pytest.mark.usefixtures("team")
 def test_the_recipe_runs_as_it_is_printed():
     page = (ROOT / "docs/audit.md").read_text()
+    page = page.replace("2027-02-01T00:00:00Z", "2h").replace("2027-03-01T00:00:00Z", "1h")
     blocks = re.findall(r"^```(sh|python)\n(.*?)^```", page, re.DOTALL | re.MULTILINE)
     runners = {"sh": ["sh", "-ec"], "python": [sys.executable, "-c"]}
     runs = [
         subprocess.run([*runners[language], code], text=True, capture_output=True, check=False)
         for language, code in blocks
     ]
-    assert [run.returncode for run in runs] == [0, 0, 0, 0, 1, 0], [run.stderr for run in runs]
-    offline, short, live = runs[-3:]
+    assert [run.returncode for run in runs] == [0, 0, 0, 0, 1, 0, 0], [run.stderr for run in runs]
+    offline, short, _, live = runs[-4:]
     proof = r"^app \(\w{64}\): complete on \*\* from the beginning until \S+, closed$"
     assert re.search(proof, offline.stdout, re.MULTILINE), offline.stdout
     assert "lists numbers 3 to 3 of demo/acme/audit" in short.stderr
 
     options = {"sources": "invited", "config": "auditor/node.toml"}
-    [proof] = tidings.verify("audit.jsonl", complete=True, **options).proofs
+    [proof] = tidings.verify("january.jsonl", complete=True, **options).proofs
     assert (proof.from_, proof.closed) == (None, True)
     # The first run's tally gets no notice of its own if its facts still wait for their key.
     assert live.stdout.splitlines()[-1] == f"{proof.publisher} is complete until {proof.until}"
@@ -39,8 +41,8 @@ def test_the_recipe_runs_as_it_is_printed():
     with pytest.raises(tidings.VerifyError, match="skipped"):
         tidings.verify("short.jsonl", complete=True, **options)
     with pytest.raises(tidings.VerifyError, match="ends_early"):
-        tidings.verify("audit.jsonl", complete=proof.until + timedelta(seconds=1), **options)
-    lines = map(json.loads, Path("audit.jsonl").read_text().splitlines())
+        tidings.verify("january.jsonl", complete=proof.until + timedelta(seconds=1), **options)
+    lines = map(json.loads, Path("january.jsonl").read_text().splitlines())
     assert sum(line.get("notice") == "signed_tally" for line in lines) == 4
 
 
@@ -60,8 +62,42 @@ def test_a_reader_that_ends_requires_a_proof_of_each_publisher(station, node, ke
         list(node.read("demo/**", complete=True, **REPLAY).facts())
 
 
+@pytest.mark.usefixtures("team")
+def test_several_files_are_checked_together_and_the_error_lists_the_losses(command):
+    flags = "--from invited --since start --until-now --json --signed --complete --resume at"
+    for month in "january", "february":
+        with tidings.open("alice/node.toml", outbox=f"{month}.outbox", tally=900) as app:
+            for topic in "a", "b":
+                app.send(f"demo/acme/{topic}", f"paid in {month}")
+        sub = command(f"sub demo/acme/** --config bob/node.toml {flags} --complete-from 0s")
+        lines = sub.finish().splitlines(keepends=True)
+        Path(month).write_text("".join(line for line in lines if line.startswith("{")))
+    options = {"sources": "invited", "config": "bob/node.toml", "complete": True}
+    with pytest.raises(tidings.VerifyError, match=r"alice .* new outbox"):
+        tidings.verify(["february", Path("january")], **options)
+    options["new_outbox"] = app.id
+    report = tidings.verify(["february", "january"], require=[app.id], **options)
+    assert (report.facts, len(report.proofs), report.unlisted) == (4, 2, 0)
+    assert "earlier outbox of alice" in report.warnings[0]
+
+    text = Path("january").read_text()
+    Path("short").write_text(re.sub(".*paid.*\n", "", text))
+    with pytest.raises(tidings.VerifyError, match=r"(?s)acme/a.*acme/b") as raised:
+        tidings.verify(["february", "short"], require="ab" * 32, **options)
+    losses = {loss.topic or loss.reason for loss in copy.copy(raised.value).losses}
+    assert losses == {"demo/acme/a", "demo/acme/b", "starts_late", "no_tally"}
+    Path("edited").write_text(text.replace("alice", "carol"))
+    with pytest.raises(tidings.VerifyError) as raised:
+        tidings.verify(["february", "edited"], **options)
+    assert (raised.value.file, raised.value.line) == ("edited", 1)
+
+
 def test_options_that_cannot_take_effect_are_refused(station, node, key):
     with pytest.raises(tidings.FileError, match="without an outbox"):
         tidings.open(station.address, key=key, tally=60)
     with pytest.raises(tidings.InvalidArgument, match="complete=True"):
         node.read("demo/**", complete_from="start", **REPLAY)
+    with pytest.raises(tidings.InvalidArgument, match="require needs complete=True"):
+        tidings.verify("export", sources="open", require=node.id)
+    with pytest.raises(tidings.InvalidArgument, match="at least one export"):
+        tidings.verify([], sources="open")

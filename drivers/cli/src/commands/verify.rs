@@ -1,35 +1,39 @@
-//! `tidings verify`: checks a file of signed facts, and prints the ranges that it proves.
+//! `tidings verify`: checks files of signed facts, and prints the ranges that they prove.
 
 mod input;
 mod report;
 
-use std::io::BufReader;
+use std::io::{self, BufReader, IsTerminal};
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use tidings::{KeyId, RealmId, Sources};
+use tidings::code::UnprovenReason;
+use tidings::{KeyId, NodeId, Notice, RealmId, Sources};
 use tidings_common::NodeSettings;
 use tidings_common::formats::parse::counted;
 use tidings_common::json::VerifyError;
-use tidings_common::node::audit::{Audit, AuditError, Options, Passed};
+use tidings_common::json::internal::{Fault, Remark};
+use tidings_common::node::audit::{Audit, AuditError, Files, Names, Options, Passed};
 use tidings_tokio::{Node, NodeError, StaticResolver};
 
 use self::input::{Input, Progress};
+use self::report::Style;
 use super::subscribe::args::{Source, parse_source, sources};
 use crate::settings::complete::CompleteArgs;
 use crate::settings::node_args::NodeArgs;
 use crate::startup::{node, runtime, sealing};
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format::count;
-use crate::terminal::stderr::log;
+use crate::terminal::stderr::{LONG_WAIT, flush, log};
 use crate::values::{parse, realm};
 
 #[derive(Debug, Args)]
 pub(crate) struct VerifyArgs {
-    /// The output of sub --json --signed, or - for standard input
-    #[arg(value_parser = parse::path_flag())]
-    file: PathBuf,
+    /// The output of sub --json --signed, or - for standard input. Several files are checked
+    /// together, in any order
+    #[arg(value_name = "FILE", required = true, value_parser = parse::path_flag())]
+    files: Vec<PathBuf>,
     /// The publishers to accept: open, invited (members at the date of each fact), or node:ID
     /// (repeatable) [default: open]
     #[arg(long, value_name = "SOURCE", value_parser = parse_source)]
@@ -61,6 +65,22 @@ pub(crate) struct VerifyArgs {
         default_value = "**"
     )]
     topics: String,
+    /// With --complete, a publisher that must have a proof, so that it cannot be hidden; repeatable
+    #[arg(long, value_name = "ID", requires = "complete", value_delimiter = ',', value_parser = parse_publisher)]
+    require: Vec<NodeId>,
+    /// With --complete, accept that this publisher has given up an outbox, whose last facts are
+    /// then unproved; repeatable
+    #[arg(long, value_name = "ID", requires = "complete", value_delimiter = ',', value_parser = parse_publisher)]
+    new_outbox: Vec<NodeId>,
+}
+
+fn parse_publisher(text: &str) -> Result<NodeId, &'static str> {
+    match parse_source(text.trim_start_matches('\u{feff}')) {
+        Ok(Source::Node(id)) => Ok(id),
+        _ => Err(
+            "write the publisher's id, which is 64 hex digits. tidings invite FOLDER --list --former shows them",
+        ),
+    }
 }
 
 /// Runs `tidings verify`.
@@ -82,8 +102,10 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
         wait: args.wait,
         complete: (args.complete.demand()).map(|demand| (args.topics.clone(), demand)),
     })?;
-    let input = Input::open(&args.file);
-    let input = input.map_err(|error| failure(args, VerifyError::Read(error).into()))?;
+    let audit = audit.require(&args.require).new_outboxes(&args.new_outbox);
+    let mut files = Files::new(&args.files, Input::open);
+    let opened = files.open_next();
+    opened.map_err(|error| failure(args, &files, VerifyError::Read(error).into()))?;
     let settings = audit.settings()?;
     let check = |node: Option<&Node>| {
         let mut progress = Progress::new();
@@ -94,8 +116,9 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
             }
             Ok(())
         };
-        let passed = audit.run(BufReader::with_capacity(1 << 16, input), node, &mut show);
-        passed.map_err(|error| failure(args, error))
+        let input = BufReader::with_capacity(1 << 16, &mut files);
+        let passed = audit.run(input, node, &mut show);
+        passed.map_err(|error| failure(args, &files, error))
     };
     let passed = match settings {
         Some(settings) => with_node(settings, &node, check)?,
@@ -113,7 +136,14 @@ pub(crate) fn run(args: &VerifyArgs) -> Result<Exit, Failure> {
         _ => "each fact is from a listed publisher",
     });
     log_lookups(args, &passed);
-    print(&report::describe(&passed.report, &args.topics))
+    let style = Style {
+        filter: &args.topics,
+        is_terminal: io::stdout().is_terminal(),
+    };
+    if !style.is_terminal {
+        log_warnings(&passed.report.remarks);
+    }
+    print(&style.describe(&passed.report))
 }
 
 fn accepted(from: &[Source]) -> Result<Sources, Failure> {
@@ -145,14 +175,31 @@ fn with_node<T>(
     result
 }
 
-fn failure(args: &VerifyArgs, error: AuditError) -> Failure {
-    if let AuditError::Verify(VerifyError::Incomplete { losses, proofs, .. }) = &error {
-        report::describe_losses(losses, proofs, &args.topics).for_each(log);
-        let line = format!(
-            "cannot verify {}: it is not proved complete",
-            args.file.display()
-        );
-        return Failure::new(Exit::Lost, line);
+fn failure(args: &VerifyArgs, files: &Files<'_, Input>, mut error: AuditError) -> Failure {
+    let file = files.name(files.locate(&mut error));
+    match &error {
+        AuditError::Verify(VerifyError::Incomplete {
+            findings, proofs, ..
+        }) => {
+            let style = Style {
+                filter: &args.topics,
+                is_terminal: io::stderr().is_terminal(),
+            };
+            log_all(&style.describe_failure(findings, proofs));
+            if args.config.is_none() && findings.faults.iter().any(ends_early) {
+                log(
+                    "hint: if that key was revoked, add --config FILE. a revocation in the file counts only if it was signed after the demanded time",
+                );
+            }
+            let line = format!("cannot verify {file}: it is not proved complete");
+            return Failure::new(Exit::Lost, line);
+        }
+        AuditError::Verify(VerifyError::Line {
+            term: Some(term), ..
+        }) => {
+            report::describe_term(term).into_iter().for_each(log);
+        }
+        _ => {}
     }
     let exit = match &error {
         AuditError::Verify(VerifyError::Read(_) | VerifyError::TemporaryFile(_)) => Exit::Usage,
@@ -162,8 +209,37 @@ fn failure(args: &VerifyArgs, error: AuditError) -> Failure {
         AuditError::Node(error) => return sealing::no_keys(error),
         AuditError::Key(..) | AuditError::Term(_) => Exit::Refused,
     };
-    let file = args.file.display();
     Failure::new(exit, format!("cannot verify {file}: {error}"))
+}
+
+fn ends_early(fault: &Fault) -> bool {
+    matches!(
+        fault,
+        Fault::Loss(Notice::Unproven {
+            reason: UnprovenReason::EndsEarly,
+            ..
+        })
+    )
+}
+
+/// Waits for the log after each batch, because a full queue would drop the first lines.
+fn log_all(lines: &[String]) {
+    for batch in lines.chunks(1000) {
+        batch.iter().for_each(log);
+        flush(LONG_WAIT);
+    }
+}
+
+/// Repeats the warnings that a user must see although the report goes elsewhere.
+fn log_warnings(remarks: &[Remark]) {
+    for remark in remarks {
+        if matches!(
+            remark,
+            Remark::Stolen(_) | Remark::TermsUnknown | Remark::NoTopic
+        ) {
+            log(report::warning(remark, &Names::default()));
+        }
+    }
 }
 
 fn log_lookups(args: &VerifyArgs, passed: &Passed) {

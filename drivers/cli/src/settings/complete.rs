@@ -13,8 +13,8 @@ pub(crate) struct CompleteArgs {
     /// reach that time: an age such as 1h, or a time such as 2026-12-01T08:00:00Z
     #[arg(long, value_name = "WHEN", num_args = 0..=1, require_equals = true, default_missing_value = "start", value_parser = parse_when)]
     complete: Option<Start>,
-    /// With --complete, the latest time at which a proof may start [default: start, which is the
-    /// beginning of each publisher's tallies]
+    /// With --complete, the latest time at which a proof may start. Earlier losses fail nothing
+    /// [default: start, which is the beginning of each publisher's tallies]
     #[arg(long, value_name = "WHEN", requires = "complete", value_parser = parse_when)]
     complete_from: Option<Start>,
 }

@@ -3,6 +3,7 @@
 mod exports;
 mod hiding;
 mod replays;
+mod verdicts;
 
 use serde_json::Value;
 
@@ -118,8 +119,9 @@ fn a_restored_outbox_breaks_the_chain_once_and_the_proof_goes_on() {
     realm.publish("a", &numbers(6, 9));
     realm.publish("a", &numbers(9, 12));
     let read = realm.read(&format!("{REPLAY} --complete-from 0s --json"));
+    realm.read(REPLAY).exits(1).logged("(broken_chain)");
     let out = read
-        .exits(1)
+        .exits(0)
         .logged("delivered 12,")
         .logged("missing 0,")
         .out();

@@ -3,7 +3,9 @@
 //! A [`Verifier`] judges the lines. This module gives it keys from files and from a distributor,
 //! and the current terms from the stations. Its calls block.
 
+mod files;
 mod remote;
+mod text;
 
 use std::fmt;
 use std::io::{self, BufRead};
@@ -15,10 +17,13 @@ use tidings::crypto::{SEAL_SCHEME, Subkey};
 use tidings::record::{Record, RecordError, RecordKey};
 use tidings::tally::Demand;
 use tidings::wire::Publication;
-use tidings::{KeyId, RealmId, Sources, topic};
+use tidings::{KeyId, NodeId, RealmId, Sources, topic};
+use tidings_json::internal::Remark;
 use tidings_json::{Lookups, Report, Verifier, VerifyError};
 
+pub use self::files::Files;
 use self::remote::{PulledGroup, Remote};
+pub use self::text::{Names, named};
 use super::Driver;
 use crate::files::subkeys::{Subkeys, unsaved};
 use crate::files::{FileError, NodeConfig, load_group_keys};
@@ -74,6 +79,7 @@ pub type Watcher<'a> = &'a mut dyn FnMut(Option<(usize, usize)>) -> io::Result<(
 #[derive(Debug)]
 pub struct Audit {
     verifier: Verifier,
+    needs_terms: bool,
     config: Option<NodeConfig>,
     group: Option<PulledGroup>,
     keys: Keys,
@@ -96,6 +102,7 @@ impl Audit {
         let is_online = options.config.is_some();
         let mut config = options.config.unwrap_or_default();
         config.trust.extend(options.trust);
+        let needs_terms = matches!(options.sources, Sources::Invited);
         let mut verifier = match options.sources {
             Sources::Open => Verifier::new(),
             Sources::Nodes(nodes) => Verifier::new().publishers(nodes),
@@ -139,11 +146,26 @@ impl Audit {
         (config.group, config.keys, config.sources) = (None, None, None);
         Ok(Self {
             verifier,
+            needs_terms,
             config: is_online.then_some(config),
             group,
             keys,
             wait: options.wait,
         })
+    }
+
+    /// Applies [`Verifier::require`] to each of these publishers.
+    pub fn require(mut self, publishers: &[NodeId]) -> Self {
+        let publishers = publishers.iter().copied();
+        self.verifier = publishers.fold(self.verifier, Verifier::require);
+        self
+    }
+
+    /// Applies [`Verifier::new_outbox`] to each of these publishers.
+    pub fn new_outboxes(mut self, publishers: &[NodeId]) -> Self {
+        let publishers = publishers.iter().copied();
+        self.verifier = publishers.fold(self.verifier, Verifier::new_outbox);
+        self
     }
 
     /// The settings of the node that [`run`](Self::run) needs, if it needs one.
@@ -168,9 +190,14 @@ impl Audit {
         let mut run = Run {
             keys: self.keys,
             remote,
+            needs_terms: self.needs_terms,
+            are_terms_unknown: false,
             unconfirmed: 0,
         };
-        let report = self.verifier.verify_with(input, &mut run)?;
+        let mut report = self.verifier.verify_with(input, &mut run)?;
+        if run.are_terms_unknown {
+            report.remarks.insert(0, Remark::TermsUnknown);
+        }
         let (unconfirmed, saved) = (run.unconfirmed, run.keys.used.len());
         if let Some(file) = &run.keys.destination {
             run.keys.used.save(file)?;
@@ -204,6 +231,9 @@ impl Keys {
 struct Run<'a, N> {
     keys: Keys,
     remote: Option<Remote<'a, N>>,
+    /// Whether a failed lookup of the terms ends the check.
+    needs_terms: bool,
+    are_terms_unknown: bool,
     unconfirmed: usize,
 }
 
@@ -256,9 +286,17 @@ impl<N: Driver> Lookups for Run<'_, N> {
         let Some(remote) = &mut self.remote else {
             return Ok(Vec::new());
         };
-        let terms = remote.terms(keys)?;
-        self.unconfirmed = keys.len().saturating_sub(terms.len());
-        Ok(terms)
+        match remote.terms(keys) {
+            Ok(terms) if self.needs_terms => {
+                self.unconfirmed = keys.len().saturating_sub(terms.len());
+                Ok(terms)
+            }
+            Err(AuditError::Term(_) | AuditError::Node(_)) if !self.needs_terms => {
+                self.are_terms_unknown = true;
+                Ok(Vec::new())
+            }
+            result => result,
+        }
     }
 }
 

@@ -42,6 +42,10 @@ impl Digest {
                 && may_be_twins(self.lifetime.clone(), first.lifetime.clone())
     }
 
+    pub(super) fn published_at(&self) -> WallMs {
+        *self.lifetime.start()
+    }
+
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let times = [self.lifetime.start(), self.lifetime.end()];
         let times = times.map(|time| time.as_millis().to_be_bytes());

@@ -3,7 +3,10 @@
 use std::{fmt, io};
 
 use tidings::Notice;
+use tidings::record::Record;
 use tidings::tally::Proof;
+
+use super::findings::Findings;
 
 /// Why [`Verifier::verify`](super::Verifier::verify) failed.
 #[derive(Debug)]
@@ -12,10 +15,13 @@ pub enum VerifyError {
     /// A line is invalid, or numbers are missing before it.
     #[non_exhaustive]
     Line {
-        /// The line, counted from 1.
+        /// The line, counted from 1. It is 0 if no single line is at fault.
         line: u64,
         /// The cause, for people to read.
         why: String,
+        /// The term of the publisher whose numbers are missing.
+        #[doc(hidden)]
+        term: Option<Box<Record>>,
     },
     /// Every line is valid, but the tallies do not prove that the file is
     /// [complete](super::Verifier::complete).
@@ -25,6 +31,8 @@ pub enum VerifyError {
         losses: Vec<Notice>,
         /// What the tallies prove despite those.
         proofs: Vec<Proof>,
+        #[doc(hidden)]
+        findings: Box<Findings>,
     },
     /// The input holds no fact, so it proves nothing.
     NoFacts,
@@ -39,6 +47,7 @@ impl VerifyError {
         Self::Line {
             line,
             why: why.into(),
+            term: None,
         }
     }
 }
@@ -46,7 +55,7 @@ impl VerifyError {
 impl fmt::Display for VerifyError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Line { line, why } => write!(f, "line {line}: {why}"),
+            Self::Line { line, why, .. } => write!(f, "line {line}: {why}"),
             Self::Incomplete { losses, .. } => {
                 f.write_str("it is not proved complete")?;
                 losses.iter().take(1).try_for_each(|it| write!(f, ". {it}"))

@@ -1,8 +1,8 @@
 //! One line as a list of fields.
 //!
-//! Each value is reduced to a form that ignores spaces, escapes and the notation of floats. Unlike
-//! `serde_json::Value`, that form keeps every entry of a map. A repeated key therefore cannot show
-//! one value to the verifier and another to a different reader.
+//! Each value is reduced to a form that ignores spaces, escapes, the order of keys and the notation
+//! of floats. Unlike `serde_json::Value`, that form keeps every entry of a map. A repeated key
+//! therefore cannot show one value to the verifier and another to a different reader.
 
 use std::fmt;
 use std::io::Write;
@@ -267,8 +267,19 @@ impl<'de> Visitor<'de> for Reduce<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
         self.0.push(b'{');
+        let (start, mut places) = (self.0.len(), Vec::new());
+        let mut entry_start = 0;
         while entries.next_key_seed(Reduce(self.0))?.is_some() {
+            let key = entry_start..self.0.len() - start;
             entries.next_value_seed(Reduce(self.0))?;
+            entry_start = self.0.len() - start;
+            places.push((key, entry_start));
+        }
+        // The sort is stable, because the order of equal keys decides which value a reader takes.
+        let unsorted = self.0.split_off(start);
+        places.sort_by_key(|(key, _)| &unsorted[key.clone()]);
+        for (key, end) in places {
+            self.0.extend_from_slice(&unsorted[key.start..end]);
         }
         self.0.push(b'}');
         Ok(())

@@ -1,22 +1,25 @@
-//! Gives the tallies of a file to the core's checker, and collects its verdicts.
+//! Collects the tallies of a file, and checks them against its facts once all lines are read.
 
-use tidings::tally::{Checker, Demand, Fate, Proof, Range, Received, Signed};
+use std::collections::BTreeSet;
+
+use tidings::tally::{Fate, Range, Received, Signed};
 use tidings::wire::Publication;
-use tidings::{NodeId, Notice, RealmId};
+use tidings::{NodeId, RealmId, topic};
 
+use super::Report;
+use super::chains::{Context, Pieces};
 use super::error::VerifyError;
+use super::findings::{Faults, Remark};
 use super::sequences::Sequences;
-
-/// The most publishers with tallies in one file.
-const MAX_PUBLISHERS: usize = 1 << 20;
-/// The most losses that an error lists.
-const MAX_LOSSES: usize = 100;
+use super::tallies::Tallies;
+use super::terms::Terms;
+use super::verdict::{Requirements, Verdict};
 
 pub(super) struct Proofs {
-    checker: Checker,
+    filter: String,
     /// The one realm that the proofs are about. If nobody has named it, the first line does.
-    realm: Option<RealmId>,
-    losses: Vec<Notice>,
+    pub(super) realm: Option<RealmId>,
+    tallies: Tallies,
 }
 
 /// The facts of one realm in a file.
@@ -29,63 +32,92 @@ impl Proofs {
         let named =
             RealmId::of_topic(filter).filter(|it| trusted.is_empty() || trusted.contains(it));
         Self {
-            checker: Checker::new(filter, MAX_PUBLISHERS),
+            filter: filter.into(),
             realm: named.or_else(|| trusted.first().copied().filter(|_| trusted.len() == 1)),
-            losses: Vec::new(),
+            tallies: Tallies::new(),
         }
     }
 
-    pub(super) fn check_realm(&mut self, realm: RealmId) -> Result<(), &'static str> {
+    pub(super) fn check_realm(&mut self, line: u64, realm: RealmId) -> Result<(), VerifyError> {
         match *self.realm.get_or_insert(realm) == realm {
             true => Ok(()),
-            false => Err(
+            false => Err(VerifyError::at(
+                line,
                 "it belongs to another realm, and a proof is about one. check --topics and --trust, and verify each realm's export by itself",
-            ),
+            )),
         }
     }
 
     pub(super) fn add_tally(
         &mut self,
+        line: u64,
         tally: &Publication<'_>,
-        facts: &Sequences,
-    ) -> Result<(), &'static str> {
-        self.check_realm(tally.realm)?;
-        let signed = Signed::of(tally).ok_or("its signed bytes are no valid tally")?;
-        let facts = Facts(tally.realm, facts);
-        self.checker.handle_tally(&signed, &facts);
-        self.collect(&facts);
-        Ok(())
+    ) -> Result<(), VerifyError> {
+        self.check_realm(line, tally.realm)?;
+        let signed = Signed::of(tally)
+            .ok_or_else(|| VerifyError::at(line, "its signed bytes are no valid tally"))?;
+        self.tallies
+            .add(&signed)
+            .map_err(VerifyError::TemporaryFile)
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.checker.proofs().next().is_none()
+        self.tallies.is_empty()
     }
 
-    /// Returns the proofs if they meet the demand, and nothing that they list is missing.
+    /// Adds the proofs to the report, and returns why they do not meet the requirements.
     pub(super) fn finish(
         mut self,
-        demand: &Demand,
-        listed: &[NodeId],
-        facts: &Sequences,
-    ) -> Result<Vec<Proof>, VerifyError> {
-        let facts = Facts(self.realm.ok_or(VerifyError::NoFacts)?, facts);
-        self.checker.review(true, None);
-        self.collect(&facts);
-        self.checker.judge(demand, listed, &facts);
-        self.collect(&facts);
-        let (losses, proofs) = (self.losses, self.checker.proofs().collect());
-        match losses.is_empty() {
-            true => Ok(proofs),
-            false => Err(VerifyError::Incomplete { losses, proofs }),
-        }
-    }
-
-    fn collect(&mut self, facts: &Facts<'_>) {
-        while let Some(notice) = self.checker.poll(facts) {
-            if notice.is_loss() && self.losses.len() < MAX_LOSSES {
-                self.losses.push(notice);
+        required: &Requirements,
+        sequences: &mut Sequences,
+        terms: &Terms,
+        report: &mut Report,
+    ) -> Result<Faults, VerifyError> {
+        let (realm, demand) = (self.realm.ok_or(VerifyError::NoFacts)?, required.demand);
+        let mut pieces = Pieces::default();
+        let mut sorted = self.tallies.sorted().map_err(VerifyError::TemporaryFile)?;
+        while let Some(signed) = sorted.read().map_err(VerifyError::TemporaryFile)? {
+            pieces.add(&signed)?;
+            for range in signed.tally.ranges {
+                let key = (realm, range.topic, signed.publisher, range.epoch);
+                let is_earlier = demand.starts_after(signed.date);
+                sequences.mark_listed(&key, range.first..range.last + 1, is_earlier)?;
             }
         }
+        let (filter, mut faults) = (self.filter.as_str(), Faults::default());
+        let cx = &mut Context {
+            filter,
+            demand,
+            facts: &Facts(realm, sequences),
+            faults: &mut faults,
+        };
+        let chains = self.tallies.sorted().and_then(|it| pieces.check(it, cx));
+        let chains = chains.map_err(VerifyError::TemporaryFile)?;
+
+        let mut publishers =
+            BTreeSet::from_iter(sequences.publishers(|it| topic::matches(filter, it)));
+        if publishers.is_empty() && filter != "**" {
+            report.remarks.push(Remark::NoTopic);
+        }
+        // A file without any tally proves nothing, whatever its topics are.
+        if chains.is_empty() {
+            publishers.extend(sequences.publishers(|_| true));
+        }
+        publishers.extend(required.publishers.iter().chain(chains.keys()));
+        let mut verdict = Verdict {
+            required,
+            chains: &chains,
+            faults: &mut faults,
+            report,
+        };
+        for publisher in &publishers {
+            let left_at = terms.left_at(realm, *publisher, demand.until);
+            verdict.judge_publisher(*publisher, left_at);
+        }
+        verdict.judge_succession();
+        let judged = verdict.judge_unlisted(filter, sequences);
+        judged.map_err(VerifyError::TemporaryFile)?;
+        Ok(faults)
     }
 }
 
@@ -100,6 +132,6 @@ impl Received for Facts<'_> {
     }
 
     fn publishers(&self) -> Vec<NodeId> {
-        self.1.publishers().collect()
+        self.1.publishers(|_| true).collect()
     }
 }

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::io::{self, Seek, SeekFrom, Write};
+use std::ops::Range;
 
 use tempfile::SpooledTempFile;
 use tidings::inbound::lane::is_owed_from_one;
@@ -14,11 +15,15 @@ use tidings::{NodeId, RealmId, WallMs};
 
 use super::digest::Digest;
 use super::error::VerifyError;
+use super::listed::Listed;
+use super::terms::Terms;
 
 /// The digests stay in memory up to this size.
 const SPOOL_BYTES: usize = 1 << 20;
 /// The most spans in one file. Each sequence has one, and a fact out of order may begin another.
 const MAX_SPANS: usize = 1 << 20;
+/// The most gaps between the numbers that tallies list. Each missing tally may leave some.
+const MAX_GAPS: usize = 1 << 18;
 
 /// The numbers of one publisher, topic and epoch that a file holds without a hole.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -64,10 +69,17 @@ struct Span {
     extents: Vec<u64>,
 }
 
+#[derive(Default)]
+struct Sequence {
+    /// The spans by their first number.
+    spans: BTreeMap<u64, Span>,
+    listed: Listed,
+}
+
 pub(super) struct Sequences {
-    /// The spans of each sequence, by their first number.
-    sequences: BTreeMap<SequenceKey, BTreeMap<u64, Span>>,
+    sequences: BTreeMap<SequenceKey, Sequence>,
     spans: usize,
+    gaps: usize,
     digests: Digests,
     /// The date of the file's first fact.
     began_at: Option<WallMs>,
@@ -78,6 +90,7 @@ impl Default for Sequences {
         Self {
             sequences: BTreeMap::new(),
             spans: 0,
+            gaps: 0,
             began_at: None,
             digests: Digests {
                 file: SpooledTempFile::new(SPOOL_BYTES),
@@ -106,15 +119,15 @@ impl Sequences {
             publication.publisher,
             epoch,
         );
-        let spans = self.sequences.entry(key).or_default();
+        let spans = &mut self.sequences.entry(key).or_default().spans;
         let arrival = match spans.range(seq + 1..).next() {
             Some(_) => Arrival::Late,
             None => Arrival::Highest,
         };
         let span = match spans.range_mut(..=seq).next_back() {
             Some((first, span)) if seq - first < span.length => {
-                let stored = self.digests.read(span, seq - first);
-                return match digest.is_copy_of(&stored.map_err(VerifyError::TemporaryFile)?) {
+                let is_copy = self.digests.merge(span, seq - first, digest);
+                return match is_copy.map_err(VerifyError::TemporaryFile)? {
                     true => Ok(Arrival::Repeated),
                     false => Err(VerifyError::at(
                         line,
@@ -151,7 +164,7 @@ impl Sequences {
         mut first: u64,
         last: u64,
     ) -> Option<(u64, u64)> {
-        let Some(spans) = self.sequences.get(key) else {
+        let Some(Sequence { spans, .. }) = self.sequences.get(key) else {
             return Some((first, last));
         };
         let from = spans
@@ -167,43 +180,108 @@ impl Sequences {
         (first <= last).then_some((first, last))
     }
 
-    pub(super) fn publishers(&self) -> impl Iterator<Item = NodeId> {
-        self.sequences.keys().map(|(_, _, publisher, _)| *publisher)
+    /// The publisher of each sequence whose topic is `wanted`.
+    pub(super) fn publishers(&self, wanted: impl Fn(&str) -> bool) -> impl Iterator<Item = NodeId> {
+        let keys = self.sequences.keys();
+        keys.filter_map(move |(_, topic, publisher, _)| wanted(topic).then_some(*publisher))
     }
 
-    /// Returns the range of each sequence, or the earliest line that follows a hole.
-    pub(super) fn finish(&self) -> Result<Vec<SequenceRange>, VerifyError> {
-        let holes = self.sequences.iter().flat_map(|(key, spans)| {
-            let pairs = spans.iter().zip(spans.iter().skip(1));
-            pairs.filter_map(move |((first, span), (next, after))| {
-                let missing = first + span.length;
-                (missing < *next).then_some((after.line, missing, next - 1, key))
-            })
-        });
-        if let Some((line, first, last, (_, topic, publisher, _))) = holes.min() {
+    /// Records that a tally lists these numbers, and whether it precedes the demanded time.
+    pub(super) fn mark_listed(
+        &mut self,
+        key: &SequenceKey,
+        numbers: Range<u64>,
+        is_earlier: bool,
+    ) -> Result<(), VerifyError> {
+        let Some(Sequence { listed, .. }) = self.sequences.get_mut(key) else {
+            return Ok(());
+        };
+        if is_earlier {
+            listed.earlier_end = listed.earlier_end.max(numbers.end);
+        }
+        self.gaps -= listed.gaps();
+        listed.add(numbers);
+        self.gaps += listed.gaps();
+        if self.gaps > MAX_GAPS {
+            let why = "the file lacks too many tallies. verify it in parts, such as by month";
+            return Err(VerifyError::at(0, why));
+        }
+        Ok(())
+    }
+
+    /// Passes on the publisher, the topic and the date of each fact that no tally lists.
+    pub(super) fn visit_unlisted(
+        &mut self,
+        mut visit: impl FnMut(NodeId, &str, WallMs),
+    ) -> io::Result<()> {
+        for ((_, topic, publisher, _), Sequence { spans, listed }) in &self.sequences {
+            for (first, span) in spans {
+                for index in (0..span.length).filter(|index| !listed.contains(first + index)) {
+                    let date = self.digests.read(span, index)?.published_at();
+                    visit(*publisher, topic, date);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails at the earliest line that follows a hole, unless that precedes the demanded time.
+    pub(super) fn check_holes(&self, terms: &Terms) -> Result<(), VerifyError> {
+        let holes = self
+            .sequences
+            .iter()
+            .flat_map(|(key, Sequence { spans, listed })| {
+                let pairs = spans.iter().zip(spans.iter().skip(1));
+                pairs.filter_map(move |((first, span), (next, after))| {
+                    let missing = first + span.length;
+                    (missing < *next && listed.earlier_end < *next).then_some((
+                        after.line,
+                        missing,
+                        next - 1,
+                        key,
+                    ))
+                })
+            });
+        if let Some((line, first, last, (realm, topic, publisher, _))) = holes.min() {
             let numbers = match first == last {
                 true => format!("number {first} is"),
                 false => format!("numbers {first} to {last} are"),
             };
             let why = format!("{numbers} missing before it, on {topic:?} from {publisher}");
-            return Err(VerifyError::at(line, why));
+            let term = terms.newest(*realm, *publisher).cloned().map(Box::new);
+            return Err(VerifyError::Line { line, why, term });
         }
-        let ranges = self.sequences.iter().filter_map(|(key, spans)| {
-            let (realm, topic, publisher, epoch) = key.clone();
-            let (start, span) = spans.last_key_value()?;
-            let (&first, lowest) = spans.first_key_value()?;
-            let is_owed = is_owed_from_one(epoch, Some(lowest.published_at), self.began_at?);
-            Some(SequenceRange {
-                realm,
-                topic,
-                publisher,
-                epoch,
-                first,
-                last: start + span.length - 1,
-                lacks_start: first > 1 && is_owed,
-            })
-        });
-        Ok(ranges.collect())
+        Ok(())
+    }
+
+    /// The range of each sequence. One with holes has several.
+    pub(super) fn ranges(&self) -> Vec<SequenceRange> {
+        let mut ranges = Vec::<SequenceRange>::with_capacity(self.sequences.len());
+        let began_at = self.began_at.unwrap_or_default();
+        for (key, sequence) in &self.sequences {
+            for (index, (&first, span)) in sequence.spans.iter().enumerate() {
+                let (is_lowest, last) = (index == 0, first + span.length - 1);
+                if let Some(range) = ranges
+                    .last_mut()
+                    .filter(|it| !is_lowest && it.last + 1 == first)
+                {
+                    range.last = last;
+                    continue;
+                }
+                let (realm, topic, publisher, epoch) = key.clone();
+                let is_owed = is_owed_from_one(epoch, Some(span.published_at), began_at);
+                ranges.push(SequenceRange {
+                    realm,
+                    topic,
+                    publisher,
+                    epoch,
+                    first,
+                    last,
+                    lacks_start: is_lowest && first > 1 && is_owed,
+                });
+            }
+        }
+        ranges
     }
 }
 
@@ -224,6 +302,18 @@ impl Digests {
         }
         self.seek(span, index)?;
         self.file.write_all(&digest.to_bytes())
+    }
+
+    /// Returns whether `digest` is a copy of the stored one. Of two twins, the earlier one stays, so
+    /// that the date of a fact does not depend on the order of the lines.
+    fn merge(&mut self, span: &Span, index: u64, digest: &Digest) -> io::Result<bool> {
+        let stored = self.read(span, index)?;
+        let is_copy = digest.is_copy_of(&stored);
+        if is_copy && digest.published_at() < stored.published_at() {
+            self.seek(span, index)?;
+            self.file.write_all(&digest.to_bytes())?;
+        }
+        Ok(is_copy)
     }
 
     fn read(&mut self, span: &Span, index: u64) -> io::Result<Digest> {

@@ -18,6 +18,7 @@ use tidings::wire::Publication;
 use tidings::{KeyId, NodeId, RealmId, WallMs};
 
 use super::error::VerifyError;
+use super::findings::Remark;
 use super::line::Line;
 use super::lookups::Lookups;
 use crate::object::Object;
@@ -45,7 +46,10 @@ struct Publisher {
     node: NodeId,
     /// The key of its term at the stations.
     key: RecordKey,
-    has_facts: bool,
+    /// Whether the file has publications of it, or must have.
+    is_active: bool,
+    /// Whether the stations have given its newest version in this run.
+    is_confirmed: bool,
     /// The term that supersedes the others, and what all of them say together.
     terms: Option<(Record, TermDraft)>,
 }
@@ -99,7 +103,7 @@ impl Terms {
                 false => Ok(()),
             };
         };
-        self.publishers[place].has_facts = true;
+        self.publishers[place].is_active = true;
         if self.are_required {
             let entry = [line, publication.published_at.as_millis(), place as u64];
             let written = (self.dates).write_all(entry.map(u64::to_be_bytes).as_flattened());
@@ -125,28 +129,87 @@ impl Terms {
         self.publishers.push(Publisher {
             node,
             key: Subject::Term(node).key(realm, *realm_key),
-            has_facts: false,
+            is_active: false,
+            is_confirmed: false,
             terms: None,
         });
         Ok(Some(*slot.insert(place)))
     }
 
-    /// Judges every fact, if terms are required. Returns the newest term of each fact's publisher.
-    pub(super) fn finish<L: Lookups>(mut self, lookups: &mut L) -> Result<Vec<Record>, L::Error> {
-        if self.are_required {
-            let active = self.publishers.iter().filter(|known| known.has_facts);
-            for record in lookups.terms(&Vec::from_iter(active.map(|known| known.key)))? {
-                let node = record.term().map(|term| term.node);
-                if let Some(place) = node.and_then(|node| self.places.get(&(record.realm(), node)))
-                    && self.publishers[*place].key == record.key()
-                {
-                    self.publishers[*place].add(record);
-                }
-            }
-            self.judge().map_err(VerifyError::TemporaryFile)??;
+    /// Records a publisher that needs a proof, so that its term is fetched too.
+    pub(super) fn add_required(&mut self, realm: RealmId, node: NodeId) -> Result<(), VerifyError> {
+        if let Some(place) = self
+            .place(realm, node)
+            .map_err(|why| VerifyError::at(0, why))?
+        {
+            self.publishers[place].is_active = true;
         }
-        let active = self.publishers.into_iter().filter(|known| known.has_facts);
-        Ok(active.filter_map(|known| Some(known.terms?.0)).collect())
+        Ok(())
+    }
+
+    /// Fetches the current terms, and judges every fact if terms are required. Returns the newest
+    /// term of each publisher. A fetched one is among those only if terms are required.
+    pub(super) fn finish<L: Lookups>(&mut self, lookups: &mut L) -> Result<Vec<Record>, L::Error> {
+        if !self.are_required {
+            let in_file = self.active_terms().cloned().collect();
+            self.fetch(lookups)?;
+            return Ok(in_file);
+        }
+        self.fetch(lookups)?;
+        self.judge().map_err(VerifyError::TemporaryFile)??;
+        Ok(self.active_terms().cloned().collect())
+    }
+
+    fn fetch<L: Lookups>(&mut self, lookups: &mut L) -> Result<(), L::Error> {
+        let active = self.publishers.iter().filter(|known| known.is_active);
+        for record in lookups.terms(&Vec::from_iter(active.map(|known| known.key)))? {
+            let node = record.term().map(|term| term.node);
+            if let Some(place) = node.and_then(|node| self.places.get(&(record.realm(), node)))
+                && self.publishers[*place].key == record.key()
+            {
+                let publisher = &mut self.publishers[*place];
+                let known = publisher.terms.as_ref().map(|(_, merged)| merged.version);
+                publisher.is_confirmed |= known <= Some(record.version());
+                publisher.add(record);
+            }
+        }
+        Ok(())
+    }
+
+    /// The newest term of each publisher that has or needs publications.
+    pub(super) fn active_terms(&self) -> impl Iterator<Item = &Record> {
+        let active = self.publishers.iter().filter(|known| known.is_active);
+        active.filter_map(|known| Some(&known.terms.as_ref()?.0))
+    }
+
+    /// The stolen keys whose facts were accepted without regard to the theft.
+    pub(super) fn thefts(&self) -> impl Iterator<Item = Remark> {
+        let is_stolen = |record: &&Record| record.term().is_some_and(|it| it.stolen_at.is_some());
+        let unjudged = self.active_terms().filter(|_| !self.are_required);
+        unjudged.filter(is_stolen).cloned().map(Remark::Stolen)
+    }
+
+    pub(super) fn newest(&self, realm: RealmId, node: NodeId) -> Option<&Record> {
+        Some(&self.find(realm, node)?.terms.as_ref()?.0)
+    }
+
+    /// The end of a node's membership, if it cannot have returned by the time `until`. An older
+    /// revocation in the file does not show that, because the file may lack a later admission.
+    pub(super) fn left_at(
+        &self,
+        realm: RealmId,
+        node: NodeId,
+        until: Option<WallMs>,
+    ) -> Option<WallMs> {
+        let publisher = self.find(realm, node)?;
+        let (newest, TermDraft { term, .. }) = publisher.terms.as_ref()?;
+        let (end, signed_at) = (term.spans.last()?.end, newest.issued_at());
+        let is_current = publisher.is_confirmed || until.is_some_and(|until| until <= signed_at);
+        (is_current && !term.lasting && end <= signed_at).then_some(end)
+    }
+
+    fn find(&self, realm: RealmId, node: NodeId) -> Option<&Publisher> {
+        self.publishers.get(*self.places.get(&(realm, node))?)
     }
 
     /// Finds the first line that its publisher's terms refuse.

@@ -293,3 +293,18 @@ fn a_float_that_became_an_integer_is_told_from_a_changed_value() {
         );
     }
 }
+
+#[test]
+fn the_keys_of_a_payload_may_be_sorted_but_keep_their_values() {
+    // `{"b": 1, "aa": {"d": 2, "cc": 3}}`, with the shorter keys first.
+    let payload = b"\xa2\x61b\x01\x62aa\xa2\x61d\x02\x62cc\x03";
+    let line = line_with(1, 1, "", |draft| draft.body = Body::Payload(payload));
+    let with = |payload| verify(&line.replace("array", "map").replace(r#"["",1.5]"#, payload));
+    assert_eq!(with(r#"{"aa":{"cc":3,"d":2},"b":1}"#).unwrap().facts, 1);
+    for changed in [
+        r#"{"aa":{"cc":2,"d":3},"b":1}"#,
+        r#"{"aa":{"cc":3,"d":2},"b":1,"b":2}"#,
+    ] {
+        assert!(with(changed).unwrap_err().contains("differs"));
+    }
+}

@@ -1,5 +1,7 @@
 """The exceptions, grouped by what the caller must do."""
 
+from collections.abc import Sequence
+
 from ._notice import Notice
 
 
@@ -117,8 +119,16 @@ class CallError(Error):
 
 
 class VerifyError(Error):
-    """An export is invalid or incomplete at `line`. That is None if it lacks facts or a proof."""
+    """An export is invalid or incomplete at `line` of `file`.
 
-    def __init__(self, message: str, line: int | None) -> None:
+    Both are None if it lacks facts or a proof. In the second case, `losses` has the first 100
+    "skipped" and "unproven" notices.
+    """
+
+    def __init__(
+        self, message: str, line: int | None, losses: Sequence[Notice] = (), file: str | None = None
+    ) -> None:
         super().__init__(message, line)
         self.line = line
+        self.losses = list(losses)
+        self.file = file

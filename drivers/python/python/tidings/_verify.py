@@ -1,10 +1,12 @@
 """The check of a signed export."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
+from os import PathLike
 
 from . import _native
+from ._errors import InvalidArgument
 from ._notice import utc
 from ._types import Complete, Duration, Path, Since, Sources
 
@@ -63,11 +65,15 @@ class Report:
     unconfirmed: int = 0
     """With `config`, the publishers whose term only the file has, and no station."""
     proofs: list[Proof] = field(default_factory=list)
-    """With `complete`, one for each publisher."""
+    """With `complete`, one for each outbox of each publisher."""
+    unlisted: int = 0
+    """With `complete`, the numbered facts that no tally lists."""
+    warnings: list[str] = field(default_factory=list)
+    """What an auditor should know although the export passes, such as the theft of a key."""
 
 
 def verify(
-    file: Path,
+    file: Path | Iterable[Path],
     *,
     sources: Sources,
     group_keys: Path | None = None,
@@ -78,8 +84,12 @@ def verify(
     complete: Complete = False,
     complete_from: Since | None = None,
     topics: str = "**",
+    require: str | Iterable[str] = (),
+    new_outbox: str | Iterable[str] = (),
 ) -> Report:
     """Checks the output of `tidings sub --json --signed`, as `tidings verify` does.
+
+    `file` may list several exports, which are checked together, in any order.
 
     `sources` lists the ids of the accepted publishers. "invited" accepts those that were members
     at the date of each fact. It needs `config`, or `trust`, which maps a realm's name to the id of
@@ -90,11 +100,16 @@ def verify(
     facts need `group_keys`: a group keys file, or the `save_keys` of an earlier pass.
 
     With `complete`, tallies must prove that the file has every fact on `topics`. `complete` and
-    `complete_from` are as in `Node.read`.
+    `complete_from` are as in `Node.read`, but a loss before `complete_from` is no error. Each id in
+    `require` needs a proof even if the file has nothing of it. Each id in `new_outbox` may have
+    given up an outbox, whose last facts are then unproved.
 
     Raises `VerifyError` for a bad signature, a changed field, a missing number or proof, a conflict
     or a publisher that is not accepted. `Unreachable` and `Refused` say nothing about the file.
     """
+    paths = [file] if isinstance(file, str | PathLike) else list(file)
+    if not paths:
+        raise InvalidArgument("the list of files is empty; pass at least one export")
     options = {
         "sources": sources,
         "group_keys": group_keys,
@@ -105,8 +120,10 @@ def verify(
         "complete": complete,
         "complete_from": complete_from,
         "topics": topics,
+        "require": [require] if isinstance(require, str) else list(require),
+        "new_outbox": [new_outbox] if isinstance(new_outbox, str) else list(new_outbox),
     }
-    fields = _native.verify(file, options)
+    fields = _native.verify(paths, options)
     ranges = [Range(*each) for each in fields.pop("ranges")]
     terms = [
         Term(publisher, name, utc(issued), None if stolen is None else utc(stolen))

@@ -6,14 +6,17 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
+use std::hash::{BuildHasher, RandomState};
 
+use tidings::tally::{Demand, Verdict};
 use tidings::{Delivery, Mode, NodeId, Notice, SubscriptionStatus};
 
 use super::missing::MissingNumbers;
 use crate::terminal::format::count;
 
-/// The most lanes that are tracked. At this limit, the ledger closes a quarter of them.
-const MAX_LANES: usize = 65_536;
+/// The most lanes that are tracked, which suits a fleet with 100,000 topics. At this limit, the
+/// ledger closes a quarter of them.
+const MAX_LANES: usize = 131_072;
 
 /// One publisher's numbers on one topic in one epoch.
 #[derive(Debug)]
@@ -40,7 +43,8 @@ impl Lane {
 /// Totals of the items received so far.
 #[derive(Debug, Default)]
 pub(crate) struct Audit {
-    lanes: BTreeMap<(NodeId, u64, String), Lane>,
+    lanes: BTreeMap<[u64; 2], Lane>,
+    hasher: RandomState,
     uses: u64,
     unwatched: u64,
     pub(crate) delivered: u64,
@@ -58,9 +62,25 @@ pub(crate) struct Audit {
     resynced: u64,
     unproven: u64,
     interruptions: u64,
+    verdict: Verdict,
+    has_loss: bool,
+    /// Whether the history has ended without any of the proofs that were demanded.
+    lacks_any_proof: bool,
 }
 
 impl Audit {
+    pub(crate) fn new(demand: Option<Demand>) -> Self {
+        Self {
+            verdict: Verdict::new(demand.unwrap_or_default()),
+            ..Self::default()
+        }
+    }
+
+    /// A tally or a conflicting publication was delivered.
+    pub(crate) fn evidence(&mut self, publication: &Delivery) {
+        self.verdict.handle_tally(publication);
+    }
+
     /// A fact was delivered.
     pub(crate) fn fact(&mut self, fact: &Delivery) {
         self.delivered += 1;
@@ -80,11 +100,7 @@ impl Audit {
 
     fn number(&mut self, publisher: NodeId, epoch: u64, topic: &str, seq: u64, late: bool) {
         // A late fact may fill a hole of an earlier run, so it says nothing about other numbers.
-        if late
-            && !self
-                .lanes
-                .contains_key(&(publisher, epoch, topic.to_owned()))
-        {
+        if late && !self.lanes.contains_key(&self.key(publisher, epoch, topic)) {
             return;
         }
         let lane = self.lane(publisher, epoch, topic, seq.saturating_sub(1));
@@ -105,7 +121,10 @@ impl Audit {
 
     /// A notice was delivered.
     pub(crate) fn notice(&mut self, notice: &Notice) {
+        self.verdict.handle_notice(notice);
+        self.has_loss |= notice.is_loss();
         match notice {
+            Notice::CaughtUp => self.lacks_any_proof = self.verdict.lacks_any_proof(),
             Notice::Skipped { of, first, last } => {
                 let total = last.saturating_sub(*first).saturating_add(1);
                 let edge = first.saturating_sub(1);
@@ -133,7 +152,7 @@ impl Audit {
             Notice::Lagged { missed, .. } => self.lagged = self.lagged.saturating_add(*missed),
             Notice::Resynced { of } => {
                 self.resynced += 1;
-                let key = (of.publisher, of.epoch, of.topic.clone());
+                let key = self.key(of.publisher, of.epoch, &of.topic);
                 if let Some(lane) = self.lanes.remove(&key) {
                     self.close_lane(&lane);
                 }
@@ -150,14 +169,19 @@ impl Audit {
         topic: &str,
         (first, last): (u64, u64),
     ) {
-        let key = (publisher, epoch, topic.to_owned());
+        let key = self.key(publisher, epoch, topic);
         if let Some(lane) = self.lanes.get_mut(&key) {
             lane.holes.remove(first, last);
         }
     }
 
+    /// A keyed hash of 128 bits stands for a lane, so that the ledger stores no topics.
+    fn key(&self, publisher: NodeId, epoch: u64, topic: &str) -> [u64; 2] {
+        [0_u8, 1].map(|half| self.hasher.hash_one((half, publisher, epoch, topic)))
+    }
+
     fn lane(&mut self, publisher: NodeId, epoch: u64, topic: &str, edge: u64) -> &mut Lane {
-        let key = (publisher, epoch, topic.to_owned());
+        let key = self.key(publisher, epoch, topic);
         if self.lanes.len() >= MAX_LANES && !self.lanes.contains_key(&key) {
             self.make_room();
         }
@@ -195,6 +219,19 @@ impl Audit {
         let holes = holes.fold(self.closed_holes, u64::saturating_add);
         // Conflicts are not subtracted, because their numbers did arrive.
         holes.saturating_sub(self.dropped.saturating_add(self.lagged))
+    }
+
+    /// Explains an exit code that the figures of the ledger would not suggest.
+    pub(crate) fn explanation(&self) -> Option<&'static str> {
+        if self.lacks_any_proof {
+            Some(
+                "unproven: the history has no tally at all, so no proof reaches the time of --complete. check that the station still has its log, and that the publishers set tally",
+            )
+        } else if self.has_loss && self.verdict.excuses_losses() {
+            Some("every reported loss precedes --complete-from, and so fails nothing")
+        } else {
+            None
+        }
     }
 
     /// Returns the ledger line, and whether anything may be missing. `clear_refused` counts the
@@ -235,7 +272,8 @@ impl Audit {
             }
         }
         let reported = self.gaps + self.lagged + self.dropped + self.unopened + self.conflicts;
-        let mut bad = missing > 0 || reported + self.resynced + self.unproven > 0;
+        let is_lossy = missing > 0 || reported + self.resynced + self.unproven > 0;
+        let mut bad = self.lacks_any_proof || is_lossy && !self.verdict.excuses_losses();
         match mode {
             Mode::Ordered => {
                 let wrong = self.out_of_order;

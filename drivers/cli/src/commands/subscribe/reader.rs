@@ -91,7 +91,7 @@ impl<'a> Reader<'a> {
             subscription,
             printer: Printer::new(args, std::io::stdout().is_terminal()),
             output,
-            audit: Audit::default(),
+            audit: Audit::new(args.complete.demand()),
             needs_start: position_file.is_some(),
             position_file,
             checkpoints: Checkpoints::default(),
@@ -137,6 +137,7 @@ impl<'a> Reader<'a> {
         if let Err(error) = self.output.close() {
             output_failed(&error)?;
         }
+        self.audit.explanation().into_iter().for_each(log);
         log(ledger);
         read.and(saved)?;
         let locked_out = status.as_ref().is_some_and(is_locked_out);
@@ -264,7 +265,10 @@ impl<'a> Reader<'a> {
         match item {
             // Both are only evidence. A `Conflict` notice counts the first.
             Item::Fact(fact) if fact.is_conflicting() || fact.is_tally() => {
-                self.printer.fact(self.output.buffer(), &fact);
+                self.audit.evidence(&fact);
+                if self.args.signed {
+                    self.printer.fact(self.output.buffer(), &fact);
+                }
             }
             Item::Fact(fact) => {
                 self.audit.fact(&fact);
@@ -278,6 +282,7 @@ impl<'a> Reader<'a> {
                 // No fact of the history waits any more.
                 self.delayed_for.take_if(|_| self.args.history.until_now);
                 self.is_caught_up = true;
+                self.audit.notice(&notice);
                 self.progress.finish(self.audit.delivered);
                 self.printer.log_proofs();
                 if self.args.history.is_given() {

@@ -1,77 +1,165 @@
 //! The text that `verify` prints for a file whose lines are valid.
+//!
+//! Programs read the lines in a pipe, so those keep their form. A terminal gets a summary.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use tidings::record::{Record, Term};
 use tidings::tally::Proof;
 use tidings::{NodeId, Notice, RealmId};
+use tidings_common::formats::parse::counted;
+use tidings_common::json::internal::{Fault, Findings, Remark};
 use tidings_common::json::{Report, SequenceRange};
+use tidings_common::node::audit::{Names, named};
 
 use crate::terminal::format::{count, printable, utc};
 use crate::terminal::proofs;
 
+/// The most lines of one kind on a terminal.
+const TERMINAL_LINES: usize = 20;
+
 type Terms<'a> = BTreeMap<(RealmId, NodeId), &'a Term>;
 
-pub(super) fn describe(report: &Report, filter: &str) -> String {
-    let terms = report.terms.iter().filter_map(|record| {
-        let term = record.term()?;
-        Some(((record.realm(), term.node), term))
-    });
-    let terms: Terms<'_> = terms.collect();
-    let ranges = report.ranges.iter();
-    let mut text: String = ranges.map(|range| describe_range(range, &terms)).collect();
-    text.extend(report.terms.iter().filter_map(describe_term));
-    text += &format!(
-        "verified {}, late {}, repeated {}, unsigned notices {}\n",
-        count(report.facts),
-        count(report.late),
-        count(report.repeated),
-        count(report.notices),
-    );
-    if report.unsequenced > 0 {
-        text += &format!(
-            "facts in no range, because they are anycast or have no epoch: {}\n",
-            count(report.unsequenced)
-        );
-    }
-    let lacking = report.ranges.iter().filter(|range| range.lacks_start);
-    text.extend(lacking.map(|range| describe_lacking_start(range, &terms)));
-    if report.proofs.is_empty() {
-        return text
-            + "each range above is complete. the file proves nothing about earlier or later numbers, or about other epochs, topics and publishers\n";
-    }
-    let names = BTreeMap::from_iter(terms.values().map(|term| (term.node, publisher(term))));
-    for proof in &report.proofs {
-        let id = proof.publisher;
-        let name = names.get(&id).cloned().unwrap_or_else(|| id.to_string());
-        text += &format!("{name}: {}\n", proofs::describe(proof, filter));
-    }
-    text + "the file proves nothing outside those times, or about other publishers\n"
+pub(super) struct Style<'a> {
+    pub(super) filter: &'a str,
+    pub(super) is_terminal: bool,
 }
 
-/// One line for each loss, and then for each proof that remains.
-pub(super) fn describe_losses(
-    losses: &[Notice],
-    remaining: &[Proof],
-    filter: &str,
-) -> impl Iterator<Item = String> {
-    let losses = losses.iter().map(move |loss| match loss {
-        Notice::Skipped { of, first, last } => format!(
-            "skipped: a tally of {} lists numbers {first} to {last} of {}, epoch {}, which the file lacks",
-            of.publisher, printable(&of.topic), of.epoch
-        ),
-        Notice::Unproven { publisher, reason, proof } => {
-            format!("unproven: {publisher}: {}", proofs::unproven(*reason, proof.as_ref(), filter))
+impl Style<'_> {
+    pub(super) fn describe(&self, report: &Report) -> String {
+        let terms = report.terms.iter().filter_map(|record| {
+            let term = record.term()?;
+            Some(((record.realm(), term.node), term))
+        });
+        let (terms, names) = (Terms::from_iter(terms), Names::new(&report.terms));
+        let ranges = report.ranges.iter();
+        let mut lines = match self.is_terminal && ranges.len() > TERMINAL_LINES {
+            true => self.list("publisher", summarise(&report.ranges, &names)),
+            false => ranges.map(|range| describe_range(range, &terms)).collect(),
+        };
+        lines.extend(self.list("term", report.terms.iter().filter_map(describe_term)));
+        lines.push(format!(
+            "verified {}, late {}, repeated {}, unsigned notices {}",
+            count(report.facts),
+            count(report.late),
+            count(report.repeated),
+            count(report.notices),
+        ));
+        if report.unsequenced > 0 {
+            lines.push(format!(
+                "facts in no range, because they are anycast or have no epoch: {}",
+                count(report.unsequenced)
+            ));
         }
-        other => other.to_string(),
-    });
-    let describe = move |it: &Proof| format!("{}: {}", it.publisher, proofs::describe(it, filter));
-    losses.chain(remaining.iter().map(describe))
+        let lacking = report.ranges.iter().filter(|range| range.lacks_start);
+        let lacking = lacking.map(|range| describe_lacking_start(range, &terms));
+        lines.extend(self.list("warning", lacking));
+        lines.extend(self.warnings(&report.remarks, &names));
+        lines.extend(self.proofs(&report.proofs, &names));
+        let limits = match report.proofs.is_empty() {
+            true => {
+                "each range above is complete. the file proves nothing about earlier or later numbers, or about other epochs, topics and publishers"
+            }
+            false => "the file proves nothing outside those times, or about other publishers",
+        };
+        lines.push(limits.into());
+        lines.into_iter().map(|line| line + "\n").collect()
+    }
+
+    /// One line for each loss, and then for each proof that remains. In a pipe, those lines have
+    /// bare ids, and the lines of the terms add the names.
+    pub(super) fn describe_failure(&self, findings: &Findings, remaining: &[Proof]) -> Vec<String> {
+        let (names, bare) = (Names::new(&findings.terms), Names::default());
+        let inline = if self.is_terminal { &names } else { &bare };
+        let faults = findings.faults.iter().map(|fault| match fault {
+            Fault::Loss(loss) => self.describe_loss(loss, inline),
+            other => names.describe_fault(other),
+        });
+        let mut lines = self.list("line", faults);
+        if findings.omitted > 0 {
+            let all = count(findings.faults.len() as u64 + findings.omitted);
+            lines.push(format!("these are the first of {all} losses"));
+        }
+        lines.extend(self.warnings(&findings.remarks, &names));
+        lines.extend(self.proofs(remaining, inline));
+        if !self.is_terminal {
+            lines.extend(findings.terms.iter().filter_map(describe_term));
+        }
+        lines
+    }
+
+    fn describe_loss(&self, loss: &Notice, names: &Names) -> String {
+        match loss {
+            Notice::Skipped { of, first, last } => format!(
+                "skipped: a tally of {} lists numbers {first} to {last} of {}, epoch {}, which the file lacks",
+                names.of(of.publisher),
+                printable(&of.topic),
+                of.epoch
+            ),
+            Notice::Unproven {
+                publisher,
+                reason,
+                proof,
+            } => {
+                let why = proofs::unproven(*reason, proof.as_ref(), self.filter);
+                format!("unproven: {}: {why}", names.of(*publisher))
+            }
+            other => other.to_string(),
+        }
+    }
+
+    fn warnings(&self, remarks: &[Remark], names: &Names) -> Vec<String> {
+        self.list("warning", remarks.iter().map(|it| warning(it, names)))
+    }
+
+    fn proofs(&self, all: &[Proof], names: &Names) -> Vec<String> {
+        let describe = |proof: &Proof| {
+            let span = proofs::describe(proof, self.filter);
+            format!("{}: {span}", names.of(proof.publisher))
+        };
+        self.list("proof", all.iter().map(describe))
+    }
+
+    /// All of these lines, or on a terminal the first ones.
+    fn list(&self, noun: &str, mut lines: impl Iterator<Item = String>) -> Vec<String> {
+        if !self.is_terminal {
+            return lines.collect();
+        }
+        let mut shown = Vec::from_iter(lines.by_ref().take(TERMINAL_LINES));
+        if let more @ 1.. = lines.count() as u64 {
+            let more = counted(more, &format!("more {noun}"));
+            shown.push(format!("and {more}, which a file or a pipe would get"));
+        }
+        shown
+    }
+}
+
+pub(super) fn warning(remark: &Remark, names: &Names) -> String {
+    format!("warning: {}", names.describe_remark(remark))
+}
+
+/// One line for the ranges of each publisher.
+fn summarise(ranges: &[SequenceRange], names: &Names) -> impl Iterator<Item = String> {
+    let mut publishers = BTreeMap::<_, Vec<_>>::new();
+    for range in ranges {
+        publishers.entry(range.publisher).or_default().push(range);
+    }
+    publishers.into_iter().map(|(publisher, ranges)| {
+        let facts = ranges.iter().map(|it| it.last - it.first + 1).sum();
+        let topics = BTreeSet::from_iter(ranges.iter().map(|it| &it.topic));
+        format!(
+            "{}: {} in {} on {}",
+            names.of(publisher),
+            counted(facts, "fact"),
+            counted(ranges.len() as u64, "range"),
+            counted(topics.len() as u64, "topic"),
+        )
+    })
 }
 
 fn describe_range(range: &SequenceRange, terms: &Terms<'_>) -> String {
     let (sequence, first, last) = (sequence(range, terms), range.first, range.last);
-    format!("{sequence}: numbers {first} to {last}\n")
+    format!("{sequence}: numbers {first} to {last}")
 }
 
 fn describe_lacking_start(range: &SequenceRange, terms: &Terms<'_>) -> String {
@@ -80,14 +168,14 @@ fn describe_lacking_start(range: &SequenceRange, terms: &Terms<'_>) -> String {
         last => format!("numbers 1 to {last}"),
     };
     format!(
-        "warning: the file lacks {numbers} of {}, although that run began after the file's first fact. that is a loss, unless the export began with --last\n",
+        "warning: the file lacks {numbers} of {}, although that run began after the file's first fact. that is a loss, unless the export began with --last",
         sequence(range, terms)
     )
 }
 
 fn sequence(range: &SequenceRange, terms: &Terms<'_>) -> String {
     let (term, epoch) = (terms.get(&(range.realm, range.publisher)), range.epoch);
-    let publisher = term.map_or_else(|| range.publisher.to_string(), |term| publisher(term));
+    let publisher = term.map_or_else(|| range.publisher.to_string(), |term| named(term));
     let realm = match RealmId::of_topic(&range.topic) == Some(range.realm) {
         true => String::new(),
         false => format!(" in realm {}", range.realm),
@@ -96,20 +184,12 @@ fn sequence(range: &SequenceRange, terms: &Terms<'_>) -> String {
     format!("{topic}{realm} from {publisher}, epoch {epoch}")
 }
 
-fn describe_term(record: &Record) -> Option<String> {
+pub(super) fn describe_term(record: &Record) -> Option<String> {
     let (term, date) = (record.term()?, utc(record.issued_at().as_millis()));
     let theft = match term.stolen_at.map(|at| at.as_millis()) {
         Some(0) => ", key stolen".to_owned(),
         Some(at) => format!(", key stolen from {}", utc(at)),
         None => String::new(),
     };
-    Some(format!("{}: term of {date}{theft}\n", publisher(term)))
-}
-
-/// Names can be reused, so the id stays.
-fn publisher(term: &Term) -> String {
-    match &term.name {
-        Some(name) => format!("{name} ({})", term.node),
-        None => term.node.to_string(),
-    }
+    Some(format!("{}: term of {date}{theft}", named(term)))
 }

@@ -58,8 +58,7 @@ fn no_subset_of_an_export_is_called_complete_for_a_time_in_which_it_lacks_a_fact
         );
     }
     assert!(claims > 100, "only {claims} subsets prove any fact");
-    // The order of the lines does not matter, once the first tally has started the proof.
-    let reversed = String::from_iter(lines[..1].iter().chain(lines[1..].iter().rev()).copied());
+    let reversed = String::from_iter(lines.iter().rev().copied());
     assert_eq!(claim(&reversed), claim(&whole));
 }
 

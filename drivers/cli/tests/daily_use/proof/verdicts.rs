@@ -1,0 +1,182 @@
+//! What an auditor sees after redeploys and new keys, and with several files.
+
+use super::hiding::{entries, forge};
+use super::{READ, REPLAY, Realm};
+use crate::common::raw_publisher::wall;
+use crate::daily_use::site::{Process, Site, is_available};
+
+const ONLINE: &str = "--config auditor/node.toml --from invited";
+
+impl Realm {
+    fn id(&self, name: &str) -> String {
+        let id = self.site.start(&format!("id {name}/node.key")).exits(0);
+        id.out().trim().into()
+    }
+
+    #[track_caller]
+    fn export(&self, file: &str, flags: &str, code: i32) -> String {
+        let read = self.read(&format!("{REPLAY} --json --signed {flags}"));
+        self.site.write(file, read.exits(code).out());
+        self.site.read(file)
+    }
+
+    fn verify(&self, words: &str) -> Process {
+        self.site.start(&format!("verify {ONLINE} {words}"))
+    }
+}
+
+fn now() -> String {
+    tidings_common::formats::times::utc(wall())
+}
+
+fn without(export: &str, part: &str) -> String {
+    export
+        .split_inclusive('\n')
+        .filter(|line| !line.contains(part))
+        .collect()
+}
+
+#[test]
+fn a_new_outbox_has_its_own_message_and_both_of_its_flags_pass() {
+    let realm = Realm::start(Site::new());
+    realm.publish("a", "paid\nrefunded\n");
+    let january = realm.export("january", "--resume at", 0);
+    realm.site.shell("rm -r app/outbox").exits(0);
+    realm.publish("a", "opened\n");
+    let february = realm.export("february", "--resume at", 1);
+    let app = realm.id("app");
+    let failed = realm.verify("february january --complete").exits(1);
+    let log = failed
+        .logged(&format!("app ({app}): it has used a new outbox"))
+        .err();
+    let from = log[log.find("--complete-from").unwrap()..]
+        .lines()
+        .next()
+        .unwrap();
+    for flag in [from, &format!("--new-outbox {app}")] {
+        let out = realm
+            .verify(&format!("february january --complete {flag}"))
+            .exits(0)
+            .out();
+        assert_eq!(out.matches("): complete on ").count(), 2, "{out}");
+        assert!(out.contains("the end of an earlier outbox of app ("));
+    }
+    assert_eq!(
+        realm.read(&format!("{REPLAY} {from}")).exits(0).out(),
+        "paid\nrefunded\nopened\n"
+    );
+
+    realm
+        .site
+        .write("short", without(&january, "refunded").trim_end());
+    let short = realm.verify(&format!("short february --complete --new-outbox {app}"));
+    short
+        .exits(1)
+        .logged("lists numbers 2 to 2")
+        .logged(&format!("app ({app}): term of"));
+    realm
+        .site
+        .write("edited", february.replace("opened", "closed"));
+    let line = 1 + february
+        .lines()
+        .position(|it| it.contains("opened"))
+        .unwrap();
+    realm
+        .verify("short edited january")
+        .exits(1)
+        .logged(&format!("cannot verify edited: line {line}: "));
+    realm
+        .verify("january absent")
+        .exits(2)
+        .logged("cannot verify absent: ");
+}
+
+#[test]
+fn a_replaced_key_passes_online_and_its_theft_is_named_to_whoever_lists_it() {
+    let realm = Realm::start(Site::new());
+    realm.publish("a", "paid\n");
+    let old = realm.id("app");
+    for words in ["app --revoke", "next"] {
+        realm.site.start(&format!("invite team {words}")).exits(0);
+    }
+    let strong = format!("--complete={} --require {old}", now());
+    realm.publisher("next", "a", "--tally 15m -m more").exits(0);
+    let export = realm.export("whole", "", 0);
+    realm.site.write("short", without(&export, &old));
+    realm.verify(&format!("whole {strong}")).exits(0);
+    realm
+        .verify(&format!("short {strong}"))
+        .exits(1)
+        .logged("(no_tally)")
+        .logged("app (");
+
+    realm
+        .site
+        .start("invite team app --revoke --stolen")
+        .exits(0);
+    let listed = ONLINE.replace("invited", &format!("{old} --from {}", realm.id("next")));
+    let verify = realm.site.start(&format!("verify whole {listed}"));
+    verify
+        .exits(0)
+        .logged(&format!("the key of app ({old}) was stolen"));
+}
+
+#[test]
+fn a_replay_passes_over_an_earlier_hole_but_not_over_a_deleted_log() {
+    let mut realm = Realm::start(Site::new());
+    realm.publish("a", "0\n");
+    let before = now();
+    realm.publish("a", "1\n2\n3\n");
+    let (after, data) = (now(), realm.site.folder.join("team/data"));
+    realm = realm.restart(|_| {
+        let mut log = entries(&data);
+        log.remove(5);
+        forge(&data, log);
+    });
+    for (from, code) in [(before, 1), (after, 0)] {
+        let read = realm.read(&format!("{REPLAY} --complete-from {from}"));
+        assert_eq!(read.exits(code).logged("skipped").out(), "0\n1\n3\n");
+    }
+    realm = realm.restart(|_| forge(&data, Vec::new()));
+    realm.read(REPLAY).exits(0);
+    realm
+        .site
+        .start(&format!("{READ}=1h {REPLAY}"))
+        .exits(1)
+        .logged("no tally at all");
+}
+
+#[test]
+fn a_terminal_gets_a_summary_and_a_pipe_every_range() {
+    let realm = Realm::start(Site::new());
+    let mut config =
+        tidings_common::files::NodeConfig::load(realm.site.folder.join("app/node.toml")).unwrap();
+    config.outbox = Some(realm.site.folder.join("app/outbox"));
+    config.tally = Some(std::time::Duration::from_secs(900));
+    let key = config.trust[0].1;
+    let node = tidings_mio::Node::open(config).unwrap();
+    for topic in 0..30 {
+        node.send(&format!("demo/acme/{topic}"), &topic).unwrap();
+    }
+    node.finish().unwrap();
+    realm.export("export", "", 0);
+    let piped = realm.verify("export --complete --topics demo/acme --save-keys keys");
+    let piped = piped
+        .exits(0)
+        .logged("warning: no fact matches --topics")
+        .out();
+    assert_eq!(piped.matches(": numbers 1 to 1\n").count(), 30);
+    // An editor has put a byte order mark into the file with the realm's key.
+    let offline = format!("verify export --from invited --keys keys --trust \u{feff}demo={key}");
+    realm.site.start(&offline).exits(0);
+    if is_available("script -qec true /dev/null") {
+        let shown = realm
+            .site
+            .shell(&format!("script -qec '\"$T\" {offline}' /dev/null"));
+        let shown = shown.exits(0).out();
+        assert!(
+            shown.contains("): 30 facts in 30 ranges on 30 topics") && shown.lines().count() < 10,
+            "{shown}"
+        );
+    }
+}
