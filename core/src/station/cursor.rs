@@ -9,6 +9,9 @@ use crate::rules::credit::Credit;
 use crate::wire::{EventStart, Freshness, History, MAX_TTL_MS, Pace, SKEW_MS, SubscribePaced};
 use crate::{LinkId, NodeId, RealmId, topic};
 
+/// The filter that matches every tally.
+pub(super) const TALLIES: &str = "_tally/**";
+
 /// What the link of a subscription supports, whether it asks for tallies, and what its pass limits.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Support {
@@ -58,6 +61,12 @@ impl Selection {
     #[inline]
     pub(super) fn matches(&self, name: &str) -> bool {
         topic::matches(&self.filter, name) || self.has_tallies && topic::is_tally(name)
+    }
+
+    /// The filters that together match the same topics.
+    pub(super) fn filters(&self) -> impl Iterator<Item = &str> {
+        let tallies = self.has_tallies.then_some(TALLIES);
+        [&*self.filter].into_iter().chain(tallies)
     }
 }
 

@@ -17,8 +17,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 pub(super) use self::effect::Effect;
-use self::external::ExternalLog;
 pub(super) use self::external::{Decoder, ENTRY_OVERHEAD, INVALID_ENTRY};
+use self::external::{ExternalLog, Scan};
 pub use self::external::{LogState, StreamReader, StreamWriter};
 pub(super) use self::interface::{DurableLog, Log};
 pub(super) use self::kept::{FrameResult, KeptLog, Stored};
@@ -53,6 +53,13 @@ pub(super) struct LogChoice {
     pub(super) quota: Option<u64>,
     /// Whether all other realms use the rings. Otherwise they have no log, and are refused.
     pub(super) others_in_memory: bool,
+}
+
+/// The bytes that the last values of all external logs may use. A station on a backbone has no
+/// rings, so they get most of that memory. A small limit leaves them an eighth, like the caches.
+fn last_value_bytes(limits: &StationLimits) -> usize {
+    const WITHHELD: usize = 32 << 20;
+    (limits.ring_bytes / 8).max(limits.ring_bytes.saturating_sub(WITHHELD))
 }
 
 /// The log of a realm, found once for each publication.
@@ -93,9 +100,11 @@ impl Logs {
     ) -> Self {
         let open = |&realm: &RealmId| {
             let budget = choice.budget / choice.external.len();
-            let history = choice.history.get(&realm).copied();
+            let age = choice.history.get(&realm);
+            let scan =
+                age.map(|age| Scan::new(*age, last_value_bytes(limits) / choice.history.len()));
             let (max_entry, usage) = (choice.max_entry, Usage::new(choice.quota));
-            ExternalLog::new(now.mono, realm, history, max_entry, budget, usage, entropy)
+            ExternalLog::new(now.mono, realm, scan, max_entry, budget, usage, entropy)
         };
         let external = choice.external.iter().map(open).collect();
         let kept = choice.kept.iter().map(|(&realm, stored)| {

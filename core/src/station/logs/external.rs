@@ -5,12 +5,15 @@
 mod appends;
 mod cache;
 mod entry;
+mod fingerprint;
 mod last_values;
 mod reader;
 mod readers;
 mod resume;
+mod scan;
 mod search;
 mod state;
+mod summary;
 mod transfer;
 
 use alloc::collections::BTreeSet;
@@ -20,9 +23,9 @@ use self::appends::Appends;
 use self::cache::{Cache, Place};
 pub(in crate::station) use self::entry::{Decoder, ENTRY_OVERHEAD};
 use self::entry::{OFFSETS, ParsedEntry, Recent};
-use self::last_values::LastValues;
 use self::reader::{Stop, View};
 use self::readers::Readers;
+pub(super) use self::scan::Scan;
 use self::search::Answered;
 pub use self::state::LogState;
 pub use self::transfer::{StreamReader, StreamWriter};
@@ -81,10 +84,10 @@ pub(in crate::station) struct ExternalLog {
     readers: Readers,
     usage: Usage,
     /// `None` if the log has no history.
-    last_values: Option<LastValues>,
+    scan: Option<Scan>,
     follower: Follower,
     read: Read,
-    /// The subscribers and the last values take turns to read.
+    /// The subscribers and the scan take turns to read.
     filled_last: bool,
     is_available: bool,
     has_room: bool,
@@ -103,12 +106,12 @@ pub(in crate::station) struct ExternalLog {
 }
 
 impl ExternalLog {
-    /// The unconfirmed entries, the tail and the pages may each use `budget` bytes. `history` is
-    /// how long the log keeps its entries, if subscribers may read them.
+    /// The unconfirmed entries, the tail, the pages and the summary may each use `budget` bytes.
+    /// The log has a `scan` if subscribers may read its history.
     pub(super) fn new(
         now: Instant,
         realm: RealmId,
-        history: Option<Duration>,
+        scan: Option<Scan>,
         max_entry: usize,
         budget: usize,
         usage: Usage,
@@ -121,7 +124,7 @@ impl ExternalLog {
             recent: Recent::default(),
             readers: Readers::new(new_run_id(entropy)),
             usage,
-            last_values: history.map(|age| LastValues::new(age, budget)),
+            scan,
             follower: Follower::NotStarted,
             read: Read::Idle,
             filled_last: false,
@@ -166,8 +169,8 @@ impl ExternalLog {
     }
 
     fn next_read(&mut self) -> Option<u64> {
-        let fill = self.last_values.as_ref();
-        let fill = fill.and_then(|values| values.next_read(&self.cache));
+        let fill = self.scan.as_ref();
+        let fill = fill.and_then(|scan| scan.next_read(&self.cache));
         let is_readers_turn = fill.is_none() || self.filled_last;
         let wanted = is_readers_turn.then(|| self.readers.poll_read()).flatten();
         self.filled_last = wanted.is_none();
@@ -262,8 +265,8 @@ impl ExternalLog {
         // The head may contain what a node published right after its `subscribe`.
         let live = Place::new(&parsed, 0);
         self.cache.push(parsed);
-        if let Some(values) = &mut self.last_values {
-            values.follow(&self.cache);
+        if let Some(scan) = &mut self.scan {
+            scan.follow(&mut self.cache);
         }
         if let Some(own) = own {
             self.deadline = now.saturating_add(OUTAGE);
@@ -316,7 +319,7 @@ impl ExternalLog {
             effects.push(Effect::Withdraw(self.realm));
             self.cache.clear();
             self.recent = Recent::default();
-            self.last_values.iter_mut().for_each(LastValues::clear);
+            self.scan.iter_mut().for_each(Scan::restart);
             self.appends.resend(|_| true);
             // Other stations, and this one after a restart, learn of the rollback from the log.
             if floor.is_some() {
@@ -398,9 +401,9 @@ impl ExternalLog {
             for _ in page.iter().filter(|entry| entry.damaged) {
                 self.report_invalid(&mut effects);
             }
-            if let Some(values) = &mut self.last_values {
-                values.handle_page(from, &page, &self.cache);
-                if values.next_read(&self.cache).is_none() {
+            if let Some(scan) = &mut self.scan {
+                scan.handle_page(from, &page, &mut self.cache);
+                if scan.next_read(&self.cache).is_none() {
                     self.readers.handle_filled(&mut effects);
                 }
             }
@@ -438,7 +441,7 @@ impl ExternalLog {
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.last_values.as_ref().map_or(0, LastValues::memory)
+        self.scan.as_ref().map_or(0, Scan::memory)
             + self.appends.bytes()
             + self.cache.memory()
             + self.recent.memory()
@@ -466,7 +469,7 @@ impl DurableLog for ExternalLog {
     }
 
     fn has_history(&self) -> bool {
-        self.last_values.is_some()
+        self.scan.is_some()
     }
 
     fn is_full(&self) -> bool {
@@ -512,7 +515,7 @@ impl Log for ExternalLog {
     ) -> Written {
         let log = View {
             cache: &self.cache,
-            last_values: self.last_values.as_ref(),
+            scan: self.scan.as_ref(),
         };
         let faults = out.faults.len();
         let stop = self.readers.write(id, cursor, log, out);

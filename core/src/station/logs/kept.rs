@@ -17,6 +17,7 @@ mod run_ids;
 mod sources;
 mod start;
 mod tail;
+mod tallies;
 mod timeline;
 mod transfer;
 

@@ -2,11 +2,14 @@
 //!
 //! The *tail* has the latest entries and ends at the *head*. A *page* has earlier entries that were
 //! read on request. A reader enters a page or the tail only at an entry that it already knows, so
-//! it cannot cross unnoticed into a log that was rewritten.
+//! it cannot cross unnoticed into a log that was rewritten. The *summary* lets a reader skip
+//! the entries that have nothing for it.
 
 use alloc::collections::VecDeque;
 
 use super::entry::{Item, OFFSETS, ParsedEntry};
+use super::summary::Summary;
+use crate::station::cursor::Selection;
 use crate::{RunId, WallMs};
 
 const MAX_PAGES: usize = 64;
@@ -62,7 +65,7 @@ pub(super) enum Step<'a> {
 }
 
 #[derive(Debug, Default)]
-struct Segment {
+pub(super) struct Segment {
     entries: VecDeque<ParsedEntry>,
     memory: usize,
 }
@@ -71,6 +74,13 @@ impl Segment {
     fn push(&mut self, entry: ParsedEntry) {
         self.memory += entry.memory;
         self.entries.push_back(entry);
+    }
+
+    /// The entries from a number on, or none if the segment lacks that number.
+    pub(super) fn starting_with(&self, sequence: u64) -> impl Iterator<Item = &ParsedEntry> {
+        let entries = &self.entries;
+        let index = entries.binary_search_by_key(&sequence, |entry| entry.sequence);
+        entries.range(index.unwrap_or(entries.len())..)
     }
 
     /// An entry and its successor.
@@ -86,10 +96,12 @@ impl Segment {
 
 #[derive(Debug)]
 pub(super) struct Cache {
-    tail: Segment,
+    pub(super) tail: Segment,
     /// The most recently read page comes first.
     pages: VecDeque<Segment>,
-    /// The tail may use this many bytes, and the pages as many again.
+    /// Empty if the log has no history.
+    pub(super) summary: Summary,
+    /// The tail, the pages and the summary may each use this many bytes.
     budget: usize,
 }
 
@@ -98,6 +110,7 @@ impl Cache {
         Self {
             tail: Segment::default(),
             pages: VecDeque::new(),
+            summary: Summary::new(budget),
             budget,
         }
     }
@@ -129,13 +142,6 @@ impl Cache {
             let index = segment.entries.partition_point(&is_early);
             [index.checked_sub(1), Some(index)].map(|index| segment.entries.get(index?))
         })
-    }
-
-    /// The entries of the tail from a number on, or none if the tail begins later.
-    pub(super) fn tail_from(&self, sequence: u64) -> impl Iterator<Item = &ParsedEntry> {
-        let entries = &self.tail.entries;
-        let index = entries.binary_search_by_key(&sequence, |entry| entry.sequence);
-        entries.range(index.unwrap_or(entries.len())..)
     }
 
     pub(super) fn push(&mut self, entry: ParsedEntry) {
@@ -177,9 +183,10 @@ impl Cache {
             .map_or(WallMs::new(0), |(entry, _)| entry.stored_at)
     }
 
-    /// Moves `place` past the next loss, or past the next publication whose topic `matches`.
-    pub(super) fn advance(&self, place: &mut Place, matches: impl Fn(&str) -> bool) -> Step<'_> {
+    /// Moves `place` past the next loss, or past the next publication that is `wanted`.
+    pub(super) fn advance(&self, place: &mut Place, wanted: &Selection) -> Step<'_> {
         loop {
+            self.skip(place, wanted);
             let Some((entry, next)) = self.find(place.sequence) else {
                 return Step::Uncached;
             };
@@ -189,7 +196,7 @@ impl Cache {
             *place = Place::new(entry, place.index);
             for item in &entry.items[place.index..] {
                 place.index += 1;
-                if matches(&item.topic) {
+                if wanted.matches(&item.topic) {
                     return Step::Item(item);
                 }
             }
@@ -204,12 +211,27 @@ impl Cache {
         }
     }
 
+    /// Moves `place` past the blocks that have neither a loss nor a `wanted` publication.
+    fn skip(&self, place: &mut Place, wanted: &Selection) {
+        if place.index == 0
+            && let Some(check) = place.check
+            && let Some(next) = self.summary.skip(place.sequence, check, wanted)
+        {
+            *place = Place {
+                sequence: next.sequence,
+                index: 0,
+                check: Some(next.check),
+                stored_at: next.stored_at,
+            };
+        }
+    }
+
     fn page_memory(&self) -> usize {
         self.pages.iter().map(|page| page.memory).sum()
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.tail.memory + self.page_memory()
+        self.tail.memory + self.page_memory() + self.summary.memory()
     }
 }
 

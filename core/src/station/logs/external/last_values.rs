@@ -1,21 +1,21 @@
 //! The newest publication of each topic in an external log.
-//!
-//! The table reads the log once from its start, and then follows it.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::ops::Bound::{Excluded, Unbounded};
+use core::ops::Bound::{Excluded, Included, Unbounded};
 
-use super::cache::{Cache, Place};
+use super::cache::Place;
 use super::entry::{Item, ParsedEntry};
+use super::fingerprint;
 use crate::base::time::{Duration, WallMs};
 use crate::store::{DatedRank, Rank};
+use crate::topic;
 
 /// The most publishers of one topic whose highest numbers are remembered.
 const MAX_RANKS: usize = 8;
-/// What a topic costs besides its publication.
-const OVERHEAD: usize = 2 * size_of::<LastValue>() + MAX_RANKS * size_of::<Standing>();
+/// One part in this many of the budget remembers which topics did not fit.
+const DROPPED_SHARE: usize = 64;
 
 /// Decides whether a publisher's next publication on a topic is a last value. See [`Rank`].
 #[derive(Clone, Copy, Debug)]
@@ -49,8 +49,42 @@ pub(super) struct LastValue {
     ranks: Vec<Standing>,
 }
 
-fn weight(item: &Item) -> usize {
-    item.object.len() + item.topic.len() + OVERHEAD
+impl LastValue {
+    fn weight(&self) -> usize {
+        // A node of the table may be half empty.
+        let slot = 2 * size_of::<(Arc<str>, Self)>();
+        let ranks = self.ranks.capacity() * size_of::<Standing>();
+        slot + ranks + self.item.object.len() + self.item.topic.len()
+    }
+}
+
+/// The topics for which the table had no room.
+#[derive(Debug)]
+struct Dropped {
+    /// Each of their fingerprints sets one bit.
+    bits: Vec<u8>,
+    /// When the latest of them was stored.
+    until: WallMs,
+}
+
+impl Dropped {
+    fn add(&mut self, topic: &str, stored_at: WallMs) {
+        self.until = self.until.max(stored_at);
+        for fingerprint in fingerprint::of_topic(topic) {
+            let (index, bit) = self.bit_of(fingerprint);
+            self.bits[index] |= bit;
+        }
+    }
+
+    fn may_match(&self, filter: &str) -> bool {
+        let (index, bit) = self.bit_of(fingerprint::of_filter(filter));
+        self.bits[index] & bit != 0
+    }
+
+    fn bit_of(&self, fingerprint: u32) -> (usize, u8) {
+        let index = (fingerprint / 8) as usize % self.bits.len();
+        (index, 1 << (fingerprint % 8))
+    }
 }
 
 #[derive(Debug)]
@@ -59,11 +93,11 @@ pub(super) struct LastValues {
     age: Duration,
     budget: usize,
     bytes: usize,
-    /// The table has all entries below this number.
-    next: u64,
-    /// The stored time of the latest entry that is missing from the table.
-    incomplete_at: Option<WallMs>,
-    pruned_at: WallMs,
+    /// The stored time up to which the station could not read some entries.
+    unread_until: Option<WallMs>,
+    dropped: Option<Dropped>,
+    /// The table is pruned when the log has removed what it stored before this time.
+    prune_at: Option<WallMs>,
 }
 
 impl LastValues {
@@ -73,9 +107,9 @@ impl LastValues {
             age,
             budget,
             bytes: 0,
-            next: 1,
-            incomplete_at: None,
-            pruned_at: WallMs::new(0),
+            unread_until: None,
+            dropped: None,
+            prune_at: None,
         }
     }
 
@@ -83,49 +117,13 @@ impl LastValues {
         *self = Self::new(self.age, self.budget);
     }
 
-    /// The number from which to read, unless the table has reached the end of the log.
-    pub(super) fn next_read(&self, cache: &Cache) -> Option<u64> {
-        // A driver can continue its previous read from that read's last entry.
-        (self.next <= cache.end()?.sequence).then(|| (self.next - 1).max(1))
+    /// Records that the station could not read some entries, which were stored up to this time.
+    pub(super) fn add_unread(&mut self, until: WallMs) {
+        self.unread_until = Some(until);
     }
 
-    /// Takes the answer to a read from the number `from`.
-    pub(super) fn handle_page(&mut self, from: u64, page: &[ParsedEntry], cache: &Cache) {
-        if from > self.next || self.next_read(cache).is_none() {
-            return;
-        }
-        let is_own_read = self.next_read(cache) == Some(from);
-        let next = self.next;
-        for entry in page.iter().filter(|entry| entry.sequence >= next) {
-            self.add_entry(entry);
-        }
-        if is_own_read
-            && self.next == next
-            && let Some(first) = cache.first_after(next)
-        {
-            (self.next, self.incomplete_at) = (first.sequence, Some(first.stored_at));
-        }
-        self.follow(cache);
-    }
-
-    /// Takes the entries of the tail, once the table has got there.
-    pub(super) fn follow(&mut self, cache: &Cache) {
-        for entry in cache.tail_from(self.next) {
-            self.add_entry(entry);
-        }
-    }
-
-    fn add_entry(&mut self, entry: &ParsedEntry) {
-        self.next = entry.sequence + 1;
-        // Pruning examines every topic, so it happens once a minute.
-        if self.pruned_at.saturating_add(60_000) <= entry.stored_at {
-            self.pruned_at = entry.stored_at;
-            let oldest = self.oldest(entry.stored_at);
-            let old = self
-                .table
-                .extract_if(.., |_, value| value.place.stored_at < oldest);
-            self.bytes -= old.map(|(_, value)| weight(&value.item)).sum::<usize>();
-        }
+    pub(super) fn add_entry(&mut self, entry: &ParsedEntry) {
+        self.prune(entry.stored_at);
         for (index, item) in entry.items.iter().enumerate() {
             self.add(item, Place::new(entry, index + 1));
         }
@@ -150,20 +148,42 @@ impl LastValues {
             return;
         }
         let old = self.table.remove(&item.topic);
-        self.bytes -= old.as_ref().map_or(0, |old| weight(&old.item));
-        if self.bytes + weight(item) > self.budget {
-            self.incomplete_at = Some(place.stored_at);
-            return;
-        }
+        self.bytes -= old.as_ref().map_or(0, LastValue::weight);
         let mut ranks = old.map(|old| old.ranks).unwrap_or_default();
         if let Some(new) = standing.flatten() {
             ranks.retain(|old| old.greatest.publisher != new.greatest.publisher);
             ranks.drain(..(ranks.len() + 1).saturating_sub(MAX_RANKS));
+            ranks.reserve_exact(1);
             ranks.push(new);
         }
-        self.bytes += weight(item);
         let (topic, item) = (Arc::clone(&item.topic), item.detached());
-        self.table.insert(topic, LastValue { item, place, ranks });
+        let value = LastValue { item, place, ranks };
+        let dropped_bytes = self.budget / DROPPED_SHARE + 1;
+        if self.bytes + value.weight() + dropped_bytes <= self.budget {
+            self.bytes += value.weight();
+            self.table.insert(topic, value);
+        } else {
+            let dropped = self.dropped.get_or_insert_with(|| Dropped {
+                bits: alloc::vec![0; dropped_bytes],
+                until: place.stored_at,
+            });
+            dropped.add(&topic, place.stored_at);
+        }
+    }
+
+    /// Removes what the log has removed. That examines every topic, so it happens once a minute,
+    /// and only after the first entry has reached its age.
+    fn prune(&mut self, now: WallMs) {
+        let oldest = self.oldest(now);
+        if oldest <= *self.prune_at.get_or_insert(now) {
+            return;
+        }
+        self.prune_at = Some(oldest.saturating_add(60_000));
+        self.dropped.take_if(|dropped| dropped.until < oldest);
+        let old = self
+            .table
+            .extract_if(.., |_, value| value.place.stored_at < oldest);
+        self.bytes -= old.map(|(_, value)| value.weight()).sum::<usize>();
     }
 
     /// The stored time before which the log has removed its entries.
@@ -171,18 +191,31 @@ impl LastValues {
         now.saturating_sub(u64::try_from(self.age.as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// Whether the table may lack a topic, because it was full or a read has failed.
-    pub(super) fn is_incomplete(&self, now: WallMs) -> bool {
-        self.incomplete_at.is_some_and(|at| at >= self.oldest(now))
+    /// Whether the table may lack a topic of the filter, because it was full or a read has failed.
+    pub(super) fn may_lack(&self, filter: &str, now: WallMs) -> bool {
+        let oldest = self.oldest(now);
+        let has_dropped = |dropped: &Dropped| {
+            dropped.until >= oldest && dropped.may_match(filter) && !self.table.contains_key(filter)
+        };
+        self.unread_until.is_some_and(|at| at >= oldest)
+            || self.dropped.as_ref().is_some_and(has_dropped)
     }
 
-    /// The values of the topics that follow this one.
-    pub(super) fn after(&self, topic: &str) -> impl Iterator<Item = &LastValue> {
-        let later = self.table.range::<str, _>((Excluded(topic), Unbounded));
-        later.map(|(_, value)| value)
+    /// The values of the filter's topics that follow the topic `after`.
+    pub(super) fn matching(&self, filter: &str, after: &str) -> impl Iterator<Item = &LastValue> {
+        let prefix = fingerprint::fixed_prefix(filter);
+        let first = match after < prefix {
+            true => Included(prefix),
+            false => Excluded(after),
+        };
+        let later = self.table.range::<str, _>((first, Unbounded));
+        later
+            .take_while(move |(name, _)| name.starts_with(prefix))
+            .filter(move |(name, _)| topic::matches(filter, name))
+            .map(|(_, value)| value)
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.bytes
+        self.bytes + self.dropped.as_ref().map_or(0, |it| it.bits.len())
     }
 }

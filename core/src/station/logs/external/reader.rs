@@ -4,22 +4,22 @@ use alloc::sync::Arc;
 
 use super::cache::{Cache, Place, Step};
 use super::entry::{Item, Recent};
-use super::last_values::LastValues;
 use super::resume::Replay;
+use super::scan::Scan;
 use crate::code::SkipReason;
 use crate::station::cursor::Cursor;
 use crate::station::logs::losses::{Losses, OpenLoss, age};
 use crate::station::logs::milestones::Milestones;
 use crate::station::logs::output::Output;
 use crate::wire::{Freshness, Position, Via};
-use crate::{RunId, WallMs, topic};
+use crate::{RunId, WallMs};
 
 /// The parts of a log that its readers see.
 #[derive(Clone, Copy)]
 pub(super) struct View<'a> {
     pub(super) cache: &'a Cache,
     /// `None` if the log has no history.
-    pub(super) last_values: Option<&'a LastValues>,
+    pub(super) scan: Option<&'a Scan>,
 }
 
 /// Why a reader has stopped writing.
@@ -143,17 +143,15 @@ impl Reader {
         log: View<'_>,
         out: &mut Output<'_>,
     ) -> Option<Stop> {
-        let (after, values) = self.last_topic.clone().zip(log.last_values)?;
-        if values.next_read(log.cache).is_some() {
+        let (after, scan) = self.last_topic.clone().zip(log.scan)?;
+        if scan.next_read(log.cache).is_some() {
             return Some(Stop::Filling);
         }
+        let (values, filter) = (&scan.last_values, to.selection().filter);
         let (start, oldest) = (self.place?.offset(), values.oldest(out.now.wall));
-        for value in values.after(&after) {
+        for value in values.matching(&filter, &after) {
             // The stream has the last values that have changed meanwhile.
-            if value.place.offset() <= start
-                && value.place.stored_at >= oldest
-                && topic::matches(to.filter(), &value.item.topic)
-            {
+            if value.place.offset() <= start && value.place.stored_at >= oldest {
                 if out.is_full() || !out.credit.is_left() {
                     return Some(Stop::OutputFull);
                 }
@@ -163,7 +161,7 @@ impl Reader {
                 self.last_topic = Some(Arc::clone(&value.item.topic));
             }
         }
-        if values.is_incomplete(out.now.wall) {
+        if values.may_lack(&filter, out.now.wall) {
             self.losses.add(to, OpenLoss::unknown(oldest), out);
         }
         self.last_topic = None;
@@ -180,7 +178,7 @@ impl Reader {
             if out.is_full() {
                 return Stop::OutputFull;
             }
-            let step = cache.advance(&mut place, |name| selection.matches(name));
+            let step = cache.advance(&mut place, &selection);
             if matches!(step, Step::Item(_)) && !out.credit.is_left() {
                 return Stop::OutputFull;
             }

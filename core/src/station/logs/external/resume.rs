@@ -1,9 +1,11 @@
 //! Checks the position of a returning subscriber, and counts what it has missed.
 
+use alloc::sync::Arc;
+
 use super::cache::{Cache, Place, Step};
 use super::entry::Recent;
 use crate::base::time::{Duration, Instant};
-use crate::topic;
+use crate::station::cursor::Selection;
 
 /// How long a resume may read further pages in order to count.
 const COUNT_TIME: Duration = Duration::from_secs(2);
@@ -57,7 +59,7 @@ impl Resume {
         &mut self,
         now: Instant,
         cache: &Cache,
-        filter: &str,
+        filter: &Arc<str>,
         read: Option<u64>,
     ) -> Verdict {
         let from = self.replay.from;
@@ -69,8 +71,13 @@ impl Resume {
             }
         }
         let place = self.counted.get_or_insert(from);
+        // The count covers only the filter.
+        let counted = Selection {
+            filter: Arc::clone(filter),
+            has_tallies: false,
+        };
         loop {
-            match cache.advance(place, |name| topic::matches(filter, name)) {
+            match cache.advance(place, &counted) {
                 Step::Item(item) if self.recent.insert(item.digest) => {
                     self.replay.count += 1;
                     self.replay.until = place.offset();

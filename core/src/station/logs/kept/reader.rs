@@ -5,6 +5,7 @@ use super::pages::{Fetched, Pages};
 use super::run_ids::RunIds;
 use super::sources::{Sources, Watch};
 use super::tail::Tail;
+use super::tallies::Tallies;
 use super::timeline::Times;
 use crate::base::time::Duration;
 use crate::code::SkipReason;
@@ -59,6 +60,7 @@ pub(super) struct Reader {
     /// While the reader sends last values, the position from which it continues afterwards.
     last_values: Option<u64>,
     pages: Pages,
+    tallies: Tallies,
     /// No unsent entry is older than this.
     since: WallMs,
     /// The run id in the subscriber's position.
@@ -85,6 +87,7 @@ impl Reader {
             last_wanted: last,
             last_values: last_values.then_some(start),
             pages: Pages::default(),
+            tallies: Tallies::default(),
             since: beginning.since,
             run: beginning.position.run,
             milestones: Milestones {
@@ -178,21 +181,35 @@ impl Reader {
             }
         }
         let after = after.max(extent.removed);
-        // A store takes one filter, so this reader picks the tallies. They have no last value.
-        let selection = self.selection.as_ref();
-        let selection = selection.filter(|it| !it.has_tallies || self.last_values.is_some());
-        (after < until).then(|| Read {
+        let read = (after < until).then(|| Read {
             after,
             until,
-            filter: selection.map(|it| it.filter.clone()),
+            filter: self.selection.as_ref().map(|it| it.filter.clone()),
             last_values: self.last_values.is_some(),
             max_bytes,
+        })?;
+        Some(match self.reads_tallies() {
+            true => self.tallies.adapt(read),
+            false => read,
         })
+    }
+
+    /// Tallies are not among the last values.
+    fn reads_tallies(&self) -> bool {
+        let has_tallies = self.selection.as_ref().is_some_and(|it| it.has_tallies);
+        has_tallies && self.last_values.is_none()
     }
 
     /// Takes the answer to a read, unless the reader has moved since.
     pub(super) fn handle_page(&mut self, read: &Read, page: Page) {
-        if self.unfetched().0 == read.after && self.last_values.is_some() == read.last_values {
+        if self.unfetched().0 != read.after || self.last_values.is_some() != read.last_values {
+            return;
+        }
+        let page = match self.reads_tallies() {
+            true => self.tallies.merge(read, page),
+            false => Some(page),
+        };
+        if let Some(page) = page {
             self.pages.add(page, (read.after, read.until));
         }
     }
@@ -200,10 +217,11 @@ impl Reader {
     /// Frees the fetched entries. The reader fetches them again when it needs them.
     pub(super) fn drop_pages(&mut self) {
         self.pages = Pages::default();
+        self.tallies.release(self.after);
     }
 
     pub(super) fn page_bytes(&self) -> usize {
-        self.pages.bytes()
+        self.pages.bytes() + self.tallies.bytes()
     }
 
     pub(super) fn write(
