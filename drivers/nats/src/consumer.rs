@@ -41,6 +41,8 @@ pub(crate) struct Consumer {
     /// What the current pull may still deliver. The server ends it silently if either reaches 0.
     messages_left: usize,
     bytes_left: usize,
+    /// The most messages that the next pull asks for.
+    pull_messages: usize,
 }
 
 impl Consumer {
@@ -86,7 +88,13 @@ impl Consumer {
             received: 0,
             messages_left: 0,
             bytes_left: 0,
+            pull_messages: PULL_MESSAGES,
         })
+    }
+
+    /// Keeps further pulls from asking for more than this many entries.
+    pub(crate) fn limit_pulls(&mut self, entries: usize) {
+        self.pull_messages = entries.clamp(1, PULL_MESSAGES);
     }
 
     /// The next entry, or `None` if a pull ends empty after `wait`. An error is final.
@@ -143,8 +151,8 @@ impl Consumer {
         // The server writes its `max_request_batch` into each consumer's configuration.
         let allowed = usize::try_from(self.consumer.cached_info().config.max_batch);
         self.messages_left = match allowed {
-            Ok(allowed @ 1..) => allowed.min(PULL_MESSAGES),
-            _ => PULL_MESSAGES,
+            Ok(allowed @ 1..) => allowed.min(self.pull_messages),
+            _ => self.pull_messages,
         };
         self.bytes_left = PULL_BYTES + self.api.link.client.max_payload();
         let pull = BatchConfig {

@@ -14,6 +14,9 @@ use crate::stream::Stream;
 /// How long a read is retried against lasting faults. Any abandoned consumer expires before that.
 const PATIENCE: Duration = INACTIVE.saturating_add(Duration::from_secs(1));
 const PAGE_BYTES: usize = 1 << 20;
+/// A search, or a replay that skips, needs little at each place. So the first page of a consumer is
+/// about as long as one block of the station's summary.
+const FIRST_PAGE_BYTES: usize = 128 << 10;
 const PAGE_ENTRIES: usize = 4096;
 const MAX_PARKED: usize = 4;
 
@@ -67,13 +70,25 @@ impl Pages {
             Some(parked) => (parked.consumer, vec![parked.last]),
             None => (stream.consumer(from).await?, Vec::new()),
         };
-        let mut bytes = 0;
+        let is_first = page.is_empty();
+        let wanted = if is_first {
+            FIRST_PAGE_BYTES
+        } else {
+            PAGE_BYTES
+        };
+        let mut bytes: usize = 0;
         loop {
+            // The entries so far suggest how many more a first page needs.
+            consumer.limit_pulls(match (is_first, bytes) {
+                (false, _) => usize::MAX,
+                (true, 0) => 2,
+                (true, _) => wanted.saturating_sub(bytes) * page.len() / bytes + 1,
+            });
             let last = consumer.next(REQUEST_TIMEOUT).await?;
             let last = last.ok_or_else(|| Fault::passing("the consumer stopped early"))?;
             bytes += last.bytes.len();
             page.push(last.clone());
-            let is_full = page.len() >= 2 && bytes >= PAGE_BYTES || page.len() == PAGE_ENTRIES;
+            let is_full = page.len() >= 2 && bytes >= wanted || page.len() == PAGE_ENTRIES;
             if is_full || last.sequence >= state.last_sequence {
                 self.park(consumer, last);
                 return Ok(page);
