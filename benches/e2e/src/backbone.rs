@@ -1,5 +1,7 @@
 //! Compares two stations on one backbone: the publisher's, and one without any node.
 
+mod replay;
+
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -31,12 +33,35 @@ pub(crate) struct Args {
     /// Publications per run at full speed
     #[arg(long, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..))]
     count: u64,
+    /// Instead, store --count publications, and replay one rare topic beside JetStream
+    #[arg(long)]
+    replay: bool,
+    /// The topics of the other publications in such a stream
+    #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..))]
+    topics: u64,
     /// Replace the table in this Markdown page
     #[arg(long, value_name = "FILE")]
     write: Option<PathBuf>,
 }
 
+impl Args {
+    /// Prints and saves a table, and fails if its highest ratio misses the target.
+    fn conclude(&self, title: &str, table: &str, ratio: f64, target: f64) -> Result<()> {
+        println!("\n## {title}\n\n{table}");
+        if let Some(page) = &self.write {
+            report::write(page, title, table)?;
+        }
+        if ratio > target {
+            return Err(format!("a median ratio exceeds the target of {target}").into());
+        }
+        Ok(())
+    }
+}
+
 pub(crate) fn run(args: &Args, programs: &Programs) -> Result<()> {
+    if args.replay {
+        return replay::run(args, programs);
+    }
     let fast = Load {
         count: args.count,
         ..LoadName::Small.load()
@@ -44,7 +69,7 @@ pub(crate) fn run(args: &Args, programs: &Programs) -> Result<()> {
     let mut table = String::from(
         "| Load | Publisher's station, µs | Other station, µs | Ratio |\n|---|--:|--:|--:|\n",
     );
-    let mut is_met = true;
+    let mut worst = 0.0;
     let slow = LoadName::Latency;
     for (title, load) in [("Full speed", fast), (slow.title(), slow.load())] {
         let mut samples = Vec::new();
@@ -57,23 +82,16 @@ pub(crate) fn run(args: &Args, programs: &Programs) -> Result<()> {
         let [low, ratio, high] = report::spread(samples.iter().map(|[busy, idle]| idle / busy));
         table +=
             &format!("| {title} | {busy:.1} | {idle:.1} | {ratio:.2} ({low:.2}–{high:.2}) |\n");
-        is_met &= ratio <= TARGET;
+        worst = ratio.max(worst);
     }
-    println!("\n## {TITLE}\n\n{table}");
-    if let Some(page) = &args.write {
-        report::write(page, TITLE, &table)?;
-    }
-    if !is_met {
-        return Err(format!("a median ratio exceeds the target of {TARGET}").into());
-    }
-    Ok(())
+    args.conclude(TITLE, &table, worst, TARGET)
 }
 
 /// Returns the CPU time per publication of the publisher's station and of the other, in µs.
 fn measure(programs: &Programs, load: Load) -> Result<[f64; 2]> {
     let (mut nats, folder) = (Servers::new()?, TempDir::new()?);
     nats.start(System::JetstreamFile, programs)?;
-    let start = |name| Station::start(programs, &nats.address, &folder.path().join(name));
+    let start = |name| Station::start(programs, &nats.address, "", &folder.path().join(name));
     let [busy, idle] = [start("busy.log")?, start("idle.log")?];
     let used = || Result::Ok([cpu(&[busy.party.id()])?, cpu(&[idle.party.id()])?]);
     let (before, after) = Runtime::new()?.block_on(async {
@@ -107,16 +125,17 @@ async fn publish(sender: &mut Sender, load: Load) -> Result<()> {
     sender.finish().await
 }
 
-/// A station without batch signatures, so the publisher signs each publication.
+/// A station on a backbone. Unless its flags allow batches, the publisher signs each publication.
 struct Station {
     party: Party,
     address: String,
 }
 
 impl Station {
-    fn start(programs: &Programs, nats: &str, log: &Path) -> Result<Self> {
+    fn start(programs: &Programs, nats: &str, flags: &str, log: &Path) -> Result<Self> {
         let line = format!(
-            "station --listen tcp://127.0.0.1:0 --backbone nats://{nats} --backbone-realm {REALM}"
+            "station --listen tcp://127.0.0.1:0 --backbone nats://{nats} --backbone-realm {REALM} \
+             {flags}"
         );
         let mut party = Party::new(log.to_owned());
         party.start(Tidings::new(&programs.tidings, "").command(Path::new("."), &line));
