@@ -1,6 +1,6 @@
 //! Keeps the log of one realm in an SQLite database.
 //!
-//! # Format version 2
+//! # Format version 3
 //!
 //! The file is `REALM.sqlite`, where `REALM` is the realm's id in hex. It has pages of 4096 bytes,
 //! a write-ahead log and incremental vacuum. Its `application_id` is `tdgs` in ASCII, and its
@@ -11,14 +11,16 @@
 //! big-endian and have 8 bytes, unless a size is given. Times are Unix milliseconds. A topic is its
 //! length (2 bytes) and its UTF-8 text.
 //!
-//! - `meta` (tag 1) has two rows. Key 1 has the realm (32 bytes), the store's id (8 bytes), a salt
-//!   (16 bytes), and the integers of [`Meta`] in the order of its fields. Key 2 has the station's
-//!   state.
+//! - `meta` (tag 1) has up to three rows. Key 1 has the realm (32 bytes), the store's id (8 bytes)
+//!   and a salt (16 bytes). The integers of [`meta::Meta`] follow in the order of its fields,
+//!   without the last two if the journal is empty. Key 2 has the station's state, and key 3 the
+//!   journal's recent row.
 //! - `entries` (tag 2) is keyed by the number of a row's last entry. A body is one entry or a pack.
 //! - `spans` (tag 3) is keyed by a span's last number. A body starts with the first number. Each
 //!   topic follows, with a count (2 bytes) and that many offsets from that number (2 bytes each).
 //! - `marks` (tag 4) is keyed by a number divided by 4096. A body starts with one byte, which is 1
-//!   if marks were lost. Then 4096 bits mark the last values, lowest bit first.
+//!   if marks were lost. Then 4096 bits mark the last values, lowest bit first. The journal's
+//!   sealed rows follow, each keyed by 2^62 plus its last number.
 //! - `buckets` (tag 5) has consecutive keys from 0. A body is a list of records. A record is a hash
 //!   (16 bytes), an entry's number, an epoch and a sequence number.
 //!
@@ -44,16 +46,29 @@
 //! newest entry that became the last value, and its greatest rank on the topic. A record or a mark
 //! is void once its entry is gone.
 //!
-//! # Format version 1
+//! The *journal* has the changes that the buckets and the marks may lack. A reader applies them in
+//! order, but never replaces a record by one with a lower number. Its rows cover the entries after
+//! `indexed` without a break.
 //!
-//! Version 1 has no packs, and is otherwise the same. The first commit that appends to such a file
-//! also raises its version, in the same transaction. No existing row is rewritten.
+//! ```text
+//! row    = number before the first ‖ last number ‖ { change }
+//! change = number ‖ replaced number or 0 ‖ hash (16) ‖ hash with publisher (16) ‖ epoch ‖ seq
+//! ```
+//!
+//! A *change* moves the mark from the replaced entry to the new one, and sets both records. Its
+//! last three fields are zero if the entry has no rank.
+//!
+//! # Earlier versions
+//!
+//! Version 2 has no journal, and version 1 has no packs either. The first commit that appends to
+//! such a file also raises its version, in the same transaction. No existing row is rewritten. A
+//! store that closes empties its journal, and returns to version 2.
 //!
 //! # Damage
 //!
 //! SQLite notices neither a changed value nor a row that a damaged page hides. So the store never
-//! concludes anything from a missing row. The metadata says which entries, marks and buckets must
-//! exist, and a missing one counts as damaged.
+//! concludes anything from a missing row. The metadata says which entries, marks, buckets and
+//! changes must exist, and a missing one counts as damaged.
 //!
 //! A read that the disk fails is no damage. The request fails, and the station repeats it.
 
@@ -64,8 +79,10 @@ mod commit;
 mod entries;
 mod error;
 mod file;
+mod journal;
 mod last_values;
 mod locate;
+mod marks;
 mod meta;
 mod packing;
 mod read;
@@ -81,14 +98,17 @@ use std::path::Path;
 
 use bytes::Bytes;
 use tidings::RealmId;
-use tidings::store::{Commit, Contents, Event, Extent, Request};
+use tidings::store::{Commit, Contents, Event, Extent, Page, Read, Request};
 
+use self::commit::{OnDisk, Plan};
 pub use self::error::LogStoreError;
-use self::meta::Meta;
+use self::last_values::LastValues;
 use super::sqlite::failure;
 use super::sqlite::rows::{Rows, Throttle};
 use super::sqlite::spare::{self, Spare};
 use crate::StateFileLock;
+
+const CHECK_DISK: &str = "check the disk and its free space";
 
 /// The log of one kept realm, in a station's data folder. Only one process can have it open.
 ///
@@ -98,6 +118,8 @@ use crate::StateFileLock;
 /// Beside the log, the store needs about 4 MiB for recent writes and 8 MiB for a spare file. On a
 /// full disk it deletes the spare file, so that the retention can still work. Commits then fail
 /// until at least 16 MiB are free.
+///
+/// Dropping the store completes its index of last values, which takes a moment with many topics.
 #[derive(Debug)]
 pub struct LogStore {
     rows: Rows,
@@ -109,10 +131,12 @@ pub struct LogStore {
 /// The state that requests change. It stands apart from the rows, which a backup borrows meanwhile.
 #[derive(Debug)]
 struct Log {
-    meta: Meta,
+    disk: OnDisk,
     state: Bytes,
-    /// The size of the pages in use.
-    bytes: u64,
+    /// `None` until a request needs them, and again after a commit has failed.
+    last_values: Option<LastValues>,
+    /// The most buckets to keep in memory.
+    max_buckets: usize,
     spare: Spare,
     /// Whether damage has stopped an append. Commits then fail until the store is opened again.
     is_broken: bool,
@@ -142,9 +166,15 @@ impl LogStore {
         Ok(Self {
             rows: opened.rows,
             log: Log {
-                meta: opened.meta,
+                disk: OnDisk {
+                    meta: opened.meta,
+                    bytes: opened.bytes,
+                    format: opened.format,
+                    may_have_strays: true,
+                },
                 state: opened.state,
-                bytes: opened.bytes,
+                last_values: None,
+                max_buckets: buckets::MAX_CACHED,
                 spare,
                 is_broken: false,
                 failures: Throttle::default(),
@@ -156,13 +186,13 @@ impl LogStore {
 
     /// Returns the realm.
     pub fn realm(&self) -> RealmId {
-        self.log.meta.realm
+        self.log.disk.meta.realm
     }
 
     /// Returns what the store contains now.
     pub fn contents(&self) -> Contents {
         Contents {
-            id: self.log.meta.id,
+            id: self.log.disk.meta.id,
             extent: self.log.extent(),
             state: self.log.state.clone(),
         }
@@ -172,6 +202,17 @@ impl LogStore {
     /// damage, each at most once a minute.
     pub fn handle(&mut self, request: Request) -> Event {
         self.log.handle(&self.rows, request)
+    }
+}
+
+impl Drop for LogStore {
+    fn drop(&mut self) {
+        // A failure loses nothing, because the journal then stays for the next start.
+        if !std::thread::panicking()
+            && let Err(error) = self.log.close(&self.rows)
+        {
+            self.log.warn(&self.rows, &format!("{error}. {CHECK_DISK}"));
+        }
     }
 }
 
@@ -185,9 +226,10 @@ pub(super) fn realm_of(stem: &str) -> Option<RealmId> {
 impl Log {
     fn handle(&mut self, rows: &Rows, request: Request) -> Event {
         match request {
-            Request::Read(read) => read::page(rows, &self.meta, &read)
+            Request::Read(read) => self
+                .read(rows, &read)
                 .map_or_else(|error| self.read_failed(rows, &error), Event::Read),
-            Request::Locate(locate) => locate::start(rows, &self.meta, &locate)
+            Request::Locate(locate) => locate::start(rows, &self.disk.meta, &locate)
                 .map_or_else(|error| self.read_failed(rows, &error), Event::Located),
             Request::Commit(commit) => Event::Committed {
                 is_stored: self.commit(rows, &commit),
@@ -201,6 +243,23 @@ impl Log {
         }
     }
 
+    fn read(&mut self, rows: &Rows, read: &Read) -> rusqlite::Result<Page> {
+        let mut marks = None;
+        if read.last_values {
+            let last_values = self.take_last_values(rows)?;
+            marks = Some(&self.last_values.insert(last_values).marks);
+        }
+        read::page(rows, &self.disk.meta, marks, read)
+    }
+
+    /// The caller puts the last values back if they still agree with the file.
+    fn take_last_values(&mut self, rows: &Rows) -> rusqlite::Result<LastValues> {
+        match self.last_values.take() {
+            Some(last_values) => Ok(last_values),
+            None => LastValues::load(rows, &mut self.disk.meta, self.max_buckets),
+        }
+    }
+
     fn read_failed(&self, rows: &Rows, error: &rusqlite::Error) -> Event {
         if self.failed_reads.allows() {
             let path = rows.path().display();
@@ -210,11 +269,11 @@ impl Log {
     }
 
     fn extent(&self) -> Extent {
-        self.meta.extent(self.bytes)
+        self.disk.meta.extent(self.disk.bytes)
     }
 
     fn commit(&mut self, rows: &Rows, commit: &Commit) -> bool {
-        if !commit::is_valid(commit, self.meta.last) {
+        if !commit::is_valid(commit, self.disk.meta.last) {
             self.warn(
                 rows,
                 "its entries do not continue the log. report this as a bug",
@@ -235,12 +294,13 @@ impl Log {
         let Err(error) = self.apply(rows, commit) else {
             return true;
         };
+        self.disk.may_have_strays = true;
         if failure::is_damage(&error) {
             self.is_broken = true;
             self.warn(rows, &format!("{error}. {}", error::DAMAGE_REMEDY));
         } else {
             self.spare.release(commit::size(commit));
-            self.warn(rows, &format!("{error}. check the disk and its free space"));
+            self.warn(rows, &format!("{error}. {CHECK_DISK}"));
         }
         self.make_room(rows, commit);
         false
@@ -261,15 +321,28 @@ impl Log {
 
     fn apply(&mut self, rows: &Rows, commit: &Commit) -> rusqlite::Result<()> {
         let state = commit.state.as_ref().filter(|state| **state != self.state);
-        let Some(plan) = commit::Plan::new(rows, self.meta, self.bytes, commit, state)? else {
+        let mut last_values = self.take_last_values(rows)?;
+        let Some(plan) = Plan::new(rows, self.disk, &mut last_values, commit, state)? else {
+            self.last_values = Some(last_values);
             return Ok(());
         };
-        (self.meta, self.bytes) = plan.write(rows)?;
+        self.disk = plan.write(rows)?;
+        self.last_values = Some(last_values);
         if let Some(state) = state {
             self.state = state.clone();
         } else if commit.entries.is_empty() {
             // The file shrinks only at a checkpoint, and an idle realm would never reach one.
             rows.checkpoint();
+        }
+        Ok(())
+    }
+
+    /// Empties the journal, so that the next start has nothing to apply, and earlier releases can
+    /// open the file.
+    fn close(&mut self, rows: &Rows) -> rusqlite::Result<()> {
+        let mut last_values = self.take_last_values(rows)?;
+        while self.disk.meta.has_journal() || self.disk.format > file::CLOSED_FORMAT {
+            self.disk = Plan::closing(self.disk, &mut last_values).write(rows)?;
         }
         Ok(())
     }

@@ -2,8 +2,12 @@
 //!
 //! An SQLite index cannot tell an absent key from one that damage hides. Here each key has exactly
 //! one bucket, which must exist.
+//!
+//! A changed bucket waits in memory until a *sweep* reaches it. The sweep goes through the keys in
+//! order, so that neighbours share the write of their page.
 
-use std::collections::btree_map::{BTreeMap, Entry};
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Buf, BufMut};
 use rusqlite::Result;
@@ -18,161 +22,239 @@ use crate::store::sqlite::rows::{Rows, Write, put_topic};
 const SPLIT_ABOVE: usize = 32;
 /// It shrinks when the last bucket and its origin together are shorter than this.
 const MERGE_BELOW: usize = 12;
+const RECORD_BYTES: usize = 40;
+/// The buckets that stay in memory between commits. They take about 24 MiB, and hold about 200,000
+/// topics with one publisher each.
+pub(super) const MAX_CACHED: usize = 24 * 1024;
+
+pub(super) type Hash = [u8; 16];
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Record {
-    hash: u128,
-    /// 0 in a new record.
+    pub(super) hash: Hash,
     pub(super) number: u64,
     /// The epoch and the sequence number.
     pub(super) rank: (u64, u64),
 }
 
-/// The buckets that one commit changes. Loading a bucket drops its void records.
-#[derive(Debug)]
-pub(super) struct Buckets<'a> {
-    rows: &'a Rows,
-    /// The metadata before the commit.
-    meta: Meta,
-    count: u64,
-    loaded: BTreeMap<u64, Vec<Record>>,
-    is_damaged: bool,
-    /// The buffer for the input of a hash.
-    input: Vec<u8>,
-    /// The latest input and its hash, without and with a publisher. A stream repeats them.
-    hashed: [(Vec<u8>, u128); 2],
+/// The buckets in memory. The methods that take `meta` keep its `buckets` and `lost` current.
+#[derive(Debug, Default)]
+pub(super) struct Buckets {
+    /// Those that equal their rows, apart from void records.
+    clean: BTreeMap<u64, Vec<Record>>,
+    changed: BTreeMap<u64, Vec<Record>>,
+    /// The keys that have split or merged. Their rows must change together with `meta.buckets`.
+    reshaped: BTreeSet<u64>,
+    /// The key at which the sweep continues.
+    swept: u64,
 }
 
-impl<'a> Buckets<'a> {
-    pub(super) fn new(rows: &'a Rows, meta: Meta) -> Self {
-        Self {
-            rows,
-            meta,
-            count: meta.buckets,
-            loaded: BTreeMap::new(),
-            is_damaged: false,
-            input: Vec::new(),
-            hashed: Default::default(),
-        }
-    }
-
-    /// Replaces the record of a key by what `change` makes of it, and returns the old one.
-    pub(super) fn update(
+impl Buckets {
+    /// Returns the record with this hash, unless it is void.
+    pub(super) fn get(
         &mut self,
-        topic: &str,
-        publisher: Option<NodeId>,
-        change: impl FnOnce(&mut Record),
-    ) -> Result<Record> {
-        let hash = self.hash(topic, publisher);
-        let bucket = self.load(bucket_of(hash, self.count))?;
-        if let Some(record) = bucket.iter_mut().find(|record| record.hash == hash) {
-            let old = *record;
-            change(record);
-            return Ok(old);
-        }
-        let old = Record {
-            hash,
-            number: 0,
-            rank: (0, 0),
-        };
-        let mut record = old;
-        change(&mut record);
-        bucket.push(record);
-        if bucket.len() > SPLIT_ABOVE {
-            self.split()?;
-        }
-        Ok(old)
+        rows: &Rows,
+        meta: &mut Meta,
+        hash: Hash,
+    ) -> Result<Option<Record>> {
+        let bucket = self.load(rows, meta, bucket_of(hash, meta.buckets))?;
+        let found = bucket.iter().find(|record| record.hash == hash);
+        Ok(found.copied().filter(|record| record.number > meta.removed))
     }
 
-    /// Merges up to `limit` buckets that are nearly empty without the entries up to `removed`.
-    pub(super) fn shrink(&mut self, removed: u64, limit: u64) -> Result<()> {
-        let least = self.count.saturating_sub(limit).max(1);
-        while self.count > least {
-            let last = self.count - 1;
+    /// Adds or replaces a record, and lets the table grow.
+    pub(super) fn put(&mut self, rows: &Rows, meta: &mut Meta, record: Record) -> Result<()> {
+        let bucket = self.change(rows, meta, bucket_of(record.hash, meta.buckets))?;
+        if insert(bucket, record, meta.removed) && bucket.len() > SPLIT_ABOVE {
+            self.split(rows, meta)?;
+        }
+        Ok(())
+    }
+
+    /// Takes a record from the journal, unless the table has a later one.
+    pub(super) fn restore(&mut self, rows: &Rows, meta: &mut Meta, record: Record) -> Result<()> {
+        let stored = self.get(rows, meta, record.hash)?;
+        if stored.is_none_or(|stored| stored.number < record.number) {
+            let bucket = self.change(rows, meta, bucket_of(record.hash, meta.buckets))?;
+            insert(bucket, record, meta.removed);
+        }
+        Ok(())
+    }
+
+    /// Merges up to `limit` buckets that are nearly empty.
+    pub(super) fn shrink(&mut self, rows: &Rows, meta: &mut Meta, limit: u64) -> Result<()> {
+        let least = meta.buckets.saturating_sub(limit).max(1);
+        while meta.buckets > least {
+            let last = meta.buckets - 1;
             let mut length = 0;
             for key in [last, origin_of(last)] {
-                let bucket = self.load(key)?;
-                bucket.retain(|record| record.number > removed);
+                let bucket = self.load(rows, meta, key)?;
+                bucket.retain(|record| record.number > meta.removed);
+                bucket.shrink_to_fit();
                 length += bucket.len();
             }
             if length >= MERGE_BELOW {
                 break;
             }
-            let records = self.loaded.remove(&last).unwrap_or_default();
-            self.load(origin_of(last))?.extend(records);
-            self.count = last;
+            let changed = self.changed.remove(&last);
+            let records = changed.or_else(|| self.clean.remove(&last));
+            let origin = self.change(rows, meta, origin_of(last))?;
+            origin.extend(records.unwrap_or_default());
+            self.reshaped.extend([last, origin_of(last)]);
+            meta.buckets = last;
         }
         Ok(())
     }
 
-    /// Returns the changes, and records them in `meta`.
-    pub(super) fn finish(self, meta: &mut Meta) -> Vec<Write> {
-        meta.buckets = self.count;
-        if self.is_damaged {
-            meta.lost = self.meta.last;
+    /// Adds the writes for the splits and merges since the previous call.
+    pub(super) fn write_reshaped(&mut self, meta: &Meta, writes: &mut Vec<Write>) {
+        let keys = std::mem::take(&mut self.reshaped);
+        if let Some(&last) = keys.last().filter(|last| **last >= meta.buckets) {
+            writes.push(Write::Delete(tables::BUCKETS, meta.buckets..=last));
         }
-        let rows = self.loaded.iter().map(|(key, records)| {
-            Write::put(tables::BUCKETS, *key, |body| {
-                for record in records {
-                    body.put_u128(record.hash);
-                    body.put_u64(record.number);
-                    body.put_u64(record.rank.0);
-                    body.put_u64(record.rank.1);
-                }
-            })
-        });
-        let merged = (self.count < self.meta.buckets)
-            .then(|| Write::Delete(tables::BUCKETS, self.count..=self.meta.buckets - 1));
-        merged.into_iter().chain(rows).collect()
+        writes.extend(keys.into_iter().filter_map(|key| self.write(meta, key)));
     }
 
-    fn split(&mut self) -> Result<()> {
-        let new = self.count;
+    /// Adds the writes of up to `count` changed buckets. Returns whether the sweep has passed the
+    /// end of the table, after which it starts again.
+    pub(super) fn sweep(&mut self, meta: &Meta, count: usize, writes: &mut Vec<Write>) -> bool {
+        let (start, mut has_wrapped) = (self.swept, false);
+        let in_turn = self
+            .changed
+            .range(start..)
+            .chain(self.changed.range(..start));
+        for key in Vec::from_iter(in_turn.take(count).map(|(key, _)| *key)) {
+            writes.extend(self.write(meta, key));
+            has_wrapped |= key < start;
+            self.swept = key + 1;
+        }
+        has_wrapped
+    }
+
+    /// The number of buckets whose rows are outdated.
+    pub(super) fn changed(&self) -> usize {
+        self.changed.len()
+    }
+
+    /// The number of buckets in memory.
+    pub(super) fn cached(&self) -> usize {
+        self.clean.len() + self.changed.len()
+    }
+
+    /// Forgets unchanged buckets while more than `limit` buckets are in memory.
+    pub(super) fn evict(&mut self, limit: usize) {
+        while self.cached() > limit && self.clean.pop_first().is_some() {}
+    }
+
+    fn write(&mut self, meta: &Meta, key: u64) -> Option<Write> {
+        let mut records = self.changed.remove(&key)?;
+        records.retain(|record| record.number > meta.removed);
+        let row = Write::put(tables::BUCKETS, key, |body| {
+            body.reserve(RECORD_BYTES * records.len());
+            for record in &records {
+                body.put_slice(&record.hash);
+                body.put_u64(record.number);
+                body.put_u64(record.rank.0);
+                body.put_u64(record.rank.1);
+            }
+        });
+        records.shrink_to_fit();
+        self.clean.insert(key, records);
+        Some(row)
+    }
+
+    fn split(&mut self, rows: &Rows, meta: &mut Meta) -> Result<()> {
+        let new = meta.buckets;
         let moved = self
-            .load(origin_of(new))?
+            .change(rows, meta, origin_of(new))?
             .extract_if(.., |record| bucket_of(record.hash, new + 1) == new)
             .collect();
-        self.loaded.insert(new, moved);
-        self.count += 1;
+        self.changed.insert(new, moved);
+        self.reshaped.extend([new, origin_of(new)]);
+        meta.buckets += 1;
         Ok(())
     }
 
-    /// A damaged bucket starts again empty.
-    fn load(&mut self, key: u64) -> Result<&mut Vec<Record>> {
-        Ok(match self.loaded.entry(key) {
-            Entry::Occupied(loaded) => loaded.into_mut(),
-            Entry::Vacant(place) => {
-                let stored = self.rows.get(tables::BUCKETS, key, decode)?;
-                self.is_damaged |= stored.is_none();
-                let mut records = stored.unwrap_or_default();
-                records.retain(|record| record.number > self.meta.removed);
-                place.insert(records)
-            }
+    /// Returns a bucket whose row the caller makes outdated.
+    fn change(&mut self, rows: &Rows, meta: &mut Meta, key: u64) -> Result<&mut Vec<Record>> {
+        Ok(match self.changed.entry(key) {
+            Entry::Occupied(changed) => changed.into_mut(),
+            Entry::Vacant(place) => place.insert(match self.clean.remove(&key) {
+                Some(records) => records,
+                None => read(rows, meta, key)?.unwrap_or_default(),
+            }),
         })
     }
 
-    fn hash(&mut self, topic: &str, publisher: Option<NodeId>) -> u128 {
+    fn load(&mut self, rows: &Rows, meta: &mut Meta, key: u64) -> Result<&mut Vec<Record>> {
+        Ok(match self.changed.entry(key) {
+            Entry::Occupied(changed) => changed.into_mut(),
+            Entry::Vacant(as_changed) => match self.clean.entry(key) {
+                Entry::Occupied(clean) => clean.into_mut(),
+                Entry::Vacant(as_clean) => match read(rows, meta, key)? {
+                    Some(records) => as_clean.insert(records),
+                    // A damaged bucket starts again empty, and the sweep replaces its row.
+                    None => as_changed.insert(Vec::new()),
+                },
+            },
+        })
+    }
+}
+
+/// Computes the hashes of records.
+#[derive(Debug, Default)]
+pub(super) struct Hasher {
+    /// The buffer for the input of a hash.
+    input: Vec<u8>,
+    /// The latest input and its hash, without and with a publisher. A stream repeats them.
+    hashed: [(Vec<u8>, Hash); 2],
+}
+
+impl Hasher {
+    pub(super) fn hash(&mut self, meta: &Meta, topic: &str, publisher: Option<NodeId>) -> Hash {
         let input = &mut self.input;
         input.clear();
-        input.put_slice(&self.meta.salt);
+        input.put_slice(&meta.salt);
         put_topic(input, topic);
         if let Some(publisher) = publisher {
             input.put_slice(publisher.as_bytes());
         }
         let (latest, hash) = &mut self.hashed[usize::from(publisher.is_some())];
         if latest != input {
-            *hash = Sha256::digest(&input).as_slice().get_u128();
+            Sha256::digest(&input).as_slice().copy_to_slice(hash);
             std::mem::swap(latest, input);
         }
         *hash
     }
 }
 
+/// Returns whether the record is new. The records up to the number `removed` then make room.
+fn insert(bucket: &mut Vec<Record>, record: Record, removed: u64) -> bool {
+    if let Some(old) = bucket.iter_mut().find(|old| old.hash == record.hash) {
+        *old = record;
+        return false;
+    }
+    bucket.retain(|old| old.number > removed);
+    // Doubling the capacity would waste a third of the cache.
+    bucket.reserve_exact(1);
+    bucket.push(record);
+    true
+}
+
+/// Returns `None` if the row is damaged, and records that in `meta`.
+fn read(rows: &Rows, meta: &mut Meta, key: u64) -> Result<Option<Vec<Record>>> {
+    let records = rows.get(tables::BUCKETS, key, decode)?;
+    if records.is_none() {
+        meta.lost = meta.last;
+    }
+    Ok(records)
+}
+
 fn decode(mut body: &[u8]) -> Option<Vec<Record>> {
-    let mut records = Vec::new();
+    let mut records = Vec::with_capacity(body.len() / RECORD_BYTES);
     while !body.is_empty() {
         records.push(Record {
-            hash: body.try_get_u128().ok()?,
+            hash: body.try_get_u128().ok()?.to_be_bytes(),
             number: body.try_get_u64().ok()?,
             rank: (body.try_get_u64().ok()?, body.try_get_u64().ok()?),
         });
@@ -181,8 +263,8 @@ fn decode(mut body: &[u8]) -> Option<Vec<Record>> {
 }
 
 /// Takes as many low bits of the hash's first half as `count` buckets need.
-fn bucket_of(hash: u128, count: u64) -> u64 {
-    let key = (hash >> 64) as u64 % count.next_power_of_two();
+fn bucket_of(hash: Hash, count: u64) -> u64 {
+    let key = hash.as_slice().get_u64() % count.next_power_of_two();
     if key < count { key } else { origin_of(key) }
 }
 

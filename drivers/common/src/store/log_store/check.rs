@@ -12,9 +12,11 @@ use tidings_json::Signatures;
 
 use super::entries::break_if;
 use super::error::LogStoreError;
+use super::last_values::LastValues;
+use super::marks::Marks;
 use super::meta::Meta;
 use super::tables;
-use super::{file, read};
+use super::{buckets, file, read};
 use crate::store::sqlite::failure::{Cause, diagnose};
 use crate::store::sqlite::file::wal_bytes;
 use crate::store::sqlite::rows::Rows;
@@ -116,7 +118,7 @@ impl Check<'_> {
             range.stored = wall(*range.stored.start())..=wall(*range.stored.end());
         }
         if flow.is_continue() {
-            self.read_indexes(&rows, &meta)?;
+            self.read_indexes(&rows, meta)?;
         }
         Ok(())
     }
@@ -125,7 +127,7 @@ impl Check<'_> {
         const UNREADABLE: &str = "a checksum fails, or the entry is missing";
         // The next number, and the time of the last intact entry.
         let (mut next, mut since) = (meta.removed + 1, meta.oldest_at);
-        let flow = read_pages(rows, meta, false, |page| {
+        let flow = read_pages(rows, meta, None, |page| {
             for entry in &page.entries {
                 self.add_range(next..=entry.number - 1, since..=entry.stored_at, UNREADABLE);
                 (next, since) = (entry.number + 1, entry.stored_at);
@@ -185,10 +187,11 @@ impl Check<'_> {
     }
 
     /// Checks what a replay of all entries does not read.
-    fn read_indexes(&mut self, rows: &Rows, meta: &Meta) -> rusqlite::Result<()> {
+    fn read_indexes(&mut self, rows: &Rows, mut meta: Meta) -> rusqlite::Result<()> {
+        let marks = LastValues::load(rows, &mut meta, buckets::MAX_CACHED)?.marks;
         // A damaged last value is also a damaged entry, which has its own range.
         let mut lacks_last_values = self.report.ranges.is_empty()
-            && read_pages(rows, meta, true, |page| break_if(page.is_damaged))?.is_break();
+            && read_pages(rows, &meta, Some(&marks), |page| break_if(page.is_damaged))?.is_break();
         for key in 0..meta.buckets {
             lacks_last_values |= rows.get(tables::BUCKETS, key, |_| Some(()))?.is_none();
         }
@@ -212,22 +215,23 @@ impl Check<'_> {
     }
 }
 
-/// Reads the whole log as a subscriber would, until `visit` breaks.
+/// Reads the whole log as a subscriber would, until `visit` breaks. With `marks`, it reads only
+/// the last values.
 fn read_pages(
     rows: &Rows,
     meta: &Meta,
-    last_values: bool,
+    marks: Option<&Marks>,
     mut visit: impl FnMut(&Page) -> ControlFlow<()>,
 ) -> rusqlite::Result<ControlFlow<()>> {
     let mut read = Read {
         after: meta.removed,
         until: meta.last,
         filter: None,
-        last_values,
+        last_values: marks.is_some(),
         max_bytes: READ_BYTES,
     };
     while read.after < read.until {
-        let page = read::page(rows, meta, &read)?;
+        let page = read::page(rows, meta, marks, &read)?;
         if visit(&page).is_break() {
             return Ok(ControlFlow::Break(()));
         }

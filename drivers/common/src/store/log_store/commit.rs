@@ -6,9 +6,9 @@
 use bytes::Bytes;
 use tidings::store::Commit;
 
-use super::buckets::Buckets;
+use super::last_values::LastValues;
 use super::meta::{self, Meta};
-use super::{entries, file, last_values, packing, retention, spans};
+use super::{entries, file, journal, packing, retention, spans};
 use crate::store::sqlite::failure::is_damage;
 use crate::store::sqlite::rows::{PAGE_BYTES, Rows, Write};
 
@@ -16,8 +16,10 @@ use crate::store::sqlite::rows::{PAGE_BYTES, Rows, Write};
 const KEPT_FREE_PAGES: u32 = 128;
 /// A commit vacuums up to this many pages beyond those that it frees.
 const EXTRA_VACUUM_PAGES: u64 = 256;
-/// After damage has stopped this many optional writes, the commit omits them all.
+/// After damage has stopped this many writes, the commit omits all others of their kind.
 const MAX_OMISSIONS: u32 = 8;
+/// A log that closes writes this many buckets at a time, which keeps its write-ahead log small.
+const CLOSING_STEP: usize = 2048;
 
 /// Whether the entries continue a log that ends at `last`, and fit the format.
 pub(super) fn is_valid(commit: &Commit, last: u64) -> bool {
@@ -39,19 +41,28 @@ pub(super) fn size(commit: &Commit) -> u64 {
 enum Need {
     /// It fails.
     Required,
-    /// It omits all such writes, and records that the last values are in doubt.
+    /// It omits the write, and records that the last values are in doubt.
     LastValues,
     /// It omits the write, which costs only space or speed.
     Optional,
 }
 
+/// What the store knows of its file between two commits.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OnDisk {
+    pub(super) meta: Meta,
+    /// The size of the pages in use.
+    pub(super) bytes: u64,
+    pub(super) format: u32,
+    /// Whether rows of entries may lie beyond the end of the log, as in a torn copy.
+    pub(super) may_have_strays: bool,
+}
+
 #[derive(Debug)]
 pub(super) struct Plan {
     writes: Vec<(Need, Write)>,
-    /// The metadata after the commit.
-    meta: Meta,
-    /// The number of buckets before the commit.
-    old_buckets: u64,
+    /// The file after the commit, apart from its size.
+    new: OnDisk,
 }
 
 impl Plan {
@@ -60,14 +71,15 @@ impl Plan {
     /// Fails if the disk fails a read, because the plan would then rest on a guess.
     pub(super) fn new(
         rows: &Rows,
-        old: Meta,
-        used: u64,
+        before: OnDisk,
+        last_values: &mut LastValues,
         commit: &Commit,
         state: Option<&Bytes>,
     ) -> rusqlite::Result<Option<Self>> {
-        let mut meta = old;
+        let (old, mut meta) = (before.meta, before.meta);
+        let mut index = last_values.append(rows, &mut meta, commit)?;
         let (packed, appended) = packing::pack(&commit.entries);
-        let freed = retention::advance(rows, &mut meta, commit, used, appended)?;
+        let freed = retention::advance(rows, &mut meta, commit, before.bytes, appended)?;
         let removed = meta.removed - old.removed;
         let is_appending = !commit.entries.is_empty();
         if !is_appending && state.is_none() && meta == old {
@@ -75,11 +87,9 @@ impl Plan {
         }
 
         let spans = spans::append(rows, &mut meta, commit)?;
-        let mut buckets = Buckets::new(rows, old);
-        let mut last_values = last_values::append(rows, &old, &mut buckets, commit)?;
-        // A mark of an entry that this commit removes must not bring its row back.
-        let first_block = (meta.removed + 1) / last_values::BLOCK;
-        last_values.retain(|write| !matches!(write, Write::Put(_, key, _) if *key < first_block));
+        let is_emptied = meta.is_empty() && !is_appending;
+        let merges = if is_emptied { u64::MAX } else { removed };
+        last_values.buckets.shrink(rows, &mut meta, merges)?;
         if let (Some((first, _)), Some((last, _))) = (commit.entries.first(), commit.entries.last())
         {
             if meta.is_empty() {
@@ -87,69 +97,94 @@ impl Plan {
             }
             (meta.last, meta.last_at) = (last.number, last.stored_at);
         }
-        buckets.shrink(
-            meta.removed,
-            if meta.is_empty() { u64::MAX } else { removed },
-        )?;
-        last_values.extend(buckets.finish(&mut meta));
+        last_values.save(&mut meta, &mut index);
         if is_appending && meta.lost > old.removed {
             meta.doubtful = meta.last;
         }
 
-        let mut required = entries::clear(rows, old.last + 1..=meta.last)?;
-        required.extend(is_appending.then_some(Write::Format(file::LAYOUT.format)));
-        required.extend(packed);
-        required.extend(state.map(|state| meta::state_row(state)));
+        let mut plan = Self::starting(before, meta);
+        if is_appending {
+            plan.set_format(file::LAYOUT.format);
+        }
+        if is_appending && before.may_have_strays {
+            let strays = entries::clear(rows, old.last + 1..=meta.last)?;
+            plan.new.may_have_strays = !strays.is_empty();
+            plan.add(Need::Required, strays);
+        }
         let vacuum = (removed > 0).then_some(Write::Vacuum {
             keep: if is_appending { KEPT_FREE_PAGES } else { 0 },
-            limit: 4 * freed / PAGE_BYTES + removed + EXTRA_VACUUM_PAGES,
+            limit: match is_emptied {
+                // The journal and the buckets have gone too, and no further commit may come.
+                true => before.bytes / PAGE_BYTES + removed + EXTRA_VACUUM_PAGES,
+                false => 4 * freed / PAGE_BYTES + removed + EXTRA_VACUUM_PAGES,
+            },
         });
-        // Deletions come first, so that the new rows reuse their pages.
-        let deletions = retention::deletions(old.removed, meta.removed);
-        let mut writes = Vec::new();
-        writes.extend(deletions.into_iter().map(|write| (Need::Optional, write)));
-        writes.extend(required.into_iter().map(|write| (Need::Required, write)));
-        writes.extend(
-            last_values
-                .into_iter()
-                .map(|write| (Need::LastValues, write)),
-        );
-        writes.extend(
-            spans
-                .into_iter()
-                .chain(vacuum)
-                .map(|write| (Need::Optional, write)),
-        );
-        Ok(Some(Self {
-            writes,
-            meta,
-            old_buckets: old.buckets,
-        }))
+        plan.add(Need::Required, packed);
+        plan.add(Need::Required, state.map(|state| meta::state_row(state)));
+        plan.add(Need::LastValues, index);
+        plan.add(Need::Optional, spans.into_iter().chain(vacuum));
+        Ok(Some(plan))
     }
 
-    /// Returns the new metadata and the size of the pages in use.
-    pub(super) fn write(mut self, rows: &Rows) -> rusqlite::Result<(Meta, u64)> {
+    /// Plans one step towards a file without a journal. The last step lowers the format version.
+    pub(super) fn closing(before: OnDisk, last_values: &mut LastValues) -> Self {
+        let (mut meta, mut index) = (before.meta, Vec::new());
+        last_values.sweep(&mut meta, CLOSING_STEP, &mut index);
+        let mut plan = Self::starting(before, meta);
+        plan.add(Need::LastValues, index);
+        if !meta.has_journal() {
+            plan.set_format(file::CLOSED_FORMAT);
+        }
+        plan
+    }
+
+    /// Starts with the deletions that `meta` implies, so that the new rows reuse their pages.
+    fn starting(before: OnDisk, meta: Meta) -> Self {
+        let mut plan = Self {
+            writes: Vec::new(),
+            new: OnDisk { meta, ..before },
+        };
+        let old = before.meta;
+        plan.add(
+            Need::Optional,
+            retention::deletions(old.removed, meta.removed),
+        );
+        plan.add(Need::Optional, journal::deletions(&old, &meta));
+        plan
+    }
+
+    fn add(&mut self, need: Need, writes: impl IntoIterator<Item = Write>) {
+        let writes = writes.into_iter().map(|write| (need, write));
+        self.writes.extend(writes);
+    }
+
+    fn set_format(&mut self, format: u32) {
+        if std::mem::replace(&mut self.new.format, format) != format {
+            self.add(Need::Required, [Write::Format(format)]);
+        }
+    }
+
+    pub(super) fn write(mut self, rows: &Rows) -> rusqlite::Result<OnDisk> {
         let mut omissions = 0;
         loop {
             let mut position = 0;
             let error = match self.attempt(rows, &mut position) {
-                Ok(used) => return Ok((self.meta, used)),
+                Ok(bytes) => return Ok(OnDisk { bytes, ..self.new }),
                 Err(error) if is_damage(&error) => error,
                 Err(error) => return Err(error),
             };
-            match self.writes.get(position).map(|(need, _)| *need) {
-                None | Some(Need::Required) => return Err(error),
-                Some(Need::LastValues) => {
-                    self.writes.retain(|(need, _)| *need != Need::LastValues);
-                    self.meta.buckets = self.old_buckets;
-                    self.meta.lost = self.meta.last;
-                    self.meta.doubtful = self.meta.last;
-                }
-                Some(Need::Optional) if omissions < MAX_OMISSIONS => {
-                    self.writes.remove(position);
-                    omissions += 1;
-                }
-                Some(Need::Optional) => self.writes.retain(|(need, _)| *need != Need::Optional),
+            let failed = match self.writes.get(position) {
+                None | Some((Need::Required, _)) => return Err(error),
+                Some((need, _)) => *need,
+            };
+            if failed == Need::LastValues {
+                self.new.meta.doubt_last_values();
+            }
+            if omissions < MAX_OMISSIONS {
+                self.writes.remove(position);
+                omissions += 1;
+            } else {
+                self.writes.retain(|(need, _)| *need != failed);
             }
             rows.warn(&error);
         }
@@ -162,7 +197,7 @@ impl Plan {
                 rows.apply(write)?;
                 *position += 1;
             }
-            rows.apply(&self.meta.row())?;
+            rows.apply(&self.new.meta.row())?;
             rows.used_bytes()
         })
     }

@@ -18,10 +18,13 @@ use crate::{StateFile, StateFileLock};
 
 pub(super) const LAYOUT: Layout = Layout {
     application_id: *b"tdgs",
-    format: 2,
+    format: 3,
     page_bytes: PAGE_BYTES,
     tables: &[META, ENTRIES, SPANS, MARKS, BUCKETS],
 };
+
+/// The format of a closed log, which has no journal.
+pub(super) const CLOSED_FORMAT: u32 = 2;
 
 /// Exclusive locking needs no shared-memory file, which a full disk would have no room for. Secure
 /// deletion erases outdated rows within a page, so that a damaged pointer cannot revive them.
@@ -40,6 +43,7 @@ pub(super) struct Opened {
     pub(super) meta: Meta,
     pub(super) state: Bytes,
     pub(super) bytes: u64,
+    pub(super) format: u32,
     pub(super) is_new: bool,
     pub(super) lock: StateFileLock,
 }
@@ -65,6 +69,7 @@ pub(super) fn open(path: &Path, realm: RealmId) -> Result<Opened, Cause> {
     let rows = Rows::new(connection, path);
     let (meta, state) = load(&rows, realm)?;
     let bytes = rows.used_bytes()?;
+    let format = rows.pragma("PRAGMA user_version")?;
     rows.connection()
         .set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, false)?;
     Ok(Opened {
@@ -72,6 +77,7 @@ pub(super) fn open(path: &Path, realm: RealmId) -> Result<Opened, Cause> {
         meta,
         state,
         bytes,
+        format,
         is_new,
         lock,
     })

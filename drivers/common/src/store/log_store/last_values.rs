@@ -1,138 +1,192 @@
-//! The marks that say which entries are last values.
+//! Decides which entries are last values, and when the buckets and the marks on disk follow.
+//!
+//! A commit appends its changes to the journal, and rewrites buckets of about the same size. So the
+//! bytes written for an entry do not depend on the number of topics. When the sweep has been round
+//! the table, the changes from before that round are needless.
 
-use std::collections::btree_map::{
-    BTreeMap,
-    Entry::{Occupied, Vacant},
-};
-
-use bytes::BufMut;
 use rusqlite::Result;
 use tidings::store::{Commit, Entry, Rank};
 
-use super::buckets::{Buckets, Record};
+use super::buckets::{Buckets, Hasher, Record};
 use super::entries;
+use super::journal::{self, Change};
+use super::marks::{BLOCK, Marks};
 use super::meta::Meta;
-use super::tables;
 use crate::store::sqlite::rows::{Rows, Write};
 
-/// The number of entries that share a row of marks.
-pub(super) const BLOCK: u64 = 4096;
+/// Fewer changes than this wait beside the metadata, where they fill up to half of the page.
+const MAX_RECENT: usize = 32;
+/// The sweep writes one bucket for this many changes, and a few more in each step.
+const CHANGES_PER_BUCKET: usize = 16;
+const EXTRA_BUCKETS: usize = 2;
+/// The marks are written at the end of a round, or when this many blocks have changed.
+const MAX_CHANGED_BLOCKS: usize = 2048;
 
-/// The marks of one block.
+/// The state in memory. A commit changes it while it is planned, so a failed commit discards it.
 #[derive(Debug)]
-pub(super) struct Marks {
-    /// Whether damage has erased marks.
-    pub(super) is_damaged: bool,
-    bits: [u8; BLOCK as usize / 8],
+pub(super) struct LastValues {
+    pub(super) marks: Marks,
+    pub(super) buckets: Buckets,
+    max_buckets: usize,
+    hasher: Hasher,
+    /// The changes of the entries after `meta.sealed`.
+    recent: Vec<Change>,
+    /// The end of the sealed changes when the sweep began its round.
+    round_start: u64,
 }
 
-impl Marks {
-    fn empty(is_damaged: bool) -> Self {
-        Self {
-            is_damaged,
-            bits: [0; _],
+impl LastValues {
+    /// Applies the journal in memory, and records any damage in `meta`.
+    pub(super) fn load(rows: &Rows, meta: &mut Meta, max_buckets: usize) -> Result<Self> {
+        let mut values = Self {
+            marks: Marks::default(),
+            buckets: Buckets::default(),
+            max_buckets,
+            hasher: Hasher::default(),
+            recent: Vec::new(),
+            round_start: meta.sealed,
+        };
+        let stored = *meta;
+        if !journal::replay(rows, &stored, |change| values.restore(rows, meta, change))? {
+            rows.warn(&"the journal of last values is incomplete");
+            meta.doubt_last_values();
         }
+        Ok(values)
     }
 
-    pub(super) fn load(rows: &Rows, block: u64) -> Result<Self> {
-        let stored = rows.get(tables::MARKS, block, |body| {
-            let (flag, bits) = body.split_first()?;
-            Some(Self {
-                is_damaged: *flag != 0,
-                bits: bits.try_into().ok()?,
-            })
-        })?;
-        Ok(stored.unwrap_or_else(|| Self::empty(true)))
+    fn restore(&mut self, rows: &Rows, meta: &mut Meta, change: Change) -> Result<()> {
+        if change.number <= meta.removed {
+            return Ok(());
+        }
+        for record in records(change) {
+            self.buckets.restore(rows, meta, record)?;
+        }
+        self.buckets.evict(self.max_buckets);
+        self.mark(rows, meta, change)
     }
 
-    /// Returns the marked numbers in order.
-    pub(super) fn numbers(&self, block: u64) -> impl Iterator<Item = u64> {
-        let bytes = (0..).zip(self.bits).filter(|(_, byte)| *byte != 0);
-        bytes.flat_map(move |(index, byte)| {
-            let bits = (0..8).filter(move |bit| byte & (1 << bit) != 0);
-            bits.map(move |bit| block * BLOCK + index * 8 + bit)
-        })
-    }
-
-    fn set(&mut self, number: u64, is_marked: bool) {
-        let byte = &mut self.bits[(number % BLOCK / 8) as usize];
-        *byte = *byte & !(1 << (number % 8)) | u8::from(is_marked) << (number % 8);
-    }
-}
-
-/// Returns the marks that a commit changes. `meta.last` does not include the commit yet.
-pub(super) fn append(
-    rows: &Rows,
-    meta: &Meta,
-    buckets: &mut Buckets<'_>,
-    commit: &Commit,
-) -> Result<Vec<Write>> {
-    let mut blocks = BTreeMap::new();
-    let mut mark = |number: u64, is_marked| -> Result<()> {
-        let block = number / BLOCK;
-        let marks = match blocks.entry(block) {
-            Occupied(loaded) => loaded.into_mut(),
-            Vacant(place) if meta.is_empty() || block > meta.last / BLOCK => {
-                place.insert(Marks::empty(false))
+    /// Takes the entries of a commit, and returns the writes that cannot wait. `meta` is still that
+    /// from before the commit.
+    pub(super) fn append(
+        &mut self,
+        rows: &Rows,
+        meta: &mut Meta,
+        commit: &Commit,
+    ) -> Result<Vec<Write>> {
+        let mut writes = Vec::new();
+        for (entry, rank) in &commit.entries {
+            if entry.number.is_multiple_of(BLOCK) || entry.number == meta.removed + 1 {
+                writes.push(self.marks.begin(entry.number));
             }
-            Vacant(place) => place.insert(Marks::load(rows, block)?),
-        };
-        marks.set(number, is_marked);
-        Ok(())
-    };
-    for (entry, rank) in &commit.entries {
-        let (topic, number) = (&*entry.topic, entry.number);
-        let is_last = match rank {
-            _ if topic.is_empty() => false,
-            Some(rank) => raise(rows, buckets, commit, (entry, *rank))?,
-            None => true,
-        };
-        mark(number, is_last)?;
-        if is_last {
-            let old = buckets.update(topic, None, |record| record.number = number)?;
-            if old.number != 0 {
-                mark(old.number, false)?;
+            match self.judge(rows, meta, commit, (entry, *rank))? {
+                Some(change) => {
+                    for record in records(change) {
+                        self.buckets.put(rows, meta, record)?;
+                    }
+                    self.mark(rows, meta, change)?;
+                }
+                // A torn copy may have a mark for this number.
+                None => self.marks.set(rows, entry.number, false)?,
             }
         }
+        Ok(writes)
     }
-    let row = |(block, marks): (u64, Marks)| {
-        Write::put(tables::MARKS, block, |body| {
-            body.put_u8(marks.is_damaged.into());
-            body.put_slice(&marks.bits);
-        })
-    };
-    Ok(blocks.into_iter().map(row).collect())
+
+    /// Returns the change if an entry becomes the last value. See [`Rank`].
+    fn judge(
+        &mut self,
+        rows: &Rows,
+        meta: &mut Meta,
+        commit: &Commit,
+        (entry, rank): (&Entry, Option<Rank>),
+    ) -> Result<Option<Change>> {
+        if entry.topic.is_empty() {
+            return Ok(None);
+        }
+        let mut ranked = None;
+        if let Some(rank) = rank {
+            let hash = self.hasher.hash(meta, &entry.topic, Some(rank.publisher));
+            let new = (rank.epoch, rank.seq);
+            let old = self.buckets.get(rows, meta, hash)?;
+            let greatest = match old.filter(|old| old.rank >= new) {
+                None => new,
+                Some(old) if old.rank.0 > new.0 && follows(rows, commit, entry, old.number)? => {
+                    old.rank
+                }
+                Some(_) => return Ok(None),
+            };
+            ranked = Some((hash, greatest));
+        }
+        let topic = self.hasher.hash(meta, &entry.topic, None);
+        let replaced = self.buckets.get(rows, meta, topic)?.map(|old| old.number);
+        Ok(Some(Change {
+            number: entry.number,
+            // Only a torn copy has a record of a later entry.
+            replaced: replaced.filter(|old| *old < entry.number).unwrap_or(0),
+            topic,
+            ranked,
+        }))
+    }
+
+    fn mark(&mut self, rows: &Rows, meta: &Meta, change: Change) -> Result<()> {
+        if change.number > meta.sealed {
+            self.recent.push(change);
+        }
+        if change.replaced > meta.removed {
+            self.marks.set(rows, change.replaced, false)?;
+        }
+        self.marks.set(rows, change.number, true)
+    }
+
+    /// Adds the writes that make the changes durable. `meta` now includes the commit.
+    pub(super) fn save(&mut self, meta: &mut Meta, writes: &mut Vec<Write>) {
+        self.buckets.write_reshaped(meta, writes);
+        let excess = self.buckets.changed().saturating_sub(self.max_buckets);
+        // A log that has expired gives back the space of its journal.
+        if self.recent.len() >= MAX_RECENT || excess > 0 || meta.is_empty() {
+            let share = self.recent.len() / CHANGES_PER_BUCKET;
+            self.sweep(meta, share.max(excess) + EXTRA_BUCKETS, writes);
+        } else if meta.sealed < meta.last {
+            writes.push(journal::recent_row(meta, &self.recent));
+        }
+        self.buckets.evict(self.max_buckets);
+    }
+
+    /// Adds the writes of up to `count` buckets. If those are all, the journal becomes empty.
+    pub(super) fn sweep(&mut self, meta: &mut Meta, count: usize, writes: &mut Vec<Write>) {
+        let has_ended_round = self.buckets.sweep(meta, count, writes);
+        let is_complete = self.buckets.changed() == 0;
+        if is_complete || has_ended_round || self.marks.changed() >= MAX_CHANGED_BLOCKS {
+            self.marks.write(meta, writes);
+        }
+        let recent = std::mem::take(&mut self.recent);
+        if is_complete {
+            (meta.indexed, meta.sealed, self.round_start) = (meta.last, meta.last, meta.last);
+            return;
+        }
+        if meta.sealed < meta.last {
+            writes.extend(journal::seal(meta, &recent));
+        }
+        if has_ended_round {
+            meta.indexed = std::mem::replace(&mut self.round_start, meta.sealed);
+        }
+    }
 }
 
-/// Returns whether an entry becomes the last value, and records it if it does. See [`Rank`].
-fn raise(
-    rows: &Rows,
-    buckets: &mut Buckets<'_>,
-    commit: &Commit,
-    (entry, rank): (&Entry, Rank),
-) -> Result<bool> {
-    let (new, publisher) = ((rank.epoch, rank.seq), Some(rank.publisher));
-    let outranks = |old: &Record| old.number == 0 || old.rank < new;
-    let old = buckets.update(&entry.topic, publisher, |record| {
-        if outranks(record) {
-            (record.number, record.rank) = (entry.number, new);
-        }
-    })?;
-    if outranks(&old) || old.rank.0 == rank.epoch {
-        return Ok(outranks(&old));
-    }
-    let follows = match commit
-        .entries
-        .binary_search_by_key(&old.number, |(entry, _)| entry.number)
-    {
-        Ok(index) => entry.follows(&commit.entries[index].0),
+/// Returns the records that a change sets.
+fn records(change: Change) -> impl Iterator<Item = Record> {
+    let number = change.number;
+    let both = change.ranked.into_iter().chain([(change.topic, (0, 0))]);
+    both.map(move |(hash, rank)| Record { hash, number, rank })
+}
+
+/// Whether an entry follows the one with the number `earlier`, which may be in the same commit.
+fn follows(rows: &Rows, commit: &Commit, entry: &Entry, earlier: u64) -> Result<bool> {
+    let appended = &commit.entries;
+    let found = appended.binary_search_by_key(&earlier, |(entry, _)| entry.number);
+    Ok(match found {
+        Ok(index) => entry.follows(&appended[index].0),
         // A damaged entry stays the last value, so that its readers get a notice.
-        Err(_) => entries::get(rows, old.number)?.is_some_and(|latest| entry.follows(&latest)),
-    };
-    if follows {
-        buckets.update(&entry.topic, publisher, |record| {
-            record.number = entry.number
-        })?;
-    }
-    Ok(follows)
+        Err(_) => entries::get(rows, earlier)?.is_some_and(|latest| entry.follows(&latest)),
+    })
 }

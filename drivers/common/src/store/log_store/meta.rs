@@ -35,6 +35,10 @@ pub(super) struct Meta {
     pub(super) lost: u64,
     /// The marks up to this number may be wrong, because they were set without those records.
     pub(super) doubtful: u64,
+    /// The buckets and the marks have all changes up to this number. The journal has the others.
+    pub(super) indexed: u64,
+    /// The sealed rows of the journal end at this number, and its recent row has the rest.
+    pub(super) sealed: u64,
 }
 
 impl Meta {
@@ -57,11 +61,22 @@ impl Meta {
             buckets: 1,
             lost: 0,
             doubtful: 0,
+            indexed: 0,
+            sealed: 0,
         })
     }
 
     pub(super) fn is_empty(&self) -> bool {
         self.removed == self.last
+    }
+
+    pub(super) fn has_journal(&self) -> bool {
+        self.indexed < self.last
+    }
+
+    /// Records that damage has cost changes of the last values.
+    pub(super) fn doubt_last_values(&mut self) {
+        (self.lost, self.doubtful) = (self.last, self.last);
     }
 
     pub(super) fn extent(&self, bytes: u64) -> Extent {
@@ -94,6 +109,10 @@ impl Meta {
             ] {
                 body.put_u64(integer);
             }
+            if self.has_journal() {
+                body.put_u64(self.indexed);
+                body.put_u64(self.sealed);
+            }
         })
     }
 
@@ -102,7 +121,7 @@ impl Meta {
         let (id, body) = body.split_first_chunk()?;
         let (salt, mut body) = body.split_first_chunk()?;
         let mut integer = || body.try_get_u64().ok();
-        let meta = Self {
+        let mut meta = Self {
             realm: RealmId::new(*realm),
             id: RunId::new(*id),
             salt: *salt,
@@ -116,10 +135,17 @@ impl Meta {
             buckets: integer()?,
             lost: integer()?,
             doubtful: integer()?,
+            indexed: 0,
+            sealed: 0,
+        };
+        (meta.indexed, meta.sealed) = match integer() {
+            Some(indexed) => (indexed, integer()?),
+            None => (meta.last, meta.last),
         };
         // No real count comes near this limit, which rules out overflows.
         let is_small = meta.last.max(meta.buckets).max(meta.unspanned_bytes) < 1 << 62;
-        let is_ordered = meta.removed.max(meta.spanned) <= meta.last;
+        let is_ordered = meta.removed.max(meta.spanned) <= meta.last
+            && [meta.indexed, meta.sealed, meta.last].is_sorted();
         (is_small && is_ordered && meta.buckets > 0).then_some(meta)
     }
 }

@@ -71,7 +71,10 @@ fn size_alone(topic: &str, length: usize) -> u64 {
 pub(super) fn pack(mut entries: &[(Entry, Option<Rank>)]) -> (Vec<Write>, u64) {
     let (mut rows, mut disk_bytes, mut body) = (Vec::new(), 0, Vec::new());
     while let Some((first, _)) = entries.first() {
-        let count = fill(&mut body, entries.iter().map(|(entry, _)| entry)).max(1);
+        let count = match entries.len() {
+            1 => 1,
+            _ => fill(&mut body, entries.iter().map(|(entry, _)| entry)).max(1),
+        };
         let key = first.number + (count as u64 - 1);
         rows.push(Write::put(tables::ENTRIES, key, |row| {
             if count > 1 {

@@ -6,7 +6,7 @@ use rusqlite::Result;
 use tidings::store::{Page, Read};
 
 use super::entries::{self, SEEK_WORK, break_if};
-use super::last_values::{BLOCK, Marks};
+use super::marks::{BLOCK, Marks};
 use super::meta::Meta;
 use super::packing::Stored;
 use super::spans::{self, Filter, Selection};
@@ -17,8 +17,10 @@ const MAX_WORK: u64 = 2 << 20;
 /// Fewer last values than this are cheaper to read than their span's row.
 const FEW_MARKS: usize = 16;
 
+/// With `marks`, the page has only last values.
+///
 /// If the disk fails, the page ends early. The call fails if the page has not advanced by then.
-pub(super) fn page(rows: &Rows, meta: &Meta, read: &Read) -> Result<Page> {
+pub(super) fn page(rows: &Rows, meta: &Meta, marks: Option<&Marks>, read: &Read) -> Result<Page> {
     let mut reader = Reader {
         rows,
         meta,
@@ -34,9 +36,9 @@ pub(super) fn page(rows: &Rows, meta: &Meta, read: &Read) -> Result<Page> {
         work: 0,
         is_ended: false,
     };
-    let result = match read.last_values {
-        true => reader.read_last_values(),
-        false => reader.read_entries(),
+    let result = match marks {
+        Some(marks) => reader.read_last_values(marks),
+        None => reader.read_entries(),
     };
     match result {
         Err(error) if reader.page.through == read.after => Err(error),
@@ -79,7 +81,7 @@ impl Reader<'_> {
         Ok(())
     }
 
-    fn read_last_values(&mut self) -> Result<()> {
+    fn read_last_values(&mut self, marks: &Marks) -> Result<()> {
         // Doubtful marks count as damage just before the newest of them, so one page reports them.
         if self.meta.doubtful > self.read.after {
             let doubtful = self.meta.doubtful.min(self.until);
@@ -91,7 +93,7 @@ impl Reader<'_> {
         }
         while let Some(next) = self.next() {
             let block = next / BLOCK;
-            let marks = Marks::load(self.rows, block)?;
+            let marks = marks.get(self.rows, block)?;
             if marks.is_damaged && self.report_damage().is_break() {
                 break;
             }

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use tidings::store::Commit;
 
 use super::entries;
-use super::last_values::BLOCK;
+use super::marks::BLOCK;
 use super::meta::Meta;
 use super::tables;
 use crate::store::sqlite::rows::{Rows, Write};

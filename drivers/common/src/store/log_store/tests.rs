@@ -4,6 +4,7 @@
 mod backup;
 mod damage;
 mod files;
+mod journal;
 mod limits;
 mod model;
 mod packs;

@@ -1,6 +1,6 @@
 //! Tables of checksummed rows.
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::fmt;
 use std::ops::{ControlFlow, RangeInclusive};
 use std::path::{Path, PathBuf};
@@ -66,7 +66,7 @@ impl Table {
 pub(crate) enum Write {
     Put(&'static Table, u64, Vec<u8>),
     Delete(&'static Table, RangeInclusive<u64>),
-    /// Raises the format version, if it is lower.
+    /// Sets the format version.
     Format(u32),
     /// Keeps up to `keep` free pages. If there are more, it returns up to `limit` of them to the
     /// file system.
@@ -94,6 +94,7 @@ impl Write {
 pub(crate) struct Rows {
     connection: Connection,
     path: PathBuf,
+    page_bytes: OnceCell<u32>,
     damage: Throttle,
 }
 
@@ -103,6 +104,7 @@ impl Rows {
         Self {
             connection,
             path: path.to_owned(),
+            page_bytes: OnceCell::new(),
             damage: Throttle::default(),
         }
     }
@@ -238,10 +240,8 @@ impl Rows {
                 statement.execute([keys.start().cast_signed(), keys.end().cast_signed()])?;
             }
             Write::Format(format) => {
-                if self.pragma("PRAGMA user_version")? < *format {
-                    self.connection
-                        .pragma_update(None, "user_version", format)?;
-                }
+                self.connection
+                    .pragma_update(None, "user_version", format)?;
             }
             Write::Vacuum { keep, limit } => {
                 if self.pragma("PRAGMA freelist_count")? > *keep {
@@ -266,7 +266,12 @@ impl Rows {
     }
 
     pub(crate) fn page_bytes(&self) -> rusqlite::Result<u64> {
-        self.pragma("PRAGMA page_size").map(u64::from)
+        // SQLite compiles this statement anew each time, and the size is fixed once a file exists.
+        let bytes = match self.page_bytes.get() {
+            Some(bytes) => *bytes,
+            None => self.pragma("PRAGMA page_size")?,
+        };
+        Ok(u64::from(*self.page_bytes.get_or_init(|| bytes)))
     }
 
     pub(crate) fn pragma(&self, sql: &str) -> rusqlite::Result<u32> {

@@ -171,8 +171,11 @@ fn a_lost_span_costs_nothing() {
 #[test]
 fn lost_ranks_and_marks_are_reported_until_their_entries_are_gone() {
     for table in ["buckets", "marks"] {
-        let (_folder, mut store) = new_store();
+        let (folder, mut store) = new_store();
         append(&mut store, 10, 1);
+        // A store that has these rows in memory would replace them.
+        drop(store);
+        let mut store = open(folder.path());
         execute(&store, &format!("DELETE FROM {table}"));
         append(&mut store, 1, 1);
         let read = whole(&store, None, true);

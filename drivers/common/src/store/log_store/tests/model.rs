@@ -198,6 +198,44 @@ proptest! {
 }
 
 #[test]
+fn a_crash_at_any_point_of_a_sweep_keeps_the_last_values_and_the_ranks() {
+    for (seed, max_buckets) in [(1, 5), (2, 30), (3, buckets::MAX_CACHED)] {
+        let mut rng = tidings::Seed::new([seed; 32]).fork("sweep");
+        let mut random = |bound: u64| rng.below(bound);
+        let (mut folder, mut store) = new_store();
+        let mut model = Model::default();
+        for step in 0..300 {
+            let last = store.extent().last;
+            let most = [3, 100][random(2) as usize];
+            let mut request = next_entries(&store, random(most), 1);
+            // The table grows and shrinks in turn.
+            let topics = [400, 400, 3][step / 60 % 3];
+            for (entry, old) in &mut request.entries {
+                entry.topic = format!("demo/{}", random(topics)).into();
+                *old = rank(random(2), entry.number + random(2000)).filter(|_| random(9) > 0);
+            }
+            request.remove_before = WallMs::new(10 * last.saturating_sub(1000 + random(3000)));
+            store.log.max_buckets = max_buckets;
+            check_commit(&mut store, &mut model, request);
+            assert!(store.log.last_values.as_ref().unwrap().buckets.cached() <= max_buckets);
+            if random(3) > 0 {
+                continue;
+            }
+            store.rows.checkpoint();
+            let image = crash_image(folder.path());
+            let mut recovered = open(image.path());
+            recovered.log.max_buckets = max_buckets;
+            let read = whole(&recovered, None, true);
+            let found = undamaged(pages(&mut recovered, read.clone()));
+            assert!(found == model.read(&read), "seed {seed}, step {step}");
+            if random(8) == 0 {
+                (store, folder) = (recovered, image);
+            }
+        }
+    }
+}
+
+#[test]
 fn a_copy_stays_behind_another_publishers_last_value() {
     let (_folder, mut store) = new_store();
     for (number, rank) in (1..).zip([rank(1, 5), rank(2, 1), rank(1, 3), rank(1, 5)]) {

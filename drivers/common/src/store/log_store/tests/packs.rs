@@ -167,12 +167,12 @@ fn a_pack_stays_until_its_last_entry_is_removed() {
 fn rows_beyond_the_end_of_a_torn_copy_never_pass_for_new_entries() {
     let (folder, mut store) = new_store();
     append(&mut store, 2, 10);
-    let early = store.log.meta.row();
+    let early = store.log.disk.meta.row();
     for _ in 0..3 {
         append(&mut store, 4, 10);
     }
     store.rows.apply(&early).unwrap();
-    drop(store);
+    let folder = crash_image(folder.path());
     let mut store = open(folder.path());
     append(&mut store, 5, 1);
     append(&mut store, 9, 1);
@@ -210,6 +210,8 @@ fn a_log_of_format_1_is_whole_wherever_a_kill_ends_its_first_append() {
     for _ in 0..50 {
         append(&mut store, 1, 300);
     }
+    drop(store);
+    let store = open(folder.path());
     let connection = store.rows.connection();
     connection.execute_batch("PRAGMA user_version = 1").unwrap();
     drop(store);
@@ -229,11 +231,11 @@ fn a_log_of_format_1_is_whole_wherever_a_kill_ends_its_first_append() {
         let (version, last) = if length < wal.len() {
             (1, 50)
         } else {
-            (2, 100)
+            (3, 100)
         };
         assert_eq!(format(&store), version);
         append(&mut store, 10, 300);
-        assert_eq!(format(&store), 2);
+        assert_eq!(format(&store), 3);
         let expected = (2..=last + 10).map(|number| entry(number, 300));
         assert!(read_all(&mut store, None).into_iter().eq(expected));
     }
