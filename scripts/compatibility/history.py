@@ -20,12 +20,14 @@ UP = "up team --group demo/acme --listen tls://127.0.0.1:PORT"
 
 def file_checks(release: Release) -> Iterator[Check]:
     old = release.command
-    for name, end in [("stopped", Process.stop), ("killed", Process.kill)]:
+    # The current station leaves format 3 only if it cannot close its log.
+    for name, end, version in [("stopped", Process.stop, 2), ("killed", Process.kill, 3)]:
         yield f"the kept log of a {name} station", partial(check_log, old, end)
         if release.is_at_least(FOURTH):
             yield f"both versions append to a {name} station's log", partial(check_packs, old, end)
-        else:
-            yield f"it refuses format 2 of a {name} station", partial(check_refusal, old, end)
+        if version == 3 or not release.is_at_least(FOURTH):
+            refusal = partial(check_refusal, old, end, version)
+            yield f"it refuses format {version} of a {name} station", refusal
     yield "a signed export", partial(check_export, old)
     if release.is_at_least(FIFTH):
         # Only a finite time gives a new folder random keys. `derived_keys.py` covers the default.
@@ -70,8 +72,8 @@ def check_log(released: Path, end: Callable[[Process], None]) -> None:
         scene.start(CURRENT, f"{read} {EXPORT}").expect(stdout=f"{ALL}old\nnew\n")
 
 
-def check_refusal(released: Path, end: Callable[[Process], None]) -> None:
-    """A release that knows only format 1 names format 2, and leaves the log whole."""
+def check_refusal(released: Path, end: Callable[[Process], None], version: int) -> None:
+    """A release names a format that it does not know, and leaves the log whole."""
     with Scene() as scene:
         # A killed station leaves the new version in the write-ahead log alone.
         for binary, ending in [(released, Process.stop), (CURRENT, end)]:
@@ -80,7 +82,7 @@ def check_refusal(released: Path, end: Callable[[Process], None]) -> None:
             ending(station)
         refusing = scene.station(released, KEEP)
         refusing.expect(code=2)
-        refusing.wait_for("has format 2, which this release cannot read")
+        refusing.wait_for(f"has format {version}, which this release cannot read")
         at = scene.station(CURRENT, KEEP).flag
         scene.start(CURRENT, f"sub demo/lines --from open {EXPORT} {at}").expect(stdout=ALL + ALL)
 
@@ -94,7 +96,14 @@ def check_packs(released: Path, end: Callable[[Process], None]) -> None:
             scene.run(binary, f"pub demo/lines burst {station.flag}")
             sub = scene.start(binary, f"sub demo/lines --from open {EXPORT} {station.flag}")
             sub.expect(stdout=runs * BURST)
+            last = scene.start(binary, f"sub demo/* --from open --last --until-now {station.flag}")
+            last.expect(stdout=LINES[-1])
             end(station)
+            if binary == CURRENT and end == Process.kill:
+                # A start and a stop return the log to format 2.
+                station = scene.station(CURRENT, KEEP)
+                station.wait_for("--station ")
+                station.stop()
 
         with closing(sqlite3.connect(next(scene.folder.glob("data/*.sqlite")))) as log:
             (version,) = log.execute("PRAGMA user_version").fetchone()

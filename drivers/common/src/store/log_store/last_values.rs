@@ -141,6 +141,9 @@ impl LastValues {
     /// Adds the writes that make the changes durable. `meta` now includes the commit.
     pub(super) fn save(&mut self, meta: &mut Meta, writes: &mut Vec<Write>) {
         self.buckets.write_reshaped(meta, writes);
+        if self.marks.changed() >= MAX_CHANGED_BLOCKS {
+            self.marks.write(meta, writes);
+        }
         let excess = self.buckets.changed().saturating_sub(self.max_buckets);
         // A log that has expired gives back the space of its journal.
         if self.recent.len() >= MAX_RECENT || excess > 0 || meta.is_empty() {
@@ -156,7 +159,7 @@ impl LastValues {
     pub(super) fn sweep(&mut self, meta: &mut Meta, count: usize, writes: &mut Vec<Write>) {
         let has_ended_round = self.buckets.sweep(meta, count, writes);
         let is_complete = self.buckets.changed() == 0;
-        if is_complete || has_ended_round || self.marks.changed() >= MAX_CHANGED_BLOCKS {
+        if is_complete || has_ended_round {
             self.marks.write(meta, writes);
         }
         let recent = std::mem::take(&mut self.recent);

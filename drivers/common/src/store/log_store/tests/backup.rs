@@ -85,6 +85,22 @@ fn a_station_removes_the_copy_of_a_dead_backup() {
 }
 
 #[test]
+fn a_check_finds_damage_in_the_journal() {
+    let (folder, mut store) = new_store();
+    let mut marker = next_entries(&store, 1, 1);
+    marker.entries[0].0.topic = "".into();
+    commit(&mut store, marker);
+    let damage = || {
+        let image = crash_image(folder.path());
+        let stores = data::check(image.path(), |_, _| ControlFlow::Continue(()));
+        stores.unwrap().remove(0).damage
+    };
+    assert_eq!(damage(), [""; 0]);
+    execute(&store, "DELETE FROM meta WHERE key = 3");
+    assert_eq!(damage(), ["the table of last values is incomplete"]);
+}
+
+#[test]
 fn a_check_finds_damage_in_each_index() {
     for (table, finding) in [
         ("marks", "last values"),
@@ -99,6 +115,9 @@ fn a_check_finds_damage_in_each_index() {
             .iter_mut()
             .for_each(|(entry, _)| entry.topic = "".into());
         commit(&mut store, markers);
+        // A store that has these rows in memory would replace them.
+        drop(store);
+        let store = open(folder.path());
         let sql = format!("UPDATE {table} SET value = x'0000000000'");
         store.rows.connection().execute_batch(&sql).unwrap();
         drop(store);

@@ -19,7 +19,7 @@ fn check_pages(pages: &[Page], expected: &[Entry]) {
     }
 }
 
-/// Returns a small file that has rows in every table, an overflow page and an interior page.
+/// Returns a small file with rows in every table, a journal, an overflow page and an interior page.
 fn small_file() -> (TempDir, Vec<u8>) {
     let (folder, mut store) = new_store();
     append(&mut store, 4076, 0);
@@ -28,8 +28,10 @@ fn small_file() -> (TempDir, Vec<u8>) {
     let state = Some(Bytes::from_static(b"state"));
     commit(&mut store, Commit { state, ..idle() });
     settle(&mut store, 40_771, u64::MAX);
-    drop(store);
+    store.rows.checkpoint();
+    assert!(store.log.disk.meta.has_journal());
     let content = fs::read(file_in(folder.path())).unwrap();
+    drop(store);
     (folder, content)
 }
 
