@@ -2,11 +2,14 @@
 //!
 //! This module serves the drivers of this project. It is not part of the public interface.
 
+mod save_pace;
+
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 use core::task::Poll;
 
+pub use self::save_pace::SavePace;
 use crate::code::{NoticeCode, SubscribeRefusal};
 use crate::internal::peer_patience;
 pub use crate::rules::patience::{PATIENCE, PEER_PATIENCE};

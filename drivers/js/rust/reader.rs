@@ -1,9 +1,12 @@
 //! Readers. `tidings_common::node` has their steps, and `src/position.ts` stores their positions.
 
+use std::cell::Cell;
 use std::fmt::Display;
+use std::time::Duration;
 
 use js_sys::{Array, Uint8Array};
 use tidings::code::SubscribeRefusal::NotAllowed;
+use tidings::reader::SavePace;
 use tidings::{Delivery, Item, NodeId, Notice, Sources, Start, WallMs};
 use tidings_common::formats::parse;
 use tidings_common::node::{Driver as _, Reading, stored};
@@ -24,6 +27,7 @@ use crate::step::{Step, until};
 pub struct Reader {
     node: Driver,
     reading: Reading,
+    pace: Cell<SavePace>,
     /// The notice of a refusal that a new invitation may yet end.
     withheld: Option<Item>,
     topic: LastText<String>,
@@ -99,6 +103,7 @@ impl Reader {
         let mut reader = Self {
             node,
             reading,
+            pace: Cell::default(),
             withheld: None,
             topic: LastText::new(),
             publisher: LastText::new(),
@@ -165,7 +170,15 @@ impl Reader {
     pub fn committed(&self, filter: &str) -> Result<String, Failure> {
         let realm = self.node.context().realm_of(filter)?;
         let position = self.reading.committed(&self.node)?;
+        self.pace.set(SavePace::after(&position));
         Ok(stored::checkpoint_text(realm, filter, &position))
+    }
+
+    /// Whether to save the position, `waited_ms` after the last call of `committed`.
+    #[wasm_bindgen(js_name = isSaveDue)]
+    pub fn is_save_due(&self, waited_ms: f64, is_stale: bool) -> bool {
+        let waited = Duration::from_millis(waited_ms as u64);
+        self.pace.get().is_due(waited, is_stale)
     }
 
     /// The position in `text`, which is the store's entry `name`.

@@ -4,39 +4,53 @@ import { messageOf, warn } from "./errors.js";
 import { onPageEvents } from "./host.js";
 import type { Entry } from "./store.js";
 
-/** Leaves the store half a second, so that a commit is saved within one. */
+/** How often the saver asks whether a save is due, as `SavePace` in the core expects. */
 const SAVE_MS = 500;
+
+/** The reader whose position is saved. */
+interface Source {
+  /** The text to store. */
+  committed(): string;
+  isSaveDue(waitedMs: number, isStale: boolean): boolean;
+}
 
 export class PositionSaver {
   readonly #entry: Entry;
-  readonly #committed: () => string;
+  readonly #source: Source;
   readonly #timer: ReturnType<typeof setInterval>;
   readonly #stopPageEvents: () => void;
   /** The last write. Each write follows the one before, so no older position replaces a newer. */
   #writing = Promise.resolve();
   #writes = 0;
+  #hasCommit = false;
   #saved: string | undefined;
   #savedAt = performance.now();
   #failure: Error | undefined;
 
-  /** `committed` returns the text to store. */
-  constructor(entry: Entry, committed: () => string) {
+  constructor(entry: Entry, source: Source) {
     this.#entry = entry;
-    this.#committed = committed;
+    this.#source = source;
     // The position also moves without commits, when the stations pass over other topics.
-    this.#timer = setInterval(() => this.#saveIfIdle(), SAVE_MS);
+    this.#timer = setInterval(() => this.#saveIfDue(), SAVE_MS);
     this.#stopPageEvents = onPageEvents(() => void this.saveOrWarn());
+  }
+
+  /** Notes a commit, which the next save that is due stores. */
+  schedule(): void {
+    this.#hasCommit = true;
   }
 
   /** Fails while the store does. It also saves, because a hidden tab's timer may take a minute. */
   handleCommit(): void {
-    if (performance.now() - this.#savedAt >= SAVE_MS) this.#saveIfIdle();
+    this.schedule();
+    if (performance.now() - this.#savedAt >= SAVE_MS) this.#saveIfDue();
     if (this.#failure) throw this.#failure;
   }
 
   /** Saves the position as it is now. */
   async save(): Promise<void> {
-    const text = this.#committed();
+    const text = this.#source.committed();
+    this.#hasCommit = false;
     this.#savedAt = performance.now();
     this.#writes += 1;
     await (this.#writing = this.#writing.then(() => this.#write(text)));
@@ -48,16 +62,18 @@ export class PositionSaver {
     return this.save().catch((error: unknown) => warn(messageOf(error)));
   }
 
-  /** Saves once more. It calls `committed` for the last time before it returns. */
+  /** Saves once more. It uses its source for the last time before it returns. */
   close(): Promise<void> {
     clearInterval(this.#timer);
     this.#stopPageEvents();
     return this.save();
   }
 
-  #saveIfIdle(): void {
+  #saveIfDue(): void {
+    const isStale = this.#hasCommit || this.#failure !== undefined;
+    const isDue = this.#source.isSaveDue(performance.now() - this.#savedAt, isStale);
     // The next commit reports a failure.
-    if (this.#writes === 0) this.save().catch(() => undefined);
+    if (isDue && this.#writes === 0) this.save().catch(() => undefined);
   }
 
   async #write(text: string): Promise<void> {

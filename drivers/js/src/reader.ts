@@ -109,7 +109,10 @@ export class Reader<T = Payload>
       const accepted = await engine.run<native.Reader>(step, signal);
       reader = new Reader(engine, parts, accepted, position !== undefined, options);
       if (entry && release) {
-        const saver = new PositionSaver(entry, () => accepted.committed(filter));
+        const saver = new PositionSaver(entry, {
+          committed: () => accepted.committed(filter),
+          isSaveDue: (waitedMs, isStale) => accepted.isSaveDue(waitedMs, isStale),
+        });
         reader.#position = { saver, release };
       }
       parts.add(reader, signal);
@@ -179,6 +182,7 @@ export class Reader<T = Payload>
 
   /** Commits, and returns the position for `resumeFrom`. */
   position(): Uint8Array {
+    this.#position?.saver.schedule();
     return this.#open().position();
   }
 

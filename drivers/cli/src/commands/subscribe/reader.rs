@@ -7,7 +7,7 @@ use std::io::IsTerminal;
 use std::time::Duration;
 
 use tidings::code::{DropReason, SubscribeRefusal};
-use tidings::reader::PATIENCE;
+use tidings::reader::{PATIENCE, SavePace};
 use tidings::{Delivery, Item, Notice, StationRef};
 use tidings_common::CheckpointFile;
 use tidings_tokio::Node;
@@ -29,8 +29,8 @@ use crate::values::realm;
 
 /// How often the status of the subscription and of the output is checked.
 const TICK: Duration = Duration::from_millis(100);
-/// How often positions are saved.
-const SAVE_INTERVAL: Duration = Duration::from_secs(1);
+/// The least time between two saves. Each also syncs the output, and no fact is read meanwhile.
+const SAVE_INTERVAL: Duration = SavePace::INTERVAL.saturating_mul(2);
 /// How often the output is checked while the run ends.
 const DRAIN_TICK: Duration = Duration::from_millis(5);
 /// After a signal, how long to wait for a reader that takes nothing.
@@ -52,6 +52,13 @@ pub(super) struct Reader<'a> {
     /// The output offset after the last fact that no later run repeats.
     unrepeatable_until: u64,
     next_save: Instant,
+    pace: SavePace,
+    /// When the pace last asked for a save.
+    paced_at: Instant,
+    /// Whether an item was handled since then.
+    has_news: bool,
+    /// The output offset at that time, until a save has covered it.
+    unsaved: Option<u64>,
     /// Whether the position before the first fact still has to be saved.
     needs_start: bool,
     /// The number of carriers that was logged last.
@@ -97,6 +104,10 @@ impl<'a> Reader<'a> {
             checkpoints: Checkpoints::default(),
             unrepeatable_until: 0,
             next_save: Instant::now(),
+            pace: SavePace::default(),
+            paced_at: Instant::now(),
+            has_news: false,
+            unsaved: None,
             carriers: 0,
             refused_by_station: false,
             not_kept: BTreeSet::new(),
@@ -164,8 +175,7 @@ impl<'a> Reader<'a> {
                     self.audit_unsealed();
                     self.log_status();
                     self.progress.show_if_due(self.audit.delivered);
-                    self.checkpoint();
-                    self.save_if_due()?;
+                    self.save_at_pace()?;
                     self.check_served()?;
                     tick.as_mut().reset(Instant::now() + TICK);
                 }
@@ -215,7 +225,8 @@ impl<'a> Reader<'a> {
         let Some(status) = self.subscription.status() else {
             return Ok(true);
         };
-        if self.checkpoint() && status.carriers > 0 {
+        let has_begun = status.carriers > 0 || status.queued > 0;
+        if has_begun && self.checkpoint() && status.carriers > 0 {
             self.needs_start = false;
             self.save()?;
         }
@@ -262,6 +273,7 @@ impl<'a> Reader<'a> {
     }
 
     fn handle(&mut self, item: Item) {
+        self.has_news = true;
         match item {
             // Both are only evidence. A `Conflict` notice counts the first.
             Item::Fact(fact) if fact.is_conflicting() || fact.is_tally() => {
@@ -348,6 +360,7 @@ impl<'a> Reader<'a> {
         let Ok(positions) = self.subscription.position() else {
             return false;
         };
+        self.pace = SavePace::after(&positions);
         self.checkpoints.push(self.output.produced(), positions);
         true
     }
@@ -366,6 +379,22 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Records the positions when a save is due, and saves until the output has reached them.
+    fn save_at_pace(&mut self) -> Result<(), Failure> {
+        let waited = self.paced_at.elapsed();
+        if waited >= SavePace::INTERVAL
+            && self.pace.is_due(waited, self.has_news)
+            && self.checkpoint()
+        {
+            (self.paced_at, self.has_news) = (Instant::now(), false);
+            self.unsaved = Some(self.output.produced());
+        }
+        match self.unsaved {
+            Some(_) => self.save_if_due(),
+            None => Ok(()),
+        }
+    }
+
     fn save_if_due(&mut self) -> Result<(), Failure> {
         if Instant::now() >= self.next_save {
             self.save()?;
@@ -378,7 +407,9 @@ impl<'a> Reader<'a> {
         let Some(file) = &mut self.position_file else {
             return Ok(());
         };
-        let reached = self.checkpoints.advance(self.output.consumed());
+        let consumed = self.output.consumed();
+        self.unsaved.take_if(|offset| *offset <= consumed);
+        let reached = self.checkpoints.advance(consumed);
         let Some(positions) = reached.filter(|_| reached != file.checkpoint()) else {
             return Ok(());
         };

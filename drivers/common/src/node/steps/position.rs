@@ -4,19 +4,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::Instant;
 
-use tidings::reader::Reader;
+use tidings::reader::{Reader, SavePace};
 
 use super::{Log, Subject};
 use crate::files::FileError;
 use crate::{CheckpointFile, CheckpointFileError, ClientRef, NodeError, StartError};
-
-/// Leaves the disk half a second, so that a commit is stored within one.
-const SAVE_INTERVAL: Duration = Duration::from_millis(500);
-/// Without a commit, only the stations' progress changes. A large position then waits one interval
-/// for each this many bytes, so that an idle reader does not wear its disk out.
-const IDLE_BYTES: usize = 1024;
 
 /// Saves the last commit from a thread, and once more when it is dropped.
 #[derive(Debug)]
@@ -34,7 +28,7 @@ struct Shared {
     reader: Reader,
     /// Whether the last attempt to save has failed.
     is_failing: AtomicBool,
-    /// Whether the reader has committed since the thread last looked.
+    /// Whether the reader has committed since the thread last saved.
     has_commit: AtomicBool,
 }
 
@@ -58,11 +52,12 @@ impl PositionSaver {
         let ((keep, stop), own) = (channel(), Arc::clone(&shared));
         let thread = std::thread::Builder::new().name("tidings-commits".to_owned());
         let spawned = thread.spawn(move || {
-            let mut waited = 0;
-            while stop.recv_timeout(SAVE_INTERVAL) == Err(RecvTimeoutError::Timeout) {
-                waited += 1;
-                if own.has_commit.swap(false, Ordering::Acquire) || own.is_overdue(waited) {
-                    waited = 0;
+            let mut saved_at = Instant::now();
+            while stop.recv_timeout(SavePace::INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                if own.is_due(saved_at) {
+                    // A swap also sees every commit whose flag it clears.
+                    own.has_commit.swap(false, Ordering::Acquire);
+                    saved_at = Instant::now();
                     // The next commit returns a failure.
                     own.save().ok();
                 }
@@ -76,7 +71,7 @@ impl PositionSaver {
         })
     }
 
-    /// Makes the thread save at the end of the interval.
+    /// Makes the thread save as soon as its pace allows.
     #[inline]
     pub(super) fn schedule(&self) {
         self.shared.has_commit.store(true, Ordering::Release);
@@ -101,11 +96,11 @@ impl PositionSaver {
 }
 
 impl Shared {
-    /// Whether a position without a new commit has waited for enough intervals.
-    fn is_overdue(&self, intervals: usize) -> bool {
+    fn is_due(&self, saved_at: Instant) -> bool {
         let file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
-        let size = file.checkpoint().map_or(0, <[u8]>::len);
-        size <= intervals * IDLE_BYTES || self.is_failing.load(Ordering::Relaxed)
+        let is_stale =
+            self.has_commit.load(Ordering::Relaxed) || self.is_failing.load(Ordering::Relaxed);
+        SavePace::after(file.checkpoint().unwrap_or_default()).is_due(saved_at.elapsed(), is_stale)
     }
 
     fn save(&self) -> Result<(), NodeError> {
