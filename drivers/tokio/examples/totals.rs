@@ -1,7 +1,7 @@
 //! Adds up sealed orders exactly once, and answers the call `total`.
 
-use std::time::Duration;
 use tidings_tokio::{Node, RealmId, Sources, Start};
+use tokio::time::{Duration, Instant, sleep_until};
 
 #[derive(serde::Deserialize)]
 struct Order {
@@ -27,13 +27,22 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let (realm, within) = (RealmId::of_name("demo"), Duration::from_secs(60));
     let calls = node.serve(realm, "total", within).await?;
     eprintln!("serving as {}", node.id());
+    let mut save_at = Instant::now();
     loop {
+        let save = "UPDATE totals SET cents = ?1, position = ?2";
         tokio::select! {
-            fact = orders.next_fact() => {
-                let Some(fact) = fact? else { return Ok(()) };
+            next = orders.next_fact() => {
+                let Ok(Some(fact)) = next else {
+                    // The next run then continues after a loss, and does not meet it again.
+                    db.execute(save, (cents, orders.position()?))?;
+                    return Ok(next.map(drop)?);
+                };
                 cents += fact.decode::<Order>()?.cents;
-                let row = (cents, orders.position()?);
-                db.execute("UPDATE totals SET cents = ?1, position = ?2", row)?;
+                save_at = save_at.min(Instant::now() + Duration::from_secs(1));
+            }
+            () = sleep_until(save_at) => {
+                db.execute(save, (cents, orders.position()?))?;
+                save_at = Instant::now() + Duration::from_secs(60);
             }
             // A caller that gets no reply asks again.
             Some(call) = calls.next() => call.reply(cents.to_string()).unwrap_or(()),
