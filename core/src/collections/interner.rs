@@ -15,8 +15,8 @@ use crate::base::time::{Duration, Instant, Now, WallMs};
 /// The tag that refers to no sequence.
 pub(crate) const NONE: u32 = u32::MAX;
 
-/// Generations run from 1 to this value, so no tag equals [`NONE`].
-const LAST_GENERATION: u16 = u16::MAX - 1;
+/// The most sequences. Their slots still have a thousand generations each.
+const MAX_SLOTS: usize = 1 << 22;
 
 /// An upper bound on how long a dedup table keeps expired entries.
 const DEDUP_DELAY: Duration = Duration::from_secs(600);
@@ -54,6 +54,8 @@ struct Slot<K, P> {
     entry: Option<Interned<K, P>>,
     /// The generation of the latest tag, or 0 in a newly allocated slot.
     generation: u16,
+    /// Whether that is the last generation.
+    is_exhausted: bool,
     /// The expiry of all tags that this slot has had.
     expiry: Expiry,
 }
@@ -64,6 +66,7 @@ impl<K, P> Default for Slot<K, P> {
             links: Links::EMPTY,
             entry: None,
             generation: 0,
+            is_exhausted: false,
             expiry: Expiry::default(),
         }
     }
@@ -71,7 +74,7 @@ impl<K, P> Default for Slot<K, P> {
 
 impl<K, P> Slot<K, P> {
     fn is_reusable(&self, now: Now) -> bool {
-        self.generation < LAST_GENERATION || self.expiry.has_passed(now, DEDUP_DELAY)
+        !self.is_exhausted || self.expiry.has_passed(now, DEDUP_DELAY)
     }
 }
 
@@ -84,7 +87,9 @@ impl<K: TableKey + Copy, P> CacheSlot for Slot<K, P> {
 
     fn vacate(&mut self) {
         self.entry = None;
-        self.generation %= LAST_GENERATION;
+        if core::mem::take(&mut self.is_exhausted) {
+            self.generation = 0;
+        }
     }
 
     fn links(&self) -> &Links {
@@ -96,18 +101,22 @@ impl<K: TableKey + Copy, P> CacheSlot for Slot<K, P> {
     }
 }
 
-/// Up to 65,536 sequences, each with a tag and a value of the owner's.
+/// Sequences, each with a tag and a value of the owner's.
 #[derive(Debug)]
 pub(crate) struct Interner<K, P> {
     slots: Cache<Slot<K, P>, Vec<Slot<K, P>>>,
     /// The greatest generation and expiry of the deallocated slots. New slots continue from there.
     deallocated: (u16, Expiry),
+    /// The low bits of a tag that hold the slot number. The generation has the others.
+    slot_bits: u32,
 }
 
 impl<K: TableKey + Copy, P: Default> Interner<K, P> {
     pub(crate) fn new(capacity: usize, rng: &mut Rng) -> Self {
+        let capacity = capacity.clamp(1, MAX_SLOTS);
         Self {
-            slots: Cache::new(Vec::new(), Growth::heap(capacity.clamp(1, 1 << 16)), rng),
+            slots: Cache::new(Vec::new(), Growth::heap(capacity), rng),
+            slot_bits: capacity.next_power_of_two().ilog2().max(16),
             deallocated: Default::default(),
         }
     }
@@ -128,16 +137,23 @@ impl<K: TableKey + Copy, P: Default> Interner<K, P> {
     }
 
     fn tag_at(&self, at: u32) -> u32 {
-        at | u32::from(self.slots[at].generation) << 16
+        at | u32::from(self.slots[at].generation) << self.slot_bits
+    }
+
+    fn slot_of(&self, tag: u32) -> u32 {
+        tag & ((1 << self.slot_bits) - 1)
     }
 
     fn insert(&mut self, now: Now, key: K) -> Option<u32> {
+        // Generations run from 1 to this value, so no tag equals `NONE`.
+        let last_generation = (NONE >> self.slot_bits) - 1;
         self.slots.evict_if_full(|slot| slot.is_reusable(now));
         self.slots.insert(|slot| {
             if slot.generation == 0 {
                 (slot.generation, slot.expiry) = self.deallocated;
             }
             slot.generation += 1;
+            slot.is_exhausted = u32::from(slot.generation) == last_generation;
             slot.entry = Some(Interned {
                 key,
                 value: P::default(),
@@ -163,14 +179,15 @@ impl<K: TableKey + Copy, P: Default> Interner<K, P> {
     }
 
     fn get(&self, tag: u32) -> Option<&Interned<K, P>> {
-        let slot = self.slots.slots().get((tag & 0xffff) as usize)?;
-        let current = u32::from(slot.generation) == tag >> 16;
+        let slot = self.slots.slots().get(self.slot_of(tag) as usize)?;
+        let current = u32::from(slot.generation) == tag >> self.slot_bits;
         slot.entry.as_ref().filter(|_| current)
     }
 
     fn get_mut(&mut self, tag: u32) -> Option<&mut Interned<K, P>> {
         self.get(tag)?;
-        self.slots[tag & 0xffff].entry.as_mut()
+        let at = self.slot_of(tag);
+        self.slots[at].entry.as_mut()
     }
 
     /// The owner's value for a sequence.
@@ -235,6 +252,20 @@ impl<K: TableKey + Copy, P: Default> Interner<K, P> {
 mod tests {
     use super::*;
     use crate::base::rng::Seed;
+
+    /// The last generation in a table of up to 65,536 slots.
+    const LAST_GENERATION: u16 = u16::MAX - 1;
+
+    #[test]
+    fn each_sequence_of_a_large_table_keeps_its_own_tag() {
+        let mut tags: Interner<u32, ()> =
+            Interner::new(70_000, &mut Seed::new([1; 32]).fork("tags"));
+        let now = Now::new(Instant::ORIGIN, WallMs::new(0));
+        let all = Vec::from_iter((0..70_000).map(|key| tags.tag(now, key, WallMs::new(1))));
+        for (key, tag) in (0..).zip(all) {
+            assert!(tags.try_evict(tag, 1, |found, ()| *found == key), "{key}");
+        }
+    }
 
     #[test]
     fn sequence_expires_by_both_clocks_and_its_tag_is_not_reused() {
