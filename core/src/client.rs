@@ -9,6 +9,7 @@ mod config;
 mod coordinator;
 mod distribution;
 mod duplicates;
+mod fill_warning;
 mod groups;
 mod links;
 mod publishing;

@@ -14,6 +14,8 @@ pub(crate) mod key;
 pub(crate) mod name_map;
 mod range_set;
 pub mod ring;
+#[cfg(feature = "alloc")]
+pub(crate) mod sorted_list;
 
 #[cfg(feature = "alloc")]
 pub use hash_index::HashIndex;

@@ -195,8 +195,26 @@ impl Record {
         };
         let object = Object::parse(bytes).map_err(refusal)?;
         let public = object.open(profile, RECORD_LABEL).map_err(refusal)?;
+        Self::decode(profile, bytes, &object, public.node_id(), open_carried)
+    }
+
+    /// Decodes the bytes of a verified record again, without checking its signature. The record
+    /// must carry no others.
+    pub(crate) fn reopen(profile: Profile, bytes: &[u8]) -> Option<Self> {
+        let object = Object::parse(bytes).ok()?;
+        let signer_node = NodeId::of_key(profile.name(), object.key);
+        Self::decode(profile, bytes, &object, signer_node, &|_| None).ok()
+    }
+
+    fn decode(
+        profile: Profile,
+        bytes: &[u8],
+        object: &Object<'_>,
+        signer_node: NodeId,
+        open_carried: &dyn Fn(&[u8]) -> Option<Self>,
+    ) -> Result<Self, RecordRefusal> {
         let contents = codec::decode(object.tbs, open_carried)?;
-        let (signer, signer_node) = (KeyId::of_key(profile.name(), object.key), public.node_id());
+        let signer = KeyId::of_key(profile.name(), object.key);
         let authority = contents.authority(signer, signer_node)?;
         Ok(Self(Arc::new(Verified {
             bytes: bytes.into(),

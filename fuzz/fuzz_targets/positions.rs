@@ -10,7 +10,10 @@ use tidings_fuzz::positions::{Committed, Lane, Station, read};
 fuzz_target!(|data: &[u8]| {
     let decoded = Positions::decode(data);
     let spec = decoded.as_ref().map(spec).map_err(|fault| fault.text());
-    assert_eq!(spec, read(data));
+    // The model has only version 1. Packed lanes must still pass the checks below.
+    if data.get(1..8) != Some(b"\x66packed") {
+        assert_eq!(spec, read(data));
+    }
     let Ok(positions) = decoded else {
         return;
     };

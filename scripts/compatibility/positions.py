@@ -14,7 +14,7 @@ from scene import Check, Failure, Scene
 HOLES = 20
 # Above this many sequences, a current position has the key `expires`, which 0.1.3 refuses.
 MOST_SHARED_SEQUENCES = 4096
-# A position that exceeds this many sequences keeps fifteen sixteenths of them.
+# A position of 0.1.4 that exceeds this many sequences keeps fifteen sixteenths of them.
 MOST_SEQUENCES = 8192
 SUB = "sub demo/** --from open --since start --resume resume"
 # The command publishes to only one topic in a run.
@@ -72,12 +72,12 @@ def check_sequences(writer: Path, reader: Path, count: int) -> None:
 
 
 def check_forgotten(writer: Path, reader: Path) -> None:
-    """A full position has the keys that 0.1.4 added, and the other version keeps them."""
+    """Release 0.1.4 forgets sequences, as the writer or the reader, and the position says so."""
     with Scene() as scene:
         count = MOST_SEQUENCES + 1
         at = save_sequences(scene, writer, count)
-        for key in ("expires", "evicted"):
-            expect_key(scene, key, 1)
+        expect_key(scene, "expires", 1)
+        expect_key(scene, "evicted", 0 if writer == CURRENT else 1)
         expect_resume(scene, reader, at, count)
         expect_key(scene, "evicted", 1)
 
@@ -101,7 +101,7 @@ def save_sequences(scene: Scene, writer: Path, count: int) -> str:
     arguments = f"publish.py {station.address} {count}"
     scene.start(Path(sys.executable), arguments, under=WITH_PACKAGE).expect()
     scene.start(writer, f"{SUB} --until-now {station.flag}").expect(stdout=count * "old\n")
-    expect_key(scene, "publisher", kept_of(count))
+    expect_key(scene, "publisher", count if writer == CURRENT else kept_of(count))
     return station.flag
 
 

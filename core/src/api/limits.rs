@@ -1,7 +1,6 @@
 //! The configurable limits of clients and stations, and reports of their memory use.
 
 mod client;
-pub(crate) mod fleet;
 mod station;
 
 pub use self::client::ClientLimits;
@@ -10,6 +9,7 @@ pub(crate) use self::client::{
     RECORD_REQUESTS,
 };
 pub use self::station::StationLimits;
+pub(crate) use super::fleet;
 use crate::inbound::dedup::SHARES;
 
 /// The largest limit on a count. Indexes have 32 bits, and tables allocate up to twice the limit.

@@ -24,6 +24,7 @@ pub(super) use self::rejection::Rejection;
 use self::rejection::{RejectionCounts, lookup_of};
 pub(super) use self::tenures::Tenure;
 use self::tenures::Tenures;
+use super::fill_warning::FillWarning;
 use super::status::SourceStatus;
 use super::types::{Fact, Load};
 use crate::api::action::SourceQuestion;
@@ -32,12 +33,17 @@ use crate::base::id::Asked;
 use crate::base::rng::Rng;
 use crate::base::time::{Duration, Instant, Now, WallMs, soonest};
 use crate::code::{DropReason, SourceRefusal};
+use crate::crypto::Profile;
 use crate::inbound::verdicts::{
     Decision, LookupId, LookupResult, SourceAnswer, VerdictCache, VerdictSlot,
 };
 use crate::record::Record;
 use crate::rules::patience::{Delay, Patience, RETRY_AFTER};
-use crate::{AskId, LinkId, NodeId, SubscriptionId};
+use crate::{AskId, LinkId, NodeId, Notice, SubscriptionId};
+
+/// The most facts of new strangers that take no credit. A fresh reader of a fleet would otherwise
+/// read far ahead of its lookups.
+const MAX_SPARED: usize = 2048;
 
 /// The readers that do not get a fact at once.
 #[derive(Debug, Default)]
@@ -88,20 +94,22 @@ pub(super) struct Admission {
     /// The decisions about the current fact. The buffer is reused.
     decisions: Vec<(SourceId, Decision)>,
     counts: RejectionCounts,
+    warning: FillWarning,
 }
 
 impl Admission {
-    pub(super) fn new(limits: &ClientLimits, rng: &mut Rng) -> Self {
+    pub(super) fn new(limits: &ClientLimits, profile: Profile, rng: &mut Rng) -> Self {
         Self {
             policies: Policies::new(limits.links),
             verdicts: VerdictCache::heap(limits.sources, rng),
-            tenures: Tenures::default(),
+            tenures: Tenures::new(profile),
             deferred: DeferredFacts::new(limits.held_bytes / 4),
             holds: Holds::default(),
             max_undecided: limits.held_bytes / 32,
             is_connected: false,
             decisions: Vec::new(),
             counts: RejectionCounts::new(),
+            warning: FillWarning::default(),
         }
     }
 
@@ -214,12 +222,12 @@ impl Admission {
     }
 
     /// Checks the date of an admitted publisher's fact. Returns the term, if the reader has one.
-    fn check_term(&self, key: HoldKey, date: WallMs) -> Result<Option<Record>, SourceRefusal> {
+    fn check_term(&mut self, key: HoldKey, date: WallMs) -> Result<Option<Record>, SourceRefusal> {
         let check = |tenure: &Arc<Tenure>| tenure.check(date).map(|()| tenure.signed.clone());
         self.tenure(key).map(check).transpose()
     }
 
-    fn tenure(&self, (reader, publisher): HoldKey) -> Option<&Arc<Tenure>> {
+    fn tenure(&mut self, (reader, publisher): HoldKey) -> Option<&Arc<Tenure>> {
         let policy = self.policies.get(reader).filter(|p| p.wants_terms())?;
         self.tenures.get(&policy.key(publisher)?)
     }
@@ -282,9 +290,10 @@ impl Admission {
         self.holds.open(key, link, standing);
         match lookup {
             Some(lookup) => self.await_lookup(key, lookup),
-            None => self
-                .holds
-                .retry_at(key, self.next_window(now), Some(now.mono), standing),
+            None => {
+                let at = self.next_window(now, key.0);
+                self.holds.retry_at(key, at, Some(now.mono), standing);
+            }
         }
         Ok(Wait::Hold(key))
     }
@@ -303,10 +312,15 @@ impl Admission {
         self.holds.await_lookup(key, lookup);
     }
 
-    /// When a lookup that found no room may have some.
-    fn next_window(&self, now: Now) -> Instant {
-        let window = Duration::from_millis(self.verdicts.limits().window_ms);
-        now.mono.saturating_add(window.min(RETRY_AFTER))
+    /// When a lookup that found no room may have some. All holds then try at once, oldest first.
+    fn next_window(&mut self, now: Now, reader: SubscriptionId) -> Instant {
+        let limits = self.verdicts.limits();
+        let rate = self.policies.with_rate(reader);
+        let end = rate.and_then(|(_, rate)| rate.ends_at(limits));
+        let window = Duration::from_millis(limits.window_ms);
+        let latest = now.mono.saturating_add(window.min(RETRY_AFTER));
+        end.filter(|end| *end > now.mono)
+            .map_or(latest, |end| end.min(latest))
     }
 
     /// Stores a fact for the readers that wait. `fate` is its result with the others.
@@ -342,7 +356,7 @@ impl Admission {
     pub(super) fn charged_to(&self, reader: SubscriptionId, window: Load) -> Load {
         let strangers = self.holds.strangers(reader);
         let mut spared = strangers.undecided;
-        if strangers.new.bytes < window.bytes / 2 {
+        if strangers.new.bytes < window.bytes / 2 && strangers.new.items < MAX_SPARED {
             spared += strangers.new;
         }
         let mut load = self.deferred.load_of(reader);
@@ -388,6 +402,14 @@ impl Admission {
         }
         let released = self.release(now, id, result);
         Some(Released { tenure, ..released })
+    }
+
+    pub(super) fn poll_warning(&mut self) -> Option<Notice> {
+        let (len, limit) = (
+            self.verdicts.admissions(),
+            self.verdicts.limits().max_publishers,
+        );
+        self.warning.poll_fleet("max_publishers", len, limit)
     }
 
     fn prune_tenures(&mut self) {
@@ -472,7 +494,7 @@ impl Admission {
         };
         let at = match was_asked {
             true => now.mono.saturating_add(RETRY_AFTER),
-            false => self.next_window(now),
+            false => self.next_window(now, key.0),
         };
         patience.lasts(now.mono, since).then(|| {
             self.holds.retry_at(key, at, Some(since), standing);

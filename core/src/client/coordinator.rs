@@ -112,7 +112,7 @@ impl Client {
             ),
             duplicates: Duplicates::new(limits, &mut tables),
             checks: SignatureChecks::new(&config, &mut tables),
-            admission: Admission::new(limits, &mut seed.fork("sources")),
+            admission: Admission::new(limits, config.signer.0.profile(), &mut seed.fork("sources")),
             subscriptions: Subscriptions::new(limits, config.order_timeout, tables),
             publishing: Publishing::new(id, &config),
             groups: Groups::new(id, signer.profile(), seed),

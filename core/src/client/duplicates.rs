@@ -8,10 +8,12 @@
 //! Each exclusive subscription judges copies for itself, so the keys of its entries are salted.
 //!
 //! A fast batch-signed stream would fill the table within minutes. Its entries are evicted in that
-//! way much sooner, which keeps the table small enough for the processor's cache.
+//! way much sooner, which keeps the table small enough for the processor's cache. So are those of a
+//! large fleet, which would otherwise take half of a reader's memory.
 
 use alloc::collections::VecDeque;
 
+use super::fill_warning::FillWarning;
 use super::types::{Fact, Fingerprint, LaneKey, Salt, Scope};
 use crate::api::limits::{BURST_ENTRIES, ClientLimits, MemoryReport};
 use crate::api::notice::Notice;
@@ -30,8 +32,10 @@ const BURST_TIME: Duration = Duration::from_secs(5);
 /// The number of entries that are prefetched together for their eviction.
 const PREFETCHED: usize = 32;
 
-/// The fill level at which readers get a warning, in percent.
-const WARN_AT: u8 = 80;
+/// A node with more sequences reads a fleet.
+const FLEET_SEQUENCES: usize = 8192;
+/// A fleet fills one part in this many of the table before its entries are evicted early.
+const FLEET_SHARE: usize = 8;
 
 /// An entry's mark holds the sequence number below `NUMBER_LIMIT`, and the publication's lifetime
 /// above it. The lifetime is rounded down to this unit, so that the longest one fits.
@@ -75,7 +79,8 @@ pub(super) struct Duplicates {
     dedup: HeapDedup,
     /// Each sequence has an upper bound on the `published_at` of its evicted entries.
     sequences: Interner<SequenceKey, WallMs>,
-    /// The latest entries of publishers that batch, each with the end of its [`BURST_TIME`].
+    /// The latest entries of a fleet and of publishers that batch, each with the end of its
+    /// [`BURST_TIME`].
     burst: VecDeque<(Instant, EntryRef)>,
     /// A wrapping count of those entries.
     batched: usize,
@@ -86,20 +91,20 @@ pub(super) struct Duplicates {
     /// Whether the previous new publication was wanted. If so, the next one is hashed before it is
     /// parsed, which keeps copies cheap. Otherwise only matching publications are hashed.
     pub(super) hash_first: bool,
-    warned: bool,
+    warning: FillWarning,
 }
 
 impl Duplicates {
     pub(super) fn new(limits: &ClientLimits, rng: &mut Rng) -> Self {
         Self {
             dedup: HeapDedup::with_capacity(limits.dedup_entries, SHARES, rng),
-            sequences: Interner::new(limits.lanes.saturating_mul(2), rng),
+            sequences: Interner::new(limits.tagged_sequences(), rng),
             burst: VecDeque::new(),
             batched: 0,
             batcher: None,
             newest: WallMs::new(0),
             hash_first: false,
-            warned: false,
+            warning: FillWarning::default(),
         }
     }
 
@@ -202,6 +207,7 @@ impl Duplicates {
             tag,
             seq: mark(fact),
         };
+        let is_fleet = self.is_full_of_fleet();
         let sequences = &mut self.sequences;
         let mut evict = |tag, mark, until: WallMs| {
             let (seq, lifetime) = (mark % NUMBER_LIMIT, mark / NUMBER_LIMIT * LIFETIME_UNIT_MS);
@@ -219,7 +225,7 @@ impl Duplicates {
         if fact.delivery.is_batched {
             self.batcher = Some(fact.key.publisher);
         }
-        if self.batcher == Some(fact.key.publisher) {
+        if is_fleet || self.batcher == Some(fact.key.publisher) {
             self.batched = self.batched.wrapping_add(1);
             if self.burst.len() == BURST_ENTRIES && self.batched.is_multiple_of(PREFETCHED) {
                 for (_, old) in self.burst.range(..PREFETCHED) {
@@ -228,7 +234,7 @@ impl Duplicates {
             }
             if self.burst.len() == BURST_ENTRIES
                 && let Some((until, oldest)) = self.burst.pop_front()
-                && now.mono < until
+                && (is_fleet || now.mono < until)
             {
                 self.dedup.evict_if(oldest, evict);
             }
@@ -237,6 +243,27 @@ impl Duplicates {
         }
         self.newest = self.newest.max(fact.delivery.published_at());
         true
+    }
+
+    #[inline]
+    fn is_full_of_fleet(&self) -> bool {
+        self.sequences.len() > FLEET_SEQUENCES
+            && self.dedup.len() > self.dedup.capacity() / FLEET_SHARE
+    }
+
+    /// Treats a fact that found no room as evicted. Returns false if its lanes could not recognise
+    /// a copy by its number.
+    #[cold]
+    pub(super) fn leave_to_lanes(&mut self, fact: &Fact) -> bool {
+        let tag = self.sequences.find(&SequenceKey::of(fact));
+        let is_numbered = !fact.offer.anycast && fact.offer.epoch != 0 && !fact.delivery.is_tally();
+        let is_left = self
+            .sequences
+            .try_evict(tag, fact.offer.seq, |_, _| is_numbered);
+        if is_left && let Some(newest) = self.sequences.value_mut(tag) {
+            *newest = fact.delivery.published_at().max(*newest);
+        }
+        is_left
     }
 
     /// Whether the entry of an earlier copy of this fact may have been evicted early.
@@ -256,12 +283,8 @@ impl Duplicates {
             .forget(&Salt::of(fact.scope).id(&fact.delivery.hash()));
     }
 
-    /// Warns once when the table is nearly full, and again only after its fill level has halved.
     pub(super) fn poll_warning(&mut self) -> Option<Notice> {
-        let (table, fill) = ("dedup", self.fill());
-        self.warned &= fill >= WARN_AT / 2;
-        let warn = fill >= WARN_AT && !core::mem::replace(&mut self.warned, true);
-        warn.then_some(Notice::Warning { table, fill })
+        self.warning.poll("dedup", self.fill())
     }
 
     pub(super) fn fill(&self) -> u8 {
@@ -271,10 +294,11 @@ impl Duplicates {
     pub(super) fn sweep(&mut self, now: Now, budget: usize) {
         self.dedup.sweep(now, budget);
         self.sequences.sweep(now);
-        if self
-            .burst
-            .back()
-            .is_some_and(|(until, _)| *until <= now.mono)
+        if !self.is_full_of_fleet()
+            && self
+                .burst
+                .back()
+                .is_some_and(|(until, _)| *until <= now.mono)
         {
             self.burst = VecDeque::new();
         }

@@ -6,6 +6,7 @@
 mod active_lane;
 mod budget;
 mod checkpoint;
+mod crowding;
 mod delays;
 mod discarded;
 mod drops;
@@ -307,19 +308,19 @@ impl Subscriptions {
             self.discard(host, id, fact, Some(DropReason::BytesFull));
             return false;
         }
-        if self.shared.lanes >= self.shared.limits.lanes && self.exclusive > 0 {
+        if self.shared.lanes >= self.shared.limits.lanes {
             self.make_room_for_lane(host, id, &fact.key);
         }
         self.update(host, id, |subscriber, cx| subscriber.offer(cx, fact)) == Some(true)
     }
 
-    /// Retires a lane of a subscription that asks for history, if `id` needs a new one.
+    /// Retires a lane that may rest early, if `id` needs a new one.
     #[cold]
     fn make_room_for_lane(&mut self, host: &mut dyn Host, id: SubscriptionId, key: &LaneKey) {
         if self.get(id).is_some_and(|s| s.lanes.find(key).is_none()) {
             let cx = &mut self.shared.context(host);
             let mut all = self.subscribers.iter_mut();
-            all.any(|(_, s)| s.lanes.reads_history() && s.lanes.retire_oldest(cx));
+            all.any(|(_, s)| s.lanes.gives_way() && s.lanes.retire_oldest(cx));
         }
     }
 
@@ -542,8 +543,9 @@ impl Subscriptions {
     /// Lets silent lanes rest. Examines up to `budget` lanes of each subscription.
     pub(crate) fn sweep(&mut self, host: &mut dyn Host, budget: usize) {
         for id in self.subscribers.handles() {
-            self.update(host, id, |s, cx| s.lanes.sweep(cx, budget));
+            self.update(host, id, |s, cx| s.sweep(cx, budget));
         }
+        self.shared.topics.shrink();
     }
 
     pub(crate) fn needs_sweep(&self) -> bool {

@@ -204,7 +204,7 @@ impl<T: CacheSlot<W>, S: AsRef<[T]> + AsMut<[T]>, const W: usize> Cache<T, S, W>
     }
 
     /// The entries whose keys hash to the same slot as `key`.
-    fn chain(&self, key: &T::Key) -> impl Iterator<Item = u32> {
+    pub(crate) fn chain(&self, key: &T::Key) -> impl Iterator<Item = u32> {
         let home = self.slots().get(self.home(key) as usize);
         let first = home.and_then(|slot| slot.links().head.get());
         core::iter::successors(first, |at| self[*at].links().next.get())

@@ -675,6 +675,24 @@ impl<T> Lane<T, alloc::vec::Vec<Option<OrderSlot<T>>>> {
         self.refresh();
     }
 
+    /// Reports every gap without waiting for its timeout.
+    pub(crate) fn skip_gaps(&mut self) {
+        for index in 0..self.orders.len() {
+            self.with_order(index, Order::flush);
+        }
+        self.refresh();
+    }
+
+    /// Whether any epoch waits for an earlier number.
+    pub(crate) fn is_waiting(&self) -> bool {
+        self.due.is_some() && self.orders.iter().any(|order| order.held() > 0)
+    }
+
+    /// Whether a replay has paused the gap timers.
+    pub(crate) fn is_paused(&self) -> bool {
+        !self.gap_clock.is_running()
+    }
+
     /// The number of facts that wait for `poll`.
     pub(crate) fn ready(&self) -> usize {
         self.orders.iter().map(Order::ready).sum()

@@ -544,6 +544,12 @@ impl<K: TableKey + Copy, S: AsRef<[VerdictSlot<K>]> + AsMut<[VerdictSlot<K>]>> V
         live.count()
     }
 
+    /// The number of current and expired admissions.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn admissions(&self) -> usize {
+        self.verdicts.len()
+    }
+
     /// The number of pending lookups.
     pub fn lookups(&self) -> usize {
         self.pending.len() + self.untimed as usize

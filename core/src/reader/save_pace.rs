@@ -1,10 +1,15 @@
 //! When a driver saves a reader's position without being asked.
 
 use crate::Duration;
+use crate::wire::PositionsLayout;
 
 /// Without a commit, only the stations' progress changes. A position then waits one interval for
 /// each this many bytes, so that an idle reader does not wear its disk out.
 const IDLE_BYTES: usize = 1024;
+/// The same after a commit, for the position of a fleet. A smaller one is saved in every interval.
+const BUSY_BYTES: usize = 64 * 1024;
+/// After a crash, even the largest fleet repeats no more than this.
+const LONGEST_AFTER_COMMIT: Duration = Duration::from_secs(60);
 
 /// The time between two automatic saves, which depends on the size of the position.
 ///
@@ -26,7 +31,10 @@ impl SavePace {
         let wait =
             |bytes| Self::INTERVAL * u32::try_from(position.len() / bytes).unwrap_or(u32::MAX);
         Self {
-            after_commit: Duration::ZERO,
+            after_commit: match PositionsLayout::of(position) {
+                PositionsLayout::Listed => Duration::ZERO,
+                PositionsLayout::Packed => wait(BUSY_BYTES).min(LONGEST_AFTER_COMMIT),
+            },
             while_idle: wait(IDLE_BYTES),
         }
     }

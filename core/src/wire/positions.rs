@@ -1,12 +1,14 @@
 //! Encoding of the positions from which a subscriber resumes after a restart (WIRE.md section 11).
 
+mod packed;
+
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::fmt;
 
-use super::cbor::{self, CborFault, Reader, Value, Writer};
+use super::cbor::{self, CborFault, MAX_ITEMS, Reader, Sink, Value, Writer};
 use super::fields::{self, MAX_UNREPORTED};
-use super::frames::{Position, VERSION, write_position};
+use super::frames::{Position, write_position};
 use crate::NodeId;
 use crate::base::time::WallMs;
 use crate::topic::check_topic;
@@ -30,9 +32,14 @@ pub struct LanePosition {
 }
 
 impl LanePosition {
-    /// The number of CBOR items in a lane whose `untold` has this many ranges.
-    pub(crate) fn items(ranges: usize) -> usize {
-        11 + 2 * (ranges + usize::from(ranges > MAX_UNREPORTED))
+    fn view(&self) -> LaneView<'_> {
+        LaneView {
+            publisher: &self.publisher,
+            topic: &self.topic,
+            epoch: self.epoch,
+            seq: self.seq,
+            untold: &self.untold,
+        }
     }
 
     fn order(&self) -> (&NodeId, &str, u64) {
@@ -70,7 +77,7 @@ impl StationPosition {
 pub enum PositionsFault {
     /// A value has the wrong type or range, or a list is unsorted or has duplicates.
     BadField,
-    /// The version is not 1.
+    /// The version is neither 1, nor 2 with packed lanes.
     BadVersion,
     /// The bytes are not canonical CBOR.
     Cbor(CborFault),
@@ -107,6 +114,7 @@ impl core::error::Error for PositionsFault {}
 /// Lane and station positions, sorted and without duplicates.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Positions {
+    layout: PositionsLayout,
     lanes: Vec<LanePosition>,
     stations: Vec<StationPosition>,
     /// The lowest and the greatest epoch of the sequences for which there was no room.
@@ -115,6 +123,45 @@ pub struct Positions {
     expiries: Option<Vec<WallMs>>,
     /// The state of the publishers' proofs, which only their checker reads.
     proofs: Vec<u8>,
+}
+
+/// How a position stores its lanes. The number is its version.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum PositionsLayout {
+    /// An array of maps, which every release reads.
+    #[default]
+    Listed = 1,
+    /// One byte string, which holds any number of lanes.
+    Packed = 2,
+}
+
+impl PositionsLayout {
+    /// The first layout that has room for these lanes and stations.
+    pub(crate) fn fitting<'a>(
+        lanes: impl Iterator<Item = LaneView<'a>>,
+        stations: &[StationPosition],
+    ) -> Self {
+        // The CBOR items of the outer map with all its keys, of a station and of a lane.
+        const OUTER: usize = 15;
+        const STATION: usize = 13;
+        const LANE: usize = 11;
+
+        let ranges = lanes.map(|lane| lane.untold.len());
+        let items = ranges.map(|ranges| LANE + 2 * (ranges + usize::from(ranges > MAX_UNREPORTED)));
+        match OUTER + STATION * stations.len() + items.sum::<usize>() <= MAX_ITEMS as usize {
+            true => Self::Listed,
+            false => Self::Packed,
+        }
+    }
+
+    /// The layout of encoded positions, which their first key shows.
+    pub(crate) fn of(encoded: &[u8]) -> Self {
+        let mut reader = Reader::new(encoded);
+        match reader.map().and_then(|_| reader.text()) {
+            Some("packed") => Self::Packed,
+            _ => Self::Listed,
+        }
+    }
 }
 
 /// A [`LanePosition`] that borrows its contents.
@@ -137,6 +184,7 @@ impl Positions {
         stations.sort_by_key(|station| station.station);
         stations.dedup_by_key(|station| station.station);
         Self {
+            layout: PositionsLayout::fitting(lanes.iter().map(LanePosition::view), &stations),
             lanes,
             stations,
             ..Self::default()
@@ -183,15 +231,9 @@ impl Positions {
 
     /// Encodes the positions for storage.
     pub fn encode(&self) -> Vec<u8> {
-        let lanes = self.lanes.iter().map(|lane| LaneView {
-            publisher: &lane.publisher,
-            topic: &lane.topic,
-            epoch: lane.epoch,
-            seq: lane.seq,
-            untold: &lane.untold,
-        });
         encode_positions(
-            lanes,
+            self.layout,
+            self.lanes.iter().map(LanePosition::view),
             &self.stations,
             self.evicted,
             self.expiries(),
@@ -215,15 +257,23 @@ impl Positions {
                 version = Some(value);
             }
         }
-        if version.ok_or(PositionsFault::MissingField)? != Value::Unsigned(VERSION.into()) {
-            return Err(PositionsFault::BadVersion);
-        }
+        let layout = match version.ok_or(PositionsFault::MissingField)? {
+            Value::Unsigned(1) => PositionsLayout::Listed,
+            Value::Unsigned(2) if PositionsLayout::of(bytes) == PositionsLayout::Packed => {
+                PositionsLayout::Packed
+            }
+            _ => return Err(PositionsFault::BadVersion),
+        };
         let (mut lanes, mut stations, mut evicted, mut expiries) = (None, None, None, None);
         let (mut all, mut proofs) = (entries, Vec::new());
         while let Some(Some(entry)) = all.next_entry() {
             match entry {
                 (b"version", _) => {}
                 (b"lanes", value) => lanes = Some(list(value, lane, LanePosition::before)?),
+                (b"packed", value) if layout == PositionsLayout::Packed => {
+                    let read = value.bytes().and_then(packed::read);
+                    lanes = Some(read.ok_or(PositionsFault::BadField)?);
+                }
                 (b"proofs", value) => {
                     let bytes = value.bytes().filter(|bytes| !bytes.is_empty());
                     proofs = bytes.ok_or(PositionsFault::BadField)?.to_vec();
@@ -246,6 +296,7 @@ impl Positions {
             return Err(PositionsFault::BadField);
         }
         Ok(Self {
+            layout,
             lanes,
             stations,
             evicted,
@@ -257,28 +308,25 @@ impl Positions {
 
 /// Encodes positions whose lists are sorted and without duplicates.
 pub(crate) fn encode_positions<'a>(
-    lanes: impl ExactSizeIterator<Item = LaneView<'a>>,
+    layout: PositionsLayout,
+    lanes: impl ExactSizeIterator<Item = LaneView<'a>> + Clone,
     stations: &[StationPosition],
     evicted: Option<(u64, u64)>,
     expiries: Option<&[WallMs]>,
     proofs: &[u8],
 ) -> Vec<u8> {
-    let mut out = Vec::with_capacity(64 + 160 * (lanes.len() + stations.len()));
+    let lane_bytes = match layout {
+        PositionsLayout::Listed => 152 * lanes.len(),
+        PositionsLayout::Packed => packed::len(lanes.clone()),
+    };
+    let other_bytes = 128 + 8 * lanes.len() + 160 * stations.len() + proofs.len();
+    let mut out = Vec::with_capacity(lane_bytes + other_bytes);
     let w = &mut Writer::new(&mut out);
     let optional = [!proofs.is_empty(), evicted.is_some(), expiries.is_some()];
     w.map(3 + optional.into_iter().filter(|is_set| *is_set).count());
-    w.text("lanes").array(lanes.len());
-    for lane in lanes {
-        let (untold, more) = lane.untold.split_at(lane.untold.len().min(MAX_UNREPORTED));
-        w.map(5 + usize::from(!more.is_empty()));
-        w.text("seq").unsigned(lane.seq);
-        w.text("epoch").unsigned(lane.epoch);
-        w.text("topic").text(lane.topic);
-        write_ranges(w.text("untold"), untold);
-        w.text("publisher").bytes(lane.publisher.as_bytes());
-        if !more.is_empty() {
-            write_ranges(w.text("untold_more"), more);
-        }
+    match layout {
+        PositionsLayout::Listed => write_listed(w.text("lanes").array(lanes.len()), lanes),
+        PositionsLayout::Packed => packed::write(w.text("packed").bytes_head(lane_bytes), lanes),
     }
     if !proofs.is_empty() {
         w.text("proofs").bytes(proofs);
@@ -291,7 +339,7 @@ pub(crate) fn encode_positions<'a>(
         w.text("expires")
             .bytes(bytes.collect::<Vec<_>>().as_flattened());
     }
-    w.text("version").unsigned(VERSION.into());
+    w.text("version").unsigned(layout as u64);
     w.text("stations").array(stations.len());
     for station in stations {
         w.map(4).text("from").unsigned(station.from.as_millis());
@@ -302,7 +350,22 @@ pub(crate) fn encode_positions<'a>(
     out
 }
 
-fn write_ranges(w: &mut Writer<'_, Vec<u8>>, ranges: &[(u64, u64)]) {
+fn write_listed<'a>(w: &mut Writer<'_, Vec<u8>>, lanes: impl Iterator<Item = LaneView<'a>>) {
+    for lane in lanes {
+        let (untold, more) = lane.untold.split_at(lane.untold.len().min(MAX_UNREPORTED));
+        w.map(5 + usize::from(!more.is_empty()));
+        w.text("seq").unsigned(lane.seq);
+        w.text("epoch").unsigned(lane.epoch);
+        w.text("topic").text(lane.topic);
+        write_ranges(w.text("untold"), untold);
+        w.text("publisher").bytes(lane.publisher.as_bytes());
+        if !more.is_empty() {
+            write_ranges(w.text("untold_more"), more);
+        }
+    }
+}
+
+fn write_ranges(w: &mut Writer<'_, impl Sink>, ranges: &[(u64, u64)]) {
     w.array(2 * ranges.len());
     for (first, last) in ranges {
         w.unsigned(*first).unsigned(*last);
@@ -364,10 +427,15 @@ fn join(
         None => all.len() <= MAX_UNREPORTED,
     };
     all.extend(more.into_iter().flatten());
+    (fits && are_valid(&all, seq)).then_some(all)
+}
+
+/// Whether ranges ascend, do not touch, and end by `seq`.
+fn are_valid(all: &[(u64, u64)], seq: u64) -> bool {
     let apart = all.is_sorted_by(|one, next| one.1.saturating_add(1) < next.0);
     let rise = all.iter().all(|(first, last)| first <= last);
     let below = all.last().is_none_or(|(_, last)| *last <= seq);
-    (fits && apart && rise && below).then_some(all)
+    apart && rise && below
 }
 
 fn lane(value: Value<'_>) -> Option<LanePosition> {

@@ -59,7 +59,11 @@ impl Site {
     }
 
     fn take(&mut self) -> Vec<Item> {
-        let items = items(&mut self.node.client, self.node.stream);
+        let mut items = items(&mut self.node.client, self.node.stream);
+        // The tests of a fleet check when a table warns.
+        items.retain(
+            |item| !matches!(item, Item::Notice(it) if matches!(**it, Notice::Warning { .. })),
+        );
         let reader = Reader::new(self.node.stream, false);
         reader.commit(&mut self.node.client).unwrap();
         items
@@ -223,7 +227,9 @@ fn a_small_position_has_only_the_keys_of_earlier_releases() {
 #[test]
 fn sensors_keep_their_notices_among_more_brief_runs_than_any_table_holds() {
     const SENSORS: std::ops::Range<u64> = 1000..1050;
-    let mut site = Site::new();
+    let mut limits = ClientLimits::default();
+    limits.resting_lanes = 8192;
+    let mut site = Site::with(limits, open().reading().committing());
     let first_run = site.of_new_run(2);
     let mut keys = 10_000..;
     for round in 1..=12 {
@@ -241,7 +247,7 @@ fn sensors_keep_their_notices_among_more_brief_runs_than_any_table_holds() {
     }
     let memory = site.node.client.memory();
     let resting = memory.line("resting_lanes").unwrap().used;
-    assert!(resting <= ClientLimits::default().resting_lanes);
+    assert!(resting <= 8192);
     let position = Positions::decode(&site.position()).unwrap();
     assert!(position.lanes().len() <= 8192 && position.evicted().is_some());
 

@@ -39,6 +39,8 @@
 //!
 //! `holes-v1/` holds a position with `untold_more`. It lacks the even numbers from 2 to 40.
 //!
+//! `positions-v2/` holds four packed lanes. It was encoded without the Rust code.
+//!
 //! `latest-v1/` holds a realm's list with `latest`. That date is a century after its record's.
 //!
 //! `outbox-v1/` holds the first outbox, of `NODE`, as a killed process has left it. It has 1 to 20
@@ -179,6 +181,30 @@ fn a_position_file_keeps_all_its_holes() {
     let positions = Positions::decode(file.checkpoint().unwrap()).unwrap();
     let holes = Vec::from_iter((2..=40).step_by(2).map(|seq| (seq, seq)));
     assert_eq!(positions.lanes()[0].untold, holes);
+}
+
+#[test]
+fn a_position_file_with_packed_lanes_keeps_opening() {
+    const EPOCH: u64 = 1_790_000_000_000_000;
+    let path = Files::of("positions-v2").path("positions");
+    let file = CheckpointFile::open(path, RealmId::of_name("demo"), "demo/**").unwrap();
+    let positions = Positions::decode(file.checkpoint().unwrap()).unwrap();
+    let lanes = positions.lanes().iter().map(|lane| {
+        let (publisher, epoch) = (lane.publisher.as_bytes()[0], lane.epoch - EPOCH);
+        format!(
+            "{publisher} {} {epoch} {} {:?}",
+            lane.topic, lane.seq, lane.untold
+        )
+    });
+    let expected = [
+        "1 demo/a 0 9 [(1, 4)]",
+        "1 demo/a 1 2 []",
+        "1 demo/b 0 300 []",
+        "2 demo/b 0 7 [(2, 2), (4, 5)]",
+    ];
+    assert_eq!(Vec::from_iter(lanes), expected);
+    assert_eq!(positions.stations()[0].position.offset, 318);
+    assert_eq!(positions.encode(), file.checkpoint().unwrap());
 }
 
 #[cfg(target_os = "linux")]

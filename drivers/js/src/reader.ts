@@ -173,7 +173,8 @@ export class Reader<T = Payload>
 
   /**
    * Marks everything that was read as done. The call is cheap enough for every fact. The position
-   * reaches the store within a second, and when the reader closes.
+   * reaches the store within a second, and when the reader closes. A position of more than about
+   * 10,000 sequences is saved within a minute.
    */
   commit(): void {
     this.#open().commit();

@@ -132,7 +132,8 @@ impl Reader {
     ///
     /// The call is cheap enough for every fact. The position reaches the file of
     /// [`resume`](Read::resume) within a second, and when the reader is dropped. After a crash, the
-    /// next run repeats the facts since the last save.
+    /// next run repeats the facts since the last save. A position of more than about 10,000
+    /// sequences is saved within a minute.
     ///
     /// # Errors
     /// The reader does not resume, or its file cannot be written.

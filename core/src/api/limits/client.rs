@@ -13,26 +13,33 @@ pub struct ClientLimits {
     pub links: usize,
     /// Local subscriptions. Default 1024. At the limit, subscribing is refused.
     pub subscriptions: usize,
-    /// Lanes over all subscriptions. Default 4096. A lane is one publisher on one topic in one
-    /// subscription. At the limit, a fact that needs a new lane is `Dropped { lanes_full }`.
+    /// Lanes over all subscriptions. Default 131,072, allocated as needed. A lane is one publisher
+    /// on one topic in one subscription. Readers get a `Warning` at 80 % of a limit of 1024 or more.
+    ///
+    /// At the limit, a quiet lane rests early. If the limit is below its default, only the lanes of
+    /// `read` and of subscriptions to history do that. If no lane can rest, a fact that needs a new
+    /// one is `Dropped { lanes_full }`, so keep the limit well above `queue_capacity`.
     pub lanes: usize,
     /// Epochs in which one lane can wait for missing numbers at once. Default 64. 1 counts as 2.
     /// Each process that shares a key has its own epoch. At the limit, the epoch seen least
     /// recently stops waiting and reports its gaps as `Skipped`.
     pub lane_epochs: usize,
-    /// Sequences that are remembered while they are silent, over all subscriptions. Default 16,384,
-    /// about 200 bytes each. A sequence is one epoch of a lane.
+    /// Sequences that are remembered while they are silent, over all subscriptions. Default
+    /// 131,072, about 200 bytes each. A sequence is one epoch of a lane. A position holds as many,
+    /// and at least 8192. Readers get a `Warning` as for `lanes`.
     ///
     /// At the limit, the node evicts epochs that a later one has superseded, then runs that were
     /// brief, and then the quietest. If an evicted sequence continues, its reader gets `Resynced`.
     pub resting_lanes: usize,
     /// Publications remembered for deduplication. Default 1,048,576, at most 80 bytes each. The
     /// table grows as needed. Readers get a `Warning` at 80 %. At the limit, entries that the lanes
-    /// have passed are evicted. If there are none, the fact is `Dropped { dedup_full }`.
+    /// have passed are evicted. If there are none, the fact is `Dropped { dedup_full }`, unless it
+    /// comes from a log and its lane can judge it by its number.
     ///
     /// If publishers that batch bring more than about 3,300 facts per second, only their latest
-    /// 16,384 entries are kept once the lanes have passed them. A conflict with an evicted entry
-    /// counts as a duplicate.
+    /// 16,384 entries are kept once the lanes have passed them. With more than 8192 sequences, that
+    /// holds for all entries beyond an eighth of the limit. A conflict with an evicted entry counts
+    /// as a duplicate.
     pub dedup_entries: usize,
     /// Bytes of publications that wait for reordering, for a lookup or for the reader. Default 64
     /// MiB. One publisher may use a quarter. Notices count against the length of their stream
@@ -87,9 +94,9 @@ impl Default for ClientLimits {
         Self {
             links: 16,
             subscriptions: 1024,
-            lanes: 4096,
+            lanes: LANES,
             lane_epochs: 64,
-            resting_lanes: 16_384,
+            resting_lanes: LANES,
             dedup_entries: 1 << 20,
             held_bytes: 64 << 20,
             queue_capacity: 1024,
@@ -112,6 +119,10 @@ impl Default for ClientLimits {
 }
 
 const PUBLISH_WINDOW: usize = 256;
+const LANES: usize = room_for(SEQUENCES);
+
+/// A position holds this many sequences however low `resting_lanes` is.
+const MIN_POSITION_SEQUENCES: usize = 8192;
 
 /// Requests for records that are open or uncollected.
 pub(crate) const RECORD_REQUESTS: usize = 4096;
@@ -147,6 +158,22 @@ impl ClientLimits {
         }
     }
 
+    /// Whether the lanes of every subscription rest early when they run out.
+    pub(crate) fn all_lanes_give_way(&self) -> bool {
+        self.lanes >= LANES
+    }
+
+    /// The most sequences in a position that follows its reader.
+    pub(crate) fn position_sequences(&self) -> usize {
+        self.resting_lanes.max(MIN_POSITION_SEQUENCES)
+    }
+
+    /// The most sequences whose entries deduplication can evict early.
+    pub(crate) fn tagged_sequences(&self) -> usize {
+        self.lanes
+            .saturating_add(self.lanes.max(self.resting_lanes))
+    }
+
     /// The most facts in a quarter of `held_bytes`. Each is longer than its key and signature.
     pub(crate) fn facts_per_share(&self) -> usize {
         self.held_bytes / 4 / 128
@@ -158,7 +185,7 @@ impl ClientLimits {
     /// With credit, pulled keys or the built-in resolver, a lane can keep more than
     /// `order_max_buffer` facts. Each further one adds 768 bytes until the lane is empty. The
     /// report omits the buffers of outgoing batches. Up to 11 MiB of them remain for 30 s after a
-    /// burst. A node that makes or serves calls adds the line `calls`: at most 210 MiB, and 140 MiB
+    /// burst. A node that makes or serves calls adds the line `calls`: at most 230 MiB, and 140 MiB
     /// for each link.
     pub fn worst_case_bytes(&self) -> usize {
         // The sizes allow for storage that grows by doubling.
@@ -207,7 +234,7 @@ impl ClientLimits {
             (self.dedup_entries, 160),
             (BURST_ENTRIES, 16),
             (1, self.held_bytes),
-            (self.lanes.saturating_mul(2).min(1 << 16), 768),
+            (self.tagged_sequences(), 768),
             (self.publishers, 1024),
             (self.pending_verifications, 1024),
             (self.tickets, 1024),

@@ -7,6 +7,7 @@
 pub(crate) const MEMBERS: usize = 50_000;
 
 /// The sequences that they publish. A sequence is one run of one publisher on one topic.
+#[cfg(feature = "alloc")]
 pub(crate) const SEQUENCES: usize = 2 * MEMBERS;
 
 /// The default limit of a table in which such a fleet needs `entries`. The fleet stays below the

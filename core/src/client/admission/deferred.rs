@@ -4,6 +4,7 @@
 //! lane only when it leaves. If the lane has skipped its number by then, it is delivered late.
 
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use super::holds::HoldKey;
 use crate::SubscriptionId;
@@ -11,7 +12,7 @@ use crate::base::deadlines::Deadlines;
 use crate::base::time::{Instant, Now, WallMs};
 use crate::client::types::{Fact, Load};
 use crate::collections::arena::{Arena, inner_handle};
-use crate::collections::btree::BTreeMap;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::inbound::verdicts::LookupId;
 use crate::wire::Freshness;
 
@@ -46,6 +47,7 @@ pub(crate) enum Fate {
 
 #[derive(Debug)]
 struct Deferred {
+    serial: u64,
     fact: Fact,
     /// The number of waiters that have not finished.
     waiters: usize,
@@ -83,6 +85,9 @@ pub(crate) struct DeferredFacts {
     queues: BTreeMap<Wait, Queue>,
     /// The facts that wait for each reader.
     per_reader: BTreeMap<SubscriptionId, Load>,
+    /// The serial numbers of the facts, which rise in arrival order.
+    serials: BTreeSet<u64>,
+    next_serial: u64,
     timers: Deadlines<Wait>,
     bytes: usize,
     max_bytes: usize,
@@ -94,6 +99,8 @@ impl DeferredFacts {
             facts: Arena::keeping(64),
             queues: BTreeMap::new(),
             per_reader: BTreeMap::new(),
+            serials: BTreeSet::new(),
+            next_serial: 0,
             timers: Deadlines::default(),
             bytes: 0,
             max_bytes,
@@ -108,6 +115,11 @@ impl DeferredFacts {
         self.per_reader.get(&reader).copied().unwrap_or_default()
     }
 
+    /// The serial numbers from the oldest waiting fact to the next one that will wait.
+    pub(crate) fn serials(&self) -> Range<u64> {
+        self.serials.first().copied().unwrap_or(self.next_serial)..self.next_serial
+    }
+
     pub(crate) fn has_room(&self, fact: &Fact, waiting: &Waiting) -> bool {
         let mut queues = waiting.keys().filter_map(|wait| self.queues.get(wait));
         let is_burst = queues.any(|queue| queue.waiters.len() >= RESERVED_FACTS);
@@ -120,7 +132,11 @@ impl DeferredFacts {
         let load = Load::one(fact.delivery.weight());
         self.bytes += load.bytes;
         let (expires_at, waiters) = (fact.deadline, waiting.len());
+        let serial = self.next_serial;
+        self.next_serial += 1;
+        self.serials.insert(serial);
         let id = self.facts.insert(Deferred {
+            serial,
             fact,
             waiters,
             fate,
@@ -164,6 +180,7 @@ impl DeferredFacts {
             return None;
         }
         self.bytes -= load.bytes;
+        self.serials.remove(&deferred.serial);
         Some(self.facts.remove(waiter.id)?.fate)
     }
 

@@ -34,6 +34,8 @@ pub(super) struct Hold {
     pub(super) standing: Standing,
     /// The time of the first failure.
     pub(super) since: Option<Instant>,
+    /// Orders the holds whose retries are due together, so that none is passed over for ever.
+    serial: u64,
     lookup: Option<LookupId>,
     retry_at: Option<Instant>,
     load: Load,
@@ -50,7 +52,8 @@ pub(super) struct Strangers {
 pub(super) struct Holds {
     holds: BTreeMap<HoldKey, Hold>,
     by_lookup: BTreeMap<LookupId, BTreeSet<HoldKey>>,
-    retries: Deadlines<HoldKey>,
+    retries: Deadlines<(u64, HoldKey)>,
+    opened: u64,
     strangers: BTreeMap<SubscriptionId, Strangers>,
 }
 
@@ -65,7 +68,9 @@ impl Holds {
 
     /// Opens an empty hold. The caller then calls `await_lookup` or `retry_at`.
     pub(super) fn open(&mut self, key: HoldKey, link: LinkId, standing: Standing) {
+        self.opened += 1;
         let hold = Hold {
+            serial: self.opened,
             link,
             standing,
             since: None,
@@ -93,7 +98,7 @@ impl Holds {
         let Some(hold) = self.holds.remove(&key) else {
             return;
         };
-        self.retries.cancel(hold.retry_at, key);
+        self.retries.cancel(hold.retry_at, (hold.serial, key));
         if let Some(keys) = hold.lookup.and_then(|id| self.by_lookup.get_mut(&id)) {
             keys.remove(&key);
         }
@@ -140,7 +145,8 @@ impl Holds {
             (hold.lookup, hold.since, hold.standing) = (None, since, standing);
         });
         if let Some(hold) = self.holds.get_mut(&key) {
-            self.retries.set(key, &mut hold.retry_at, Some(at));
+            self.retries
+                .set((hold.serial, key), &mut hold.retry_at, Some(at));
         }
     }
 
@@ -162,7 +168,7 @@ impl Holds {
 
     /// Returns a hold whose retry is due.
     pub(super) fn handle_timeout(&mut self, now: Instant) -> Option<HoldKey> {
-        let key = self.retries.pop_due(now)?;
+        let (_, key) = self.retries.pop_due(now)?;
         self.holds.get_mut(&key)?.retry_at = None;
         Some(key)
     }

@@ -35,6 +35,7 @@ impl TableKey for VerdictKey {
 #[derive(Debug)]
 pub(super) struct Policy {
     realm: RealmId,
+    /// A list of nodes is sorted.
     sources: Sources,
     /// `None` if the sources need no lookup.
     source: Option<SourceId>,
@@ -96,10 +97,13 @@ impl Policies {
 
     /// `has_realm_key` means that the client looks publishers up itself.
     pub(crate) fn add(&mut self, reader: SubscriptionId, request: Subscribe, has_realm_key: bool) {
-        let (realm, patience, sources) = (request.realm, request.patience(), request.sources);
-        let source = match &sources {
+        let (realm, patience, mut sources) = (request.realm, request.patience(), request.sources);
+        let source = match &mut sources {
             Sources::Open => return,
-            Sources::Nodes(_) => None,
+            Sources::Nodes(nodes) => {
+                nodes.sort_unstable();
+                None
+            }
             // No organisation has either of these names.
             Sources::Invited => source_id(&realm, "/"),
             Sources::Members => source_id(&realm, ""),
@@ -153,7 +157,7 @@ impl Policies {
     /// Returns false if the reader has a list of nodes that lacks the publisher.
     pub(crate) fn passes_list(&self, reader: SubscriptionId, publisher: &NodeId) -> bool {
         match self.policies.get(&reader).map(|policy| &policy.sources) {
-            Some(Sources::Nodes(nodes)) => nodes.contains(publisher),
+            Some(Sources::Nodes(nodes)) => nodes.binary_search(publisher).is_ok(),
             _ => true,
         }
     }

@@ -2,21 +2,27 @@
 //!
 //! A verdict says that a publisher has a term. Each fact's date must also lie within that term.
 
+use alloc::boxed::Box;
 use alloc::sync::Arc;
 
 use super::policies::VerdictKey;
 use crate::base::time::{Instant, Now, WallMs};
 use crate::code::SourceRefusal;
 use crate::collections::btree::BTreeMap;
+use crate::crypto::Profile;
 use crate::inbound::verdicts::SourceAnswer;
 use crate::record::{Record, Term, TermDraft};
+
+/// The most terms that stay decoded. The others take half the memory, and are decoded for use.
+const MAX_DECODED: usize = 4096;
 
 /// A publisher's term, brought up to date with its member record.
 #[derive(Debug)]
 pub(crate) struct Tenure {
     /// The term as the realm key signed it.
     pub(crate) signed: Record,
-    current: Term,
+    /// Present if the member record has changed the spans.
+    updated: Option<Box<Term>>,
     found_at: Instant,
 }
 
@@ -34,69 +40,133 @@ impl Tenure {
             // The membership may have been revoked since the term's date.
             None => (draft.term.spans).retain(|span| span.end <= signed.issued_at()),
         }
+        let is_updated = signed.term()?.spans != draft.term.spans;
         Some(Self {
             signed: signed.clone(),
-            current: draft.term,
+            updated: is_updated.then(|| Box::new(draft.term)),
             found_at: now.mono,
         })
+    }
+
+    fn current(&self) -> Option<&Term> {
+        self.updated.as_deref().or_else(|| self.signed.term())
     }
 
     /// The verdict on the publisher.
     pub(crate) fn answer(&self) -> SourceAnswer {
         let until = self.signed.expires_at();
-        match (self.current.spans.is_empty(), self.current.stolen_at) {
-            (false, _) => SourceAnswer::Admit { until },
-            (true, Some(_)) => SourceAnswer::Refuse(SourceRefusal::Stolen),
-            (true, None) => SourceAnswer::Refuse(SourceRefusal::OutsideTerm),
+        match self.current() {
+            Some(term) if !term.spans.is_empty() => SourceAnswer::Admit { until },
+            Some(term) if term.stolen_at.is_some() => SourceAnswer::Refuse(SourceRefusal::Stolen),
+            _ => SourceAnswer::Refuse(SourceRefusal::OutsideTerm),
         }
     }
 
     /// The verdict on a fact with this date.
     pub(crate) fn check(&self, date: WallMs) -> Result<(), SourceRefusal> {
-        self.current.check(date)
+        self.current()
+            .ok_or(SourceRefusal::OutsideTerm)?
+            .check(date)
     }
 }
 
+/// A [`Tenure`] with only the bytes of its record.
+#[derive(Debug)]
+struct Encoded {
+    signed: Box<[u8]>,
+    updated: Option<Box<Term>>,
+    found_at: Instant,
+}
+
 /// Has an entry for each cached admission that rests on a term.
-#[derive(Debug, Default)]
-pub(super) struct Tenures(BTreeMap<VerdictKey, Arc<Tenure>>);
+#[derive(Debug)]
+pub(super) struct Tenures {
+    profile: Profile,
+    decoded: BTreeMap<VerdictKey, Arc<Tenure>>,
+    encoded: BTreeMap<VerdictKey, Encoded>,
+}
 
 impl Tenures {
-    pub(super) fn get(&self, key: &VerdictKey) -> Option<&Arc<Tenure>> {
-        self.0.get(key)
+    pub(super) fn new(profile: Profile) -> Self {
+        Self {
+            profile,
+            decoded: BTreeMap::new(),
+            encoded: BTreeMap::new(),
+        }
+    }
+
+    #[inline]
+    pub(super) fn get(&mut self, key: &VerdictKey) -> Option<&Arc<Tenure>> {
+        if !self.encoded.is_empty() && !self.decoded.contains_key(key) {
+            let Encoded {
+                signed,
+                updated,
+                found_at,
+            } = self.encoded.remove(key)?;
+            let signed = Record::reopen(self.profile, &signed).expect("it was decoded before");
+            self.insert(
+                *key,
+                Arc::new(Tenure {
+                    signed,
+                    updated,
+                    found_at,
+                }),
+            );
+        }
+        self.decoded.get(key)
     }
 
     pub(super) fn set(&mut self, key: VerdictKey, tenure: Option<Arc<Tenure>>) {
-        match tenure {
-            Some(tenure) => self.0.insert(key, tenure),
-            None => self.0.remove(&key),
-        };
+        self.decoded.remove(&key);
+        self.encoded.remove(&key);
+        if let Some(tenure) = tenure {
+            self.insert(key, tenure);
+        }
+    }
+
+    /// Adds an absent key. At the limit, the next greater one makes way. Keys are hashes, so that
+    /// is as good as a random choice.
+    fn insert(&mut self, key: VerdictKey, tenure: Arc<Tenure>) {
+        if self.decoded.len() >= MAX_DECODED {
+            let next = self.decoded.extract_if(key.., |_, _| true).next();
+            if let Some((other, old)) = next.or_else(|| self.decoded.pop_first()) {
+                let encoded = Encoded {
+                    signed: old.signed.as_bytes().into(),
+                    updated: old.updated.clone(),
+                    found_at: old.found_at,
+                };
+                self.encoded.insert(other, encoded);
+            }
+        }
+        self.decoded.insert(key, tenure);
     }
 
     /// Whether a term refuses this date, and is too old for that. The publisher may have been
     /// invited again.
     pub(super) fn is_in_doubt(
-        &self,
+        &mut self,
         now: Now,
         key: &VerdictKey,
         date: WallMs,
         ttl_ms: u64,
     ) -> bool {
-        self.0.get(key).is_some_and(|tenure| {
+        self.get(key).is_some_and(|tenure| {
             tenure.check(date).is_err() && tenure.found_at.saturating_add_millis(ttl_ms) <= now.mono
         })
     }
 
     /// Drops the entries whose verdict has left the cache, once they outnumber the `verdicts`.
     pub(super) fn prune(&mut self, verdicts: usize, is_cached: impl Fn(&VerdictKey) -> bool) {
-        if self.0.len() > 2 * verdicts {
-            self.0.retain(|key, _| is_cached(key));
+        if self.decoded.len() + self.encoded.len() > 2 * verdicts {
+            self.decoded.retain(|key, _| is_cached(key));
+            self.encoded.retain(|key, _| is_cached(key));
         }
     }
 
     pub(super) fn memory(&self) -> usize {
         // A term stands encoded, decoded and updated.
         let one = |tenure: &Arc<Tenure>| 512 + 3 * tenure.signed.as_bytes().len();
-        self.0.values().map(one).sum()
+        let encoded = self.encoded.values().map(|it| 128 + it.signed.len());
+        self.decoded.values().map(one).chain(encoded).sum()
     }
 }

@@ -1,6 +1,7 @@
 //! Lends the local subscriptions the services of the other parts for the length of one call.
 
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use crate::api::action::{Action, Ready};
 use crate::api::delivery::{Delivery, PolicyCheck};
@@ -32,11 +33,6 @@ impl ClientHost<'_> {
     fn report(&mut self, code: DiagnosticCode, reason: &'static str) {
         self.actions
             .extend(self.reports.record(self.now, code, None, reason));
-    }
-
-    /// Whether facts for a reader may be waiting for a signature check or a lookup.
-    fn holds_facts(&self, id: SubscriptionId) -> bool {
-        !self.checks.is_idle() || self.admission.deferred.load_of(id).items > 0
     }
 
     /// The group whose key or policy a fact needs.
@@ -117,15 +113,20 @@ impl Host for ClientHost<'_> {
     }
 
     fn offsets(&self, id: SubscriptionId) -> Option<Vec<StationOffset>> {
-        let nothing_held = !self.is_within_event && !self.holds_facts(id);
+        let nothing_held = !self.is_within_event && self.checks.is_idle();
         nothing_held.then(|| self.upstream.offsets(id))?
+    }
+
+    fn deferred(&self, id: SubscriptionId) -> Option<Range<u64>> {
+        let deferred = &self.admission.deferred;
+        (deferred.load_of(id).items > 0).then(|| deferred.serials())
     }
 
     fn horizon(&self, id: SubscriptionId) -> Option<WallMs> {
         let is_whole = self.upstream.carriers(id) > 0 && self.upstream.outstanding(id) == 0;
         let offsets = self
             .offsets(id)
-            .filter(|_| is_whole && !self.is_replaying(id))?;
+            .filter(|_| is_whole && !self.is_replaying(id) && self.deferred(id).is_none())?;
         let times = offsets
             .iter()
             .filter_map(|it| self.wall_time(id, it.read_until));

@@ -324,11 +324,10 @@ impl Client {
             self.subscriptions
                 .all_cover((scope, key), epoch, seq, wants)
         };
-        if !fact.delivery.historic
-            && !self
-                .duplicates
-                .remember(self.now, &mut fact, fingerprint, covered)
-        {
+        let recognises_copies = fact.delivery.historic
+            || (self.duplicates).remember(self.now, &mut fact, fingerprint, covered)
+            || origin.floor.is_some() && self.duplicates.leave_to_lanes(&fact);
+        if !recognises_copies {
             self.cancel_waiting(waiting, readers);
             return self.discard(&fact, readers, Some(DropReason::DedupFull));
         }
@@ -414,6 +413,9 @@ impl Client {
 
     /// Continues with facts that have waited for a lookup.
     pub(super) fn resume_deferred(&mut self, released: Released) {
+        if let Some(warning) = self.admission.poll_warning() {
+            self.with_subscriptions(|all, host| all.notify_all(host, &warning));
+        }
         for lookup in released.lookups {
             self.start_lookup(lookup);
         }

@@ -27,6 +27,10 @@ pub(super) struct ActiveLane {
     sealed: usize,
     /// Whether the lane is on its subscriber's list of lanes that wait for room in the queue.
     pub(super) blocked: bool,
+    /// Whether the lane waited for an earlier number when it was last stored.
+    pub(super) is_waiting: bool,
+    /// Whether it had anything pending then, or its gap timers were paused.
+    pub(super) is_busy: bool,
     /// Whether the reader gets conflicting publications too.
     pub(super) wants_conflicts: bool,
     pub(super) timer: Option<Instant>,
@@ -48,6 +52,8 @@ impl ActiveLane {
             waiting: Load::default(),
             sealed: 0,
             blocked: false,
+            is_waiting: false,
+            is_busy: false,
             wants_conflicts: false,
             timer: None,
         })

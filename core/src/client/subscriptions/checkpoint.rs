@@ -4,9 +4,13 @@
 //! checkpoint pairs the offsets with the end of the queue at a moment when no lane holds a fact. It
 //! becomes usable when the reader passes that end. An older checkpoint only costs a longer replay,
 //! because the lane positions filter out duplicates.
+//!
+//! In a large fleet, some fact always waits for a verdict. Offsets are then kept back until the
+//! facts that were waiting at their time have reached the queue.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use super::types::{MAX_RESUMED_STATIONS, StationOffset};
 use crate::api::notice::{Item, Notice};
@@ -28,6 +32,8 @@ struct Checkpoint {
 #[derive(Debug)]
 pub(super) struct Checkpoints {
     recent: VecDeque<Checkpoint>,
+    /// Offsets that wait for the deferred facts below this serial number.
+    pending: Option<(u64, Vec<StationOffset>)>,
 }
 
 impl Checkpoints {
@@ -40,11 +46,15 @@ impl Checkpoints {
         });
         let offsets = offsets.take(MAX_RESUMED_STATIONS).collect();
         let recent = VecDeque::from([Checkpoint { end: 0, offsets }]);
-        Self { recent }
+        Self {
+            recent,
+            pending: None,
+        }
     }
 
     /// Adds the starting offset of a new station to the existing checkpoints.
     pub(super) fn add_station(&mut self, start: StationOffset) {
+        self.pending = None;
         for Checkpoint { offsets, .. } in &mut self.recent {
             if offsets.iter().all(|known| known.station != start.station) {
                 offsets.push(start);
@@ -56,7 +66,21 @@ impl Checkpoints {
         end.saturating_sub(self.recent.back().map_or(0, |last| last.end)) >= INTERVAL
     }
 
+    /// Like `record`, while the facts with the serial numbers `deferred` may still wait.
+    pub(super) fn record_behind(
+        &mut self,
+        deferred: Range<u64>,
+        end: u64,
+        offsets: Vec<StationOffset>,
+    ) {
+        if let Some((_, earlier)) = self.pending.take_if(|(below, _)| *below <= deferred.start) {
+            self.record(end, earlier);
+        }
+        self.pending.get_or_insert((deferred.end, offsets));
+    }
+
     pub(super) fn record(&mut self, end: u64, offsets: Vec<StationOffset>) {
+        self.pending = None;
         if self.recent.back().is_some_and(|last| last.end == end) {
             self.recent.pop_back();
         }

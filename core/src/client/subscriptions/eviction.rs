@@ -3,9 +3,13 @@
 //! A forgotten sequence costs its reader a `Resynced` if it continues. Superseded epochs therefore
 //! go first, then runs that were brief, and then the quietest. The latest quarter of all sequences
 //! goes last, because stations may still send copies of their facts.
+//!
+//! Within each class, a publisher with thousands of sequences loses its own first. One that invents
+//! topics therefore does not push the other members out.
 
 use alloc::vec::Vec;
 
+use crate::NodeId;
 use crate::base::time::WallMs;
 use crate::inbound::epoch_guess::EpochGuess;
 use crate::wire::{DEFAULT_TTL_MS, SKEW_MS};
@@ -19,6 +23,9 @@ const BRIEF_MS: u64 = 10 * 60_000;
 /// A full table forgets this share of its limit at once, so that it seldom has to rank them all.
 const BATCH: usize = 16;
 
+/// A publisher with more sequences than this loses them before the others do.
+const MODEST: usize = 4096;
+
 /// What decides how long a sequence is kept.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Candidate {
@@ -26,6 +33,8 @@ pub(super) struct Candidate {
     pub(super) edge: u64,
     /// When its last publication expires.
     pub(super) until: WallMs,
+    /// Whether an epoch that is no candidate has superseded it.
+    pub(super) is_superseded: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,12 +47,28 @@ enum Worth {
 }
 
 impl Candidate {
+    pub(super) fn new(epoch: u64, edge: u64, until: WallMs) -> Self {
+        Self {
+            epoch,
+            edge,
+            until,
+            is_superseded: false,
+        }
+    }
+
+    /// Whether it has been silent since the greater epoch `other` began.
+    pub(super) fn ends_before(&self, other: u64) -> bool {
+        self.epoch < other && (self.seen() <= other / 1000 || EpochGuess::made_up(self.epoch))
+    }
+
+    fn seen(&self) -> u64 {
+        self.until.as_millis().saturating_sub(LIFETIME_MS)
+    }
+
     fn worth(&self, greatest: u64) -> Worth {
-        let seen = self.until.as_millis().saturating_sub(LIFETIME_MS);
-        let has_ended = seen <= greatest / 1000 || EpochGuess::made_up(self.epoch);
-        if self.epoch < greatest && has_ended {
+        if self.is_superseded || self.ends_before(greatest) {
             Worth::Superseded
-        } else if self.edge <= 1 || seen < self.epoch / 1000 + BRIEF_MS {
+        } else if self.edge <= 1 || self.seen() < self.epoch / 1000 + BRIEF_MS {
             Worth::Brief
         } else {
             Worth::Lasting
@@ -60,24 +85,32 @@ pub(super) fn excess(len: usize, limit: usize) -> usize {
 }
 
 /// Says for each sequence whether it is among the `count` to forget. The sequences come with their
-/// lanes, sorted by lane and then by epoch.
+/// publishers and topics, sorted by those and then by epoch.
 #[cold]
-pub(super) fn choose<L: PartialEq>(
-    sequences: impl Iterator<Item = (L, Candidate)>,
+pub(super) fn choose<'a, T: PartialEq>(
+    sequences: impl Iterator<Item = ((&'a NodeId, T), Candidate)>,
     count: usize,
 ) -> Vec<bool> {
     let sequences: Vec<_> = sequences.collect();
     let mut ranks = Vec::with_capacity(sequences.len());
-    for lane in sequences.chunk_by(|one, next| one.0 == next.0) {
-        let greatest = lane.last().map_or(0, |(_, last)| last.epoch);
-        for (_, candidate) in lane {
-            ranks.push((candidate.worth(greatest), candidate.until, ranks.len()));
+    for own in sequences.chunk_by(|((one, _), _), ((next, _), _)| one == next) {
+        let is_modest = own.len() <= MODEST;
+        for lane in own.chunk_by(|((_, one), _), ((_, next), _)| one == next) {
+            let greatest = lane.last().map_or(0, |(_, last)| last.epoch);
+            for (_, candidate) in lane {
+                ranks.push((
+                    candidate.worth(greatest),
+                    is_modest,
+                    candidate.until,
+                    ranks.len(),
+                ));
+            }
         }
     }
     let mut is_chosen = alloc::vec![count >= ranks.len(); ranks.len()];
     if count < ranks.len() {
         let older = ranks.len() - ranks.len() / 4;
-        ranks.select_nth_unstable_by_key(older - 1, |(_, until, at)| (*until, *at));
+        ranks.select_nth_unstable_by_key(older - 1, |(.., until, at)| (*until, *at));
         for (worth, ..) in &mut ranks[older..] {
             *worth = Worth::Recent;
         }
@@ -111,14 +144,15 @@ impl Evicted {
 mod tests {
     use super::*;
 
+    const PUBLISHER: NodeId = NodeId::new([1; 32]);
     const HOUR: u64 = 3_600_000;
     const START: u64 = 1_800_000_000_000;
 
     /// A run of lane `lane` that began and last published at these hours.
-    fn run(lane: u8, began: u64, seen: u64, edge: u64) -> (u8, Candidate) {
+    fn run(lane: u8, began: u64, seen: u64, edge: u64) -> ((&'static NodeId, u8), Candidate) {
         let epoch = (START + began * HOUR) * 1000;
         let until = WallMs::new(START + seen * HOUR + LIFETIME_MS);
-        (lane, Candidate { epoch, edge, until })
+        ((&PUBLISHER, lane), Candidate::new(epoch, edge, until))
     }
 
     #[test]

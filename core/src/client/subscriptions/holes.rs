@@ -15,10 +15,10 @@ use crate::api::notice::{Item, Notice};
 use crate::collections::btree::BTreeMap;
 use crate::wire::LanePosition;
 
-/// The most holes of one subscription. They fit into one position, beside its sequences.
+/// The most holes of one subscription.
 pub(super) const MAX_HOLES: usize = 16_384;
-/// The most sequences, which still fit into one position.
-pub(super) const MAX_SEQUENCES: usize = 8192;
+/// The most sequences with holes. The others have only the ranges that their lanes hold.
+const MAX_SEQUENCES: usize = 8192;
 
 /// Ascending inclusive ranges that do not touch. A clone shares them until either changes.
 #[derive(Clone, Debug, Default)]
@@ -42,6 +42,8 @@ impl Ranges {
         let merged = touched.fold((first, last), |all, one| {
             (all.0.min(one.0), all.1.max(one.1))
         });
+        // Most sets have one range: the numbers before the reader joined.
+        ranges.reserve_exact(usize::from(ranges.is_empty()));
         ranges.splice(from..to, [merged]);
     }
 
@@ -80,9 +82,13 @@ pub(super) fn find(ranges: &[(u64, u64)], number: u64) -> Option<usize> {
 /// Merges the lowest ranges of the first sets, until `total` is a quarter below the limit. Returns
 /// the new total.
 #[cold]
-pub(super) fn merge<'a>(sets: impl Iterator<Item = &'a mut Ranges>, mut total: usize) -> usize {
+pub(super) fn merge<'a>(
+    sets: impl Iterator<Item = &'a mut Ranges>,
+    mut total: usize,
+    limit: usize,
+) -> usize {
     for set in sets {
-        let excess = total.saturating_sub(MAX_HOLES / 4 * 3);
+        let excess = total.saturating_sub(limit / 4 * 3);
         let count = excess.min(set.len().saturating_sub(1));
         if count > 0 {
             set.insert(set.as_slice()[0].0, set.as_slice()[count].1);
@@ -103,7 +109,10 @@ pub(super) struct Holes {
 impl Holes {
     pub(super) fn new(earlier: &[LanePosition]) -> Self {
         let mut holes = Self::default();
-        for lane in earlier {
+        // Each sequence of a fleet may have one range, which must not displace the larger sets.
+        let open = earlier.iter().filter(|lane| !lane.untold.is_empty());
+        let all_fit = open.clone().count() <= MAX_SEQUENCES;
+        for lane in open.filter(|lane| all_fit || lane.untold.len() > 1) {
             for &(first, last) in &lane.untold {
                 let sequence = (lane.publisher, &*lane.topic, lane.epoch);
                 holes.change(sequence, |ranges| ranges.insert(first, last));
@@ -178,7 +187,7 @@ impl Holes {
         }
         if self.len > MAX_HOLES {
             let sets = self.epochs.values_mut().flat_map(BTreeMap::values_mut);
-            self.len = merge(sets, self.len);
+            self.len = merge(sets, self.len, MAX_HOLES);
         }
     }
 

@@ -38,6 +38,10 @@ impl<V> LaneMap<V> {
         Some((id, value))
     }
 
+    pub(super) fn get(&self, id: LaneId) -> Option<&V> {
+        self.entries.get(id).map(|(_, value)| value)
+    }
+
     pub(super) fn get_mut(&mut self, id: LaneId) -> Option<(&LaneKey, &mut V)> {
         self.entries.get_mut(id).map(|(key, value)| (&*key, value))
     }
@@ -72,15 +76,17 @@ impl<V> LaneMap<V> {
             .collect()
     }
 
-    /// Examines the next `budget` slots and returns the entry with the lowest `age`, if one has
-    /// any.
+    /// Examines `budget` slots at a time, until an entry among them has an `age`. Returns the one
+    /// with the lowest.
     pub(super) fn scan_oldest<A: Ord>(
         &mut self,
         budget: usize,
         age: impl Fn(&V) -> Option<A>,
     ) -> Option<LaneId> {
-        let found = self.scan(budget, |value| age(value).is_some()).into_iter();
-        found.min_by_key(|id| self.entries.get(*id).map(|(_, value)| age(value)))
+        (0..self.entries.slots().div_ceil(budget)).find_map(|_| {
+            let found = self.scan(budget, |value| age(value).is_some()).into_iter();
+            found.min_by_key(|id| self.get(*id).map(&age))
+        })
     }
 
     pub(super) fn memory(&self) -> usize {

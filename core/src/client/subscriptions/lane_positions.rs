@@ -4,19 +4,17 @@ use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
 use super::eviction::{self, Candidate, Evicted, LIFETIME_MS};
-use super::holes::MAX_SEQUENCES;
 use super::types::Sequence;
 use crate::api::notice::{Item, Notice};
 use crate::base::time::WallMs;
 use crate::inbound::epoch_guess::EpochGuess;
-use crate::wire::{LanePosition, LaneView, Positions, StationPosition, encode_positions};
-
-/// The maximum number of CBOR items for the lanes of one commit. The decoder accepts a few more.
-const MAX_CBOR_ITEMS: usize = 126_000;
+use crate::wire::{
+    LanePosition, LaneView, Positions, PositionsLayout, StationPosition, encode_positions,
+};
 
 /// A position with more sequences also says when each was last seen, so that the next run evicts
 /// the right ones. Smaller ones omit that, and earlier releases can read them.
-const MAX_UNDATED: usize = MAX_SEQUENCES / 2;
+const MAX_UNDATED: usize = 4096;
 
 /// The sequences of a saved position, each with the time at which its last publication expires.
 ///
@@ -103,16 +101,7 @@ impl<'a> LanePositions<'a> {
         }
     }
 
-    /// Encodes the position. If the format has no room for all sequences, it evicts some.
-    pub(super) fn encode(mut self, stations: Vec<StationPosition>, proofs: &[u8]) -> Vec<u8> {
-        let items = self
-            .lanes
-            .iter()
-            .map(|lane| LanePosition::items(lane.open.len()));
-        let excess = items.sum::<usize>().saturating_sub(MAX_CBOR_ITEMS);
-        if excess > 0 {
-            self.evict(excess.div_ceil(LanePosition::items(0)));
-        }
+    pub(super) fn encode(self, stations: Vec<StationPosition>, proofs: &[u8]) -> Vec<u8> {
         let expiries: Option<Vec<_>> = (self.lanes.len() > MAX_UNDATED)
             .then(|| self.lanes.iter().map(|lane| lane.until).collect());
         let lanes = self.lanes.iter().map(|lane| LaneView {
@@ -124,6 +113,7 @@ impl<'a> LanePositions<'a> {
         });
         let stations = Positions::new(Vec::new(), stations);
         encode_positions(
+            PositionsLayout::fitting(lanes.clone(), stations.stations()),
             lanes,
             stations.stations(),
             self.evicted.0,
@@ -132,10 +122,18 @@ impl<'a> LanePositions<'a> {
         )
     }
 
-    fn evict(&mut self, count: usize) {
+    /// Evicts the sequences beyond `limit`.
+    pub(super) fn truncate(&mut self, limit: usize) {
+        let count = self.lanes.len().saturating_sub(limit);
+        if count == 0 {
+            return;
+        }
         let candidates = self.lanes.iter().map(|lane| {
-            let ((publisher, topic, epoch), edge, until) = (lane.sequence, lane.seq, lane.until);
-            ((publisher, topic), Candidate { epoch, edge, until })
+            let (publisher, topic, epoch) = &lane.sequence;
+            (
+                (publisher, topic),
+                Candidate::new(*epoch, lane.seq, lane.until),
+            )
         });
         let mut chosen = eviction::choose(candidates, count).into_iter();
         for lane in self.lanes.extract_if(.., |_| chosen.next() == Some(true)) {

@@ -5,7 +5,8 @@
 //! brings them back.
 //!
 //! History brings the publishers of days within seconds. The lanes of such a subscription therefore
-//! also rest when their limit is reached, oldest first.
+//! also rest when their limit is reached, oldest first. Among many active lanes, one that has
+//! nothing pending but cannot become compact rests at once.
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
@@ -22,6 +23,7 @@ use super::start::StreamStart;
 use super::types::{Fact, LaneId, LaneKey, LaneRef, Load};
 use crate::api::request::Subscribe;
 use crate::base::time::{Duration, Instant, Now};
+use crate::collections::btree::BTreeSet;
 use crate::inbound::epoch_guess::EpochGuess;
 use crate::inbound::lane::{Busy, CompactLane, LaneConfig, Mode, Offer, Past, RestingEpoch};
 use crate::wire::MAX_UNREPORTED;
@@ -37,6 +39,13 @@ enum LaneState {
 }
 
 impl LaneState {
+    fn active(&self) -> Option<&ActiveLane> {
+        match self {
+            Self::Compact(_) => None,
+            Self::Active(lane) => Some(lane),
+        }
+    }
+
     /// When the lane may rest. `None` while it has anything pending.
     fn rest_at(&self) -> Option<Instant> {
         match self {
@@ -63,6 +72,8 @@ struct Settings {
     /// The facts that a blocked lane can keep, if that is more than `order_max_buffer`.
     burst: usize,
     reads_history: bool,
+    /// Whether a lane rests early when another needs its room.
+    gives_way: bool,
     wants_conflicts: bool,
 }
 
@@ -79,6 +90,7 @@ impl Settings {
         };
         let mut lane = ActiveLane::new(cx.shared.spare.take(), config);
         lane.machine.raise_capacity(self.burst);
+        cx.shared.crowding.active += 1;
         lane.wants_conflicts = self.wants_conflicts;
         lane
     }
@@ -89,6 +101,8 @@ pub(super) struct Lanes {
     subscription: SubscriptionId,
     settings: Settings,
     live: LaneMap<LaneState>,
+    /// The lanes that have anything pending, or whose gap timers are paused.
+    busy: BTreeSet<LaneId>,
     pub(super) start: StreamStart,
     /// The size of the facts in all lanes.
     bytes: usize,
@@ -110,9 +124,11 @@ impl Lanes {
                 sparse: request.sparse.clone(),
                 burst,
                 reads_history: request.history.is_some(),
+                gives_way: request.history.is_some() || shared.limits.all_lanes_give_way(),
                 wants_conflicts: request.wants_conflicts,
             },
             live: LaneMap::new(shared.limits.lanes, &mut shared.rng),
+            busy: BTreeSet::new(),
             start: StreamStart::new(request),
             bytes: 0,
             waiting: Load::default(),
@@ -151,7 +167,17 @@ impl Lanes {
         self.waiting
     }
 
-    pub(super) fn reads_history(&self) -> bool {
+    pub(super) fn gives_way(&self) -> bool {
+        self.settings.gives_way
+    }
+
+    /// Whether the facts behind gaps take so much room that further history could be dropped. They
+    /// take no credit, and a replay pauses their timers.
+    pub(super) fn holds_too_much(&self, shared: &Shared) -> bool {
+        self.reads_history() && self.bytes - self.waiting.bytes > shared.limits.held_bytes / 8
+    }
+
+    fn reads_history(&self) -> bool {
         self.settings.reads_history
     }
 
@@ -242,15 +268,15 @@ impl Lanes {
         open.as_slice().to_vec().into()
     }
 
-    pub(super) fn active(&self) -> impl Iterator<Item = (LaneId, &ActiveLane)> {
-        self.live.iter().filter_map(|(id, _, state)| match state {
-            LaneState::Active(lane) => Some((id, &**lane)),
-            LaneState::Compact(_) => None,
-        })
+    /// The lanes that have anything pending, or whose gap timers are paused.
+    pub(super) fn busy(&self) -> impl Iterator<Item = &ActiveLane> {
+        self.busy
+            .iter()
+            .filter_map(|id| self.live.get(*id)?.active())
     }
 
-    pub(super) fn active_ids(&self) -> Vec<LaneId> {
-        self.active().map(|(id, _)| id).collect()
+    pub(super) fn busy_ids(&self) -> Vec<LaneId> {
+        self.busy.iter().copied().collect()
     }
 
     /// Returns a lane if it is active.
@@ -323,6 +349,9 @@ impl Lanes {
         // These lanes have no use for `follow`, so they need their second epoch at once.
         let is_on_its_own = epoch == 0 || self.is_latest_only();
         let next = is_on_its_own.then(take_leading).flatten();
+        if let Some((leading, _)) = &leading {
+            resting.mark_superseded(owner, *leading);
+        }
         // A publisher without epochs has restarted if it repeats a number after a long silence.
         let has_restarted = leading.as_ref().is_some_and(|(leading, known)| {
             let is_after = known.until < fact.delivery.published_at();
@@ -409,13 +438,37 @@ impl Lanes {
         cx.shared
             .bytes
             .resize(Some(key.publisher), before, lane.bytes);
+        let is_idle = lane.machine.rest_at().is_some();
+        let must_shrink = is_idle && cx.shared.crowding.is_crowded();
+        if must_shrink {
+            // The lane's next fact pauses its timers again.
+            lane.machine.replay_end(cx.now);
+        }
+        let crowding = &mut cx.shared.crowding;
+        crowding.waiting -= usize::from(lane.is_waiting);
+        lane.is_waiting = lane.machine.is_waiting();
+        crowding.waiting += usize::from(lane.is_waiting);
+        let is_busy = !is_idle || lane.machine.is_paused();
+        if mem::replace(&mut lane.is_busy, is_busy) != is_busy {
+            match is_busy {
+                true => self.busy.insert(id),
+                false => self.busy.remove(&id),
+            };
+        }
         if let Some(compact) = lane.machine.compact() {
+            crowding.active -= 1;
             // A compact lane needs no timer, because the sweep retires it.
             cx.shared.timers.set(timer, &mut lane.timer, None);
             if let LaneState::Active(lane) = mem::replace(state, LaneState::Compact(compact)) {
                 cx.shared.spare.get_or_insert(lane);
             }
             return;
+        }
+        // A smaller table of resting sequences would forget what the lanes have room for.
+        let limits = &cx.shared.limits;
+        if must_shrink && limits.resting_lanes >= limits.lanes && !lane.machine.has_passing_state()
+        {
+            return self.rest(cx, id, false);
         }
         // A lane that was blocked for long is overdue, but `poll_item` must not make a timer due.
         let soon = cx.now.mono.saturating_add(Duration::from_micros(1));
@@ -439,7 +492,6 @@ impl Lanes {
     /// Lets an old lane rest that holds nothing, and returns whether there was one.
     pub(super) fn retire_oldest(&mut self, cx: &mut Context<'_>) -> bool {
         let oldest = self.live.scan_oldest(CANDIDATES, LaneState::rest_at);
-        let oldest = oldest.or_else(|| self.live.scan_oldest(usize::MAX, LaneState::rest_at));
         oldest.map(|id| self.rest(cx, id, false)).is_some()
     }
 
@@ -488,6 +540,9 @@ impl Lanes {
             return;
         };
         if let LaneState::Active(mut lane) = state {
+            self.busy.remove(&id);
+            cx.shared.crowding.active -= 1;
+            cx.shared.crowding.waiting -= usize::from(lane.is_waiting);
             self.bytes -= lane.charged;
             self.waiting -= lane.waiting;
             cx.shared.bytes.resize(Some(key.publisher), lane.charged, 0);
@@ -498,6 +553,7 @@ impl Lanes {
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.live.memory() + self.active().map(|(_, lane)| lane.memory()).sum::<usize>()
+        let active = self.live.iter().filter_map(|(.., state)| state.active());
+        self.live.memory() + active.map(ActiveLane::memory).sum::<usize>()
     }
 }

@@ -6,9 +6,10 @@
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::cmp::Ordering;
 
 use super::eviction::{self, Candidate, Evicted, LIFETIME_MS};
-use super::holes::{MAX_HOLES, MAX_SEQUENCES, Ranges, merge};
+use super::holes::{MAX_HOLES, Ranges, merge};
 use super::lane_positions::{LanePositions, Progress, saved_sequences};
 use super::withheld::Withheld;
 use crate::NodeId;
@@ -16,10 +17,15 @@ use crate::api::delivery::Delivery;
 use crate::api::notice::{Item, Notice, SequenceId};
 use crate::base::time::{Now, WallMs};
 use crate::collections::btree::BTreeMap;
+use crate::collections::sorted_list::SortedList;
 use crate::wire::Positions;
 
 /// The most ranges of passed numbers per sequence. Further numbers stay open as holes.
 const MAX_PASSED: usize = 16;
+
+/// The holes that each sequence adds to the limit. Joining a fleet leaves one in every sequence,
+/// and so does an outage.
+const HOLES_PER_SEQUENCE: usize = 2;
 
 /// The numbers of one sequence that the reader has had.
 #[derive(Clone, Debug, Default)]
@@ -62,6 +68,11 @@ struct Sequence {
 }
 
 impl Sequence {
+    #[inline]
+    fn compare(&self, topic: &[u8], epoch: u64) -> Ordering {
+        (self.topic.as_bytes(), self.epoch).cmp(&(topic, epoch))
+    }
+
     /// Moves the edge over the passed numbers that directly follow it.
     #[inline]
     fn absorb_passed(&mut self) {
@@ -84,8 +95,9 @@ type Key<'a> = (NodeId, &'a [u8], u64);
 #[derive(Debug, Default)]
 pub(super) struct Marks {
     /// The sequences of each publisher, sorted by topic and epoch.
-    sequences: BTreeMap<Publisher, Vec<Sequence>>,
+    sequences: BTreeMap<Publisher, SortedList<Sequence>>,
     len: usize,
+    limit: usize,
     evicted: Evicted,
     /// The number of holes in all `read` marks.
     holes: usize,
@@ -97,9 +109,10 @@ pub(super) struct Marks {
 }
 
 impl Marks {
-    pub(super) fn new(now: Now, earlier: &Positions, backs_proofs: bool) -> Self {
+    pub(super) fn new(now: Now, earlier: &Positions, backs_proofs: bool, limit: usize) -> Self {
         let mut marks = Self {
             backs_proofs,
+            limit,
             evicted: Evicted(earlier.evicted()),
             ..Self::default()
         };
@@ -151,14 +164,12 @@ impl Marks {
 
     /// The lowest run of the numbers from `first` to `last` that the reader has not had.
     pub(super) fn lacking(&self, key: Key<'_>, first: u64, last: u64) -> Option<(u64, u64)> {
-        let all = self
-            .sequences
-            .get(&sortable(key.0))
-            .map_or(&[][..], |all| all);
-        let Ok(at) = search(all, key) else {
+        let (publisher, topic, epoch) = key;
+        let all = self.sequences.get(&sortable(publisher));
+        let Some(sequence) = all.and_then(|all| all.get(|of| of.compare(topic, epoch))) else {
             return Some((first, last));
         };
-        let Mark { edge, holes } = &all[at].read;
+        let Mark { edge, holes } = &sequence.read;
         let holes = &holes.as_slice()[holes.as_slice().partition_point(|hole| hole.1 < first)..];
         let (from, to) = match holes.first() {
             Some(&(from, to)) if to < *edge => (from, to),
@@ -166,6 +177,10 @@ impl Marks {
             None => (edge + 1, last),
         };
         (from <= last).then(|| (from.max(first), to.min(last)))
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.len
     }
 
     pub(super) fn may_have_evicted(&self, epoch: u64) -> bool {
@@ -232,8 +247,9 @@ impl Marks {
         change: impl FnOnce(&mut Sequence, u64),
     ) {
         let all = self.sequences.entry(sortable(publisher)).or_default();
-        let at = search(all, (publisher, topic, epoch)).unwrap_or_else(|at| {
-            let sequence = Sequence {
+        let new = || {
+            self.len += 1;
+            Sequence {
                 topic: str::from_utf8(topic).unwrap_or_default().into(),
                 epoch,
                 read: Mark::default(),
@@ -241,42 +257,47 @@ impl Marks {
                 generation: self.generation.wrapping_sub(1),
                 passed: Ranges::default(),
                 until,
-            };
-            // Most publishers have one sequence.
-            all.reserve_exact(usize::from(all.is_empty()));
-            all.insert(at, sequence);
-            self.len += 1;
-            at
-        });
-        let sequence = &mut all[at];
+            }
+        };
+        let sequence = all.get_or_insert_with(|of| of.compare(topic, epoch), new);
         sequence.until = sequence.until.max(until);
         self.holes -= sequence.holes();
         change(sequence, self.generation);
         sequence.absorb_passed();
         self.holes += sequence.holes();
-        if self.len > MAX_SEQUENCES {
+        if self.len > self.limit {
             self.evict();
         }
-        if self.holes > MAX_HOLES {
-            let all = self.sequences.values_mut().flatten();
-            self.holes = merge(all.map(|sequence| &mut sequence.read.holes), self.holes);
+        let max_holes = MAX_HOLES + HOLES_PER_SEQUENCE * self.len;
+        if self.holes > max_holes {
+            let all = self.sequences.values_mut().flat_map(SortedList::iter_mut);
+            self.holes = merge(
+                all.map(|sequence| &mut sequence.read.holes),
+                self.holes,
+                max_holes,
+            );
         }
     }
 
     #[cold]
     fn evict(&mut self) {
         let candidates = self.iter().map(|(publisher, of)| {
-            let (epoch, edge, until) = (of.epoch, of.read.edge, of.until);
-            ((publisher, &of.topic), Candidate { epoch, edge, until })
+            (
+                (publisher, &of.topic),
+                Candidate::new(of.epoch, of.read.edge, of.until),
+            )
         });
-        let count = eviction::excess(self.len, MAX_SEQUENCES);
+        let count = eviction::excess(self.len, self.limit);
         let mut chosen = eviction::choose(candidates, count).into_iter();
         self.sequences.retain(|_, all| {
-            for sequence in all.extract_if(.., |_| chosen.next() == Some(true)) {
-                (self.len, self.holes) = (self.len - 1, self.holes - sequence.holes());
-                self.evicted.add(sequence.epoch);
-            }
-            all.shrink_to(2 * all.len());
+            all.retain(|sequence| {
+                let is_chosen = chosen.next() == Some(true);
+                if is_chosen {
+                    (self.len, self.holes) = (self.len - 1, self.holes - sequence.holes());
+                    self.evicted.add(sequence.epoch);
+                }
+                !is_chosen
+            });
             !all.is_empty()
         });
     }
@@ -329,11 +350,6 @@ impl Marks {
 fn sortable(publisher: NodeId) -> Publisher {
     let start = publisher.as_bytes().first_chunk().copied();
     (u64::from_be_bytes(start.unwrap_or_default()), publisher)
-}
-
-#[inline]
-fn search(all: &[Sequence], (_, topic, epoch): Key<'_>) -> Result<usize, usize> {
-    all.binary_search_by(|of| (of.topic.as_bytes(), of.epoch).cmp(&(topic, epoch)))
 }
 
 #[inline]

@@ -21,8 +21,19 @@ type Key = (Owner, u64);
 #[derive(Debug)]
 struct Entry {
     epoch: RestingEpoch,
-    /// The entry is part of a position, whose format limits their number. It is never evicted.
+    /// The entry is part of a position, which has its own limit. It is never evicted.
     is_saved: bool,
+    /// A greater epoch has superseded it, and has since returned to its lane.
+    is_superseded: bool,
+}
+
+impl Entry {
+    fn candidate(&self, epoch: u64) -> Candidate {
+        Candidate {
+            is_superseded: self.is_superseded,
+            ..Candidate::new(epoch, self.epoch.edge, self.epoch.until)
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -98,6 +109,7 @@ impl Resting {
         let entry = Entry {
             epoch: resting,
             is_saved,
+            is_superseded: false,
         };
         self.entries.insert((lane, epoch), entry);
         self.len += usize::from(!is_saved);
@@ -118,6 +130,18 @@ impl Resting {
         Some(entry.epoch)
     }
 
+    /// Notes that the epoch `leading` has left the table, where it ranked the lane's other epochs.
+    pub(super) fn mark_superseded(&mut self, lane: Owner, leading: u64) {
+        let mark = |(_, epoch): &Key, entry: &mut Entry| {
+            entry.is_superseded |= entry.candidate(*epoch).ends_before(leading);
+            false
+        };
+        // The maps in WebAssembly have no `range_mut`.
+        self.entries
+            .extract_if(span(lane, lane), mark)
+            .for_each(drop);
+    }
+
     pub(super) fn remove_lane(&mut self, topics: &mut Topics, lane: Owner) {
         self.remove_where(topics, span(lane, lane), |_, _| true);
     }
@@ -130,9 +154,8 @@ impl Resting {
     #[cold]
     fn evict(&mut self, topics: &mut Topics) {
         let counted = self.entries.iter().filter(|(_, entry)| !entry.is_saved);
-        let candidates = counted.map(|((lane, epoch), entry)| {
-            let (epoch, edge, until) = (*epoch, entry.epoch.edge, entry.epoch.until);
-            (lane, Candidate { epoch, edge, until })
+        let candidates = counted.map(|(((id, key), epoch), entry)| {
+            ((&key.publisher, (id, key.topic)), entry.candidate(*epoch))
         });
         let count = eviction::excess(self.len, self.limit);
         let mut chosen = eviction::choose(candidates, count).into_iter();

@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use super::active_lane::ActiveLane;
 use super::budget::ByteBudget;
+use super::crowding::Crowding;
 use super::resting::Resting;
 use super::topics::Topics;
 use super::types::{Host, LaneRef};
@@ -39,6 +40,7 @@ pub(super) struct Shared {
     pub(super) in_grace: Vec<SubscriptionId>,
     /// The number of active and compact lanes.
     pub(super) lanes: usize,
+    pub(super) crowding: Crowding,
     pub(super) resting: Resting,
     /// Storage for the next lane that becomes active, so that a fact in order allocates nothing.
     pub(super) spare: Option<Box<ActiveLane>>,
@@ -47,15 +49,16 @@ pub(super) struct Shared {
 }
 
 impl Shared {
-    pub(super) fn new(limits: &ClientLimits, order_timeout: Duration, rng: Rng) -> Self {
+    pub(super) fn new(limits: &ClientLimits, order_timeout: Duration, mut rng: Rng) -> Self {
         Self {
             limits: limits.clone(),
             order_timeout,
-            topics: Topics::default(),
+            topics: Topics::new(&mut rng),
             bytes: ByteBudget::new(limits.held_bytes),
             timers: Deadlines::default(),
             in_grace: Vec::new(),
             lanes: 0,
+            crowding: Crowding::default(),
             resting: Resting::new(limits.resting_lanes),
             spare: None,
             rng,

@@ -24,6 +24,7 @@ use crate::api::error::Misuse;
 use crate::api::notice::{Item, Notice};
 use crate::api::request::Subscribe;
 use crate::base::time::{Instant, Now, WallMs};
+use crate::client::fill_warning::FillWarning;
 use crate::code::{DropReason, EndReason, ObjectFault, SubscribeRefusal};
 use crate::inbound::lane::{Mode, Offer, OfferResult};
 use crate::rules::patience::{Delay, Patience};
@@ -52,6 +53,8 @@ pub(crate) struct Subscriber {
     proofs: Option<Box<Proofs>>,
     withheld: Withheld,
     delays: DelayNotices,
+    lanes_warning: FillWarning,
+    sequences_warning: FillWarning,
     pub(super) refused: Option<(SubscribeRefusal, Option<u64>)>,
     superseded: u64,
     expired: u64,
@@ -71,6 +74,7 @@ impl Subscriber {
     ) -> Self {
         let saved = request.resume.as_ref();
         let marked = saved.filter(|_| request.is_reading && request.mode == Mode::Ordered);
+        let max_marks = shared.limits.position_sequences();
         let has_holes = request.history.is_some() && request.mode != Mode::LatestOnly;
         Self {
             id,
@@ -88,11 +92,14 @@ impl Subscriber {
             repeats: Repeats::new(&mut shared.rng),
             blocked: VecDeque::new(),
             checkpoints: saved.map(|saved| Box::new(Checkpoints::new(now, saved))),
-            marks: marked.map(|saved| Box::new(Marks::new(now, saved, request.wants_tallies))),
+            marks: marked
+                .map(|saved| Box::new(Marks::new(now, saved, request.wants_tallies, max_marks))),
             proofs: (request.wants_tallies).then(|| Box::new(Proofs::new(id, request))),
             holes: has_holes.then(|| Holes::new(saved.map_or(&[], |saved| saved.lanes()))),
             withheld: Withheld::new(request.history.is_some()),
             delays: DelayNotices::default(),
+            lanes_warning: FillWarning::default(),
+            sequences_warning: FillWarning::default(),
             refused: None,
             superseded: 0,
             expired: 0,
@@ -136,6 +143,8 @@ impl Subscriber {
         if id.is_some_and(|id| self.deliver_directly(cx, id, fact)) {
             return true;
         }
+        let (gives_way, holds_too_much) =
+            (self.lanes.gives_way(), self.lanes.holds_too_much(cx.shared));
         let Some((id, (lane, has_room))) =
             id.and_then(|id| Some((id, self.lanes.follow(cx, id, fact)?)))
         else {
@@ -183,8 +192,13 @@ impl Subscriber {
             }
         }
         self.stream.drops.settle(fact.id);
+        let Shared {
+            crowding, limits, ..
+        } = &*cx.shared;
         // A log has each sequence in order, and waiting would fill the table of lanes.
-        if self.is_catching_up && lane.machine.poll_timeout().is_some() {
+        if lane.machine.poll_timeout().is_some()
+            && (self.is_catching_up || was_new && crowding.must_join(limits, gives_way))
+        {
             lane.machine.join();
         }
         // In a new sequence, the gap shows only now, as a timer.
@@ -199,9 +213,43 @@ impl Subscriber {
                 lane.pass_over(cx.now, epoch, self.discarded.take_set_aside_after(fact));
             }
         }
+        if lane.machine.is_waiting()
+            && (holds_too_much || !lane.is_waiting && crowding.must_skip(limits, gives_way))
+        {
+            lane.machine.skip_gaps();
+        }
         cx.host.prefetch_key(self.keys, &fact.delivery);
         self.sync(cx, id);
+        if was_new || seq == 1 {
+            self.warn_of_limits(cx);
+        }
         true
+    }
+
+    /// Warns the reader before the lanes run out, and before it forgets a sequence.
+    fn warn_of_limits(&mut self, cx: &mut Context<'_>) {
+        let Shared {
+            limits,
+            lanes,
+            resting,
+            ..
+        } = &*cx.shared;
+        let marks = self.marks.as_ref().map_or(0, |marks| marks.len());
+        let sequences = marks.max(resting.len());
+        let warnings = [
+            self.lanes_warning.poll_fleet("lanes", *lanes, limits.lanes),
+            self.sequences_warning
+                .poll_fleet("resting_lanes", sequences, limits.resting_lanes),
+        ];
+        for warning in warnings.into_iter().flatten() {
+            self.stream.notify(cx, warning);
+        }
+    }
+
+    /// Lets silent lanes rest. Examines up to `budget` of them.
+    pub(super) fn sweep(&mut self, cx: &mut Context<'_>, budget: usize) {
+        self.lanes.sweep(cx, budget);
+        self.warn_of_limits(cx);
     }
 
     /// A tally needs no lane, because its chain puts it in order.
@@ -311,6 +359,9 @@ impl Subscriber {
             }
             return false;
         };
+        if self.is_behind {
+            lane.machine.replay_progress(cx.now);
+        }
         lane.pass_over(cx.now, epoch, self.discarded.take_before(fact));
         let lane = &mut lane.machine;
         let skipped = !lane.close(cx.now, epoch, seq) && lane.give_up(cx.now, epoch, seq);
@@ -515,7 +566,7 @@ impl Subscriber {
 
     pub(super) fn handle_replay(&mut self, cx: &mut Context<'_>, running: bool) {
         self.is_behind = running;
-        for id in self.lanes.active_ids() {
+        for id in self.lanes.busy_ids() {
             match self.lanes.get_mut(id) {
                 Some((_, lane)) if running => lane.machine.replay_progress(cx.now),
                 Some((_, lane)) => lane.machine.replay_end(cx.now),
@@ -570,7 +621,7 @@ impl Subscriber {
 
     /// Queues all pending `Conflict` notices before they are due.
     fn flush_conflicts(&mut self, cx: &mut Context<'_>) {
-        for id in self.lanes.active_ids() {
+        for id in self.lanes.busy_ids() {
             if let Some((key, lane)) = self.lanes.get_mut(id)
                 && lane.machine.has_untold()
             {
@@ -587,7 +638,7 @@ impl Subscriber {
         self.end_grace(cx);
         // The gaps of a committing subscription are not lost, because its next run replays them.
         if self.checkpoints.is_none() || self.stream.has_overflowed() {
-            for id in self.lanes.active_ids() {
+            for id in self.lanes.busy_ids() {
                 if let Some((_, lane)) = self.lanes.get_mut(id) {
                     lane.expire_all(cx.now);
                 }
@@ -619,8 +670,17 @@ impl Subscriber {
             && !self.stream.has_unreported_loss()
             && let Some(offsets) = cx.host.offsets(self.id)
         {
-            self.stream.release_gap(cx);
-            checkpoints.record(self.stream.queue().places().end, offsets);
+            match cx.host.deferred(self.id) {
+                None => {
+                    self.stream.release_gap(cx);
+                    checkpoints.record(self.stream.queue().places().end, offsets);
+                }
+                // The offsets lie beyond a gap that the queue does not have yet.
+                Some(_) if self.stream.has_deferred_gap() => {}
+                Some(deferred) => {
+                    checkpoints.record_behind(deferred, self.stream.queue().places().end, offsets);
+                }
+            }
         }
     }
 
@@ -643,7 +703,7 @@ impl Subscriber {
         self.flush_conflicts(cx);
         let queue = self.stream.queue();
         // The position of a lane with blocked output is unknown.
-        if self.lanes.active().any(|(_, lane)| lane.machine.is_ready())
+        if self.lanes.busy().any(|lane| lane.machine.is_ready())
             || is_earlier
             || queue.is_lagged()
             || queue.held().any(must_be_read_first)
@@ -658,6 +718,8 @@ impl Subscriber {
         let mut lanes = self.lanes.positions(cx.shared, self.holes.as_ref());
         queue.held().for_each(|item| lanes.exclude(item));
         self.withheld.exclude_from(&mut lanes);
+        let limits = &cx.shared.limits;
+        lanes.truncate(limits.position_sequences().max(limits.lanes));
         Ok(lanes.encode(stations, &[]))
     }
 
@@ -704,7 +766,7 @@ impl Subscriber {
             conflicts: self.stream.conflicts,
             superseded: self.superseded,
             source_refused: 0,
-            held: self.lanes.active().map(|(_, l)| l.machine.held()).sum(),
+            held: self.lanes.busy().map(|lane| lane.machine.held()).sum(),
             refused: self.refused.map(|(reason, _)| reason),
             refused_at_limit: self.refused.and_then(|(_, limit)| limit),
             interrupted_since: None,

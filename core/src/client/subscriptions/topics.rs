@@ -1,45 +1,124 @@
 //! The topics in use, each with the subscriptions that match it.
 
-use alloc::string::String;
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::types::TopicId;
-use crate::collections::arena::Arena;
-use crate::collections::btree::BTreeMap;
-use crate::collections::name_map::NameMap;
+use crate::base::rng::Rng;
+use crate::collections::TableKey;
+use crate::collections::arena::Handle;
+use crate::collections::cache::{Cache, CacheSlot, Links};
+use crate::collections::growth::Growth;
+use crate::collections::key::KeyedHash;
 use crate::{RealmId, SubscriptionId};
+
+/// The number of audiences that a new topic can share.
+const RECENT_AUDIENCES: usize = 8;
+
+/// What most of a node's topics have in common.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Audience {
+    realm: RealmId,
+    readers: Vec<SubscriptionId>,
+}
 
 #[derive(Debug)]
 struct Topic {
-    realm: RealmId,
-    name: String,
-    readers: Vec<SubscriptionId>,
-    /// One for each lane and for each publication in progress.
-    references: usize,
+    /// A hash of the realm and the name.
+    hash: u64,
+    name: Box<str>,
+    audience: Arc<Audience>,
+    generation: u32,
+    /// One for each lane, each resting sequence and each publication in progress.
+    references: u32,
 }
 
-/// Reference-counted topics.
 #[derive(Debug, Default)]
+struct Slot {
+    links: Links,
+    topic: Option<Topic>,
+}
+
+impl CacheSlot for Slot {
+    type Key = u64;
+
+    fn key(&self) -> Option<u64> {
+        self.topic.as_ref().map(|topic| topic.hash)
+    }
+
+    fn vacate(&mut self) {
+        self.topic = None;
+    }
+
+    fn links(&self) -> &Links {
+        &self.links
+    }
+
+    fn links_mut(&mut self) -> &mut Links {
+        &mut self.links
+    }
+}
+
+/// Reference-counted topics. The limits on their references bound their number.
+#[derive(Debug)]
 pub(super) struct Topics {
-    topics: Arena<TopicId, Topic>,
-    by_name: BTreeMap<RealmId, NameMap<TopicId>>,
+    slots: Cache<Slot, Vec<Slot>>,
+    hash: KeyedHash,
+    /// A wrapping count of insertions, which tells the topics of one slot apart.
+    generation: u32,
+    audiences: VecDeque<Arc<Audience>>,
 }
 
 impl Topics {
-    pub(super) fn len(&self) -> usize {
-        self.topics.len()
+    pub(super) fn new(rng: &mut Rng) -> Self {
+        Self {
+            slots: Cache::new(Vec::new(), Growth::heap(usize::MAX), rng),
+            hash: KeyedHash::new(rng),
+            generation: 0,
+            audiences: VecDeque::new(),
+        }
     }
 
+    pub(super) fn len(&self) -> usize {
+        self.slots.len()
+    }
+
+    #[inline]
     pub(super) fn find(&self, realm: &RealmId, name: &str) -> Option<TopicId> {
-        self.by_name.get(realm)?.get(name).copied()
+        let hash = self.hash_of(realm, name);
+        self.slots.chain(&hash).find_map(|at| {
+            let topic = self.slots[at].topic.as_ref()?;
+            (topic.hash == hash && *topic.name == *name && topic.audience.realm == *realm)
+                .then(|| TopicId::from_parts(at, topic.generation))
+        })
+    }
+
+    #[inline]
+    fn hash_of(&self, realm: &RealmId, name: &str) -> u64 {
+        self.hash.of_bytes(name.as_bytes()) ^ realm.prefix()[0]
+    }
+
+    #[inline]
+    fn get(&self, id: TopicId) -> Option<&Topic> {
+        let (at, generation) = id.parts();
+        let topic = self.slots.slots().get(at as usize)?.topic.as_ref();
+        topic.filter(|topic| topic.generation == generation)
+    }
+
+    #[inline]
+    fn get_mut(&mut self, id: TopicId) -> Option<&mut Topic> {
+        self.get(id)?;
+        self.slots[id.parts().0].topic.as_mut()
     }
 
     pub(super) fn name(&self, id: TopicId) -> &str {
-        self.topics.get(id).map_or("", |topic| &topic.name)
+        self.get(id).map_or("", |topic| &topic.name)
     }
 
     pub(super) fn readers(&self, id: TopicId) -> Option<&[SubscriptionId]> {
-        Some(&self.topics.get(id)?.readers)
+        Some(&self.get(id)?.audience.readers)
     }
 
     /// Adds a topic with one reference.
@@ -49,36 +128,40 @@ impl Topics {
         name: &str,
         readers: Vec<SubscriptionId>,
     ) -> TopicId {
-        let id = self.topics.insert(Topic {
-            realm,
+        self.generation = self.generation.wrapping_add(1);
+        let topic = Topic {
+            hash: self.hash_of(&realm, name),
             name: name.into(),
-            readers,
+            audience: share(&mut self.audiences, Audience { realm, readers }),
+            generation: self.generation,
             references: 1,
-        });
-        self.by_name.entry(realm).or_default().insert(name, id);
-        id
+        };
+        let at = self.slots.insert(|slot| slot.topic = Some(topic));
+        TopicId::from_parts(at.unwrap_or(u32::MAX), self.generation)
     }
 
     /// Adds a reference. Returns false if the topic no longer exists.
     pub(super) fn retain(&mut self, id: TopicId) -> bool {
-        self.topics.get_mut(id).map(|t| t.references += 1).is_some()
+        self.get_mut(id).map(|t| t.references += 1).is_some()
     }
 
     /// Drops a reference, and removes the topic with the last one.
     pub(super) fn release(&mut self, id: TopicId) {
-        let Some(topic) = self.topics.get_mut(id) else {
+        let Some(topic) = self.get_mut(id) else {
             return;
         };
         topic.references -= 1;
-        if topic.references == 0
-            && let Some(topic) = self.topics.remove(id)
-            && let Some(names) = self.by_name.get_mut(&topic.realm)
-        {
-            names.remove(&topic.name);
-            if names.is_empty() {
-                self.by_name.remove(&topic.realm);
+        if topic.references == 0 {
+            self.slots.remove(id.parts().0);
+            if self.len() == 0 {
+                self.shrink();
             }
         }
+    }
+
+    /// Frees storage if most of it is unused.
+    pub(super) fn shrink(&mut self) {
+        self.slots.shrink(|_| ());
     }
 
     pub(super) fn add_reader(
@@ -86,22 +169,42 @@ impl Topics {
         id: SubscriptionId,
         wants: impl Fn(&RealmId, &str) -> bool,
     ) {
-        for (_, topic) in self.topics.iter_mut() {
-            if wants(&topic.realm, &topic.name) {
-                topic.readers.push(id);
+        let is_wanted = |topic: &Topic| wants(&topic.audience.realm, &topic.name);
+        self.change_readers(&is_wanted, &|readers| readers.push(id));
+    }
+
+    pub(super) fn remove_reader(&mut self, id: SubscriptionId) {
+        let is_read = |topic: &Topic| topic.audience.readers.contains(&id);
+        self.change_readers(&is_read, &|readers| readers.retain(|reader| *reader != id));
+    }
+
+    fn change_readers(
+        &mut self,
+        select: &dyn Fn(&Topic) -> bool,
+        change: &dyn Fn(&mut Vec<SubscriptionId>),
+    ) {
+        for at in 0..self.slots.slots().len() as u32 {
+            if let Some(topic) = self.slots[at].topic.as_mut().filter(|topic| select(topic)) {
+                let mut audience = Audience::clone(&topic.audience);
+                change(&mut audience.readers);
+                topic.audience = share(&mut self.audiences, audience);
             }
         }
     }
 
-    pub(super) fn remove_reader(&mut self, id: SubscriptionId) {
-        for (_, topic) in self.topics.iter_mut() {
-            topic.readers.retain(|reader| *reader != id);
-        }
-    }
-
     pub(super) fn memory(&self) -> usize {
-        let names: usize = self.topics.iter().map(|(_, t)| t.name.capacity()).sum();
-        let by_name: usize = self.by_name.values().map(NameMap::memory).sum();
-        names + by_name + self.topics.memory()
+        let topics = self.slots.slots().iter().flat_map(|slot| &slot.topic);
+        self.slots.memory() + topics.map(|topic| topic.name.len()).sum::<usize>()
     }
+}
+
+/// Returns an equal audience from the `recent` ones, or adds this one to them.
+fn share(recent: &mut VecDeque<Arc<Audience>>, audience: Audience) -> Arc<Audience> {
+    if let Some(known) = recent.iter().find(|known| ***known == audience) {
+        return Arc::clone(known);
+    }
+    let audience = Arc::new(audience);
+    recent.truncate(RECENT_AUDIENCES - 1);
+    recent.push_front(Arc::clone(&audience));
+    audience
 }

@@ -1,6 +1,7 @@
 //! The values and the trait through which the subscriptions and their owner communicate.
 
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use crate::api::delivery::Delivery;
 use crate::base::time::{Now, WallMs};
@@ -43,8 +44,12 @@ pub(crate) trait Host {
     fn is_replaying(&self, id: SubscriptionId) -> bool;
 
     /// How far each station has been read. `None` while the owner still holds a publication from
-    /// before these offsets.
+    /// before these offsets, other than a [`deferred`](Self::deferred) one.
     fn offsets(&self, id: SubscriptionId) -> Option<Vec<StationOffset>>;
+
+    /// If facts wait for a verdict, a range that has their serial numbers. Any fact that is
+    /// deferred later gets a number beyond it.
+    fn deferred(&self, id: SubscriptionId) -> Option<Range<u64>>;
 
     /// The time up to which the stations have been read. `None` while no station carries the
     /// subscription, or one of them may still bring earlier publications.

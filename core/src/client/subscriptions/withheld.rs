@@ -6,6 +6,7 @@ use alloc::string::String;
 use super::lane_positions::LanePositions;
 use crate::NodeId;
 use crate::api::delivery::Delivery;
+use crate::api::limits::fleet::{SEQUENCES, room_for};
 use crate::base::time::WallMs;
 use crate::code::UnopenedReason;
 use crate::collections::RangeSet;
@@ -15,7 +16,7 @@ use crate::wire::SKEW_MS;
 
 /// The most sequences that are tracked. With more, a commit has no lane positions, and the next run
 /// repeats everything since the station offsets.
-const MAX_SEQUENCES: usize = 4096;
+const MAX_SEQUENCES: usize = room_for(SEQUENCES);
 
 /// How long facts of history are withheld. A distributor keeps no key for longer.
 const HISTORY_MS: u64 = ACCEPT_MS + SKEW_MS;

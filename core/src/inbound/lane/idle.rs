@@ -191,7 +191,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
 
     /// Whether the lane has state that no record keeps, and that matters until its publications
     /// have expired.
-    pub(super) fn has_passing_state(&self) -> bool {
+    pub(crate) fn has_passing_state(&self) -> bool {
         self.restart.is_pending() || self.latest.has_three_epochs() || self.replaced.is_some()
     }
 

@@ -2,6 +2,8 @@
 
 use core::fmt;
 
+use crate::api::fleet::{MEMBERS, room_for};
+
 /// The maximum of every duration: one day.
 const LONGEST_MS: u64 = 86_400_000;
 
@@ -13,10 +15,11 @@ const MAX_PUBLISHERS: usize = 1 << 24;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct SourceLimits {
-    /// Publishers that are admitted or being looked up. Default 4096, at least 1.
+    /// Publishers that are admitted or being looked up. Default 65,536, at least 1.
     ///
     /// The cache also holds a quarter as many refusals. An entry takes about 200 bytes. A reader
     /// that withholds credit gets the facts of further publishers too, but looks them up each time.
+    /// A client's readers get a `Warning` at 80 % of a limit of 1024 or more.
     pub max_publishers: usize,
     /// Facts that may wait for one lookup. Default 64, at least 1.
     pub held_per_key: u32,
@@ -42,7 +45,7 @@ pub struct SourceLimits {
 impl Default for SourceLimits {
     fn default() -> Self {
         Self {
-            max_publishers: 4096,
+            max_publishers: room_for(MEMBERS),
             held_per_key: 64,
             lookups_per_window: 64,
             window_ms: 1000,

@@ -60,11 +60,7 @@ impl<L: Copy + Eq, W: AsRef<[LinkShare<L>]> + AsMut<[LinkShare<L>]>> LookupRateL
 
     /// Whether [`take`](Self::take) would succeed.
     pub fn has(&mut self, now: Instant, limits: &SourceLimits, known: bool, link: L) -> bool {
-        let ends = |started_at: Instant| started_at.saturating_add_millis(limits.window_ms);
-        if self
-            .started_at
-            .is_some_and(|started_at| ends(started_at) <= now)
-        {
+        if self.ends_at(limits).is_some_and(|end| end <= now) {
             self.started_at = None;
             (self.taken, self.unknown) = (0, 0);
             self.shares.as_mut().fill(None);
@@ -77,6 +73,11 @@ impl<L: Copy + Eq, W: AsRef<[LinkShare<L>]> + AsMut<[LinkShare<L>]>> LookupRateL
             && (known
                 || self.unknown < limits.max_unknown()
                     && on_link().is_some_and(|on_link| on_link < limits.max_unknown_per_link()))
+    }
+
+    /// The end of the latest window.
+    pub(crate) fn ends_at(&self, limits: &SourceLimits) -> Option<Instant> {
+        Some(self.started_at?.saturating_add_millis(limits.window_ms))
     }
 
     /// The slot of `link`, or else a free one.

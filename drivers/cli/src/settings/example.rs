@@ -100,9 +100,9 @@ max_frame = "1MiB"
 [node.limits]
 links = 16
 subscriptions = 1024
-lanes = 4096                           # active pairs of publisher and topic, in all subscriptions
+lanes = 131072                         # active pairs of publisher and topic, in all subscriptions
 lane_epochs = 64                       # processes of one key that a lane can wait for at once
-resting_lanes = 16384                  # silent sequences whose last number is remembered
+resting_lanes = 131072                 # silent sequences whose last number is remembered
 dedup_entries = 1048576                # publications remembered; at most 80 bytes each, allocated as needed
 held_bytes = "256MiB"                  # publications waiting to be reordered or read
 queue_capacity = 1024                  # items queued per subscription
@@ -121,7 +121,7 @@ group_pulls = 256                      # key periods requested by id, per group
 group_publishers = 1024                # cached publisher subkeys per group
 
 [node.limits.sources]                  # lookups of publishers, for --from invited, members and org:NAME
-max_publishers = 4096                  # publishers admitted or being looked up
+max_publishers = 65536                 # publishers admitted or being looked up
 #held_per_key = 64                     # facts waiting for one lookup; default: 64, or 32768 with trust
 #lookups_per_window = 64               # per realm, half for known publishers; default: 64, or 4096 with trust
 window_ms = 1000

@@ -12,8 +12,8 @@ use tidings::{RealmId, Subscribe};
 use crate::files::state_file::{StateFile, StateFileError, StateFileLock};
 
 const FORM: &str = "tidings-positions-v1";
-/// Enough for the largest positions in hex.
-const MAX_BYTES: u64 = 32 << 20;
+/// Enough for the default number of sequences with the longest topics, or for a million usual ones.
+const MAX_BYTES: u64 = 256 << 20;
 const START_OVER: &str = "name another file, or remove it to start over";
 
 /// Keeps a subscription's checkpoint between runs, in the format of `tidings sub --resume`.
@@ -90,9 +90,20 @@ impl CheckpointFile {
         if self.checkpoint() == Some(checkpoint) {
             return Ok(());
         }
-        let line = checkpoint_text(self.realm, &self.filter, checkpoint);
-        let replaced = self.file.replace(line.as_bytes());
+        let frame = checkpoint_text(self.realm, &self.filter, &[]);
+        if (frame.len() + 2 * checkpoint.len()) as u64 > MAX_BYTES {
+            return Err(CheckpointFileError(format!(
+                "cannot save positions in {}: they exceed {} MiB. lower the limit resting_lanes",
+                self.path.display(),
+                MAX_BYTES >> 20
+            )));
+        }
+        let replaced = self
+            .file
+            .replace_in_parts(text_parts(self.realm, &self.filter, checkpoint));
         replaced.map_err(|error| cannot_save(&self.path, error))?;
+        // The old copy goes first, because a large one would add to the peak of memory.
+        drop(self.checkpoint.take());
         self.checkpoint = Some(checkpoint.to_vec());
         Ok(())
     }
@@ -100,13 +111,23 @@ impl CheckpointFile {
 
 /// The content of a checkpoint file.
 pub fn checkpoint_text(realm: RealmId, filter: &str, checkpoint: &[u8]) -> String {
+    text_parts(realm, filter, checkpoint).collect()
+}
+
+/// Produces that content piece by piece, because a fleet's positions take megabytes.
+fn text_parts(realm: RealmId, filter: &str, checkpoint: &[u8]) -> impl Iterator<Item = String> {
     let content = Content {
         form: FORM.into(),
         realm: realm.to_string(),
         filter: filter.to_owned(),
-        positions: base16ct::lower::encode_string(checkpoint),
+        positions: String::new(),
     };
-    serde_json::to_string(&content).expect("strings can be encoded") + "\n"
+    let mut start = serde_json::to_string(&content).expect("strings can be encoded");
+    let end = start.split_off(start.len() - r#""}"#.len()) + "\n";
+    let digits = checkpoint
+        .chunks(32 << 10)
+        .map(base16ct::lower::encode_string);
+    [start].into_iter().chain(digits).chain([end])
 }
 
 fn read(path: &Path, realm: RealmId, filter: &str) -> Result<Option<Vec<u8>>, String> {

@@ -92,6 +92,14 @@ impl StateFile {
     /// # Errors
     /// The file cannot be written, renamed or synced.
     pub fn replace(&self, content: &[u8]) -> Result<(), StateFileError> {
+        self.replace_in_parts([content])
+    }
+
+    /// Like [`replace`](Self::replace), for content that need not be in memory all at once.
+    pub(crate) fn replace_in_parts(
+        &self,
+        parts: impl IntoIterator<Item = impl AsRef<[u8]>>,
+    ) -> Result<(), StateFileError> {
         let mut temporary = self.temporary()?;
         if let Ok(old) = fs::metadata(&self.path) {
             #[cfg(unix)]
@@ -99,7 +107,9 @@ impl StateFile {
             // Some file systems have no permissions to set.
             temporary.as_file().set_permissions(old.permissions()).ok();
         }
-        temporary.write_all(content)?;
+        for part in parts {
+            temporary.write_all(part.as_ref())?;
+        }
         temporary.as_file().sync_all()?;
         temporary.persist(&self.path).map_err(io::Error::from)?;
         #[cfg(unix)]

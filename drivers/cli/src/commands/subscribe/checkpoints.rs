@@ -14,8 +14,6 @@ pub(super) struct Checkpoints {
     waiting: VecDeque<(u64, Vec<u8>)>,
     bytes: usize,
     next_offset: u64,
-    /// The newest positions whose output has been consumed.
-    reached: Option<Vec<u8>>,
 }
 
 impl Checkpoints {
@@ -36,15 +34,17 @@ impl Checkpoints {
         self.waiting.push_back((produced, positions));
     }
 
-    /// Returns the newest positions that cover no more than `consumed` bytes of output.
-    pub(super) fn advance(&mut self, consumed: u64) -> Option<&[u8]> {
+    /// Removes the positions that cover no more than `consumed` bytes of output, and returns the
+    /// newest of them.
+    pub(super) fn advance(&mut self, consumed: u64) -> Option<Vec<u8>> {
+        let mut reached = None;
         while let Some((_, positions)) =
             self.waiting.pop_front_if(|(offset, _)| *offset <= consumed)
         {
             self.bytes -= positions.len();
-            self.reached = Some(positions);
+            reached = Some(positions);
         }
-        self.reached.as_deref()
+        reached
     }
 }
 
@@ -60,6 +60,6 @@ mod tests {
         }
         let reached =
             [9, 10, 29, 59, 60].map(|consumed| checkpoints.advance(consumed).map(|bytes| bytes[0]));
-        assert_eq!(reached, [None, Some(1), Some(2), Some(2), Some(6)]);
+        assert_eq!(reached, [None, Some(1), Some(2), None, Some(6)]);
     }
 }

@@ -6,10 +6,11 @@ use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::time::Duration;
 
-use tidings::code::{DropReason, SubscribeRefusal};
+use tidings::code::{DiagnosticCode, DropReason, SubscribeRefusal};
 use tidings::reader::{PATIENCE, SavePace};
 use tidings::{Delivery, Item, Notice, StationRef};
 use tidings_common::CheckpointFile;
+use tidings_common::node::Driver;
 use tidings_tokio::Node;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -198,7 +199,8 @@ impl<'a> Reader<'a> {
     fn handle_queued(&mut self, first: Item) {
         let mut next = Some(first);
         while let Some(item) = next.take() {
-            if matches!(item, Item::Notice(_)) {
+            // A fleet can bring a notice for each sequence, and those change no status.
+            if matches!(&item, Item::Notice(notice) if notice.numbering().is_none()) {
                 self.log_status();
             }
             self.handle(item);
@@ -410,7 +412,7 @@ impl<'a> Reader<'a> {
         let consumed = self.output.consumed();
         self.unsaved.take_if(|offset| *offset <= consumed);
         let reached = self.checkpoints.advance(consumed);
-        let Some(positions) = reached.filter(|_| reached != file.checkpoint()) else {
+        let Some(positions) = reached.filter(|new| Some(&new[..]) != file.checkpoint()) else {
             return Ok(());
         };
         if let Err(error) = Shutdown::saving(|| self.output.sync()) {
@@ -418,7 +420,7 @@ impl<'a> Reader<'a> {
             self.position_file = None;
             return output_failed(&error).map(drop);
         }
-        Shutdown::saving(|| file.save(positions))?;
+        Shutdown::saving(|| file.save(&positions))?;
         self.next_save = Instant::now() + SAVE_INTERVAL;
         Ok(())
     }
@@ -513,6 +515,14 @@ impl<'a> Reader<'a> {
 
     /// Records the numbers that were refused for being unsealed, which the stream does not show.
     fn audit_unsealed(&mut self) {
+        // The node's status visits every cached verdict.
+        if self
+            .node
+            .lock_client(|client| client.reported(DiagnosticCode::ClearRefused))
+            == 0
+        {
+            return;
+        }
         for run in self.node.status().refused_in_clear {
             if first_time(&mut self.logged.unsealed_refused) {
                 log(format_args!(
