@@ -47,8 +47,17 @@ fn run(command: Command) -> Result<Exit, Failure> {
         Command::Completions { shell } => manual::print_completions(shell),
         Command::Config(command) => config::run(command),
         Command::Conformance(args) => block_on(conformance::run(args)),
-        Command::Data(DataCommand::Backup { dir, dest }) => block_on(data::backup(&dir, &dest)),
+        Command::Data(DataCommand::Backup {
+            dir,
+            dest,
+            backbone,
+        }) => block_on(data::backup(&dir, &dest, &backbone)),
         Command::Data(DataCommand::Check { dir, json }) => data::check(&dir, json),
+        Command::Data(DataCommand::Upload {
+            dir,
+            backbone,
+            keep_bytes,
+        }) => block_on(data::upload(&dir, &backbone, keep_bytes)),
         Command::Demo(args) => block_on(demo::run(args)),
         Command::Distributor(command) => block_on(distributor::run(command)),
         Command::Explain { code } => explain::run(code.as_deref()),

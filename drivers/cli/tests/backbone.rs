@@ -6,6 +6,7 @@ mod cluster;
 mod failover;
 mod full_log;
 mod history;
+mod idle;
 mod leaves;
 mod limits;
 pub(crate) mod nats;

@@ -6,6 +6,8 @@ pub use crate::node::steps::distance::{
 };
 #[cfg(feature = "files")]
 pub use crate::node::steps::finishing::drain_while_advancing;
+#[cfg(feature = "data")]
+pub use crate::store::data::backup::backup_with;
 
 /// The most bytes of an outgoing WebSocket message, which are those of one TLS record. Browsers and
 /// stations read only whole messages, so a longer one would make a slow link look silent.

@@ -3,24 +3,26 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_nats::HeaderMap;
 use async_nats::header::NATS_EXPECTED_STREAM;
 use async_nats::jetstream::context::RequestErrorKind;
 use async_nats::jetstream::publish::PublishAck;
 use async_nats::jetstream::response::Response;
 use async_nats::jetstream::{self, Context};
+use async_nats::{HeaderMap, StatusCode};
 use bytes::Bytes;
 use futures_util::future::select_ok;
 use futures_util::{FutureExt, StreamExt};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::fault::{Attempt, Fault};
 use crate::link::Link;
 
 /// The time that JetStream has for an answer.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a step of a backup or an upload waits out passing faults, such as an election.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 /// The interval at which an unanswered request is repeated, if that does no harm.
 const REPEAT_INTERVAL: Duration = Duration::from_millis(250);
 /// The repeats fill the time of the first request.
@@ -101,6 +103,57 @@ impl Api {
         link.payload.learn_from(len, request).await
     }
 
+    /// Appends messages in order to a stream that ends with the number `last`, and that nobody else
+    /// writes to.
+    pub(crate) async fn publish_all(
+        &self,
+        subject: &str,
+        last: u64,
+        messages: &[Bytes],
+    ) -> Attempt<()> {
+        let (link, mut rest, mut last) = (&self.link, messages, last);
+        // The servers of a cluster take a moment to learn the subject of a new stream.
+        if let (0, [first, later @ ..]) = (last, messages) {
+            retry(|| self.publish_window(subject, 0, std::slice::from_ref(first))).await?;
+            (rest, last) = (later, 1);
+        }
+        let longest = rest.iter().map(Bytes::len).max().unwrap_or(0);
+        let sent = self.publish_window(subject, last, rest);
+        let sent = link.payload.learn_from(longest, sent).await;
+        sent.map_err(|fault| match longest > link.payload.get() {
+            true => Fault::lasting(format_args!(
+                "a message has {longest} bytes; raise max_payload"
+            )),
+            false => fault,
+        })
+    }
+
+    async fn publish_window(&self, subject: &str, last: u64, messages: &[Bytes]) -> Attempt<()> {
+        let (client, inbox) = (&self.link.client, self.link.client.new_inbox());
+        let window = async {
+            let mut replies = client
+                .subscribe(inbox.clone())
+                .await
+                .map_err(Fault::passing)?;
+            for bytes in messages {
+                let sent =
+                    client.publish_with_reply(subject.to_owned(), inbox.clone(), bytes.clone());
+                sent.await.map_err(Fault::passing)?;
+            }
+            for expected in (last + 1..).take(messages.len()) {
+                let reply = replies.next().await;
+                let reply = reply.filter(|reply| reply.status != Some(StatusCode::NO_RESPONDERS));
+                let reply = reply.ok_or_else(|| Fault::passing("it does not answer"))?;
+                let response = serde_json::from_slice(&reply.payload).map_err(Fault::passing)?;
+                if into_result::<PublishAck>(response)?.sequence != expected {
+                    return Err(Fault::lasting("a message is out of order; try again"));
+                }
+            }
+            Ok(())
+        };
+        self.link.within(PATIENCE, window).await
+    }
+
     /// The names of all streams that store `subject`, in any domain that is connected.
     ///
     /// Each of them refuses a message that is meant for another stream, so nothing is stored.
@@ -141,6 +194,21 @@ where
         biased;
         first = request() => first,
         Ok((answer, _)) = select_ok(repeats) => Ok(answer),
+    }
+}
+
+/// Repeats an operation after passing faults, for up to [`PATIENCE`].
+pub(crate) async fn retry<T, F>(operation: impl Fn() -> F) -> Attempt<T>
+where
+    F: Future<Output = Attempt<T>>,
+{
+    let started = Instant::now();
+    loop {
+        match operation().await {
+            Err(fault) if fault.passes() && started.elapsed() < PATIENCE => {}
+            result => return result,
+        }
+        sleep(REPEAT_INTERVAL).await;
     }
 }
 

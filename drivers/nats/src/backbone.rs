@@ -5,16 +5,19 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_nats::jetstream::stream::Info;
 use tidings::RealmId;
+use tidings::internal::backbone::{finish_start, start_without_records};
 use tidings_tokio::{StationServer, StationServerBuilder};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
-use crate::api::Api;
+use crate::api::{Api, retry};
+use crate::bookmark::{self, Past};
 use crate::connection::{Connection, parse_server};
 use crate::demand::Demand;
-use crate::layout::{Age, Layout, MAX_AGE};
+use crate::layout::{Age, Description, Layout, MAX_AGE};
 use crate::link::Link;
 use crate::login::Login;
 use crate::others::Others;
@@ -22,9 +25,10 @@ use crate::records::Records;
 use crate::requests::Requests;
 use crate::stream::{LONG_PAUSE, Stream, Warnings};
 use crate::terms::TermStream;
-use crate::{BackboneError, Credentials, Health};
+use crate::watch::Watcher;
+use crate::{BackboneError, Credentials, Health, setup};
 
-/// How long a starting station waits until it has read the stored records.
+/// How long a starting station, and its nodes, wait until it has read the stored records.
 const RECORDS_TIMEOUT: Duration = Duration::from_secs(8);
 /// A log must hold at least the longest publication.
 const MIN_KEEP_BYTES: u64 = 1 << 20;
@@ -41,6 +45,7 @@ pub struct Backbone {
     domain: Option<String>,
     ages: BTreeMap<RealmId, Age>,
     keep_bytes: Option<u64>,
+    only_grows: bool,
     refuses_when_full: Option<bool>,
     waits: bool,
     health: Health,
@@ -65,6 +70,7 @@ impl Backbone {
             domain: None,
             ages: BTreeMap::new(),
             keep_bytes: None,
+            only_grows: false,
             refuses_when_full: None,
             waits: false,
             health: Health::default(),
@@ -112,6 +118,7 @@ impl Backbone {
     ///
     /// This is much faster, but the station then refuses subscribers that cannot verify batches.
     /// The setting is stored with each realm's stream, and all its stations must agree with it.
+    /// An uploaded history with batch signatures turns it on.
     pub fn batch_signatures(mut self, allow: bool) -> Self {
         self.batch_signatures = allow;
         self
@@ -124,6 +131,11 @@ impl Backbone {
     pub fn keep_bytes(mut self, bytes: u64) -> Self {
         self.keep_bytes = Some(bytes);
         self
+    }
+
+    pub(crate) fn keep_bytes_at_least(mut self, bytes: u64) -> Self {
+        self.only_grows = true;
+        self.keep_bytes(bytes)
     }
 
     /// Whether a stream that has reached its size refuses publications as `not_stored`, and removes
@@ -234,27 +246,36 @@ impl Backbone {
         self,
         station: StationServerBuilder,
     ) -> Result<StationServer, BackboneError> {
-        self.check()?;
-        let link = self.connect().await?;
-        let layout = Layout {
-            name: self.name,
-            replicas: self.replicas,
-            is_clustered: link.client.server_info().cluster.is_some(),
-            batch_signatures: self.batch_signatures,
-            keep_bytes: (self.keep_bytes).map(|bytes| bytes.try_into().unwrap_or(i64::MAX)),
-            refuses_when_full: self.refuses_when_full,
+        self.start_after(&mut Past::default(), station).await
+    }
+
+    pub(crate) async fn start_after(
+        self,
+        past: &mut Past,
+        station: StationServerBuilder,
+    ) -> Result<StationServer, BackboneError> {
+        let (api, mut layout) = self.connect().await?;
+        let link = Arc::clone(&api.link);
+        // The streams of further realms must be created with the same setting. If JetStream is not
+        // ready for this question, the conflict below repeats it.
+        layout.batch_signatures |=
+            self.realms.len() > 1 && self.has_uploaded_batches(&api, &layout).await;
+        let opened = match self.open_logs(&api, &layout, past).await {
+            Err(BackboneError::Incompatible { .. })
+                if !layout.batch_signatures && self.has_uploaded_batches(&api, &layout).await =>
+            {
+                layout.batch_signatures = true;
+                self.open_logs(&api, &layout, past).await?
+            }
+            opened => opened?,
         };
-        let api = Api::new(Arc::clone(&link), self.domain.as_deref());
-        let open = |wanted| Stream::open(&api, wanted, self.waits);
-        let (mut logs, mut max_entry) = (BTreeMap::new(), usize::MAX);
-        let mut ages = Vec::new();
-        for realm in &self.realms {
-            let age = self.ages.get(realm).copied();
-            let (stream, max_message, found_age) = open(layout.log(*realm, age)).await?;
-            ages.extend(age.map(|age| (*realm, age.given(found_age))));
-            max_entry = max_entry.min(max_message);
-            logs.insert(*realm, stream);
+        let (mut ages, mut max_entry) = (Vec::new(), usize::MAX);
+        for (realm, stream, info) in &opened {
+            let age = self.ages.get(realm);
+            ages.extend(age.map(|age| (*realm, age.given(info.config.max_age))));
+            max_entry = max_entry.min(stream.max_message(info));
         }
+        let open = |wanted| Stream::open(&api, wanted, self.waits);
         let terms = Stream::new(&api, layout.terms());
         let streams = [
             open(layout.short_records()).await?.0,
@@ -268,18 +289,24 @@ impl Backbone {
 
         let station = station.configure(|config| {
             let ages = ages.iter();
-            ages.fold(config, |config, (realm, age)| {
+            ages.fold(start_without_records(config), |config, (realm, age)| {
                 config.keep_on_backbone(*realm, *age)
             })
             .backbone(&layout.name, self.realms, max_entry)
-            .batch_signatures(self.batch_signatures)
+            .batch_signatures(layout.batch_signatures)
             .store_records(true)
+            .stored_records(past.take_records())
         });
         let server = station.start().await.map_err(BackboneError::Station)?;
         let station = server.handle();
-        station.with(|station, _| station.set_records_available(false));
 
-        let mut tasks = JoinSet::new();
+        let (mut tasks, mut logs) = (JoinSet::new(), BTreeMap::new());
+        for (realm, stream, info) in opened {
+            let mut watcher = Watcher::new(station.clone(), realm, stream.clone());
+            watcher.report(info).await;
+            tasks.spawn(watcher.run());
+            logs.insert(realm, stream);
+        }
         let (current, mut changes) = watch::channel([false; 4]);
         let records = Records {
             station: station.clone(),
@@ -305,10 +332,62 @@ impl Backbone {
         if timeout(RECORDS_TIMEOUT, loaded).await.is_err() {
             tracing::warn!("still reading the stored records; lookups fail until that is done");
         }
+        server.handle().with(|station, _| finish_start(station));
         Ok(server)
     }
 
-    async fn connect(&self) -> Result<Arc<Link>, BackboneError> {
+    /// Opens the stream of each realm, and marks what it lacks of the `past`.
+    async fn open_logs(
+        &self,
+        api: &Api,
+        layout: &Layout,
+        past: &mut Past,
+    ) -> Result<Vec<(RealmId, Stream, Info)>, BackboneError> {
+        let mut logs = Vec::new();
+        for &realm in &self.realms {
+            let wanted = layout.log(realm, self.ages.get(&realm).copied());
+            let (stream, info) = Stream::open(api, wanted, self.waits).await?;
+            if let Some(past) = past.realms.get_mut(&realm) {
+                let reconciled = retry(|| bookmark::reconcile(&stream, past)).await;
+                *past = reconciled.map_err(|fault| BackboneError::Stream {
+                    name: stream.name().to_owned(),
+                    cause: fault.to_string(),
+                })?;
+            }
+            logs.push((realm, stream, info));
+        }
+        Ok(logs)
+    }
+
+    /// Whether an uploaded history has batch signatures. A single station allows them by default,
+    /// so its operator has never had to ask for them.
+    async fn has_uploaded_batches(&self, api: &Api, layout: &Layout) -> bool {
+        for &realm in &self.realms {
+            if let Ok(Some(info)) = setup::get(api, &layout.log(realm, None)).await
+                && let Some(found) = Description::of(&info.config)
+                && found.upload.is_some()
+                && found.batch_signatures
+            {
+                return true;
+            }
+        }
+        false
+    }
+
+    pub(crate) async fn connect(&self) -> Result<(Api, Layout), BackboneError> {
+        self.check()?;
+        let layout = Layout {
+            name: self.name.clone(),
+            replicas: self.replicas,
+            batch_signatures: self.batch_signatures,
+            keep_bytes: (self.keep_bytes).map(|bytes| bytes.try_into().unwrap_or(i64::MAX)),
+            only_grows: self.only_grows,
+            refuses_when_full: self.refuses_when_full,
+        };
+        Ok((Api::new(self.link().await?, self.domain.as_deref()), layout))
+    }
+
+    async fn link(&self) -> Result<Arc<Link>, BackboneError> {
         let warnings = Warnings::default();
         loop {
             match Link::connect(&self.connection, &self.health).await {

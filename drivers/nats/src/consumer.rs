@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use crate::api::{Api, REQUEST_TIMEOUT, insist};
 use crate::connection::SUBSCRIPTION_CAPACITY;
 use crate::fault::{Attempt, Fault};
+use crate::layout;
 
 /// The server ends a pull after this time, which shows that the consumer still exists.
 const PULL_EXPIRY: Duration = Duration::from_secs(1);
@@ -181,12 +182,12 @@ impl Consumer {
         )]
         let stored_at =
             std::time::SystemTime::from(info.published).duration_since(std::time::UNIX_EPOCH)?;
-        Ok(Entry {
+        Ok(layout::undate(Entry {
             sequence: info.stream_sequence,
             stored_at: WallMs::new(stored_at.as_millis().try_into()?),
             // A slice would keep the connection's whole read buffer alive.
             bytes: Bytes::copy_from_slice(&message.payload),
-        })
+        }))
     }
 
     /// Deletes the consumer, and waits until another one can take its place.

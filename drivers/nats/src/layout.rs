@@ -13,8 +13,8 @@
 //!
 //! A stream's name is its subject with `_` in place of each dot. Its description is
 //! `tidings layout 1`, to which a log with batch signatures adds `, batch signatures`. A station
-//! refuses any other description. An empty message in a record stream asks the stations to read
-//! that stream again.
+//! refuses any other description, except that of an upload. An empty message in a record stream
+//! asks the stations to read that stream again.
 //!
 //! Streams use file storage, the retention policy `limits` and the discard policy `old`. Stations
 //! keep an operator's changes to a log's limits, unless `keep`, `keep_bytes` or `keep_full` replace
@@ -37,8 +37,26 @@
 //!
 //! A station has one append in flight per realm, and the publications that arrive meanwhile share
 //! the next entry, up to 256 KiB. Readers drop copies, so nothing depends on `Nats-Msg-Id` or the
-//! duplicate window. A station appends an empty entry when a log has been silent for 4 to 5 s, and
-//! before it accepts a subscription.
+//! duplicate window. A station appends an empty entry before it accepts a subscription, and when a
+//! log has been silent for 48 to 60 s. It waits only 4 to 5 s if the stream's age is below 30
+//! minutes, or if the stream's state does not confirm the last entry.
+//!
+//! # Uploads
+//!
+//! NATS dates each message anew, so an uploaded message carries its original time:
+//!
+//! ```text
+//! message = "UPLOADED" ‖ stored time in Unix ms (8) ‖ entry
+//! ```
+//!
+//! Such a log has the description `tidings layout 2, upload ID-LAST`, with the id and the last
+//! number of the uploaded log, and with the same suffix for batch signatures. Stations append plain
+//! entries to it. A hole becomes a marker. If the uploaded log had removed entries, the stream
+//! begins with the number 2.
+//!
+//! During the upload, the description is `tidings layout 2, unfinished upload`, and the subject is
+//! `tidings.NAME.upload.RANDOM`. The uploaded messages keep that subject. The empty stream that an
+//! upload replaces gets such a subject too, just before its deletion.
 //!
 //! # Subjects without a stream
 //!
@@ -55,18 +73,26 @@
 //! for terms. After a rollback, it may therefore serve an earlier term until another station has
 //! written the latest one back.
 
+use std::fmt;
 use std::time::Duration;
 
 use async_nats::jetstream::ErrorCode;
 use async_nats::jetstream::stream::{
     ClusterInfo, Config, DiscardPolicy, Info, PersistenceMode, RetentionPolicy, StorageType,
 };
-use tidings::{RealmId, topic};
+use bytes::Bytes;
+use tidings::backbone::Entry;
+use tidings::{RealmId, WallMs, topic};
 
 use crate::size;
 
-/// The start of every stream's description. Any change to the stored data needs a new number.
+/// The start of a new stream's description. Any change to the stored data needs a new number.
 const VERSION: &str = "tidings layout 1";
+const UPLOAD_VERSION: &str = "tidings layout 2, upload ";
+pub(crate) const UNFINISHED: &str = "tidings layout 2, unfinished upload";
+const UPLOADED: &[u8; 8] = b"UPLOADED";
+/// The bytes that an uploaded message adds to its entry.
+pub(crate) const DATE_BYTES: usize = 16;
 const BATCH_SUFFIX: &str = ", batch signatures";
 /// The longest life of a publication, including the tolerated clock skew.
 const LOG_AGE: Duration = Duration::from_mins(65);
@@ -81,11 +107,80 @@ pub(crate) struct Layout {
     pub(crate) name: String,
     /// The replicas that the settings name.
     pub(crate) replicas: Option<usize>,
-    /// Whether the server names a cluster. A lone leaf node does so too.
-    pub(crate) is_clustered: bool,
     pub(crate) batch_signatures: bool,
     pub(crate) keep_bytes: Option<i64>,
+    /// Whether a log with more room than `keep_bytes` keeps it.
+    pub(crate) only_grows: bool,
     pub(crate) refuses_when_full: Option<bool>,
+}
+
+/// What the description of a usable stream says.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Description {
+    /// The name of the log whose upload began the stream.
+    pub(crate) upload: Option<String>,
+    pub(crate) batch_signatures: bool,
+}
+
+impl Description {
+    pub(crate) fn of(config: &Config) -> Option<Self> {
+        let text = config.description.as_deref()?;
+        let without_suffix = text.strip_suffix(BATCH_SUFFIX);
+        let upload = match without_suffix.unwrap_or(text) {
+            VERSION => None,
+            other => Some(
+                other
+                    .strip_prefix(UPLOAD_VERSION)
+                    .filter(|name| !name.contains(','))?,
+            ),
+        };
+        Some(Self {
+            upload: upload.map(String::from),
+            batch_signatures: without_suffix.is_some(),
+        })
+    }
+}
+
+impl fmt::Display for Description {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let suffix = if self.batch_signatures {
+            BATCH_SUFFIX
+        } else {
+            ""
+        };
+        match &self.upload {
+            Some(name) => write!(f, "{UPLOAD_VERSION}{name}{suffix}"),
+            None => write!(f, "{VERSION}{suffix}"),
+        }
+    }
+}
+
+/// The message that uploads an entry.
+pub(crate) fn date(entry: &Entry) -> Bytes {
+    let time = entry.stored_at.as_millis().to_be_bytes();
+    [&UPLOADED[..], &time, &entry.bytes].concat().into()
+}
+
+/// The time that a message carries, if it was uploaded.
+pub(crate) fn original_time(message: &[u8]) -> Option<WallMs> {
+    let millis = message.strip_prefix(UPLOADED)?.first_chunk()?;
+    Some(WallMs::new(u64::from_be_bytes(*millis)))
+}
+
+/// The entry in a message. Its time is never later than that of NATS, so times do not fall.
+pub(crate) fn undate(mut message: Entry) -> Entry {
+    if let Some(time) = original_time(&message.bytes) {
+        message.stored_at = message.stored_at.min(time);
+        message.bytes = message.bytes.slice(DATE_BYTES..);
+    }
+    message
+}
+
+pub(crate) fn discard(refuses_when_full: bool) -> DiscardPolicy {
+    match refuses_when_full {
+        true => DiscardPolicy::New,
+        false => DiscardPolicy::Old,
+    }
 }
 
 /// The age that the settings name for a log.
@@ -124,16 +219,12 @@ pub(crate) struct Wanted {
 impl Layout {
     /// `age` is the one that the settings name.
     pub(crate) fn log(&self, realm: RealmId, age: Option<Age>) -> Wanted {
-        let suffix = if self.batch_signatures {
-            BATCH_SUFFIX
-        } else {
-            ""
+        let description = Description {
+            upload: None,
+            batch_signatures: self.batch_signatures,
         };
-        let mut log = self.stream(
-            &format!("log.{realm}"),
-            age.map_or(LOG_AGE, Age::least),
-            suffix,
-        );
+        let mut log = self.stream(&format!("log.{realm}"), age.map_or(LOG_AGE, Age::least));
+        log.config.description = Some(description.to_string());
         log.age = age;
         log.config.max_bytes = self.keep_bytes.unwrap_or_default();
         log.holds_records = false;
@@ -142,27 +233,25 @@ impl Layout {
     }
 
     pub(crate) fn short_records(&self) -> Wanted {
-        self.stream("records.short", SHORT_RECORD_AGE, "")
+        self.stream("records.short", SHORT_RECORD_AGE)
     }
 
     pub(crate) fn long_records(&self) -> Wanted {
-        self.stream("records.long", LONG_RECORD_AGE, "")
+        self.stream("records.long", LONG_RECORD_AGE)
     }
 
     /// Terms have their own stream, because releases up to 0.1.3 would refuse them.
     pub(crate) fn terms(&self) -> Wanted {
-        self.stream("records.terms", LONG_RECORD_AGE, "")
+        self.stream("records.terms", LONG_RECORD_AGE)
     }
 
-    fn stream(&self, path: &str, max_age: Duration, suffix: &str) -> Wanted {
+    fn stream(&self, path: &str, max_age: Duration) -> Wanted {
         let subject = format!("tidings.{}.{path}", self.name);
-        let default_replicas = if self.is_clustered { 3 } else { 1 };
         let config = Config {
             name: subject.replace('.', "_"),
             subjects: vec![subject],
-            description: Some(format!("{VERSION}{suffix}")),
+            description: Some(VERSION.into()),
             max_age,
-            num_replicas: self.replicas.unwrap_or(default_replicas),
             ..Config::default()
         };
         Wanted {
@@ -171,6 +260,17 @@ impl Layout {
             age: None,
             holds_records: true,
         }
+    }
+
+    /// A subject to which no station publishes. `inbox` makes it unique.
+    pub(crate) fn upload_subject(&self, inbox: &str) -> String {
+        let random = inbox.rsplit('.').next().unwrap_or_default();
+        format!("tidings.{}.upload.{random}", self.name)
+    }
+
+    /// Whether an upload has taken a stream away from the stations.
+    pub(crate) fn is_closed(&self, found: &Config) -> bool {
+        matches!(&found.subjects[..], [subject] if subject.starts_with(&self.upload_subject("")))
     }
 
     /// The subject on which stations reach each other about `matter`. It lies among those of
@@ -206,12 +306,31 @@ impl Wanted {
         !self.holds_records
     }
 
+    /// `is_clustered` says whether the server names a cluster. A lone leaf node does so too.
+    pub(crate) fn to_create(&self, is_clustered: bool) -> Config {
+        let default_replicas = if is_clustered { 3 } else { 1 };
+        Config {
+            num_replicas: self.layout.replicas.unwrap_or(default_replicas),
+            ..self.config.clone()
+        }
+    }
+
+    /// The size that an existing stream must get, unless it keeps its own.
+    pub(crate) fn new_size(&self, found: &Config) -> Option<i64> {
+        let bytes = self.config.max_bytes;
+        let changes = match self.layout.only_grows {
+            true => (1..bytes).contains(&found.max_bytes),
+            false => bytes > 0 && bytes != found.max_bytes,
+        };
+        changes.then_some(bytes)
+    }
+
     /// What a log must do at its size, if the settings say so.
     pub(crate) fn discard(&self) -> Option<DiscardPolicy> {
-        match self.layout.refuses_when_full.filter(|_| self.is_log())? {
-            true => Some(DiscardPolicy::New),
-            false => Some(DiscardPolicy::Old),
-        }
+        self.layout
+            .refuses_when_full
+            .filter(|_| self.is_log())
+            .map(discard)
     }
 
     /// Whether a realm is kept forever, but its stream removes entries at its size.
@@ -250,12 +369,17 @@ impl Wanted {
     pub(crate) fn conflict(&self, found: &Config) -> Option<String> {
         let [expected, description] =
             [&self.config, found].map(|config| config.description.as_deref().unwrap_or_default());
-        if description != expected {
-            return Some(match description.strip_prefix(VERSION) {
-                Some("") => "has batch signatures off; turn them off for this station".into(),
-                Some(BATCH_SUFFIX) => {
-                    "has batch signatures on; turn them on for this station".into()
-                }
+        if self.layout.is_closed(found) {
+            return Some(
+                "has an unfinished upload; wait for it, or run tidings data upload again".into(),
+            );
+        }
+        let known = Description::of(found).filter(|known| self.is_log() || known.upload.is_none());
+        let has_batches = known.map(|known| known.batch_signatures);
+        if has_batches != Some(self.is_log() && self.layout.batch_signatures) {
+            return Some(match has_batches {
+                Some(false) => "has batch signatures off; turn them off for this station".into(),
+                Some(true) => "has batch signatures on; turn them on for this station".into(),
                 _ if description.starts_with("tidings layout") => format!(
                     "is marked {description:?}, not {expected:?}; upgrade this station, or choose another backbone name"
                 ),

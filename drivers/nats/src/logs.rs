@@ -12,7 +12,7 @@ use crate::demand::Demand;
 use crate::fault::{Attempt, Kind};
 use crate::stream::Stream;
 
-/// Stations append at least every 5 s, so a longer silence means that the consumer is stuck.
+/// A consumer that is silent for this long is stuck, unless the stream is known to have no news.
 const STUCK: Duration = Duration::from_secs(7);
 /// A station that has missed more entries than this continues at the end of the stream.
 const MAX_CATCH_UP: u64 = 100_000;
@@ -42,9 +42,18 @@ async fn follow_once(
     let mut consumer = stream.consumer(from).await?;
     stream.succeeded("follow");
     station.with(|station, now| station.handle_backbone(now, Event::Following { realm }));
-    while let Some(entry) = demand.pace(consumer.next(STUCK)).await? {
-        *head = Some(entry.sequence);
-        station.with(|station, now| station.handle_backbone(now, Event::Next { realm, entry }));
+    loop {
+        match demand.pace(consumer.next(STUCK)).await? {
+            Some(entry) => {
+                *head = Some(entry.sequence);
+                let event = Event::Next { realm, entry };
+                station.with(|station, now| station.handle_backbone(now, event));
+            }
+            None if stream
+                .take_noted_end()
+                .is_some_and(|end| Some(end) == *head) => {}
+            None => break,
+        }
     }
     consumer.close().await;
     Ok(())

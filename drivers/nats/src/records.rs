@@ -303,7 +303,7 @@ impl Records {
 }
 
 /// The index of the stream that stores a record.
-fn stream_of(record: &Record) -> usize {
+pub(crate) fn stream_of(record: &Record) -> usize {
     if is_term(record) {
         return TERMS;
     }

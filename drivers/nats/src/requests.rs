@@ -13,7 +13,6 @@ use crate::demand::Demand;
 use crate::layout::Layout;
 use crate::link::Link;
 use crate::pages::Pages;
-use crate::size;
 use crate::stream::Stream;
 use crate::{anycast, logs};
 
@@ -50,8 +49,6 @@ impl Requests {
             );
             self.tasks.spawn(follower);
             self.tasks.spawn(logs::watch_subject(stream.clone()));
-            let evictions = size::watch(self.station.clone(), *realm, stream.clone());
-            self.tasks.spawn(evictions);
         }
         let (station, link) = (self.station.clone(), Arc::clone(&self.link));
         let realms: Vec<_> = self.logs.keys().copied().collect();

@@ -31,7 +31,8 @@ pub(crate) async fn get(api: &Api, wanted: &Wanted) -> Attempt<Option<Info>> {
 }
 
 async fn create(api: &Api, wanted: &Wanted) -> Attempt<Info> {
-    let mut config: Config = wanted.config.clone();
+    // A lone server may have become a cluster since the station started.
+    let mut config = wanted.to_create(api.link.client.server_info().cluster.is_some());
     loop {
         let subject = format!("STREAM.CREATE.{}", config.name);
         let fault = match api.request(subject, &json!(config)).await {
@@ -67,34 +68,47 @@ fn shared_subject(wanted: &Wanted, other: &str) -> Fault {
 
 /// Applies the limits that the settings name to an existing stream.
 pub(crate) async fn apply_limits(api: &Api, wanted: &Wanted, found: Info) -> Attempt<Info> {
-    let Config {
-        name, max_bytes, ..
-    } = &wanted.config;
-    let max_bytes = Some(*max_bytes).filter(|bytes| *bytes > 0 && *bytes != found.config.max_bytes);
-    let age = wanted.age.map(|age| age.given(found.config.max_age));
-    let age = age.filter(|age| ![found.config.max_age, Duration::MAX].contains(age));
-    let discard = wanted.discard();
-    let discard = discard.filter(|policy| *policy != found.config.discard);
-    if max_bytes.is_none() && age.is_none() && discard.is_none() {
-        return Ok(found);
+    let (name, mut changes) = (&wanted.config.name, Vec::new());
+    changes.extend(
+        wanted
+            .new_size(&found.config)
+            .map(|bytes| ("max_bytes", json!(bytes))),
+    );
+    let discard = wanted
+        .discard()
+        .filter(|policy| *policy != found.config.discard);
+    changes.extend(discard.map(|policy| ("discard", json!(policy))));
+    let before = found.config.max_age;
+    let age = wanted.age.map(|age| age.given(before));
+    if let Some(age) = age.filter(|age| ![before, Duration::MAX].contains(age)) {
+        if before.is_zero() || age < before {
+            let (stream, seconds) = (name, age.as_secs());
+            tracing::warn!(stream, seconds, "the shorter age removes all older entries");
+        }
+        changes.extend(age_fields(&found.config, age));
     }
+    match changes.is_empty() {
+        true => Ok(found),
+        false => update(api, name, &changes).await,
+    }
+}
+
+/// The changes that give a stream this age.
+pub(crate) fn age_fields(found: &Config, age: Duration) -> [(&'static str, Value); 2] {
+    let nanos = |time: Duration| json!(i64::try_from(time.as_nanos()).unwrap_or(i64::MAX));
+    // JetStream refuses a duplicate window that is longer than the age.
+    let window = found.duplicate_window.min(age);
+    [("max_age", nanos(age)), ("duplicate_window", nanos(window))]
+}
+
+/// Replaces some fields of a stream's configuration.
+pub(crate) async fn update(api: &Api, name: &str, changes: &[(&str, Value)]) -> Attempt<Info> {
     // The typed configuration would drop the fields of newer servers.
     let info = api.request::<Value>(format!("STREAM.INFO.{name}"), &Value::Null);
     let mut config = info.await?["config"].clone();
     if let Some(fields) = config.as_object_mut() {
-        fields.extend(max_bytes.map(|bytes| ("max_bytes".into(), json!(bytes))));
-        fields.extend(discard.map(|policy| ("discard".into(), json!(policy))));
-        if let Some(age) = age {
-            let before = found.config.max_age;
-            if before.is_zero() || age < before {
-                let (stream, seconds) = (name, age.as_secs());
-                tracing::warn!(stream, seconds, "the shorter age removes all older entries");
-            }
-            let nanos = |time: Duration| json!(i64::try_from(time.as_nanos()).unwrap_or(i64::MAX));
-            // JetStream refuses a duplicate window that is longer than the age.
-            let window = found.config.duplicate_window.min(age);
-            fields.insert("max_age".into(), nanos(age));
-            fields.insert("duplicate_window".into(), nanos(window));
+        for (key, value) in changes {
+            fields.insert((*key).to_owned(), value.clone());
         }
     }
     api.request(format!("STREAM.UPDATE.{name}"), &config).await

@@ -1,21 +1,14 @@
 //! What the stream of a realm does at its `max_bytes`: it evicts entries, or it refuses them.
 
-use std::time::Duration;
-
 use async_nats::jetstream::stream::{Config, DiscardPolicy, Info, State};
-use tidings::RealmId;
-use tidings::backbone::Event;
-use tidings_tokio::StationHandle;
-use tokio::time::sleep;
 
 use crate::fault::{Fault, Kind};
-use crate::stream::Stream;
 
 /// An upper bound for what a stream stores besides a message's payload, in bytes.
 pub(crate) const MESSAGE_OVERHEAD: i64 = 256;
-const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The last entry of a stream shows its server's time to within this many seconds.
 const CLOCK_SLACK_SECONDS: i64 = 20;
+const RARE_HEARTBEAT_SECONDS: i64 = 60;
 
 pub(crate) fn evicts(config: &Config) -> bool {
     config.max_bytes > 0 && config.discard == DiscardPolicy::Old
@@ -37,30 +30,23 @@ fn has_room(info: &Info, len: usize) -> bool {
     limit.is_none_or(|limit| info.state.bytes.saturating_add(needed) <= limit)
 }
 
-/// Tells the station when its stream removes entries before their age. This never returns.
-pub(crate) async fn watch(station: StationHandle, realm: RealmId, stream: Stream) {
-    let mut before = stream.opened_state();
-    loop {
-        sleep(CHECK_INTERVAL).await;
-        let Ok(Some(info)) = stream.find().await else {
-            continue;
-        };
-        if before.is_some_and(|before| has_evicted(&before, &info, stream.max_message(&info))) {
-            station.with(|station, now| station.handle_backbone(now, Event::Evicted { realm }));
-        }
-        before = Some(info.state);
-    }
-}
-
-/// Whether the oldest entry of `before` has gone too early, from a stream that is at its size.
-fn has_evicted(before: &State, info: &Info, max_message: usize) -> bool {
+/// The entries of `before` that have gone too early, from a stream that is at its size.
+pub(crate) fn evicted(
+    before: &State,
+    info: &Info,
+    max_message: usize,
+    has_rare_heartbeats: bool,
+) -> u64 {
+    let slack = CLOCK_SLACK_SECONDS + i64::from(has_rare_heartbeats) * RARE_HEARTBEAT_SECONDS;
     let (Info { config, state, .. }, is_empty) = (info, before.messages == 0);
     let (oldest, stored_at) = match is_empty {
         true => (before.last_sequence + 1, state.first_timestamp),
         false => (before.first_sequence, before.first_timestamp),
     };
-    let age = (state.last_timestamp - stored_at).whole_seconds() + CLOCK_SLACK_SECONDS;
+    let age = (state.last_timestamp - stored_at).whole_seconds() + slack;
     let is_young = config.max_age.is_zero() || age.unsigned_abs() < config.max_age.as_secs();
-    let has_gone = state.messages > 0 && state.first_sequence > oldest;
-    evicts(config) && has_gone && is_young && !has_room(info, max_message)
+    match evicts(config) && state.messages > 0 && is_young && !has_room(info, max_message) {
+        true => state.first_sequence.saturating_sub(oldest),
+        false => 0,
+    }
 }

@@ -1,23 +1,26 @@
 //! One JetStream stream.
 
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicUsize};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use async_nats::jetstream::ErrorCode;
 use async_nats::jetstream::stream::{Info, State};
 use bytes::Bytes;
 use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use tidings::internal::backbone::StreamWriter;
+use tidings::{RunId, WallMs};
 use tokio::time::{Instant, sleep};
 
-use crate::api::Api;
+use crate::api::{Api, REQUEST_TIMEOUT};
 use crate::consumer::Consumer;
 use crate::fault::{Attempt, Fault, Kind};
 use crate::health::Source;
-use crate::layout::Wanted;
+use crate::layout::{self, Wanted};
 use crate::size::{self, MESSAGE_OVERHEAD};
-use crate::{BackboneError, setup};
+use crate::{BackboneError, setup, state};
 
 /// The pause after a passing fault.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -30,7 +33,7 @@ const LEADER_CATCH_UP: Duration = Duration::from_secs(5);
 /// NATS 2.9 reports a stream as missing before it has removed its files. A stream that is created
 /// in between can lose its files too, and then stores nothing. A starting station does not pause,
 /// because it cannot tell a deleted stream from one that never existed.
-const DELETION_PAUSE: Duration = Duration::from_secs(2);
+pub(crate) const DELETION_PAUSE: Duration = Duration::from_secs(2);
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a lasting fault counts after the last attempt that met it.
 const PROBLEM_LIFE: Duration = Duration::from_secs(30);
@@ -59,8 +62,10 @@ pub(crate) struct Stream {
     name: Arc<str>,
     wanted: Arc<Wanted>,
     warnings: Arc<Warnings>,
-    /// The state in which the starting station found the stream.
-    opened: Arc<OnceLock<State>>,
+    /// The last number in the latest state, or 0 once the follower has taken it.
+    noted_end: Arc<AtomicU64>,
+    /// Whether the latest state had too few replicas.
+    lacks_replicas: Arc<AtomicBool>,
     /// Whether the stream was ever found, so that its absence means a deletion.
     was_found: Arc<AtomicBool>,
     /// The length of a message for which a full log had no room, or 0.
@@ -75,21 +80,19 @@ impl Stream {
             name: wanted.config.name.as_str().into(),
             wanted: Arc::new(wanted),
             warnings: Arc::default(),
-            opened: Arc::default(),
+            noted_end: Arc::default(),
+            lacks_replicas: Arc::default(),
             was_found: Arc::default(),
             refused_len: Arc::default(),
         }
     }
 
     /// Finds or creates a stream. With `waits`, only a lasting fault ends the attempts.
-    ///
-    /// Also returns the longest message that NATS accepts for the stream, in bytes, and the
-    /// `max_age` with which the stream was found.
     pub(crate) async fn open(
         api: &Api,
         wanted: Wanted,
         waits: bool,
-    ) -> Result<(Self, usize, Duration), BackboneError> {
+    ) -> Result<(Self, Info), BackboneError> {
         let stream = Self::new(api, wanted);
         let (name, started) = (stream.name().to_owned(), Instant::now());
         let is_clustered = api.link.client.server_info().cluster.is_some();
@@ -99,15 +102,8 @@ impl Stream {
                     if let Some(conflict) = stream.wanted.conflict(&info.config) {
                         return Err(BackboneError::Incompatible { name, conflict });
                     }
-                    let (age, is_single) =
-                        (info.config.max_age, stream.wanted.lacks_replicas(&info));
                     match stream.prepare(info).await {
-                        Ok(max_message) => {
-                            if is_single {
-                                tracing::warn!(stream = name, "{ONE_REPLICA}");
-                            }
-                            return Ok((stream, max_message, age));
-                        }
+                        Ok(info) => return Ok((stream, info)),
                         Err(fault) => fault,
                     }
                 }
@@ -124,7 +120,7 @@ impl Stream {
         }
     }
 
-    async fn prepare(&self, info: Info) -> Attempt<usize> {
+    async fn prepare(&self, info: Info) -> Attempt<Info> {
         if self.wanted.is_log() {
             self.check_alone().await?;
         }
@@ -135,15 +131,54 @@ impl Stream {
                 if self.wanted.evicts_despite_forever(&info.config) {
                     tracing::warn!(stream = self.name(), "{NOT_FOREVER}");
                 }
-                self.opened.get_or_init(|| info.state.clone());
                 self.was_found.store(true, Relaxed);
-                Ok(self.max_message(&info))
+                Ok(info)
             }
         }
     }
 
-    pub(crate) fn opened_state(&self) -> Option<State> {
-        self.opened.get().cloned()
+    /// Notes where the stream ends, and warns if it has newly come to lack replicas.
+    pub(crate) fn note(&self, info: &Info) {
+        self.noted_end.store(info.state.last_sequence, Relaxed);
+        let lacks_replicas = self.wanted.lacks_replicas(info);
+        if !self.lacks_replicas.swap(lacks_replicas, Relaxed) && lacks_replicas {
+            tracing::warn!(stream = self.name(), "{ONE_REPLICA}");
+        }
+    }
+
+    /// The stream's last number, if one was noted since the previous call.
+    pub(crate) fn take_noted_end(&self) -> Option<u64> {
+        Some(self.noted_end.swap(0, Relaxed)).filter(|end| *end > 0)
+    }
+
+    pub(crate) fn wanted(&self) -> &Wanted {
+        &self.wanted
+    }
+
+    /// A writer of entries that no station has made.
+    pub(crate) fn writer(&self, info: &Info) -> StreamWriter {
+        // The name of an inbox is unique.
+        let digest = Sha256::digest(self.api.link.client.new_inbox());
+        let id = RunId::new(std::array::from_fn(|index| digest[index]));
+        StreamWriter::new(
+            id,
+            self.max_message(info).saturating_sub(layout::DATE_BYTES),
+        )
+    }
+
+    /// The time that a message carries, if it was uploaded.
+    pub(crate) async fn original_time(&self, sequence: u64) -> Attempt<Option<WallMs>> {
+        let request = async {
+            let stream = self.api.context.get_stream_no_info(self.name()).await;
+            let message = stream
+                .map_err(Fault::passing)?
+                .get_raw_message(sequence)
+                .await;
+            Ok(layout::original_time(
+                &message.map_err(Fault::passing)?.payload,
+            ))
+        };
+        self.api.link.within(REQUEST_TIMEOUT, request).await
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -210,17 +245,21 @@ impl Stream {
     /// A new leader reports an earlier end until it has applied what its predecessor committed. So
     /// a replicated stream gets some time to reach that number, before it counts as rolled back.
     pub(crate) async fn state_with(&self, known: u64) -> Attempt<State> {
+        Ok(self.info_with(known).await?.state)
+    }
+
+    /// Like `state_with`, and also returns the configuration.
+    pub(crate) async fn info_with(&self, known: u64) -> Attempt<Info> {
         let started = Instant::now();
         loop {
             let info = self.info().await?;
             let is_replicated = info.config.num_replicas > 1;
-            // Without a leader, a replica may answer with an outdated state.
-            if is_replicated && info.cluster.is_none_or(|cluster| cluster.leader.is_none()) {
+            if !state::is_reliable(&info) {
                 return Err(Fault::passing("the stream has no leader"));
             }
             let may_be_behind = is_replicated && started.elapsed() < LEADER_CATCH_UP;
             if info.state.last_sequence >= known || !may_be_behind {
-                return Ok(info.state);
+                return Ok(info);
             }
             sleep(RETRY_PAUSE).await;
         }

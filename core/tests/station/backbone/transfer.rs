@@ -106,8 +106,8 @@ fn junk_forgeries_and_missing_entries_in_a_stream_become_holes_and_copies_go() {
 
 #[test]
 fn a_loss_at_the_start_of_a_stream_is_a_gap_only_for_the_readers_that_it_concerns() {
-    let cases: [(fn(WallMs) -> Piece, _); 2] = [(Piece::Hole, true), (Piece::Removed, false)];
-    for (loss, concerns_oldest) in cases {
+    let losses: [fn(WallMs) -> Piece; 2] = [Piece::Hole, Piece::Removed];
+    for (loss, concerns_oldest) in losses.into_iter().zip([true, false]) {
         let mut cluster = BackboneCluster::configured(1, &[0], |config| {
             config.keep_on_backbone(realm(), Duration::from_secs(3600))
         });

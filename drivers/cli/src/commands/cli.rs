@@ -59,7 +59,7 @@ pub(crate) enum Command {
     Config(ConfigCommand),
     /// Run the test vectors, or test another subscriber or station
     Conformance(ConformanceArgs),
-    /// Back up a station's folder, or check it for damage
+    /// Back up a station's folder, check it, or upload it to a backbone
     #[command(subcommand)]
     Data(DataCommand),
     /// Run stations, publishers and subscribers through a series of outages

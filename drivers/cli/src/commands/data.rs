@@ -1,36 +1,46 @@
-//! `tidings data`: backs up and checks a station's folder.
+//! `tidings data`: backs up and checks a station's folder, and uploads it to a backbone.
 
+#[cfg(feature = "backbone")]
+mod download;
 mod keys;
+#[cfg(not(feature = "backbone"))]
+mod no_backbone;
+mod progress;
 mod report;
+mod source;
+#[cfg(feature = "backbone")]
+mod upload;
 
-use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use bytesize::ByteSize;
 use clap::Subcommand;
 use tidings_common::data::{self, StoreReport};
+use tidings_common::internal::backup_with;
 
+#[cfg(not(feature = "backbone"))]
+use self::no_backbone::{self as download, self as upload};
+use self::progress::show_progress;
+use self::source::BackboneArgs;
+pub(crate) use self::upload::run as upload;
 use crate::terminal::exit::{Exit, Failure, print};
-use crate::terminal::format::{count, program, stderr_is_terminal};
-use crate::terminal::signals::Shutdown;
-use crate::terminal::stderr::{log, progress};
+use crate::terminal::format::{count, program};
+use crate::terminal::stderr::log;
 use crate::values::parse;
-
-/// How often a terminal shows the progress, and how often a log gets a line for it.
-const ROW_INTERVAL: Duration = Duration::from_millis(250);
-const LINE_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DataCommand {
-    /// Copy a folder with its logs, records and keys, whether or not its station runs
+    /// Copy a folder with its logs, records and keys, and with what its backbone has, whether or not
+    /// its station runs
     Backup {
         /// A station's data folder, or a folder that contains it, such as that of tidings up
         #[arg(value_parser = parse::path_flag())]
         dir: PathBuf,
-        /// The folder to create; to restore it, start the station on it
+        /// The folder to create; to restore it, start the station on it, or upload it
         #[arg(value_parser = parse::path_flag())]
         dest: PathBuf,
+        #[command(flatten)]
+        backbone: BackboneArgs,
     },
     /// Verify every checksum and signature of a backup or a stopped folder, and change nothing
     Check {
@@ -41,12 +51,43 @@ pub(crate) enum DataCommand {
         #[arg(long)]
         json: bool,
     },
+    /// Write a stopped folder's history, records and limits into the empty streams of a backbone
+    Upload {
+        /// The folder of tidings up, a station's data folder, or a backup
+        #[arg(value_parser = parse::path_flag())]
+        dir: PathBuf,
+        #[command(flatten)]
+        backbone: BackboneArgs,
+        /// The size limit of each stream [default: that of its log]
+        #[arg(long, value_name = "SIZE", value_parser = parse::size)]
+        keep_bytes: Option<u64>,
+    },
 }
 
 /// Runs `tidings data backup`. The runtime only listens for signals, so that a backup that is
 /// interrupted removes its files.
-pub(crate) async fn backup(dir: &Path, dest: &Path) -> Result<Exit, Failure> {
-    let copied = data::backup(dir, dest, show_progress("copying"))
+pub(crate) async fn backup(dir: &Path, dest: &Path, args: &BackboneArgs) -> Result<Exit, Failure> {
+    let mut lacks = Vec::new();
+    let settings = match args
+        .may_name_one(dir)
+        .then(|| args.settings(dir))
+        .transpose()
+    {
+        // A mistake in the folder's own file must not prevent the backup of its keys.
+        Err(failure) if args.config.is_none() => {
+            lacks.push(format!("all that is on a backbone: {failure}"));
+            None
+        }
+        loaded => loaded?.filter(|settings| settings.backbone.is_requested()),
+    };
+    let progress = show_progress("copying");
+    let copied = match &settings {
+        Some(settings) => backup_with(dir, dest, progress, |copy| {
+            download::add_to(copy, dir, settings).map(|missing| lacks = missing)
+        }),
+        None => data::backup(dir, dest, progress),
+    };
+    let copied = copied
         .map_err(|error| Failure::usage(format!("cannot back up {}: {error}", dir.display())))?;
     let is_key = |name: &Path| name.extension().is_some_and(|extension| extension == "key");
     if !copied.iter().any(|(name, _)| is_key(name)) {
@@ -62,6 +103,18 @@ pub(crate) async fn backup(dir: &Path, dest: &Path) -> Result<Exit, Failure> {
         program(),
         dest.display(),
     ));
+    let hosts = copied
+        .iter()
+        .filter(|(name, _)| name.ends_with("streams.json"));
+    for inner in hosts.filter_map(|(name, _)| name.parent().filter(|it| *it != Path::new(""))) {
+        lacks.push(format!(
+            "the backbone of {}. back up that folder itself",
+            dir.join(inner).display()
+        ));
+    }
+    for missing in lacks {
+        log(format_args!("warning: the copy lacks {missing}"));
+    }
     Ok(Exit::Done)
 }
 
@@ -73,7 +126,7 @@ pub(crate) fn check(dir: &Path, json: bool) -> Result<Exit, Failure> {
     // This also replaces the progress row.
     log(format_args!("checked {}", dir.display()));
     if stores.is_empty() {
-        log("it has only keys and lists, as on a backbone, and neither records.redb nor a log");
+        log("it has only keys and lists, and neither records.redb nor a log");
     }
     let describe = if json { report::json } else { report::text };
     let damaged = keys.iter().map(|damage| report::damaged_keys(damage, json));
@@ -92,31 +145,4 @@ pub(crate) fn check(dir: &Path, json: bool) -> Result<Exit, Failure> {
         return Err(Failure::new(Exit::Lost, why));
     }
     Ok(Exit::Done)
-}
-
-fn show_progress(verb: &str) -> impl FnMut(&Path, f64) -> ControlFlow<()> {
-    let (is_terminal, mut shown) = (stderr_is_terminal(), Instant::now());
-    move |file, done| {
-        if shown.elapsed()
-            >= if is_terminal {
-                ROW_INTERVAL
-            } else {
-                LINE_INTERVAL
-            }
-        {
-            shown = Instant::now();
-            // The whole name of a log would wrap the row.
-            let name = file.file_name().unwrap_or_default().to_string_lossy();
-            let row = format!(
-                "{verb} {:.16}: {:.0} %",
-                name.escape_debug().to_string(),
-                100.0 * done
-            );
-            if is_terminal { progress(row) } else { log(row) }
-        }
-        match Shutdown::is_requested() {
-            true => ControlFlow::Break(()),
-            false => ControlFlow::Continue(()),
-        }
-    }
 }

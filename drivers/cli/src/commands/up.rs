@@ -1,5 +1,6 @@
 //! `tidings up`: runs the station, the renewal and the distributor of one folder.
 
+mod backbone;
 pub(super) mod folder;
 pub(super) mod last_start;
 mod member_log;
@@ -108,6 +109,7 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
                 .into_values()
                 .map(|listed| listed.record),
         );
+        flags.host = Some(backbone::host(&folder, &flags, &saved, &stored));
     }
     let members = MemberLog::new(&folder, &realm.issuer, flags.names.clone(), stored);
 
@@ -193,9 +195,6 @@ fn save_settings(
 ) -> Result<(), Failure> {
     let warn = |failure: Failure| log(format_args!("warning: {failure}"));
     let has_backbone = settings.backbone.is_requested();
-    if has_backbone {
-        warn_of_unserved_log(folder);
-    }
     if !prepared::is_read_only(&folder.station_file()) {
         if has_backbone {
             station_file::save_backbone(folder, &settings.backbone, &saved.backbone)?;
@@ -296,17 +295,6 @@ fn warn_if_records_are_lost(folder: &Folder, data: &Path) {
         log(format_args!(
             "warning: {folder} has members, but {} has no records. if this is a restored copy, later revocations are lost. revoke those members again",
             data.display(),
-        ));
-    }
-}
-
-/// A backbone starts with an empty stream.
-fn warn_of_unserved_log(folder: &Folder) {
-    let data = folder.data();
-    if data.join("records.redb").exists() {
-        log(format_args!(
-            "warning: the history in {} is not served on a backbone. its files stay until you remove them",
-            data.display()
         ));
     }
 }

@@ -3,10 +3,13 @@
 #[cfg(feature = "backbone")]
 mod nats;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use clap::Args;
 use tidings::RealmId;
+use tidings::record::Record;
 use toml_edit::Value;
 #[cfg(not(feature = "backbone"))]
 use {
@@ -32,10 +35,29 @@ pub(crate) struct BackboneSettings {
     name: Option<String>,
     /// Let publishers sign batches on the backbone; refuses subscribers that cannot verify them
     #[arg(long = "backbone-batch-signatures", id = "backbone_batch_signatures")]
-    batch_signatures: bool,
+    pub(crate) batch_signatures: bool,
     #[cfg(feature = "backbone")]
     #[arg(skip)]
     connection: nats::Connection,
+}
+
+/// A station of `tidings up`, which is one of several equal hosts.
+#[derive(Clone, Debug)]
+#[cfg_attr(
+    not(feature = "backbone"),
+    allow(dead_code, reason = "only the NATS driver reads it")
+)]
+pub(crate) struct Host {
+    pub(crate) folder: PathBuf,
+    /// Where the folder kept its logs before it moved to the backbone.
+    pub(crate) data: PathBuf,
+    /// The current records that the folder has issued.
+    pub(crate) records: Arc<[Record]>,
+    /// The realms whose age comes from a flag of this run. The next two fields say the same of the
+    /// size and the policy.
+    pub(crate) stated_ages: BTreeSet<String>,
+    pub(crate) states_size: bool,
+    pub(crate) states_policy: bool,
 }
 
 impl BackboneSettings {

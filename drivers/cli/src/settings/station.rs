@@ -8,7 +8,7 @@ use tidings_common::{ListenAddress, PeerAddress, StationSettings};
 use tidings_tokio::{ConnectionLimits, StationServer, StationServerBuilder};
 
 use super::admission::AdmissionSettings;
-use super::backbone::BackboneSettings;
+use super::backbone::{BackboneSettings, Host};
 use super::changes::Changes;
 use super::defaults;
 use super::keep::{KeepKeys, KeepSettings};
@@ -66,6 +66,8 @@ pub(crate) struct StationPart {
     pub(crate) keep_keys: Option<KeepKeys>,
     pub(crate) extend_grants: bool,
     pub(crate) backbone: BackboneSettings,
+    /// Set by `tidings up`, and never by a file.
+    pub(crate) host: Option<Host>,
     pub(crate) limits: StationLimits,
     pub(super) connection_limits: ConnectionLimits,
     pub(crate) core: Changes<StationConfig>,

@@ -1,14 +1,17 @@
 //! Starts a station on its backbone.
 
-use tidings::RealmId;
-use tidings::store::Retention;
+mod limits;
+pub(crate) mod past;
+
 use tidings_nats::BackboneError;
 pub(crate) use tidings_nats::Health;
+use tidings_nats::internal::{Past, start_after};
 use tidings_tokio::{StationServer, StationServerBuilder};
 
 use super::failure::start_failure;
 use crate::settings::station::StationPart;
 use crate::terminal::exit::Failure;
+use crate::terminal::stderr::log;
 
 pub(super) async fn start(
     station: &StationPart,
@@ -28,25 +31,23 @@ pub(super) async fn start(
     if let Some(why) = station.backbone_conflict() {
         return Err(refuse(why));
     }
+    let (keep, host) = (&station.keep, station.host.as_ref());
+    let mut past = host.map_or_else(|| Ok(Past::default()), |host| past::recall(host, keep))?;
     let started = async {
-        let mut backbone = settings.build()?.wait_for_nats(true).report_to(health);
-        if let Some(bytes) = station.keep.bytes() {
-            backbone = backbone.keep_bytes(bytes);
-        }
-        if let Some(refuse) = station.keep.refuses_when_full() {
-            backbone = backbone.refuse_when_full(refuse);
-        }
-        for (name, age) in station.keep.realms() {
-            let realm = RealmId::of_name(name);
-            backbone = match age {
-                Some(age) => backbone.keep(realm, age),
-                None => backbone.keep_at_least(realm, Retention::default().age),
-            };
-        }
-        backbone.start(builder).await
+        let backbone = settings.build()?.wait_for_nats(true).report_to(health);
+        start_after(limits::apply(backbone, keep, host), &mut past, builder).await
     };
-    started.await.map_err(|error| match error {
+    let server = started.await.map_err(|error| match error {
         BackboneError::Station(error) => start_failure(&error),
         other => refuse(&other.to_string()),
-    })
+    })?;
+    if let Some(host) = host {
+        limits::warn_of_narrower(keep, host, &server.status().kept);
+        if let Err(failure) = past::remember(host, keep, past) {
+            log(format_args!(
+                "warning: a later start may not notice a lost stream: {failure}"
+            ));
+        }
+    }
+    Ok(server)
 }

@@ -1,4 +1,6 @@
 //! With two stations on a cluster of three NATS servers, no everyday fault loses a line.
+//!
+//! The realm admits only its members, so a restarted station must read its records first.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -7,7 +9,7 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use crate::backbone::nats::Nats;
-use crate::common::folder;
+use crate::common::{Station, folder};
 use crate::faults::checks::{assert_complete, assert_only_repeated, faults, in_memory};
 use crate::faults::commands::{Commands, Targets, Tidings};
 use crate::faults::pipeline::{Layout, Pipeline, Tally};
@@ -39,9 +41,36 @@ impl Commands for OnBackbone {
     }
 }
 
-fn start(commands: Tidings, servers: Vec<SocketAddr>, layout: Layout) -> Pipeline {
+/// Makes the publisher and the subscriber the only members of the realm.
+fn make_private(commands: &mut Tidings, folder: &Path, server: SocketAddr) {
+    let run = |line: &str| {
+        let output = commands.command(folder, line).output().unwrap();
+        assert!(output.status.success(), "{line}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+    let trust = run("realm create demo realm.key");
+    let backbone = format!("--backbone=nats://{server}");
+    let station = Station::start(&[
+        &backbone,
+        "--backbone-realm=demo",
+        "--backbone-batch-signatures",
+    ]);
+    for name in ["publisher", "subscriber"] {
+        let id = run(&format!("keygen {name}.key"));
+        run(&format!(
+            "realm admit realm.key {id} --station {}",
+            station.address
+        ));
+    }
+    commands.station += &format!(" --trust {trust} --admit members");
+    commands.publisher += " --key publisher.key";
+    commands.subscriber += " --key subscriber.key";
+}
+
+fn start(mut commands: Tidings, servers: Vec<SocketAddr>, layout: Layout) -> Pipeline {
     let folder = folder("faults");
     println!("the logs are in {}", folder.display());
+    make_private(&mut commands, &folder, servers[0]);
     let mut pipeline = Pipeline::start(Box::new(OnBackbone(commands, servers)), folder, layout);
     if layout == Layout::Failover {
         // A request that is still unanswered has no position, so it cannot cover for a lost link.

@@ -13,7 +13,7 @@
 //! # Ok::<(), data::DataError>(())
 //! ```
 
-mod backup;
+pub(crate) mod backup;
 mod check;
 mod destination;
 mod disk;

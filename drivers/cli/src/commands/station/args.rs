@@ -11,7 +11,7 @@ use tidings::{SlowSubscribers, StationConfig};
 use super::drill;
 use crate::commands::monitor::RenewalMetrics;
 use crate::settings::admission::AdmissionSettings;
-use crate::settings::backbone::BackboneSettings;
+use crate::settings::backbone::{BackboneSettings, Host};
 use crate::settings::config::Config;
 use crate::settings::keep::KeepSettings;
 use crate::settings::station::StationPart;
@@ -71,6 +71,9 @@ pub(crate) struct StationArgs {
     /// The realm of `tidings up`, which no accident may open.
     #[arg(skip)]
     pub(crate) private_realm: Option<String>,
+    /// What the folder of that realm knows, if it is on a backbone.
+    #[arg(skip)]
+    pub(crate) host: Option<Host>,
     /// The members of that realm, for the log and for `/status`.
     #[arg(skip)]
     pub(crate) names: Names,
@@ -95,6 +98,7 @@ impl StationArgs {
         let mut settings = Config::load_or_default(self.config.as_deref())?.station;
         if self.alone {
             drill::release_ports(&mut settings);
+            drill::use_download(&mut settings, self.config.as_deref());
         }
         settings.key = self.key.or(settings.key);
         settings.listen = self.listen.or(settings.listen);
@@ -117,6 +121,7 @@ impl StationArgs {
         }
         settings.admission.override_with(self.admission)?;
         settings.backbone.override_with(self.backbone);
+        settings.host = self.host;
         let has_backbone = settings.backbone.is_requested();
         if has_backbone && self.private_realm.is_some() {
             // The folder of `up` names a data folder until it has saved its backbone.

@@ -1,6 +1,9 @@
 //! The settings of `--alone`, with which a copy of a station runs beside the original.
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::Path;
+
+use tidings::RealmId;
 
 use crate::settings::backbone::BackboneSettings;
 use crate::settings::keep::KeepSettings;
@@ -15,6 +18,28 @@ pub(super) fn release_ports(settings: &mut StationPart) {
     settings.metrics = None;
     if let Some(address) = &mut settings.websocket.address {
         address.set_port(0);
+    }
+}
+
+/// Serves the logs that a backup has downloaded from the backbone, beside the `config` file.
+pub(super) fn use_download(settings: &mut StationPart, config: Option<&Path>) {
+    let Some(data) = config.map(|file| file.with_file_name("data")) else {
+        return;
+    };
+    let names = Vec::from_iter(settings.keep.realms().into_keys().map(String::from));
+    let has_log = |name: &String| {
+        data.join(format!("{}.sqlite", RealmId::of_name(name)))
+            .exists()
+    };
+    if settings.backbone.is_requested() && names.iter().any(has_log) {
+        settings.backbone = BackboneSettings::default();
+        settings.admission.data = Some(data);
+        // The logs remember the limits of their streams, which may be wider than this host's.
+        settings.keep = KeepSettings::default();
+        settings
+            .keep
+            .keep
+            .extend(names.into_iter().map(|name| (name, None)));
     }
 }
 

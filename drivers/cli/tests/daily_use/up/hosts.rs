@@ -2,6 +2,10 @@
 //!
 //! `TIDINGS_HOST_FAULTS=6` kills each host in turn, and then freezes each.
 
+mod moves;
+mod story;
+mod uploads;
+
 use std::collections::BTreeMap;
 use std::time::Instant;
 

@@ -28,9 +28,52 @@ const ATTEMPTS: usize = 3;
 pub fn backup(
     folder: &Path,
     destination: &Path,
-    mut progress: impl FnMut(&Path, f64) -> ControlFlow<()>,
+    progress: impl FnMut(&Path, f64) -> ControlFlow<()>,
 ) -> Result<Vec<(PathBuf, u64)>, DataError> {
-    let listing = Listing::of(folder)?;
+    copy_folder(
+        (folder, Listing::of(folder)?),
+        destination,
+        progress,
+        |_| Ok(()),
+    )
+}
+
+/// Like [`backup`], for a station that has stores elsewhere. `add` writes them into the unfinished
+/// copy, after the folder's own stores and before its keys. Its files take precedence.
+///
+/// # Errors
+/// As for `backup`, or the message of `add`.
+pub fn backup_with(
+    folder: &Path,
+    destination: &Path,
+    progress: impl FnMut(&Path, f64) -> ControlFlow<()>,
+    add: impl FnOnce(&Path) -> Result<(), String>,
+) -> Result<Vec<(PathBuf, u64)>, DataError> {
+    copy_folder(
+        (folder, Listing::of_any(folder)?),
+        destination,
+        progress,
+        add,
+    )?;
+    let copy = Listing::of_any(destination)?;
+    let logs = copy.logs.into_iter().map(|(name, _)| name);
+    let with_size = |name: PathBuf| {
+        let bytes = destination.join(&name).metadata().map_or(0, |it| it.len());
+        (name, bytes)
+    };
+    Ok(logs
+        .chain(copy.records)
+        .chain(copy.files)
+        .map(with_size)
+        .collect())
+}
+
+fn copy_folder(
+    (folder, listing): (&Path, Listing),
+    destination: &Path,
+    mut progress: impl FnMut(&Path, f64) -> ControlFlow<()>,
+    add: impl FnOnce(&Path) -> Result<(), String>,
+) -> Result<Vec<(PathBuf, u64)>, DataError> {
     let mut destination = Destination::create(destination, &listing.visited)?;
     destination.add_folders(&listing.folders)?;
     let mut report = |name: &Path, done| DataError::unless_continued(progress(name, done));
@@ -42,8 +85,12 @@ pub fn backup(
         let progress = &mut |done| report(&name, done);
         copied.extend(copy_store(&store, &name, &destination, progress)?);
     }
+    add(destination.staging()).map_err(DataError)?;
     // Members may have been invited meanwhile.
-    let listing = Listing::of(folder)?;
+    let mut listing = Listing::of_any(folder)?;
+    listing
+        .files
+        .retain(|name| !destination.staging().join(name).exists());
     destination.add_folders(&listing.folders)?;
     for name in listing.files {
         let progress = &mut |done| report(&name, done);

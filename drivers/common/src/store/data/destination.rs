@@ -77,6 +77,11 @@ impl Destination {
         Ok(())
     }
 
+    /// The folder that is being filled.
+    pub(super) fn staging(&self) -> &Path {
+        &self.staging
+    }
+
     pub(super) fn shares_disk_with(&self, path: &Path) -> bool {
         disk::is_shared(&self.staging, path)
     }

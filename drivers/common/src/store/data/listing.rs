@@ -31,8 +31,7 @@ pub(super) struct Listing {
 
 impl Listing {
     pub(super) fn of(root: &Path) -> Result<Self, DataError> {
-        let mut listing = Self::default();
-        listing.add_folder(root, Path::new(""), &[])?;
+        let listing = Self::of_any(root)?;
         let has_keys = listing.files.iter().any(|file| file.ends_with(KEY_STORE));
         if listing.logs.is_empty() && listing.records.is_empty() && !has_keys {
             return Err(DataError(format!(
@@ -40,6 +39,13 @@ impl Listing {
                 record_store::FILE_NAME
             )));
         }
+        Ok(listing)
+    }
+
+    /// Like `of`, for a folder that need not have a store.
+    pub(super) fn of_any(root: &Path) -> Result<Self, DataError> {
+        let mut listing = Self::default();
+        listing.add_folder(root, Path::new(""), &[])?;
         // A log and its write-ahead log each add an item.
         listing.logs.sort();
         listing.logs.dedup();

@@ -1,0 +1,219 @@
+//! Adds the history and the records of a backbone to a backup, as ordinary stores in `data/`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::{fmt, fs, io};
+
+use tidings::crypto::Profile;
+use tidings::internal::backbone::{LogWriter, Piece, StreamReader};
+use tidings::record::Record;
+use tidings::store::{Commit, Event, Request};
+use tidings::{RealmId, RecordWrites};
+use tidings_common::{LogStore, RecordStore, generate_seeds};
+use tidings_nats::Backbone;
+use tidings_nats::internal::{Bookmark, Streams, TransferError};
+use tokio::runtime::Handle;
+
+use super::progress::show_progress;
+use crate::settings::station::StationPart;
+use crate::startup::backbone::past::{Bookmarks, log_file, upload_name};
+use crate::terminal::format::count;
+use crate::terminal::signals::Shutdown;
+use crate::terminal::stderr::log;
+
+const RECORDS: &str = "records.redb";
+const INTERRUPTED: &str = "it was interrupted. run it again";
+
+/// Why a part of the backbone is not in the backup.
+enum Stop {
+    /// The backup goes on without that part.
+    Backbone(TransferError),
+    /// The backup fails.
+    Local(String),
+}
+
+impl Stop {
+    fn local(cause: impl fmt::Display) -> Self {
+        Self::Local(cause.to_string())
+    }
+}
+
+impl From<TransferError> for Stop {
+    fn from(error: TransferError) -> Self {
+        Self::Backbone(error)
+    }
+}
+
+impl From<io::Error> for Stop {
+    fn from(error: io::Error) -> Self {
+        Self::local(format_args!(
+            "cannot write the copy: {error}. check the free space"
+        ))
+    }
+}
+
+/// Fills the unfinished backup `copy` of the folder `dir`. Returns what it lacks, and why.
+pub(super) fn add_to(
+    copy: &Path,
+    dir: &Path,
+    settings: &StationPart,
+) -> Result<Vec<String>, String> {
+    let work = Shutdown::cancels(download(copy, dir, settings));
+    let done = tokio::task::block_in_place(|| Handle::current().block_on(work));
+    done.unwrap_or_else(|| Err(INTERRUPTED.into()))
+}
+
+async fn download(copy: &Path, dir: &Path, settings: &StationPart) -> Result<Vec<String>, String> {
+    let kept = settings.keep.realms().into_keys().map(RealmId::of_name);
+    let realms = BTreeSet::from_iter(kept.chain(settings.backbone.realms.iter().copied()));
+    let backbone = settings
+        .backbone
+        .build()
+        .map_err(|error| error.to_string())?;
+    let backbone = realms.iter().copied().fold(backbone, Backbone::realm);
+    let streams = match Streams::connect(&backbone).await {
+        Ok(streams) => streams,
+        Err(error) => return Ok(vec![format!("the history and the records: {error}")]),
+    };
+    let (mut lacks, mut bookmarks) = (Vec::new(), Bookmarks::load(dir).unwrap_or_default());
+    for realm in realms {
+        match download_log(&streams, realm, copy).await {
+            Ok(bookmark) => bookmarks.insert(realm, bookmark),
+            Err(Stop::Backbone(error)) => lacks.push(format!("the history in {error}")),
+            Err(Stop::Local(cause)) => return Err(cause),
+        }
+    }
+    // The records come after the logs, so that they cover every entry.
+    match download_records(&streams, copy).await {
+        Ok(()) => {}
+        Err(Stop::Backbone(error)) => lacks.push(format!("the records in {error}")),
+        Err(Stop::Local(cause)) => return Err(cause),
+    }
+    bookmarks
+        .save(copy)
+        .map_err(|failure| failure.to_string())?;
+    Ok(lacks)
+}
+
+async fn download_log(streams: &Streams, realm: RealmId, copy: &Path) -> Result<Bookmark, Stop> {
+    let mut stream = streams.download_log(realm).await?;
+    let (draft, data) = (tempfile::tempdir_in(copy)?, copy.join("data"));
+    let mut store = LogStore::open(draft.path(), realm).map_err(Stop::local)?;
+    let (seed, _) = generate_seeds().map_err(Stop::local)?;
+    let (mut reader, mut writer) = (
+        StreamReader::new(realm, &seed),
+        LogWriter::new(stream.retention),
+    );
+    let (file, mut progress) = (log_file(&data, realm), show_progress("downloading"));
+    let (mut publications, mut holes) = (0, 0);
+    let mut write = |piece: Piece| {
+        publications += u64::from(matches!(piece, Piece::Publication(..)));
+        holes += u64::from(matches!(piece, Piece::Hole(_)));
+        let mut commits = writer.push(&piece).into_iter();
+        commits.try_for_each(|due| commit(&mut store, due))
+    };
+    while let Some(entry) = stream.entries.next().await? {
+        reader.read(&entry).into_iter().try_for_each(&mut write)?;
+        check(progress(&file, stream.entries.progress()))?;
+    }
+    if let Some(until) = stream.damaged_until {
+        write(Piece::Hole(until))?;
+    }
+    commit(&mut store, writer.flush())?;
+    let is_empty = store.contents().extent.last == 0;
+    drop(store);
+    if !is_empty {
+        set_aside(&data, realm, &stream.bookmark)?;
+        move_files(&store_files(draft.path(), &realm.to_string())?, &data)?;
+    }
+    log(format_args!(
+        "downloaded {} publications and {} gaps of realm {:.16}",
+        count(publications),
+        count(holes),
+        realm.to_string()
+    ));
+    Ok(stream.bookmark)
+}
+
+fn commit(store: &mut LogStore, commit: Commit) -> Result<(), Stop> {
+    match store.handle(Request::Commit(commit)) {
+        Event::Committed {
+            is_stored: true, ..
+        } => Ok(()),
+        _ => Err(Stop::local(
+            "cannot write the log. check the disk and its free space",
+        )),
+    }
+}
+
+/// Makes room for a downloaded log. The folder's own log stays in the backup, in a folder of its
+/// own, unless the stream began with it.
+fn set_aside(data: &Path, realm: RealmId, stream: &Bookmark) -> io::Result<()> {
+    if !log_file(data, realm).exists() {
+        return Ok(());
+    }
+    let name = LogStore::open(data, realm).map(|store| upload_name(&store.contents()));
+    let (name, files) = (name.ok(), store_files(data, &realm.to_string())?);
+    if name.is_some() && name == stream.upload {
+        return files.iter().try_for_each(fs::remove_file);
+    }
+    let folder = tempfile::Builder::new()
+        .prefix("earlier-")
+        .tempdir_in(data)?;
+    move_files(&files, &folder.keep())
+}
+
+/// Keeps the newest record of each slot, as a station does.
+async fn download_records(streams: &Streams, copy: &Path) -> Result<(), Stop> {
+    let (mut newest, mut progress) = (BTreeMap::new(), show_progress("downloading"));
+    for mut stream in streams.download_records().await? {
+        while let Some(entry) = stream.next().await? {
+            if let Ok(record) = Record::verify(Profile::ED25519, &entry.bytes)
+                && newest
+                    .get(&record.slot())
+                    .is_none_or(|held| record.supersedes(held))
+            {
+                newest.insert(record.slot(), record);
+            }
+            check(progress(Path::new(RECORDS), stream.progress()))?;
+        }
+    }
+    let (draft, mut writes) = (tempfile::tempdir_in(copy)?, RecordWrites::default());
+    writes.put = newest.into_values().collect();
+    let written = RecordStore::open(draft.path()).and_then(|mut store| store.write(&writes));
+    written.map_err(Stop::local)?;
+    Ok(move_files(
+        &store_files(draft.path(), RECORDS)?,
+        &copy.join("data"),
+    )?)
+}
+
+fn check(flow: ControlFlow<()>) -> Result<(), Stop> {
+    flow.continue_value()
+        .ok_or_else(|| Stop::local(INTERRUPTED))
+}
+
+/// The files of a closed store that hold data.
+fn store_files(folder: &Path, stem: &str) -> io::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+    for file in fs::read_dir(folder)? {
+        let name = file?.file_name().to_string_lossy().into_owned();
+        if name.starts_with(stem) && !name.ends_with(".lock") && !name.ends_with(".spare") {
+            files.push(folder.join(name));
+        }
+    }
+    Ok(files)
+}
+
+fn move_files(files: &[PathBuf], folder: &Path) -> io::Result<()> {
+    fs::create_dir_all(folder)?;
+    for file in files {
+        #[cfg(unix)]
+        fs::set_permissions(file, std::os::unix::fs::PermissionsExt::from_mode(0o600))?;
+        fs::rename(file, folder.join(file.file_name().unwrap_or_default()))?;
+    }
+    #[cfg(unix)]
+    fs::File::open(folder)?.sync_all()?;
+    Ok(())
+}

@@ -1,0 +1,15 @@
+//! Takes the place of `download.rs` and `upload.rs` in a build without NATS.
+
+use std::path::Path;
+
+use super::source::BackboneArgs;
+use crate::settings::station::StationPart;
+use crate::terminal::exit::{Exit, Failure, missing_feature};
+
+pub(super) fn add_to(_: &Path, _: &Path, _: &StationPart) -> Result<Vec<String>, String> {
+    Err(missing_feature("backbone"))
+}
+
+pub(crate) async fn run(_: &Path, _: &BackboneArgs, _: Option<u64>) -> Result<Exit, Failure> {
+    Err(Failure::usage(missing_feature("backbone")))
+}

@@ -1,0 +1,138 @@
+//! What a folder remembers of its streams, and of the logs that it had before them.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use tidings::store::Contents;
+use tidings::{RealmId, WallMs};
+use tidings_common::{LogStore, StateFile};
+use tidings_nats::internal::{Bookmark, Lack, LocalLog, Past, RealmPast};
+
+use crate::files::textfile;
+use crate::settings::backbone::Host;
+use crate::settings::keep::KeepSettings;
+use crate::terminal::exit::Failure;
+use crate::terminal::format::{self, program};
+use crate::terminal::stderr::log;
+
+const MAX_FILE_BYTES: u64 = 1 << 20;
+
+/// The file `streams.json`: an object with the bookmark of each realm, under the realm's id.
+#[derive(Debug, Default)]
+pub(crate) struct Bookmarks(BTreeMap<String, Bookmark>);
+
+impl Bookmarks {
+    pub(crate) const FILE: &str = "streams.json";
+
+    pub(crate) fn load(folder: &Path) -> Result<Self, Failure> {
+        let file = folder.join(Self::FILE);
+        let loaded = match textfile::read(&file, MAX_FILE_BYTES) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(BTreeMap::new()),
+            Err(error) => Err(textfile::describe(&error)),
+            Ok(text) => serde_json::from_str(&text).map_err(|_| {
+                "it is damaged. restore it, or remove it if NATS has lost nothing".to_owned()
+            }),
+        };
+        let refuse = |why| Failure::usage(format!("cannot use {}: {why}", file.display()));
+        loaded.map(Self).map_err(refuse)
+    }
+
+    pub(crate) fn get(&self, realm: RealmId) -> Option<&Bookmark> {
+        self.0.get(&realm.to_string())
+    }
+
+    pub(crate) fn insert(&mut self, realm: RealmId, bookmark: Bookmark) {
+        self.0.insert(realm.to_string(), bookmark);
+    }
+
+    pub(crate) fn save(&self, folder: &Path) -> Result<(), Failure> {
+        let (file, text) = (folder.join(Self::FILE), serde_json::json!(self.0));
+        StateFile::new(&file)
+            .and_then(|state| state.replace(format!("{text:#}\n").as_bytes()))
+            .map_err(|error| Failure::usage(format!("cannot write {}: {error}", file.display())))
+    }
+}
+
+pub(crate) fn log_file(data: &Path, realm: RealmId) -> PathBuf {
+    data.join(format!("{realm}.sqlite"))
+}
+
+/// The name of a log's upload. It changes when the log grows.
+pub(crate) fn upload_name(contents: &Contents) -> String {
+    format!("{}-{}", contents.id, contents.extent.last)
+}
+
+pub(super) fn recall(host: &Host, keep: &KeepSettings) -> Result<Past, Failure> {
+    let bookmarks = Bookmarks::load(&host.folder)?;
+    let realms = keep
+        .realms()
+        .into_keys()
+        .map(RealmId::of_name)
+        .map(|realm| {
+            let mut past = RealmPast::default();
+            match bookmarks.get(realm) {
+                Some(bookmark) => past.bookmark = Some(bookmark.clone()),
+                None => past.local = local_log(&host.data, realm),
+            }
+            (realm, past)
+        });
+    Ok(Past {
+        realms: realms.collect(),
+        records: host.records.to_vec(),
+    })
+}
+
+/// The folder's log, unless it has none or all of it has passed its age.
+fn local_log(data: &Path, realm: RealmId) -> Option<LocalLog> {
+    let now = WallMs::new(format::now());
+    if !log_file(data, realm).exists() {
+        return None;
+    }
+    let Ok(store) = LogStore::open(data, realm) else {
+        // Nobody can have uploaded it, and it may have had entries until now.
+        return Some(LocalLog {
+            name: String::new(),
+            last_at: now,
+        });
+    };
+    let contents = store.contents();
+    let last_at = contents.wall_time(contents.extent.last_at).min(now);
+    let age = u128::from(now.since(last_at).unsigned_abs());
+    let is_wanted = contents
+        .retention()
+        .is_none_or(|kept| age <= kept.age.as_millis());
+    (contents.extent.oldest_at.is_some() && is_wanted).then(|| LocalLog {
+        name: upload_name(&contents),
+        last_at,
+    })
+}
+
+/// Saves the bookmarks of a start, and says what its streams lack.
+pub(super) fn remember(host: &Host, keep: &KeepSettings, mut past: Past) -> Result<(), Failure> {
+    let (program, folder) = (program(), host.folder.display());
+    let mut bookmarks = Bookmarks::load(&host.folder)?;
+    for name in keep.realms().into_keys() {
+        let realm = RealmId::of_name(name);
+        let Some(RealmPast {
+            bookmark: Some(bookmark),
+            is_marked,
+            ..
+        }) = past.realms.remove(&realm)
+        else {
+            continue;
+        };
+        match bookmark.lacks {
+            Some(Lack::LocalLog) if log_file(&host.data, realm).exists() => log(format_args!(
+                "warning: the history of realm {name:?} in {} is not served on a backbone, so readers get a gap. to serve it, stop up before anybody publishes, and run {program} data upload {folder}",
+                host.data.display()
+            )),
+            Some(Lack::EarlierStream) if is_marked => log(format_args!(
+                "warning: NATS has lost the stream of realm {name:?}, so readers get a gap. to restore it, stop all hosts before anybody publishes, and run {program} data upload on a backup"
+            )),
+            _ => {}
+        }
+        bookmarks.insert(realm, bookmark);
+    }
+    bookmarks.save(&host.folder)
+}

@@ -1,0 +1,132 @@
+//! Uploads that are refused, repeated or killed.
+
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use tidings::Seed;
+
+use crate::backbone::nats::{LONG_RECORDS, Nats, log_stream};
+use crate::common::{Station, numbers, setting, wait_until};
+use crate::daily_use::site::{Process, Site};
+
+/// Returns a site whose folder `data` has a log with these lines.
+fn stopped_station(lines: &str, flags: &[&str]) -> Site {
+    let mut site = Site::new();
+    let data = format!("--data={}", site.folder.join("data").display());
+    site.station = Station::start(&[&[&data, "--keep=demo=7d"], flags].concat());
+    site.publish("", lines).exits(0);
+    site.station = Station::start(&[]);
+    site
+}
+
+fn upload(site: &Site, nats: &Nats, flags: &str) -> Process {
+    site.start(&format!(
+        "data upload data --backbone {} {flags}",
+        nats.url()
+    ))
+}
+
+fn replay(site: &Site, address: &str, since: &str) -> Process {
+    site.start(&format!(
+        "sub demo/a --from open --since {since} --until-now --station {address}"
+    ))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_upload_into_a_stream_with_publications_changes_nothing() {
+    let Some(nats) = Nats::start("") else { return };
+    let mut site = stopped_station("old\n", &[]);
+    site.station = nats.station(&["--keep=demo=1d"]);
+    site.publish("", "new\n").exits(0);
+    site.station = Station::start(&[]);
+    let (jetstream, mut seen) = (nats.jetstream().await, Vec::new());
+    for _ in 0..2 {
+        for name in [&log_stream(), LONG_RECORDS] {
+            let info = jetstream
+                .get_stream(name)
+                .await
+                .unwrap()
+                .cached_info()
+                .clone();
+            seen.push((
+                info.created,
+                info.config,
+                info.state.last_sequence,
+                info.state.bytes,
+            ));
+        }
+        upload(&site, &nats, "")
+            .exits(2)
+            .logged("it has publications");
+    }
+    assert_eq!(seen[..2], seen[2..]);
+}
+
+#[test]
+fn a_history_that_does_not_fit_is_not_served_and_its_removed_start_stays_a_gap() {
+    let Some(nats) = Nats::start("") else { return };
+    let lines = String::from_iter((0..100).map(|number| format!("{number:030000}\n")));
+    let site = stopped_station(&lines, &["--keep-bytes=2MiB"]);
+    upload(&site, &nats, "--keep-bytes 1MiB")
+        .exits(2)
+        .logged("raise --keep-bytes");
+    let start = format!(
+        "station --keep demo --listen tcp://127.0.0.1:0 --backbone {}",
+        nats.url()
+    );
+    site.start(&start).exits(2).logged("unfinished upload");
+    upload(&site, &nats, "--keep-bytes 8MiB").exits(0);
+    upload(&site, &nats, "").exits(0).logged("uploaded already");
+
+    let data = format!("--data={}", site.folder.join("data").display());
+    let stations = [
+        nats.station(&["--keep=demo"]),
+        Station::start(&[&data, "--keep=demo"]),
+    ];
+    for (since, code) in [("start", 0), ("1h", 1)] {
+        let [uploaded, local] = stations
+            .each_ref()
+            .map(|at| replay(&site, &at.address, since).exits(code).out());
+        assert!(uploaded == local && lines.ends_with(&local) && local.len() > 1 << 20);
+    }
+}
+
+#[test]
+#[ignore = "uploads a log twenty times"]
+fn an_upload_that_is_killed_at_random_moments_is_never_served_in_part() {
+    let Some(nats) = Nats::start("") else { return };
+    let lines = numbers(0, setting("TIDINGS_UPLOAD_LINES", 10_000));
+    let site = stopped_station(&lines, &["--keep-bytes=256MiB"]);
+    let began = Instant::now();
+    upload(&site, &nats, "").exits(0);
+    let span = began.elapsed().as_micros() as u64;
+    let mut rng = Seed::new([setting("TIDINGS_UPLOAD_SEED", 0) as u8; 32]).fork("kills");
+    let mut refusals = 0;
+    for round in 0..10 {
+        let name = format!("--backbone-name round-{round}");
+        let doomed = upload(&site, &nats, &name);
+        sleep(Duration::from_micros(rng.below(span)));
+        drop(doomed);
+        let served = serve(&site, &nats, &name);
+        println!(
+            "round {round}: {:?} lines",
+            served.as_ref().map(|out| out.lines().count())
+        );
+        refusals += u32::from(served.is_none());
+        assert!(served.is_none_or(|out| out.is_empty() || out == lines));
+        upload(&site, &nats, &name).exits(0);
+        assert!(serve(&site, &nats, &name) == Some(lines.clone()));
+    }
+    assert!(refusals > 0, "no upload was killed midway");
+}
+
+/// The history that a new station serves, unless it refuses the stream.
+fn serve(site: &Site, nats: &Nats, name: &str) -> Option<String> {
+    let (address, url) = ("tcp://127.0.0.1:PORT", nats.url());
+    let station = site.start(&format!(
+        "station --keep demo --listen {address} --backbone {url} {name}"
+    ));
+    let is_ready = || station.out().contains("listening on");
+    wait_until(|| is_ready() || station.err().contains("unfinished upload"));
+    is_ready().then(|| replay(site, address, "start").exits(0).out())
+}

@@ -1,0 +1,27 @@
+//! Plumbing for the command. It is unstable, and not part of the public interface.
+
+use tidings_tokio::{StationServer, StationServerBuilder};
+
+pub use crate::bookmark::{Bookmark, Lack, LocalLog, Past, RealmPast};
+pub use crate::download::{Download, LogDownload};
+pub use crate::transfer::{Streams, TransferError};
+pub use crate::upload::{Target, Upload};
+use crate::{Backbone, BackboneError};
+
+/// Like [`Backbone::keep_bytes`], but an existing stream with more room keeps its own.
+pub fn keep_bytes_at_least(backbone: Backbone, bytes: u64) -> Backbone {
+    backbone.keep_bytes_at_least(bytes)
+}
+
+/// Like [`Backbone::start`], but first marks a gap in each stream that lacks a part of the `past`.
+/// It updates the bookmarks.
+///
+/// # Errors
+/// [`BackboneError`].
+pub async fn start_after(
+    backbone: Backbone,
+    past: &mut Past,
+    station: StationServerBuilder,
+) -> Result<StationServer, BackboneError> {
+    backbone.start_after(past, station).await
+}

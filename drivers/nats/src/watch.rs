@@ -1,0 +1,97 @@
+//! Keeps the station informed of the state of a realm's stream.
+
+use std::time::Duration;
+
+use async_nats::jetstream::stream::{Info, State};
+use tidings::backbone::Event;
+use tidings::internal::backbone::{LogState, handle_log_state};
+use tidings::{RealmId, WallMs};
+use tidings_tokio::StationHandle;
+use tokio::time::sleep;
+
+use crate::layout::Description;
+use crate::stream::Stream;
+use crate::{size, state};
+
+/// A station appends a heartbeat after 4 s without an entry or a state.
+const INTERVAL: Duration = Duration::from_millis(2500);
+
+pub(crate) struct Watcher {
+    station: StationHandle,
+    realm: RealmId,
+    stream: Stream,
+    before: Option<State>,
+    evicted: u64,
+    /// When NATS stored the oldest message, and its original time if it was uploaded.
+    oldest: Option<(WallMs, Option<WallMs>)>,
+}
+
+impl Watcher {
+    pub(crate) fn new(station: StationHandle, realm: RealmId, stream: Stream) -> Self {
+        Self {
+            station,
+            realm,
+            stream,
+            before: None,
+            evicted: 0,
+            oldest: None,
+        }
+    }
+
+    /// This never returns.
+    pub(crate) async fn run(mut self) {
+        loop {
+            sleep(INTERVAL).await;
+            if let Ok(Some(info)) = self.stream.find().await
+                && state::is_reliable(&info)
+                && self.stream.wanted().conflict(&info.config).is_none()
+            {
+                self.report(info).await;
+            }
+        }
+    }
+
+    pub(crate) async fn report(&mut self, info: Info) {
+        self.stream.note(&info);
+        let mut state = LogState {
+            retention: state::retention(&info.config),
+            extent: state::extent(&info.state),
+            evicted: 0,
+        };
+        if let Some(stored_at) = state.extent.oldest_at {
+            state.extent.oldest_at = self
+                .original_time(&info, stored_at)
+                .await
+                .or(Some(stored_at));
+        }
+        let (max_message, is_rare) = (
+            self.stream.max_message(&info),
+            state.allows_rare_heartbeats(),
+        );
+        let before = self.before.replace(info.state.clone());
+        let evicted = before.map_or(0, |before| {
+            size::evicted(&before, &info, max_message, is_rare)
+        });
+        self.evicted += evicted;
+        state.evicted = self.evicted;
+        let realm = self.realm;
+        self.station.with(|station, now| {
+            handle_log_state(station, now, realm, state);
+            if evicted > 0 {
+                station.handle_backbone(now, Event::Evicted { realm });
+            }
+        });
+    }
+
+    /// The original time of the oldest message, for as long as that is an uploaded one.
+    async fn original_time(&mut self, info: &Info, stored_at: WallMs) -> Option<WallMs> {
+        Description::of(&info.config)?.upload?;
+        let is_known = |(at, original): (_, Option<_>)| at == stored_at || original.is_none();
+        if !self.oldest.is_some_and(is_known)
+            && let Ok(original) = self.stream.original_time(info.state.first_sequence).await
+        {
+            self.oldest = Some((stored_at, original));
+        }
+        self.oldest.and_then(|(_, original)| original)
+    }
+}
