@@ -22,11 +22,16 @@ mod extension;
 mod issued;
 mod order;
 mod renewal;
+#[cfg(any(test, feature = "sim"))]
+pub(crate) mod rig;
 mod schedule;
 mod step;
 mod submission;
 mod term_change;
 mod terms;
+#[cfg(test)]
+mod tests;
+mod versions;
 
 use alloc::vec::Vec;
 use core::fmt;

@@ -2,6 +2,9 @@
 
 use alloc::vec::Vec;
 
+use super::issued::has_full_life;
+use super::schedule::is_in_future;
+use super::versions::is_repair;
 use super::{Issued, Issuer, List, Listed, member};
 use crate::WallMs;
 use crate::record::{Record, Subject};
@@ -70,7 +73,8 @@ impl<L: List> Issuer<'_, L> {
                 _ => Evidence::Lasting,
             };
         }
-        if record.retain_until() <= now {
+        // The clock may be ahead, so the record's age alone must not end a listed membership.
+        if record.retain_until() <= now && !own.is_some_and(Issued::is_lasting) {
             return Evidence::Missing;
         }
         if own.is_some_and(|own| own.is_renewed_by(record)) {
@@ -82,15 +86,18 @@ impl<L: List> Issuer<'_, L> {
         let Some(node) = member(record) else {
             return Evidence::Limited;
         };
-        let says_lasting = |term: &Record| term.term().is_some_and(|term| term.lasting);
         let term = terms.get(&self.key_of(&Subject::Term(node)));
-        match term.map(|listed| &listed.record) {
-            Some(term) if term.version() == record.version() && says_lasting(term) => {
-                Evidence::Lasting
-            }
-            Some(term) if term.version() >= record.version() => Evidence::Limited,
-            _ if now.since(record.issued_at()) <= TERM_DELAY_MS => Evidence::Awaited,
-            _ => Evidence::Limited,
+        let term = term.and_then(|it| Some((it.record.version(), it.record.term()?.lasting)));
+        let is_fresh = now.since(record.issued_at()) <= TERM_DELAY_MS && !is_in_future(now, record);
+        let lasts = match term {
+            Some((version, lasting)) if version >= record.version() => lasting,
+            _ if is_fresh => return Evidence::Awaited,
+            Some((version, lasting)) => lasting && is_repair(record, version),
+            None => false,
+        };
+        match lasts && has_full_life(record) {
+            true => Evidence::Lasting,
+            false => Evidence::Limited,
         }
     }
 }

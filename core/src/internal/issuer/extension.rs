@@ -43,7 +43,7 @@ impl<'a, L: List> Issuer<'a, L> {
     /// Extends every record that is too old for the renewal, except those of stolen keys.
     ///
     /// Only a station knows the revocations that the list lacks, so nothing is listed before a
-    /// station has applied it. The renewal then updates the terms.
+    /// station has applied it.
     pub fn restore(self, now: WallMs) -> Job<'a, Report<L::Error>, L> {
         let listed = self.records.all()?.into_values();
         let mut lapsed = Vec::from_iter(listed.filter(|issued| issued.is_too_old(now)));
@@ -56,10 +56,7 @@ impl<'a, L: List> Issuer<'a, L> {
         let extended = lapsed.iter().map(|it| self.extended(now, &it.record));
         let extended = extended.collect::<Result<Vec<_>, _>>()?;
         self.records.check()?;
-        let total = extended.len();
-        self.offer(now, extended)?.then(now, move |_, submitted| {
-            Ok(Step::Done(report(total, submitted, SentTerms::default())))
-        })
+        self.offer_with_terms(now, extended, TermNotes::default())
     }
 
     /// Sends the listed records and terms of the nodes that `notes` names, as after an order that
@@ -68,9 +65,18 @@ impl<'a, L: List> Issuer<'a, L> {
         let subjects = Vec::from_iter(notes.names.keys().copied().map(Subject::Member));
         let listed = self.records.about(&subjects)?.into_values();
         let current = Vec::from_iter(listed.filter(|it| now < it.record.expires_at()));
-        let statements = Vec::from_iter(current.iter().map(|it| it.record.statement().clone()));
-        let (terms, total) = (TermChange::new(self, &statements, notes)?, current.len());
-        self.offer(now, current)?.then(now, move |now, submitted| {
+        self.offer_with_terms(now, current, notes)
+    }
+
+    fn offer_with_terms(
+        self,
+        now: WallMs,
+        all: Vec<Issued>,
+        notes: TermNotes,
+    ) -> Job<'a, Report<L::Error>, L> {
+        let statements = Vec::from_iter(all.iter().map(|it| it.record.statement().clone()));
+        let (terms, total) = (TermChange::new(self, &statements, notes)?, all.len());
+        self.offer(now, all)?.then(now, move |now, submitted| {
             finish(now, terms, total, submitted)
         })
     }

@@ -97,8 +97,7 @@ impl Issued {
 
     /// Whether this is not renewable here, but has the full life of a renewable record.
     pub(super) fn may_be_renewed_elsewhere(&self) -> bool {
-        let full = self.record.renewal(self.record.issued_at());
-        !self.renew && !self.record.is_tombstone() && full.expires_at == self.record.expires_at()
+        !self.renew && !self.record.is_tombstone() && has_full_life(&self.record)
     }
 
     /// Whether another host has issued and renewed this record, and it is now about to lapse.
@@ -121,6 +120,11 @@ pub fn merge(all: &mut Listed, mut new: Issued) -> bool {
         all.insert(key, new);
     }
     is_newer
+}
+
+/// Whether a record lasts as long as one of its type can, as every renewable record does.
+pub(super) fn has_full_life(record: &Record) -> bool {
+    record.renewal(record.issued_at()).expires_at == record.expires_at()
 }
 
 /// The node whose membership a record grants or withdraws.

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use super::submission::in_effect;
 use super::term_change::TermChange;
-use super::{Issued, Issuer, Job, List, Refusal, SentTerms, Step, Submitted, TermNotes};
+use super::{Issued, Issuer, Job, List, Refusal, SentTerms, Step, Submitted, TermNotes, versions};
 use crate::record::{Record, RecordDraft, Statement, Subject};
 use crate::{Duration, WallMs};
 
@@ -142,7 +142,7 @@ impl<'a, L: List> Issuer<'a, L> {
     ) -> Result<Record, Refusal> {
         let subject = statement.subject();
         let mut draft = RecordDraft::new(self.realm, statement, now);
-        draft.version = draft.version.max(previous.map_or(0, |version| version + 1));
+        draft.version = versions::after(now, previous, &draft.statement);
         if let Some(life) = life {
             if life.as_secs() == 0 || life > Duration::from_millis(subject.max_life_ms()) {
                 return Err(Refusal::Life(subject));
@@ -177,12 +177,28 @@ impl<'a, L: List<Error = E>, E: From<Refusal> + 'a> Pending<'a, L, E> {
         }
         Step::find(self.terms.keys(), move |now, found| {
             self.terms.check_admissions(found)?;
+            self.follow_terms(now)?;
             if self.delivery == Delivery::SaveFirst {
                 self.save(now)?;
                 self.all.sort_by_key(|issued| issued.record.key());
             }
             self.submit(now)
         })
+    }
+
+    /// Signs a record again if its term shows a version that the list did not know. Two orders with
+    /// one version would pass for renewals of each other.
+    fn follow_terms(&mut self, now: WallMs) -> Result<(), Refusal> {
+        for Issued { record, .. } in &mut self.all {
+            let previous = self.terms.version(&record.statement().subject());
+            if previous >= Some(record.version()) {
+                let statement = record.statement().clone();
+                *record = self
+                    .issuer
+                    .sign_after(now, statement, self.life, previous)?;
+            }
+        }
+        Ok(())
     }
 
     fn submit(self, now: WallMs) -> Job<'a, Report<E>, L> {

@@ -211,8 +211,7 @@ fn refresh<L: List>(
 ) -> Result<Record, Refusal> {
     let mut draft = record.renewal(now);
     if is_in_future(now, record) {
-        // A clock was ahead, and at the same version the later date would win. A tombstone for this
-        // record has at least the next version, and wins a tie.
+        // A clock was ahead, and at the same version the later date would win. See `versions`.
         draft.version += 1;
     }
     issuer.sign(&draft)

@@ -5,7 +5,7 @@ use crate::record::{Record, Subject};
 use crate::{Duration, Instant, Now, WallMs};
 
 /// How often the wall clock is read between two rounds.
-const TICK_MS: u64 = 500;
+const TICK: Duration = Duration::from_millis(500);
 /// A greater step of the wall clock starts a round.
 const JUMP_MS: u64 = 10_000;
 
@@ -29,7 +29,7 @@ impl Schedule {
         let elapsed = now.mono.saturating_since(self.started.mono).as_millis() as u64;
         let drift = now.wall.since(self.started.wall.saturating_add(elapsed));
         let waits = now.mono < self.due && drift.unsigned_abs() <= JUMP_MS;
-        waits.then(|| self.due.min(now.mono.saturating_add_millis(TICK_MS)))
+        waits.then(|| self.due.min(now.mono.saturating_add(TICK)))
     }
 
     /// Whether a record about `subject` can lapse between two rounds. It is renewed after a third
