@@ -12,6 +12,7 @@
 //! | `--backbone` | Simulate stations on an external log that stalls, fails and rolls back. |
 //! | `--batches` | Mix hosts with and without batch signatures. |
 //! | `--capacity` | Simulate slow and distant links, and crowds at a slow distributor. |
+//! | `--issuers` | Simulate a year of three hosts that issue with one key. |
 //! | `--kept` | Simulate kept realms, power cuts and readers of history. |
 //! | `--mesh` | Simulate meshes of stations. |
 //! | `--membership` | Simulate revocations, lying stations and distributor restarts. |
@@ -42,6 +43,7 @@ struct Args {
     single: bool,
     accidents: bool,
     capacity: bool,
+    issuers: bool,
     weeks: bool,
     outbox: bool,
     tallies: bool,
@@ -66,6 +68,7 @@ impl Args {
         let mut options = Options::default();
         options.accidents = self.accidents;
         options.capacity = self.capacity;
+        options.issuers = self.issuers;
         options.weeks = self.weeks;
         options.outbox = self.outbox;
         options.tallies = self.tallies;
@@ -87,6 +90,7 @@ fn parse() -> Result<Args, String> {
         single: false,
         accidents: false,
         capacity: false,
+        issuers: false,
         weeks: false,
         outbox: false,
         tallies: false,
@@ -131,6 +135,7 @@ fn parse() -> Result<Args, String> {
             "--backbone" => args.backbone = true,
             "--batches" => args.batches = true,
             "--capacity" => (args.capacity, args.allow_absent) = (true, true),
+            "--issuers" => (args.issuers, args.allow_absent) = (true, true),
             "--kept" => args.kept = true,
             "--resending" => args.resending = true,
             "--weeks" => args.weeks = true,
@@ -223,7 +228,7 @@ fn one(args: &Args) -> (Tally, u64) {
     let seed = args.seeds.start;
     let is_other = args.mesh || args.backbone || args.membership || args.kept || args.resending;
     let is_other = is_other || args.accidents || args.weeks || args.outbox || args.tallies;
-    if !args.json && !is_other && !args.capacity {
+    if !args.json && !is_other && !args.capacity && !args.issuers {
         println!("seed {seed}, drawn {:#018x}", drawn(seed));
     }
     let outcome = check_seed(seed, args);

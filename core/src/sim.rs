@@ -30,6 +30,7 @@ mod generate;
 mod group_keys;
 mod hash;
 mod held_subscription;
+mod issuers;
 mod keys;
 mod link_progress;
 mod lookups;
@@ -125,9 +126,12 @@ pub struct Options {
     /// stations withhold, delay and reorder facts and tallies.
     pub tallies: bool,
     /// Whether the seed generates work for a slow or distant link, or for a slow distributor. The
-    /// work must end in a time that fits their capacity. This wins over every other kind of run,
-    /// and [`drawn`] does not describe it.
+    /// work must end in a time that fits their capacity. Only `issuers` wins over it, and [`drawn`]
+    /// does not describe it.
     pub capacity: bool,
+    /// Whether the seed generates a year in which three hosts admit, renew and revoke with one key.
+    /// This wins over every other kind of run, and [`drawn`] does not describe it.
+    pub issuers: bool,
 }
 
 impl Options {
@@ -154,6 +158,9 @@ pub enum Habit {
 
 /// Runs one seed.
 pub fn run(seed: u64, options: &Options) -> Outcomes {
+    if options.issuers {
+        return issuers::run(seed, options);
+    }
     if options.capacity {
         return capacity::run(seed, options);
     }

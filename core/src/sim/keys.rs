@@ -61,7 +61,7 @@ impl Keys {
         draft.sign(&self.realm_signer()).expect("a valid record")
     }
 
-    fn realm_signer(&self) -> Box<dyn Signer> {
+    pub(super) fn realm_signer(&self) -> Box<dyn Signer> {
         match self.real {
             true => Box::new(real(REALM)),
             false => Box::new(fake_signer(REALM.into())),

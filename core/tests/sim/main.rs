@@ -6,6 +6,7 @@ mod backbone;
 mod capacity;
 mod case;
 mod deadlines;
+mod issuers;
 mod kept;
 mod mesh;
 mod outbox;
