@@ -3,6 +3,7 @@
 //! This module serves `files` and the `tidings` command. It is not part of the public interface.
 
 mod error;
+pub mod names;
 pub mod node_limits;
 pub mod parse;
 pub mod readers;

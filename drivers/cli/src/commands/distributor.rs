@@ -267,10 +267,6 @@ impl<'a> Service<'a> {
         })
     }
 
-    pub(super) fn id(&self) -> NodeId {
-        self.node.id()
-    }
-
     pub(super) fn node(&self) -> Node {
         self.node.clone()
     }

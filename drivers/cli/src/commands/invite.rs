@@ -1,11 +1,16 @@
 //! `tidings invite`: admits, renews and revokes the members of a folder from `tidings up` by name.
 
 mod addresses;
+mod admission;
 mod grant_file;
+mod home;
 mod host;
 mod list;
+mod many;
 mod member;
+mod names;
 mod pass;
+mod theft;
 mod untrusted;
 
 use std::path::PathBuf;
@@ -17,10 +22,11 @@ use tidings::{NodeId, Start, WallMs};
 use tidings_common::PassOptions;
 use tidings_common::files::NodeConfig;
 use tokio::time::{Instant, sleep};
-use unicode_normalization::char::is_combining_mark;
 
 use self::addresses::Addresses;
+use self::many::Invitations;
 use self::member::Member;
+use self::names::parse_name;
 use super::membership::{DeliveryArgs, StolenArg, restore_all};
 use super::up::folder::Folder;
 use crate::terminal::exit::{Exit, Failure};
@@ -39,8 +45,12 @@ pub(crate) struct InviteArgs {
     #[arg(value_parser = parse::path_flag())]
     dir: PathBuf,
     /// The member's name; its files go into a new folder of this name
-    #[arg(value_parser = parse_name, required_unless_present_any = ["list", "json", "all", "read"])]
+    #[arg(value_parser = parse_name, required_unless_present_any = ["list", "json", "all", "read", "names"])]
     name: Option<String>,
+    /// Invite one member for each line of this file, which is NAME or NAME ID; a repeated run skips
+    /// those who are members
+    #[arg(long, value_name = "FILE", value_parser = parse::path_flag(), conflicts_with_all = ["name", "id", "station", "untrusted", "json", "inviter", "read", "since", "list", "renew", "revoke", "all", "stolen"])]
+    names: Option<PathBuf>,
     /// Admit this node, whose key stays with its owner [default: create a key]
     #[arg(long, value_name = "NODEID", value_parser = parse::node)]
     id: Option<NodeId>,
@@ -75,11 +85,14 @@ pub(crate) struct InviteArgs {
     /// Show each member's name, id, state and end, and an inviter's filters
     #[arg(long, conflicts_with_all = ["name", "id", "host", "life", "renew", "revoke"])]
     list: bool,
+    /// With --list, also show the earlier holders of each name, and former members without a name
+    #[arg(long, requires = "list", conflicts_with_all = ["name", "names", "id", "host", "life", "renew", "revoke", "all", "stolen"])]
+    former: bool,
     /// Restore a lapsed membership, and write a new NAME/node.grant; for an untrusted station,
     /// write a new NAME/station.toml
     #[arg(long, conflicts_with_all = ["id", "host", "life", "json", "revoke"])]
     renew: bool,
-    /// With --renew, restore all lapsed members that are not revoked, and write no files
+    /// With --renew, restore all lapsed members and services that are not revoked; writes no files
     #[arg(long, requires = "renew", conflicts_with_all = ["name", "id", "host", "life", "json", "list", "revoke"])]
     all: bool,
     /// Remove the member or the untrusted station; its node id can stand for the name
@@ -105,14 +118,25 @@ pub(crate) async fn run(args: InviteArgs) -> Result<Exit, Failure> {
     let operator = await_address(&folder).await?;
     let realm = folder.realm(&operator)?;
     if args.list {
-        return list::run(&folder, &realm, args.json);
+        return list::run(&folder, &realm, args.json, args.former);
     }
     if args.all {
         return restore_all(
             &realm.issuer,
+            &realm.org_issuer,
             DeliveryArgs::to(folder.operator_file(), false),
         )
         .await;
+    }
+    if let Some(file) = &args.names {
+        let addresses = Addresses::of(&folder, operator.stations, args.host.as_deref(), false)?;
+        let invitations = Invitations {
+            folder: &folder,
+            realm: &realm,
+            stations: &addresses.stations,
+            life: args.life,
+        };
+        return invitations.run(file).await;
     }
     let is_inviter = !args.inviter.is_empty();
     let member = Member::new(folder, realm, args.name, args.json)?.passing_on(args.inviter)?;
@@ -168,18 +192,6 @@ async fn await_address(folder: &Folder) -> Result<NodeConfig, Failure> {
                 )));
             }
         }
-    }
-}
-
-/// A name is also that of a folder, so a shell may have completed it with a slash.
-fn parse_name(text: &str) -> Result<String, String> {
-    let name = text.strip_suffix('/').unwrap_or(text);
-    let is_plain = name
-        .chars()
-        .all(|c| c.is_alphanumeric() || is_combining_mark(c) || "-_.@".contains(c));
-    match is_plain && name.starts_with(char::is_alphanumeric) && name.len() <= 128 {
-        true => Ok(name.to_owned()),
-        false => Err("a name is no path. start with a letter or a digit, add those and - _ . @, and stay within 128 bytes".into()),
     }
 }
 

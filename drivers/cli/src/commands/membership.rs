@@ -1,38 +1,35 @@
 //! `tidings realm`, `tidings org` and `tidings record`: issue, renew and inspect records and
 //! grants.
+//!
+//! The rules are in [`tidings::internal::issuer`]. These modules have the files, the links and the
+//! messages.
 
-mod adoption;
 mod args;
-mod confirmed;
 mod inspect;
 mod issue;
-mod issued;
 mod issuer;
 mod lapses;
 mod list;
+mod meter;
 mod renew;
-mod restore;
 mod stations;
-mod term_change;
-mod term_renewal;
 mod terms;
 
 use std::time::Duration;
 
 use tidings::grant::{Capability, Grant};
+pub(crate) use tidings::internal::issuer::{Issued, TermNotes, member};
 use tidings::record::{Statement, Subject};
 use tidings::{NodeId, WallMs};
 
-pub(crate) use self::adoption::adopt;
 use self::args::GrantArgs;
 pub(crate) use self::args::{DeliveryArgs, OrgCommand, RealmCommand, RecordCommand, StolenArg};
-pub(crate) use self::issue::{extend, run as send, save};
-pub(crate) use self::issued::Issued;
+pub(crate) use self::issue::{endorse, extend, resend, restore_all, run as send, save};
 pub(crate) use self::issuer::Issuer;
 pub(crate) use self::lapses::{Grants, Lapses};
-pub(crate) use self::renew::Renewal;
-pub(crate) use self::restore::restore_all;
-pub(crate) use self::terms::{TermNotes, Terms, member};
+pub(crate) use self::meter::Meter;
+pub(crate) use self::renew::{Renewal, Surroundings};
+pub(crate) use self::terms::Terms;
 use crate::files::signedfile;
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
@@ -135,6 +132,11 @@ pub(crate) async fn record(command: RecordCommand) -> Result<Exit, Failure> {
     }
 }
 
+/// The time to pass to the rules.
+pub(crate) fn now() -> WallMs {
+    WallMs::new(format::now())
+}
+
 fn print_id(issuer: &Issuer) -> Result<Exit, Failure> {
     print(&format!("{}\n", issuer.public_name()))
 }
@@ -145,7 +147,7 @@ fn print_grant(
     args: &GrantArgs,
 ) -> Result<Exit, Failure> {
     let grant = sign_grant(issuer, capability, args.node, args.life)?;
-    list_grant(issuer, &grant);
+    list_grants(issuer, std::slice::from_ref(&grant));
     let end = Grant::decode_unverified(&grant).map_or(0, |grant| grant.expires_at.as_millis());
     log(format_args!(
         "granted to {} until {}",
@@ -162,15 +164,15 @@ pub(crate) fn sign_grant(
     node: NodeId,
     life: Duration,
 ) -> Result<Vec<u8>, Failure> {
-    let now = WallMs::new(format::now());
+    let now = now();
     let end = now.saturating_add(life.as_millis() as u64);
     let grant = Grant::new(issuer.realm(), capability, node, now, end).sign(&issuer.key);
     grant.map_err(|error| Failure::usage(format!("cannot sign the grant: {error}")))
 }
 
-/// Lists a grant, so that the renewal warns of its end.
-pub(crate) fn list_grant(issuer: &Issuer, grant: &[u8]) {
-    if let Err(failure) = issuer.remember_grant(grant) {
+/// Lists grants, so that the renewal warns of their ends.
+pub(crate) fn list_grants(issuer: &Issuer, grants: &[Vec<u8>]) {
+    if let Err(failure) = issuer.remember_grants(grants) {
         log(format_args!(
             "warning: the grant is not listed, so no renewal will warn of its end: {failure}"
         ));

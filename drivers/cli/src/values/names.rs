@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tidings::NodeId;
+pub(crate) use tidings_common::formats::names::shown;
 
 /// Clones share one table. It is empty outside `tidings up`.
 #[derive(Clone, Debug, Default)]
@@ -21,7 +22,10 @@ impl Names {
     /// `NAME (ID)`, or only the id.
     pub(crate) fn show(&self, node: NodeId) -> String {
         let name = self.get(node);
-        name.map_or_else(|| node.to_string(), |name| format!("{name} ({node})"))
+        name.map_or_else(
+            || node.to_string(),
+            |name| format!("{} ({node})", shown(&name)),
+        )
     }
 
     fn table(&self) -> MutexGuard<'_, BTreeMap<NodeId, String>> {

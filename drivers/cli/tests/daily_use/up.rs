@@ -4,6 +4,8 @@ mod accidents;
 mod holders;
 mod hosts;
 mod invitations;
+mod lists;
+mod names;
 mod operator;
 mod passes;
 mod secrets;

@@ -9,18 +9,26 @@ use std::collections::BTreeMap;
 
 use serde_json::json;
 use tidings::grant::Grant;
+use tidings::internal::issuer::Standing;
 use tidings::record::Inviter;
 use tidings::{NodeId, WallMs};
 
-use crate::commands::membership::{Issued, Terms, member};
+use crate::commands::membership::{Terms, member, now};
 use crate::commands::up::folder::{Folder, Realm};
 use crate::files::keyfile;
 use crate::settings::config::Config;
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
+use crate::values::names::shown;
 
-/// Prints every named node, and the active members that have no name.
-pub(super) fn run(folder: &Folder, realm: &Realm, as_json: bool) -> Result<Exit, Failure> {
+/// Prints the latest holder of each name, and the active members that have no name. `with_former`
+/// adds every other node that the folder remembers.
+pub(super) fn run(
+    folder: &Folder,
+    realm: &Realm,
+    as_json: bool,
+    with_former: bool,
+) -> Result<Exit, Failure> {
     let settings = Config::load_or_default(Some(&folder.station_file()))?.station;
     let grants = realm.org_issuer.grants()?;
     let grants = grants
@@ -37,24 +45,38 @@ pub(super) fn run(folder: &Folder, realm: &Realm, as_json: bool) -> Result<Exit,
         listed.remove(&distributor);
     }
 
+    let now = now();
     for (node, issued) in &listed {
         let grant_end = grant_ends
             .get(node)
             .copied()
             .filter(|_| !settings.extend_grants);
-        let (state, end) = standing(issued, grant_end);
-        if state == "active" || names.contains_key(node) {
+        let (state, end) = issued.standing(now, grant_end);
+        if with_former || state == Standing::Active || names.contains_key(node) {
             rows.push((names.get(node), *node, state, end));
         }
     }
     // The realm's list drops a guest a month after its invitation.
     let forgotten = names.iter().filter(|(node, _)| !listed.contains_key(node));
-    rows.extend(forgotten.map(|(node, name)| (Some(name), *node, "ended", None)));
+    rows.extend(forgotten.map(|(node, name)| (Some(name), *node, Standing::Ended, None)));
+    if let Some(terms) = Terms::of(&realm.issuer).filter(|_| with_former) {
+        let mut nameless = terms.nameless()?;
+        nameless
+            .retain(|it| *it != distributor && !listed.contains_key(it) && !names.contains_key(it));
+        rows.extend(
+            nameless
+                .into_iter()
+                .map(|node| (None, node, Standing::Ended, None)),
+        );
+    }
     // Terms keep the names of earlier holders, but the list shows who has a name, or last had it.
     let mut last = BTreeMap::new();
-    let rank = |node: &NodeId, state: &str| {
+    let rank = |node: &NodeId, state: &Standing| {
         let version = listed.get(node).map(|issued| issued.record.version());
-        (matches!(state, "active" | "lapsed"), version)
+        (
+            matches!(state, Standing::Active | Standing::Lapsed),
+            version,
+        )
     };
     for (name, node, state, _) in &rows {
         let best = last.entry(*name).or_default();
@@ -62,7 +84,7 @@ pub(super) fn run(folder: &Folder, realm: &Realm, as_json: bool) -> Result<Exit,
     }
     rows.retain(|(name, node, state, _)| {
         let rank = rank(node, state);
-        rank.0 || last.get(name) == Some(&rank)
+        with_former || rank.0 || last.get(name) == Some(&rank)
     });
     rows.sort();
 
@@ -70,11 +92,11 @@ pub(super) fn run(folder: &Folder, realm: &Realm, as_json: bool) -> Result<Exit,
     let inviters = inviters.unwrap_or_default();
     let width = names
         .values()
-        .map(|name| name.chars().count())
+        .map(|name| shown(name).chars().count())
         .max()
         .unwrap_or(1);
     let lines = rows.into_iter().map(|(name, id, state, end)| {
-        let end = end.map(WallMs::as_millis);
+        let (state, end) = (state_text(state), end.map(WallMs::as_millis));
         let filters = inviters.get(&id).map(Inviter::filters);
         if as_json {
             let mut row = json!({ "name": name, "id": id.to_string(), "state": state, "end": end });
@@ -84,7 +106,7 @@ pub(super) fn run(folder: &Folder, realm: &Realm, as_json: bool) -> Result<Exit,
             return format::printable_json(&row.to_string()) + "\n";
         }
         let (name, end) = (
-            name.map_or("-", String::as_str),
+            shown(name.map_or("-", String::as_str)),
             end.map_or_else(|| "-".into(), format::utc),
         );
         let mark =
@@ -94,20 +116,11 @@ pub(super) fn run(folder: &Folder, realm: &Realm, as_json: bool) -> Result<Exit,
     print(&lines.collect::<String>())
 }
 
-/// A node's state, and when its access ends or has ended.
-fn standing(issued: &Issued, grant_end: Option<WallMs>) -> (&'static str, Option<WallMs>) {
-    let (record, now) = (&issued.record, WallMs::new(format::now()));
-    let end = record.expires_at();
-    match issued.renew {
-        // A renewal moves a tombstone's date, but keeps the time in its version.
-        _ if record.is_tombstone() => (
-            "revoked",
-            Some(record.issued_at().min(WallMs::new(record.version()))),
-        ),
-        false if now < end => ("active", Some(end)),
-        false => ("ended", Some(end)),
-        true if issued.is_too_old() => ("lapsed", Some(end)),
-        true if grant_end.is_some_and(|end| end <= now) => ("lapsed", grant_end),
-        true => ("active", grant_end),
+fn state_text(standing: Standing) -> &'static str {
+    match standing {
+        Standing::Active => "active",
+        Standing::Lapsed => "lapsed",
+        Standing::Revoked => "revoked",
+        Standing::Ended => "ended",
     }
 }

@@ -11,23 +11,19 @@ use tidings::record::{Inviter, Statement, Subject};
 use tidings::{NodeId, WallMs};
 use tidings_common::StateFile;
 use tidings_common::files::key_text;
-use unicode_normalization::UnicodeNormalization;
 
 use super::addresses::Addresses;
-use super::grant_file;
-use crate::commands::membership::{self, DeliveryArgs, Issued, TermNotes, Terms};
+use super::admission::{self, LOCK_TIMEOUT};
+use super::home::{self, CONFIG, GRANT, KEY};
+use super::{grant_file, theft};
+use crate::commands::membership::{self, DeliveryArgs, Issued, TermNotes, Terms, now};
 use crate::commands::up::folder::{Folder, Realm, read_id, unwritable, write};
 use crate::files::keyfile;
 use crate::terminal::exit::{Exit, Failure, print, write_failure, write_output};
 use crate::terminal::format;
 use crate::terminal::stderr::log;
+use crate::values::names::shown;
 use crate::values::parse;
-
-/// How long to wait for another command with the same name.
-const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
-const KEY: &str = "node.key";
-const GRANT: &str = "node.grant";
-const CONFIG: &str = "node.toml";
 
 /// A name in a folder, which may or may not belong to a node yet.
 pub(super) struct Member {
@@ -48,21 +44,12 @@ impl Member {
         name: Option<String>,
         as_json: bool,
     ) -> Result<Self, Failure> {
-        let members = folder.members();
-        if !members.is_dir() {
-            fs::create_dir_all(&members).map_err(|error| unwritable(&members, error))?;
-            folder.hand_over(&members);
-        }
-        let id_file = |name: &str| members.join(format!("{name}.id"));
-        // Keyboards and file systems differ in how they compose accents. An existing name stays.
-        let name = name.map(|name| match id_file(&name).exists() {
-            true => name,
-            false => name.nfc().collect(),
-        });
+        home::prepare_ids(&folder)?;
+        let name = name.map(|name| home::spelling(&folder, name));
         Ok(Self {
+            id_file: name.as_deref().map(|name| home::id_file(&folder, name)),
             folder,
             realm,
-            id_file: name.as_deref().map(id_file),
             name: name.unwrap_or_else(|| "a node".into()),
             as_json,
             inviter: None,
@@ -95,14 +82,13 @@ impl Member {
 
     /// Fails if the name or the node is taken. A guest may be invited again under its own id.
     pub(super) fn check_vacant(&self, id: Option<NodeId>) -> Result<(), Failure> {
-        let now = WallMs::new(format::now());
+        // A run with `--names` that starts later finds the lock of this name.
+        if self.id_file.is_some() {
+            drop(admission::lock_all_names(&self.folder)?);
+        }
         let is_taken = |node: Option<NodeId>| {
-            let listed = node
-                .map(|node| self.membership(node))
-                .transpose()?
-                .flatten();
-            let blocks = |issued: Issued| issued.lasts(now) && (issued.renew || node != id);
-            Ok::<_, Failure>(listed.is_some_and(blocks))
+            let listed = node.map_or(Ok(None), |node| self.membership(node))?;
+            Ok::<_, Failure>(listed.is_some_and(|listed| listed.blocks(now(), id)))
         };
         if is_taken(self.id()?)? {
             return Err(self.refuse(
@@ -113,8 +99,9 @@ impl Member {
         if is_taken(id)? {
             return Err(self.refuse("invite", "that node is already a member. check the --id"));
         }
-        let known = Terms::of(&self.realm.issuer).zip(id);
-        known.map_or(Ok(()), |(terms, node)| terms.check_admissible(node))
+        id.map_or(Ok(()), |node| {
+            self.realm.issuer.rules().check_admissible(node)
+        })
     }
 
     pub(super) async fn print_invitation(
@@ -159,11 +146,10 @@ impl Member {
     }
 
     fn save_id(&self, node: NodeId) -> Result<(), Failure> {
-        if let Some(file) = &self.id_file {
-            write(file, &format!("{node}\n"))?;
-            self.folder.hand_over(file);
+        match self.id_file {
+            Some(_) => home::save_id(&self.folder, &self.name, node),
+            None => Ok(()),
         }
-        Ok(())
     }
 
     pub(super) async fn invite(
@@ -173,17 +159,9 @@ impl Member {
         life: Option<Duration>,
     ) -> Result<Exit, Failure> {
         let (name, draft) = (&self.name, self.draft_folder()?);
-        let node = match id {
-            Some(node) => node,
-            None => keyfile::generate(draft.path().join(KEY))?.node_id(),
-        };
-        write(
-            &draft.path().join(GRANT),
-            &grant_file::text(&self.realm, None, node, life)?,
-        )?;
-        let table = self.realm.node_table(stations);
-        let text = format!("{table}key = \"{KEY}\"\ngrant = \"{GRANT}\"\n");
-        write(&draft.path().join(CONFIG), &text)?;
+        let node = home::node(draft.path(), id)?;
+        let grants = grant_file::text(&self.realm, None, node, life)?;
+        home::fill(draft.path(), &self.realm, stations, &grants)?;
         let exit = self.admit_with_folder(draft, node, life).await?;
         let next = match id {
             Some(_) => format!("its owner adds the key as {KEY} and {KEY}.epoch"),
@@ -201,15 +179,8 @@ impl Member {
 
     /// Creates the member's folder under a temporary name, so that it appears whole or not at all.
     pub(super) fn draft_folder(&self) -> Result<TempDir, Failure> {
-        let (name, home) = (&self.name, Path::new(&self.name));
-        if home.symlink_metadata().is_ok() {
-            return Err(self.refuse(
-                "invite",
-                &format!("./{name} exists, and is never overwritten. move it away"),
-            ));
-        }
-        let draft = tempfile::Builder::new().prefix(".tidings-").tempdir_in(".");
-        draft.map_err(|error| unwritable(home, error))
+        home::check_free(&self.name).map_err(|why| self.refuse("invite", &why))?;
+        home::draft(Path::new("."), &self.name)
     }
 
     /// Gives the folder its name, and admits the node.
@@ -219,10 +190,8 @@ impl Member {
         node: NodeId,
         life: Option<Duration>,
     ) -> Result<Exit, Failure> {
-        let home = Path::new(&self.name);
         self.save_id(node)?;
-        fs::rename(draft.path(), home).map_err(|error| unwritable(home, error))?;
-        drop(draft.keep());
+        home::finish(draft, &self.name)?;
         self.admit(node, life).await
     }
 
@@ -241,7 +210,7 @@ impl Member {
         // A station or another command may have brought a revocation meanwhile.
         renewable()?;
         let exit = match extended {
-            Err(failure) if failure.exit == Exit::NoStation => self.postpone("the admission"),
+            Err(failure) if failure.exit == Exit::NoStation => admission::postpone(&self.folder),
             other => other?,
         };
         fs::create_dir_all(home).map_err(|error| unwritable(home, error))?;
@@ -258,16 +227,18 @@ impl Member {
     }
 
     pub(super) async fn revoke(&self, stolen_at: Option<WallMs>) -> Result<Exit, Failure> {
-        let node = self.known_id("revoke")?;
-        // An older copy of the folder could renew a member once the station has forgotten it.
-        let listed = self.membership(node);
-        let is_guest = matches!(listed, Ok(Some(Issued { renew: false, .. })));
+        let mut node = self.known_id("revoke")?;
+        if stolen_at.is_some() && self.listed_id().is_none() {
+            let mut earlier = self.holders()?;
+            earlier.retain(|holder| *holder != node);
+            node = theft::choose(&self.realm.issuer, &self.name, &earlier, node).await?;
+        }
         let (tombstone, delivery) = (Statement::Tombstone(Subject::Member(node)), self.delivery());
         let sent = membership::send(
             &self.realm.issuer,
             vec![tombstone],
             None,
-            delivery.lasting(!is_guest).noting(TermNotes {
+            delivery.lasting().noting(TermNotes {
                 stolen_at,
                 ..TermNotes::default()
             }),
@@ -286,69 +257,53 @@ impl Member {
         match sent {
             Err(failure) if failure.exit == Exit::NoStation && is_listed => Err(Failure::new(
                 Exit::NoStation,
-                self.postponed("the revocation"),
+                admission::postponed(&self.folder, "the revocation"),
             )),
             other => other,
         }
     }
 
     async fn admit(&self, node: NodeId, life: Option<Duration>) -> Result<Exit, Failure> {
-        let (issuer, member) = (&self.realm.issuer, Statement::Member { node });
+        let name = self.id_file.is_some().then(|| (node, self.name.clone()));
         let notes = TermNotes {
-            name: self.id_file.is_some().then(|| self.name.clone()),
+            names: name.into_iter().collect(),
             stolen_at: None,
             inviter: self.inviter.clone(),
         };
-        let delivery = self.delivery().noting(notes.clone());
-        match membership::send(issuer, vec![member.clone()], life, delivery).await {
-            Err(failure) if failure.exit == Exit::NoStation => {
-                membership::save(issuer, member, life, notes)?;
-                Ok(self.postpone("the admission"))
-            }
-            other => other,
-        }
+        let realm = (&self.folder, &self.realm.issuer);
+        admission::admit(realm, &[node], life, notes, self.delivery()).await
     }
 
     fn delivery(&self) -> DeliveryArgs {
         DeliveryArgs::to(self.folder.operator_file(), self.as_json)
     }
 
-    fn postpone(&self, what: &str) -> Exit {
-        log(self.postponed(what));
-        Exit::Done
-    }
-
-    fn postponed(&self, what: &str) -> String {
-        format!(
-            "no station answers. {what} takes effect when you start {} up {}",
-            format::program(),
-            self.folder
-        )
-    }
-
-    /// The listed record of a node, unless that is a tombstone.
     fn membership(&self, node: NodeId) -> Result<Option<Issued>, Failure> {
-        let listed = self.realm.issuer.listed(&Subject::Member(node))?;
-        Ok(listed.filter(|issued| !issued.record.is_tombstone()))
+        self.realm.issuer.rules().membership(node)
+    }
+
+    /// The nodes that have had this name, in the order of their last changes.
+    fn holders(&self) -> Result<Vec<NodeId>, Failure> {
+        let Some(file) = &self.id_file else {
+            return Ok(Vec::new());
+        };
+        // A damaged file of terms must not block a revocation.
+        let named = Terms::of(&self.realm.issuer).and_then(|terms| terms.named(&self.name).ok());
+        let mut nodes = named.unwrap_or_default();
+        if let Some(filed) = read_id(file)?.filter(|filed| !nodes.contains(filed)) {
+            nodes.insert(0, filed);
+        }
+        Ok(nodes)
     }
 
     /// The member that has this name, or else the node that last had it. Another host may have
     /// given the name, and two hosts may have done so at once.
     fn id(&self) -> Result<Option<NodeId>, Failure> {
-        let Some(file) = &self.id_file else {
-            return Ok(None);
-        };
-        let mut nodes = Vec::from_iter(read_id(file)?);
-        // A damaged file of terms must not block a revocation.
-        let named = Terms::of(&self.realm.issuer).and_then(|terms| terms.named(&self.name).ok());
-        for node in named.into_iter().flatten() {
-            nodes.retain(|earlier| *earlier != node);
-            nodes.push(node);
-        }
+        let mut nodes = self.holders()?;
         if nodes.len() <= 1 {
             return Ok(nodes.pop());
         }
-        let (now, mut live) = (WallMs::new(format::now()), Vec::new());
+        let (now, mut live) = (now(), Vec::new());
         for node in &nodes {
             let lasts = |listed: Issued| listed.lasts(now);
             live.extend(self.membership(*node)?.is_some_and(lasts).then_some(*node));
@@ -361,8 +316,26 @@ impl Member {
         Ok(live.pop().or_else(|| nodes.pop()))
     }
 
-    /// The node of this name, or the one whose id stands in its place.
+    /// The node whose id stands in place of the name, if the realm's lists may have it.
+    fn listed_id(&self) -> Option<NodeId> {
+        let (node, rules) = (parse::node_id(&self.name).ok()?, self.realm.issuer.rules());
+        let has_record = !matches!(rules.listed(&Subject::Member(node)), Ok(None));
+        let has_term = || {
+            rules
+                .drafts(&[node])
+                .iter()
+                .flatten()
+                .any(|it| it.version > 0)
+        };
+        (has_record || has_term()).then_some(node)
+    }
+
+    /// The node of this name, or the one whose id stands in its place. An id wins, because a guest
+    /// may have chosen it as its name.
     fn known_id(&self, verb: &str) -> Result<NodeId, Failure> {
+        if let Some(node) = self.listed_id() {
+            return Ok(node);
+        }
         let why = format!(
             "nobody was invited by this name. {} invite {} --list shows the names",
             format::program(),
@@ -373,6 +346,6 @@ impl Member {
     }
 
     fn refuse(&self, verb: &str, why: &str) -> Failure {
-        Failure::usage(format!("cannot {verb} {}: {why}", self.name))
+        Failure::usage(format!("cannot {verb} {}: {why}", shown(&self.name)))
     }
 }

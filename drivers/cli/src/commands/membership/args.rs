@@ -8,7 +8,7 @@ use clap::{Args, Subcommand};
 use tidings::record::{Statement, Subject};
 use tidings::{KeyId, NodeId, RealmId, Start, WallMs, topic};
 
-use super::terms::TermNotes;
+use super::TermNotes;
 use crate::settings::node_args::NodeArgs;
 use crate::terminal::exit::Failure;
 use crate::terminal::format;
@@ -253,6 +253,9 @@ pub(crate) struct DeliveryArgs {
     /// Whether the renewal repeats tombstones too.
     #[arg(skip)]
     pub(super) renews_tombstones: bool,
+    /// Whether there are too many records for a line each, or to begin again after an interruption.
+    #[arg(skip)]
+    pub(super) is_bulk: bool,
     #[arg(skip)]
     pub(super) notes: TermNotes,
 }
@@ -270,6 +273,7 @@ impl DeliveryArgs {
             to,
             is_quiet,
             renews_tombstones: false,
+            is_bulk: false,
             notes: TermNotes::default(),
         }
     }
@@ -279,16 +283,24 @@ impl DeliveryArgs {
         Self { notes, ..self }
     }
 
-    /// Keeps the stations from ever forgetting a tombstone.
-    pub(crate) fn lasting(self, renews_tombstones: bool) -> Self {
+    /// Keeps the stations from ever forgetting the tombstone of a member.
+    pub(crate) fn lasting(self) -> Self {
         Self {
-            renews_tombstones,
+            renews_tombstones: true,
+            ..self
+        }
+    }
+
+    /// Lists the records before it sends them, and prints no line for each.
+    pub(crate) fn in_bulk(self) -> Self {
+        Self {
+            is_bulk: true,
             ..self
         }
     }
 }
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub(crate) struct StationsArgs {
     /// Read settings from the [node] table of this file; flags take precedence
     #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]

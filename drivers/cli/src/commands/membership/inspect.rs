@@ -8,10 +8,10 @@ use tidings::WallMs;
 use tidings::code::RecordRefusal;
 use tidings::crypto::Profile;
 use tidings::grant::{Capability, Grant};
+use tidings::internal::issuer::{Issued, Listed};
 use tidings::record::{Query, Record, RecordError, Statement, Subject, Term};
 
 use super::args::FindArgs;
-use super::issued::{Issued, Listed};
 use super::issuer::Issuer;
 use super::stations::Stations;
 use super::terms::Terms;
@@ -19,6 +19,7 @@ use crate::files::signedfile;
 use crate::startup::node;
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
+use crate::values::names::shown;
 
 /// A description in both forms.
 type Row = (String, Value);
@@ -195,8 +196,9 @@ fn term_text(term: &Term) -> String {
     let spans = term.spans.iter();
     let spans =
         spans.map(|span| format!("{} {}", dated("from", span.start), dated("to", span.end)));
+    let name = term.name.as_deref().map(|name| shown(name).into_owned());
     let theft = term.stolen_at.map(|at| dated("stolen since", at));
-    Vec::from_iter(term.name.iter().cloned().chain(spans).chain(theft)).join(", ")
+    Vec::from_iter(name.into_iter().chain(spans).chain(theft)).join(", ")
 }
 
 fn grant_row(bytes: &[u8]) -> Result<Row, tidings::grant::GrantError> {

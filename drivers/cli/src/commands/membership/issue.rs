@@ -1,25 +1,26 @@
-//! Signs new records and delivers them.
+//! Passes the operator's orders to the issuer, and reports what has become of them.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::time::Duration;
 
-use tidings::WallMs;
-use tidings::record::{Record, RecordDraft, Statement};
+use tidings::internal::issuer::{Answers, Delivery, Job, Order, Report, Submitted};
+use tidings::record::{Record, Statement};
 
-use super::adoption::adopt_successors;
 use super::args::{DeliveryArgs, StationsArgs};
-use super::inspect;
-use super::issued::Issued;
 use super::issuer::Issuer;
-use super::stations::{Answers, Stations};
-use super::term_change::TermChange;
-use super::terms::{TermNotes, Terms, member};
+use super::list::List;
+use super::stations::Stations;
+use super::{TermNotes, inspect, member, now};
 use crate::files::signedfile;
 use crate::startup::node;
 use crate::terminal::exit::{Exit, Failure, print};
-use crate::terminal::format;
+use crate::terminal::format::count;
 use crate::terminal::stderr::log;
+
+/// How long a distributor may take to notice that a tombstone has left the list.
+const READMISSION_DELAY: Duration = Duration::from_millis(300);
+
+type Pending<'a> = tidings::internal::issuer::Pending<'a, List, Failure>;
 
 /// Issues the statements. With a `life`, they are not renewable.
 pub(crate) async fn run(
@@ -28,160 +29,136 @@ pub(crate) async fn run(
     life: Option<Duration>,
     delivery: DeliveryArgs,
 ) -> Result<Exit, Failure> {
-    let node_args = Stations::for_issuer(issuer, delivery.to.load()?);
-    let renews_tombstones = delivery.renews_tombstones || delivery.notes.stolen_at.is_some();
-    let mut terms = TermChange::new(issuer, &statements, delivery.notes)?;
-    let mut all = sign_all(issuer, statements, life, &terms)?;
-    for issued in &mut all {
-        issued.renew |= renews_tombstones;
-    }
-    // A revocation stops the renewals even if no station answers. It goes out even if the list
-    // cannot be written. Other records go out only after a write has proved that it can.
-    let revokes = all.iter().all(|issued| issued.record.is_tombstone());
-    let saves_first = revokes || delivery.offline;
-    let saved = match saves_first {
-        true => issuer.remember(&all),
-        false => issuer.records.check(),
+    let node_args = Stations::for_issuer(issuer, delivery.to.clone().load()?);
+    let order = Order {
+        statements,
+        life,
+        notes: delivery.notes.clone(),
+        renews_tombstones: delivery.renews_tombstones,
+        delivery: match (delivery.offline, delivery.is_bulk) {
+            (true, _) => Delivery::Offline,
+            (false, true) => Delivery::SaveFirst,
+            (false, false) => Delivery::SendFirst,
+        },
     };
-    let saved = if revokes { saved } else { Ok(saved?) };
-    let saved_terms = terms.save(if saves_first { &all } else { &[] });
+    let pending = issuer.rules().order(now(), order)?;
+    for name in pending.unknown.iter().map(inspect::name) {
+        log(format_args!(
+            "warning: this key's list has no {name}. check it for a typing error"
+        ));
+    }
     if delivery.offline {
-        let records = all.iter().map(|issued| &issued.record).chain(&saved_terms);
         let line = |record: &Record| signedfile::line(signedfile::RECORD, record.as_bytes());
-        let exit = print(&records.map(line).collect::<String>())?;
-        return Ok(exit.max(check_saved(saved)).max(terms.finish()));
+        let exit = print(&pending.records().map(line).collect::<String>())?;
+        return Ok(exit.max(check_saved(
+            pending.unsaved.as_ref(),
+            pending.unsaved_terms(),
+        )));
     }
-    let stations = Stations::connect(node_args).await.inspect_err(|_| {
-        if revokes && saved.is_ok() {
-            log("the revocation is saved but not in effect. repeat the command, or run tidings record renew");
-        } else if revokes {
-            log("the revocation is neither saved nor in effect. repeat the command");
-        }
-    });
-    let stations = match stations {
-        Ok(stations) => stations,
-        // The renewal sends what is saved, but nothing makes up for a theft that is not.
-        Err(failure) => {
-            return Err(terms.unsaved().map_or(failure, |unsaved| {
-                let line = format!("no station answers, and the terms are not saved: {unsaved}. then repeat the command");
-                Failure::new(unsaved.exit, line)
-            }));
-        }
-    };
-    if !revokes {
-        terms.check_admissions(&stations).await?;
+    let stations = Stations::connect(node_args).await;
+    let stations = stations.map_err(|failure| explain_unsent(&pending, failure))?;
+    let readmits = pending.readmits;
+    let exit = deliver(&stations, pending.send(now()), &delivery).await?;
+    if readmits {
+        tokio::time::sleep(READMISSION_DELAY).await;
     }
-
-    let mut answers = stations
-        .put_all(all.iter().map(|issued| &issued.record))
-        .await;
-    let mut applied = Vec::new();
-    for (issued, answers) in all.iter_mut().zip(&mut answers) {
-        // Another host with this key, whose clock is ahead, may have used a greater version.
-        if let Some(held) = stations.successor(&issued.record, answers).await {
-            let statement = issued.record.statement().clone();
-            issued.record = sign(issuer, statement, life, Some(held.version()))?;
-            *answers = stations.put(&issued.record).await;
-        }
-        if answers.is_applied() {
-            applied.push(issued.clone());
-        }
-    }
-    let saved = saved.and_then(|()| issuer.remember(&applied));
-    let of_terms = terms.send(&stations, &applied).await;
-    let records = all.iter().map(|issued| &issued.record);
-    let exit = finish(&stations, records, &answers, delivery.is_quiet).await?;
-    Ok(exit.max(check_saved(saved)).max(of_terms))
+    Ok(exit)
 }
 
-/// Extends a listed record, and returns the exit code.
-///
-/// The extension keeps the record's version, so it overrides no tombstone and no guest's
-/// membership. If a station has one of those, that enters the key's list instead. Without a
-/// station, the next renewal sends the extension.
+/// Says what remains of an order that has reached no station.
+fn explain_unsent(pending: &Pending<'_>, failure: Failure) -> Failure {
+    if pending.revokes() {
+        log(match pending.unsaved {
+            None => {
+                "the revocation is saved but not in effect. repeat the command, or run tidings record renew"
+            }
+            Some(_) => "the revocation is neither saved nor in effect. repeat the command",
+        });
+    }
+    // The renewal sends what is saved, but nothing makes up for a theft that is not.
+    pending.unsaved_terms().map_or(failure, |unsaved| {
+        let line = format!(
+            "no station answers, and the terms are not saved: {unsaved}. then repeat the command"
+        );
+        Failure::new(unsaved.exit, line)
+    })
+}
+
+/// Extends a listed record. Without a station, the next renewal sends the extension.
 pub(crate) async fn extend(
     issuer: &Issuer,
     listed: &Record,
     delivery: DeliveryArgs,
 ) -> Result<Exit, Failure> {
-    let extend = |record: &Record| {
-        let record = issuer.sign(&record.renewal(WallMs::new(format::now())))?;
-        issuer.remember(&[Issued::new(record.clone(), true)])?;
-        Ok::<_, Failure>(record)
-    };
-    let mut terms = TermChange::new(issuer, &[listed.statement().clone()], delivery.notes)?;
-    let mut record = extend(listed)?;
-    let stations = Stations::connect(Stations::for_issuer(issuer, delivery.to.load()?)).await?;
-    terms.check_admissions(&stations).await?;
-    let mut answers = stations.put(&record).await;
-    if let Some(newer) = stations.successor(&record, &answers).await {
-        let Some(lasting) = adopt_if_lasting(issuer, &stations, newer).await.transpose() else {
-            node::close(&stations.node).await;
-            return Ok(Exit::Done);
-        };
-        record = extend(&lasting?)?;
-        answers = stations.put(&record).await;
-    }
-    let of_terms = terms
-        .send(&stations, &[Issued::new(record.clone(), true)])
-        .await;
-    let exit = finish(
-        &stations,
-        [&record].into_iter(),
-        &[answers],
-        delivery.is_quiet,
-    )
-    .await?;
-    Ok(exit.max(of_terms))
+    let extension = issuer.rules().extend(now(), listed)?;
+    let stations = connect(issuer, &delivery).await?;
+    deliver(&stations, extension.send(), &delivery).await
 }
 
-/// Adopts a station's record with its term. Returns the listed record if that may be extended.
-async fn adopt_if_lasting(
-    issuer: &Issuer,
-    stations: &Stations,
-    newer: Record,
-) -> Result<Option<Record>, Failure> {
-    let (subject, mut held) = (newer.statement().subject(), Vec::new());
-    if let Some((terms, node)) = Terms::of(issuer).zip(member(&newer)) {
-        held.extend(terms.held(stations, node).await.ok().flatten());
-    }
-    held.push(newer);
-    adopt_successors(issuer, &held)?;
-    // Without terms, only its life tells a member's record from a guest's.
-    let is_lasting = |listed: &Issued| {
-        !listed.record.is_tombstone()
-            && (listed.renew || !issuer.has_terms() && listed.may_be_renewed_elsewhere())
-    };
-    let listed = issuer.listed(&subject)?.filter(is_lasting);
-    Ok(listed.map(|listed| listed.record))
+/// Sends the listed records of the members that the delivery's notes name.
+pub(crate) async fn resend(issuer: &Issuer, delivery: DeliveryArgs) -> Result<Exit, Failure> {
+    let stations = connect(issuer, &delivery).await?;
+    let job = issuer.rules().resend(now(), delivery.notes.clone());
+    deliver(&stations, job, &delivery).await
 }
 
-/// Lists a statement, and leaves it to the renewal to send it.
+/// Restores the members and the services whose records have grown too old for the renewal.
+pub(crate) async fn restore_all(
+    realm: &Issuer,
+    org: &Issuer,
+    delivery: DeliveryArgs,
+) -> Result<Exit, Failure> {
+    let stations = connect(realm, &delivery).await?;
+    let (mut exit, mut restored, mut replaced) = (Exit::Done, 0, 0);
+    for issuer in [realm, org] {
+        let report = stations.run(issuer.rules().restore(now())).await?;
+        let current = report.submitted.iter().filter(|it| it.successor.is_none());
+        exit = exit.max(check_sent(report.unsent));
+        exit = exit.max(stations.check(current.map(answered)));
+        // The renewal makes up for terms that are not stored or not saved.
+        stations.check_terms(&report.terms);
+        check_saved(None, report.terms.unsaved.as_ref());
+        for sent in (report.submitted.iter()).filter(|it| member(&it.issued.record).is_some()) {
+            restored += u64::from(sent.is_in_effect());
+            replaced += u64::from(sent.successor.is_some());
+        }
+    }
+    node::close(&stations.node).await;
+    let (restored, replaced) = (count(restored), count(replaced));
+    print(&format!(
+        "restored {restored}, revoked or changed meanwhile {replaced}\n"
+    ))
+    .map(|_| exit)
+}
+
+/// Lists statements, and leaves it to the renewal to send them.
 pub(crate) fn save(
     issuer: &Issuer,
-    statement: Statement,
+    statements: Vec<Statement>,
     life: Option<Duration>,
     notes: TermNotes,
 ) -> Result<(), Failure> {
-    let statements = vec![statement];
-    let mut terms = TermChange::new(issuer, &statements, notes)?;
-    let all = sign_all(issuer, statements, life, &terms)?;
-    issuer.remember(&all)?;
-    // Failing that, the renewal derives the term from the record.
-    terms.save(&all);
-    terms.finish();
-    Ok(())
+    let order = Order {
+        statements,
+        life,
+        notes,
+        renews_tombstones: false,
+        delivery: Delivery::Offline,
+    };
+    save_order(issuer, order)
 }
 
-/// Logs that issued records are missing from the key's list, and returns the exit code.
-fn check_saved(saved: Result<(), Failure>) -> Exit {
-    let Err(failure) = saved else {
-        return Exit::Done;
-    };
-    log(format_args!(
-        "the records are issued, but the key's list lacks them: {failure}. then repeat the command"
-    ));
-    failure.exit
+/// Lists a statement about one of the realm's own services, if the renewal needs that.
+pub(crate) fn endorse(issuer: &Issuer, statement: Statement) -> Result<(), Failure> {
+    let order = issuer.rules().endorsement(now(), statement)?;
+    order.map_or(Ok(()), |order| save_order(issuer, order))
+}
+
+fn save_order(issuer: &Issuer, order: Order) -> Result<(), Failure> {
+    let pending = issuer.rules().order(now(), order)?;
+    // A missing term is no failure, because the renewal derives it from the record.
+    check_saved(None, pending.unsaved_terms());
+    Ok(())
 }
 
 /// Runs `tidings record put`.
@@ -193,91 +170,78 @@ pub(super) async fn put(file: &Path, stations: StationsArgs) -> Result<Exit, Fai
         .map(|(bytes, number)| inspect::verify(file, number, bytes));
     let records = records.collect::<Result<Vec<_>, _>>()?;
     let stations = Stations::connect(stations.load()?).await?;
-    let answers = stations.put_all(records.iter()).await;
-    finish(&stations, records.iter(), &answers, false).await
-}
-
-/// Signs the first statement about each subject.
-fn sign_all(
-    issuer: &Issuer,
-    statements: Vec<Statement>,
-    life: Option<Duration>,
-    terms: &TermChange<'_>,
-) -> Result<Vec<Issued>, Failure> {
-    let subjects = Vec::from_iter(statements.iter().map(Statement::subject));
-    let listed = issuer.records.read(|list| list.about(&subjects))?;
-    let (mut seen, mut all) = (BTreeSet::new(), Vec::new());
-    for statement in statements {
-        let subject = statement.subject();
-        let key = issuer.key_of(&subject);
-        if !seen.insert(key) {
-            continue;
-        }
-        let previous = listed.get(&key).map(|issued| issued.record.version());
-        let record = sign(
-            issuer,
-            statement,
-            life,
-            previous.max(terms.version(&subject)),
-        )?;
-        if record.is_tombstone() && previous.is_none() {
-            let name = inspect::name(&subject);
-            log(format_args!(
-                "warning: this key's list has no {name}. check it for a typing error"
-            ));
-        }
-        let renew = life.is_none() && !record.is_tombstone();
-        all.push(Issued::new(record, renew));
-    }
-    Ok(all)
-}
-
-/// Signs a statement with a version above `previous`.
-pub(super) fn sign(
-    issuer: &Issuer,
-    statement: Statement,
-    life: Option<Duration>,
-    previous: Option<u64>,
-) -> Result<Record, Failure> {
-    let subject = statement.subject();
-    let mut draft = RecordDraft::new(issuer.realm(), statement, WallMs::new(format::now()));
-    draft.version = draft.version.max(previous.map_or(0, |version| version + 1));
-    if let Some(life) = life {
-        let longest = Duration::from_millis(subject.max_life_ms());
-        if life.as_secs() == 0 || life > longest {
-            return Err(Failure::usage(format!(
-                "cannot use --for: a {} record lasts from 1s to {}. for longer, omit --for and run tidings record renew",
-                subject.type_name(),
-                humantime::format_duration(longest)
-            )));
-        }
-        draft.expires_at = draft.issued_at.saturating_add(life.as_millis() as u64);
-    }
-    issuer.sign(&draft)
-}
-
-/// Prints each applied record, logs each failure, and closes the node.
-async fn finish(
-    stations: &Stations,
-    records: impl ExactSizeIterator<Item = &Record>,
-    answers: &[Answers],
-    is_quiet: bool,
-) -> Result<Exit, Failure> {
-    let (mut exit, mut lines) = (Exit::Done, String::new());
-    if answers.len() < records.len() {
-        log("stopped before all records were sent. repeat the command");
-        exit = Exit::NoStation;
-    }
-    for (record, answers) in records.zip(answers) {
-        exit = exit.max(stations.check(&inspect::name(&record.statement().subject()), answers));
-        if answers.is_applied() {
-            lines += &format!("{}, {}\n", inspect::describe(record), answers.summary());
-        }
-    }
+    let answers = stations.put_all(&records).await;
+    let sent = records.iter().zip(&answers);
+    let exit = check_sent(records.len() - answers.len()).max(stations.check(sent.clone()));
     node::close(&stations.node).await;
-    if is_quiet {
-        lines.lines().for_each(log);
-        return Ok(exit);
+    print(&applied_lines(sent)).map(|_| exit)
+}
+
+async fn connect(issuer: &Issuer, delivery: &DeliveryArgs) -> Result<Stations, Failure> {
+    Stations::connect(Stations::for_issuer(issuer, delivery.to.clone().load()?)).await
+}
+
+/// Runs a job, prints each applied record, logs each failure, and closes the node.
+async fn deliver(
+    stations: &Stations,
+    job: Job<'_, Report<Failure>, List>,
+    delivery: &DeliveryArgs,
+) -> Result<Exit, Failure> {
+    let report = stations.run(job).await?;
+    let sent = report.submitted.iter().map(answered);
+    let mut exit = check_sent(report.unsent).max(stations.check(sent.clone()));
+    // A reader judges by a record that is newer than its term, and the renewal sends the term
+    // later. A station's refusal of a term is therefore a failure only for a theft.
+    let terms = &report.terms;
+    let lacks_terms = stations.check_terms(terms) != Exit::Done || terms.is_unsupported;
+    if lacks_terms && delivery.notes.stolen_at.is_some() {
+        log("the theft is not in effect at every station. repeat the command");
+        exit = Exit::Refused;
     }
-    print(&lines).map(|_| exit)
+    exit = exit.max(check_saved(report.unsaved.as_ref(), terms.unsaved.as_ref()));
+    node::close(&stations.node).await;
+    if delivery.is_quiet {
+        applied_lines(sent).lines().for_each(log);
+    } else if !delivery.is_bulk {
+        print(&applied_lines(sent))?;
+    }
+    Ok(exit)
+}
+
+pub(super) fn answered(sent: &Submitted) -> (&Record, &Answers) {
+    (&sent.issued.record, &sent.answers)
+}
+
+fn applied_lines<'a>(sent: impl Iterator<Item = (&'a Record, &'a Answers)>) -> String {
+    let applied = sent.filter(|(_, answers)| answers.is_applied());
+    let lines = applied.map(|(record, answers)| {
+        let (what, stored, all) = (inspect::describe(record), answers.stored(), answers.0.len());
+        format!("{what}, stored at {stored} of {all} stations\n")
+    });
+    lines.collect()
+}
+
+fn check_sent(unsent: usize) -> Exit {
+    if unsent == 0 {
+        return Exit::Done;
+    }
+    log("stopped before all records were sent. repeat the command");
+    Exit::NoStation
+}
+
+/// Logs why issued records or their terms are not listed, and returns the exit code.
+fn check_saved(of_records: Option<&Failure>, of_terms: Option<&Failure>) -> Exit {
+    let mut exit = Exit::Done;
+    for (failure, lack) in [
+        (of_terms, "their terms are not saved"),
+        (of_records, "the key's list lacks them"),
+    ] {
+        if let Some(failure) = failure {
+            log(format_args!(
+                "the records are issued, but {lack}: {failure}. then repeat the command"
+            ));
+            exit = exit.max(failure.exit);
+        }
+    }
+    exit
 }

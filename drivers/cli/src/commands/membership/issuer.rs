@@ -1,17 +1,19 @@
 //! The key of a realm or an organisation, and the lists of what it has issued.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use tidings::crypto::SecretKey;
 use tidings::grant::Grant;
-use tidings::record::{Record, RecordDraft, RecordKey, Subject, key_id};
-use tidings::{KeyId, RealmId, WallMs};
+use tidings::internal::issuer::{self as rules, Listed, Refusal};
+use tidings::record::{Record, key_id};
+use tidings::{KeyId, RealmId};
 
-use super::issued::{Issued, Listed};
 use super::list::{Contents, List, Owner, Stamp, unusable};
+use super::now;
 use crate::files::keyfile;
 use crate::terminal::exit::Failure;
-use crate::terminal::format;
 
 /// How long an expired grant stays listed.
 const EXPIRED_GRANT_MS: i64 = 30 * 86_400_000;
@@ -136,15 +138,23 @@ impl Issuer {
         (record.realm(), record.signer()) == self.trust()
     }
 
-    /// The key of this issuer's records about a subject.
-    pub(super) fn key_of(&self, subject: &Subject) -> RecordKey {
-        subject.key(self.realm, self.owner.key)
+    /// The rules of membership, applied to this key and its lists.
+    pub(crate) fn rules(&self) -> rules::Issuer<'_, List> {
+        let terms = self.has_terms().then_some(&self.terms);
+        rules::Issuer::new(&self.key, self.realm, &self.records, terms)
     }
 
-    pub(super) fn sign(&self, draft: &RecordDraft) -> Result<Record, Failure> {
-        draft
-            .sign(&self.key)
-            .map_err(|error| Failure::usage(format!("cannot sign the record: {error}")))
+    /// Spares the lists from verifying these records again. A later use reports a damaged list.
+    pub(crate) fn recognise(&self, verified: &[Record]) {
+        let own = verified.iter().filter(|record| self.has_signed(record));
+        let own = BTreeMap::from_iter(own.map(|record| (record.as_bytes(), record)));
+        for list in [&self.records, &self.terms] {
+            let recognise = |contents: &Contents| {
+                contents.recognise(&own);
+                Ok(())
+            };
+            list.read(recognise).ok();
+        }
     }
 
     /// Reads all records, apart from terms.
@@ -157,47 +167,53 @@ impl Issuer {
         [self.records.stamp(), self.terms.stamp()]
     }
 
-    /// The latest record about a subject.
-    pub(crate) fn listed(&self, subject: &Subject) -> Result<Option<Issued>, Failure> {
-        let about = |list: &Contents| list.about(std::slice::from_ref(subject));
-        Ok(self.records.read(about)?.into_values().next())
-    }
-
     pub(crate) fn tombstones(&self) -> Result<Vec<Record>, Failure> {
-        let records = self.issued()?.into_values().map(|issued| issued.record);
-        Ok(records.filter(Record::is_tombstone).collect())
-    }
-
-    /// Adds the records that supersede the listed ones, and drops those that no station retains.
-    /// Tombstones stay, because the clock may be wrong.
-    pub(super) fn remember(&self, changes: &[Issued]) -> Result<(), Failure> {
-        let now = WallMs::new(format::now());
-        let has_ended = |record: &Record, renew: bool| {
-            !renew && !record.is_tombstone() && record.retain_until() <= now
-        };
-        self.records
-            .update(|list| Ok(list.add(changes)? | list.prune(has_ended)?))
+        self.records.read(Contents::tombstones)
     }
 
     pub(crate) fn grants(&self) -> Result<Vec<Vec<u8>>, Failure> {
         self.records.read(|list| Ok(list.grants()))
     }
 
-    /// Lists a grant in place of earlier ones for its node and scope. Drops those long expired.
-    pub(super) fn remember_grant(&self, bytes: &[u8]) -> Result<(), Failure> {
-        let new = Grant::decode_unverified(bytes);
-        let new = new.map_err(|error| Failure::usage(format!("cannot list the grant: {error}")))?;
+    /// Lists each grant in place of earlier ones for its node and scope. Drops those long expired.
+    pub(super) fn remember_grants(&self, signed: &[Vec<u8>]) -> Result<(), Failure> {
+        let (now, mut new) = (now(), BTreeMap::<_, Vec<_>>::new());
+        for bytes in signed {
+            let grant = Grant::decode_unverified(bytes)
+                .map_err(|error| Failure::usage(format!("cannot list the grant: {error}")))?;
+            new.entry(grant.audience)
+                .or_default()
+                .push(grant.capability);
+        }
         self.records.update(|list| {
             let mut grants = list.grants();
             grants.retain(|old| {
                 Grant::decode_unverified(old).is_ok_and(|old| {
-                    (old.audience, old.capability) != (new.audience, new.capability)
-                        && new.not_before.since(old.expires_at) < EXPIRED_GRANT_MS
+                    let scopes = new.get(&old.audience);
+                    !scopes.is_some_and(|scopes| scopes.contains(&old.capability))
+                        && now.since(old.expires_at) < EXPIRED_GRANT_MS
                 })
             });
-            grants.push(bytes.to_vec());
+            grants.extend_from_slice(signed);
             list.set_grants(&grants);
             Ok(true)
+        })
+    }
+}
+
+impl From<Refusal> for Failure {
+    fn from(refusal: Refusal) -> Self {
+        Self::usage(match refusal {
+            Refusal::Life(subject) => format!(
+                "cannot use --for: a {} record lasts from 1s to {}. for longer, omit --for and run tidings record renew",
+                subject.type_name(),
+                humantime::format_duration(Duration::from_millis(subject.max_life_ms()))
+            ),
+            Refusal::NoTerms => "cannot use --stolen: this realm has no terms, and nothing was revoked. omit --stolen, or first add --terms to tidings up or tidings record renew".into(),
+            Refusal::Stolen(node) => format!(
+                "cannot admit {node}: its key was revoked as stolen. give its owner a new key"
+            ),
+            Refusal::Unsigned(error) => format!("cannot sign the record: {error}"),
         })
     }
 }

@@ -5,13 +5,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tidings::grant::Grant;
+use tidings::internal::issuer::{Issued, Schedule};
 use tidings::record::{Statement, Subject};
 use tidings::{NodeId, WallMs};
 use tracing::Level;
 
-use super::inspect;
-use super::issued::Issued;
 use super::issuer::Issuer;
+use super::{inspect, now};
 use crate::commands::monitor::RenewalMetrics;
 use crate::files::signedfile::is_ending;
 use crate::terminal::format;
@@ -63,11 +63,12 @@ impl Lapses {
             records.extend(issuer.issued().ok()?.into_values());
             grants.extend(issuer.grants().ok()?);
         }
-        let mut warnings = self.ending_grants(&grants, &records);
+        let now = now();
+        let mut warnings = self.ending_grants(now, &grants, &records);
         self.metrics
             .ending_grants
             .store(warnings.len() as u64, Ordering::Relaxed);
-        warnings.extend(self.too_old(&records));
+        warnings.extend(self.too_old(now, &records));
         warnings.extend(
             self.every
                 .and_then(|every| long_interval(every, issuers, &records)),
@@ -76,18 +77,23 @@ impl Lapses {
             log_at(Level::WARN, warning);
         }
         self.logged = warnings;
-        Some(records.iter().any(Issued::is_too_old))
+        Some(records.iter().any(|issued| issued.is_too_old(now)))
     }
 
     /// A warning for each grant that ends soon, unless its holder is revoked.
-    fn ending_grants(&self, grants: &[Vec<u8>], records: &[Issued]) -> BTreeSet<String> {
+    fn ending_grants(
+        &self,
+        now: WallMs,
+        grants: &[Vec<u8>],
+        records: &[Issued],
+    ) -> BTreeSet<String> {
         let revoked = records
             .iter()
             .filter_map(|issued| match issued.record.statement() {
                 Statement::Tombstone(Subject::Member(node)) => Some(*node),
                 _ => None,
             });
-        let (revoked, now): (BTreeSet<_>, _) = (revoked.collect(), WallMs::new(format::now()));
+        let revoked = BTreeSet::from_iter(revoked);
         let grants = grants
             .iter()
             .filter_map(|bytes| Grant::decode_unverified(bytes).ok());
@@ -113,8 +119,8 @@ impl Lapses {
     }
 
     /// One line for all records that no renewal extends any more.
-    fn too_old(&self, records: &[Issued]) -> Option<String> {
-        let lapsed = records.iter().filter(|issued| issued.is_too_old());
+    fn too_old(&self, now: WallMs, records: &[Issued]) -> Option<String> {
+        let lapsed = records.iter().filter(|issued| issued.is_too_old(now));
         let lapsed = Vec::from_iter(lapsed.map(
             |issued| match issued.record.statement().subject() {
                 Subject::Member(node) => format!("member {}", self.names.show(node)),
@@ -135,7 +141,7 @@ impl Lapses {
     }
 }
 
-/// A record is renewed after a third of its life, so a round must fall into the other two thirds.
+/// A warning if a record can lapse between two rounds.
 fn long_interval(every: Duration, issuers: &[&Issuer], records: &[Issued]) -> Option<String> {
     let renewable = records.iter().filter(|issued| issued.renew);
     let listed = renewable.map(|issued| issued.record.statement().subject());
@@ -146,7 +152,7 @@ fn long_interval(every: Duration, issuers: &[&Issuer], records: &[Issued]) -> Op
     let future = orgs.map(|org| Subject::Delegation(org, NodeId::new([0; 32])));
     let shortest = listed.chain(future).min_by_key(Subject::max_life_ms)?;
     let life = Duration::from_millis(shortest.max_life_ms());
-    (every >= life * 2 / 3).then(|| {
+    Schedule::is_too_long(every, &shortest).then(|| {
         format!(
             "warning: --every is too long. a {} record lasts {}, and can lapse between two rounds. use --every 1m",
             shortest.type_name(),

@@ -14,21 +14,23 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
 use tidings::KeyId;
+use tidings::internal::issuer::{self as rules, Issued, Listed};
+use tidings::record::Subject;
 use tidings_common::{StateFile, StateFileError};
 
 pub(super) use self::contents::{Contents, Owner, unusable};
-use super::issued::Issued;
 use crate::files::textfile;
 use crate::terminal::exit::Failure;
 
-const MAX_BYTES: u64 = 256 << 20;
+/// The longest file, which has room for about a million records.
+const MAX_BYTES: u64 = 1 << 30;
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The length of a file and the time of its last change.
 pub(super) type Stamp = (u64, Duration);
 
 #[derive(Debug)]
-pub(super) struct List {
+pub(crate) struct List {
     path: PathBuf,
     known: Mutex<Known>,
 }
@@ -108,15 +110,6 @@ impl List {
         })
     }
 
-    /// Fails if the file is invalid, or cannot be written.
-    pub(super) fn check(&self) -> Result<(), Failure> {
-        self.locked(|known, file| {
-            self.confirm(known)?;
-            known.contents.verify_sample()?;
-            file.check().map_err(|error| unusable(&self.path, error))
-        })
-    }
-
     fn locked(
         &self,
         work: impl FnOnce(&mut Known, &StateFile) -> Result<(), Failure>,
@@ -150,6 +143,10 @@ impl List {
 
     fn write(&self, known: &mut Known, file: &StateFile) -> Result<(), Failure> {
         let text = known.contents.text()?;
+        if text.len() as u64 > MAX_BYTES {
+            let why = "it would exceed 1 GiB. put further members into another realm";
+            return Err(unusable(&self.path, why));
+        }
         let written = file.replace(text.as_bytes());
         written.map_err(|error| unusable(&self.path, error))?;
         known.source = Some((text, self.stamp()));
@@ -158,6 +155,38 @@ impl List {
 
     fn known(&self) -> MutexGuard<'_, Known> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl rules::List for List {
+    type Error = Failure;
+
+    fn all(&self) -> Result<Listed, Failure> {
+        self.read(Contents::all)
+    }
+
+    fn about(&self, subjects: &[Subject]) -> Result<Listed, Failure> {
+        self.read(|list| list.about(subjects))
+    }
+
+    fn save(&self, changes: &[Issued], has_ended: impl Fn(&Issued) -> bool) -> Result<(), Failure> {
+        self.update(|list| Ok(list.add(changes)? | list.prune(has_ended)?))
+    }
+
+    fn amend(
+        &self,
+        subjects: &[Subject],
+        change: impl FnOnce(&Listed) -> Result<Vec<Issued>, Failure>,
+    ) -> Result<(), Failure> {
+        self.update(|list| list.add(&change(&list.about(subjects)?)?))
+    }
+
+    fn check(&self) -> Result<(), Failure> {
+        self.locked(|known, file| {
+            self.confirm(known)?;
+            known.contents.verify_sample()?;
+            file.check().map_err(|error| unusable(&self.path, error))
+        })
     }
 }
 

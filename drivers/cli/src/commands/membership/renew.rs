@@ -1,38 +1,27 @@
 //! `tidings record renew`: extends short-lived records, and restores any that a station has lost.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use futures_util::future::join_all;
-use tidings::WallMs;
-use tidings::code::RecordRefusal;
+use tidings::internal::issuer::{self as rules, Part, Schedule};
 use tidings::record::Record;
-use tokio::time::{Instant, sleep_until};
+use tidings::{NodeId, Now, WallMs};
+use tidings_common::Clock;
 
-use super::adoption::adopt_successors;
 use super::args::RenewArgs;
-use super::confirmed::Confirmed;
-use super::inspect;
+use super::issue::answered;
 use super::issuer::Issuer;
 use super::lapses::{Grants, Lapses};
 use super::stations::Stations;
-use super::term_renewal::TermRenewal;
-use super::terms::{Terms, is_due};
+use super::terms::Terms;
+use super::{inspect, member, now};
 use crate::commands::monitor::{Monitor, RenewalMetrics};
 use crate::settings::node_args::NodeArgs;
 use crate::startup::node;
 use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::format;
 use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
 use crate::values::names::Names;
-
-/// How often the renewal reads the wall clock between two rounds.
-const TICK: Duration = Duration::from_millis(500);
-/// A greater step of the wall clock starts a round, in milliseconds.
-const JUMP_MS: u64 = 10_000;
-/// The horizon of a renewal that does not know how long facts are kept.
-const FOR_EVER: WallMs = WallMs::new(0);
 
 pub(super) async fn run(args: RenewArgs) -> Result<Exit, Failure> {
     let issuers = args.files.iter().map(|file| Issuer::open(file));
@@ -43,16 +32,17 @@ pub(super) async fn run(args: RenewArgs) -> Result<Exit, Failure> {
     };
     let metrics = RenewalMetrics::default();
     let lapses = Lapses::new(args.every, grants, Names::default(), metrics.clone());
-    let mut renewal = Renewal::start(issuers.iter().collect(), args.stations.load()?, lapses)?;
+    let node = args.stations.load()?;
     for issuer in issuers.iter().filter(|_| args.terms) {
         Terms::enable(issuer, &BTreeMap::new())?;
     }
+    let mut renewal = Renewal::start(issuers.iter().collect(), node, lapses)?;
     if let Some(address) = args.metrics {
         Monitor::bind(address)?.start(metrics);
     }
     let rounds = Shutdown::cancels(async {
-        let exit = renewal.round(FOR_EVER).await;
-        renewal.repeat(|| FOR_EVER).await;
+        let exit = renewal.round(Surroundings::unknown()).await;
+        renewal.repeat(Surroundings::unknown).await;
         exit
     });
     let on_signal = if args.every.is_some() {
@@ -65,17 +55,43 @@ pub(super) async fn run(args: RenewArgs) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-/// The renewal of some keys' records, with its node.
+/// What a round learns from a station in the same process.
+pub(crate) struct Surroundings {
+    /// No fact is left from before this time, so the terms that end earlier may lapse.
+    pub(crate) horizon: WallMs,
+    /// The station's records, which need not be sent if it is the only one.
+    pub(crate) held: Vec<Record>,
+}
+
+impl Surroundings {
+    fn unknown() -> Self {
+        Self {
+            horizon: WallMs::new(0),
+            held: Vec::new(),
+        }
+    }
+}
+
+/// The renewal of some keys' records.
 pub(crate) struct Renewal<'a> {
-    issuers: Vec<&'a Issuer>,
-    /// For each issuer, what the stations have of its records and of its terms.
-    progress: Vec<(Confirmed, TermRenewal)>,
-    stations: Stations,
+    keys: Vec<RenewedKey<'a>>,
     lapses: Lapses,
-    /// Both clocks at the start of the last round.
-    last_round: (Instant, u64),
+    clock: Clock,
+    /// When the last round started.
+    last_round: Now,
     /// Whether the next round also logs that nothing has changed.
     verbose: bool,
+}
+
+/// The renewal of one key, with its node.
+struct RenewedKey<'a> {
+    issuer: &'a Issuer,
+    stations: Stations,
+    state: rules::Renewal,
+    /// How many records the present round has renewed, and how many it has left as they were.
+    counts: (usize, usize),
+    has_checked_for_lost_terms: bool,
+    has_warned_of_old_stations: bool,
 }
 
 impl<'a> Renewal<'a> {
@@ -86,150 +102,186 @@ impl<'a> Renewal<'a> {
     ) -> Result<Self, Failure> {
         // A station needs an organisation's directory before its delegations.
         issuers.sort_by_key(|issuer| issuer.org().is_some());
+        let keys = issuers.into_iter().map(|it| RenewedKey::start(it, &node));
+        let clock = Clock::start();
         Ok(Self {
-            progress: issuers.iter().map(|_| Default::default()).collect(),
-            issuers,
-            stations: Stations::start(node)?,
+            keys: keys.collect::<Result<_, _>>()?,
             lapses,
-            last_round: (Instant::now(), format::now()),
+            clock,
+            last_round: clock.now(),
             verbose: true,
         })
     }
 
-    /// Keeps the first round from logging that nothing has changed.
-    pub(crate) fn quiet(self) -> Self {
-        Self {
-            verbose: false,
-            ..self
+    /// Adapts the renewal to `tidings up`. It serves `distributor` before the other members, and its
+    /// first round does not log that nothing has changed.
+    pub(crate) fn beside(mut self, distributor: NodeId) -> Self {
+        for key in &mut self.keys {
+            key.state = rules::Renewal::new(Some(distributor));
         }
+        self.verbose = false;
+        self
     }
 
-    /// Runs `prepare`, which returns the horizon, and a round after each interval. Without an
-    /// interval, it returns at once.
-    ///
-    /// A sleep of the host or a jump of its clock ends an interval, since records may have lapsed.
-    pub(crate) async fn repeat(&mut self, mut prepare: impl FnMut() -> WallMs) {
+    /// Runs `prepare` and a round after each interval, and whenever a station has a new link.
+    /// Without an interval, it returns at once.
+    pub(crate) async fn repeat(&mut self, mut prepare: impl FnMut() -> Surroundings) {
         while let Some(every) = self.lapses.every {
-            let (due, (started, wall)) = (Instant::now() + every, self.last_round);
-            let expected = || wall + started.elapsed().as_millis() as u64;
-            while Instant::now() < due && format::now().abs_diff(expected()) <= JUMP_MS {
-                sleep_until(due.min(Instant::now() + TICK)).await;
+            let schedule = Schedule::new(self.last_round, self.clock.now().mono, every);
+            while let Some(deadline) = schedule.deadline(self.clock.now()) {
+                tokio::time::sleep(self.clock.until(deadline)).await;
+                if self
+                    .keys
+                    .iter()
+                    .any(|it| it.state.has_new_link(&it.stations.links()))
+                {
+                    break;
+                }
             }
             self.round(prepare()).await;
         }
     }
 
-    /// Serves each issuer once, and logs every failure. Terms that end before `horizon` lapse.
-    pub(crate) async fn round(&mut self, horizon: WallMs) -> Exit {
-        self.last_round = (Instant::now(), format::now());
-        let has_lapsed = self.lapses.check(&self.issuers) == Some(true);
-        let mut problem = None;
-        let mut report = |failure: Failure| {
-            log(&failure);
-            problem.get_or_insert_with(|| format!("the renewal fails: {failure}"));
-            failure.exit
-        };
-        let mut exit = Exit::Done;
-        match self.stations.reconnect().await {
-            Ok(()) => {
-                for (issuer, (confirmed, _)) in self.issuers.iter().zip(&mut self.progress) {
-                    let renewed = renew(issuer, &self.stations, confirmed, self.verbose).await;
-                    exit = exit.max(renewed.unwrap_or_else(&mut report));
-                }
-                let (node, names) = (&self.stations.args, &self.lapses.names);
-                for (issuer, (_, terms)) in self.issuers.iter().zip(&mut self.progress) {
-                    let renewed = terms.round(issuer, node, names, horizon).await;
-                    exit = exit.max(renewed.unwrap_or_else(&mut report));
-                }
+    /// Serves each issuer once, and logs every failure.
+    pub(crate) async fn round(&mut self, surroundings: Surroundings) -> Exit {
+        self.last_round = self.clock.now();
+        let issuers = Vec::from_iter(self.keys.iter().map(|key| key.issuer));
+        let has_lapsed = self.lapses.check(&issuers) == Some(true);
+        let (mut exit, mut failures) = (Exit::Done, Vec::new());
+        let mut succeeds = |result: Result<Exit, Failure>| {
+            exit = exit.max(result.as_ref().map_or_else(|it| it.exit, |exit| *exit));
+            let line = result.as_ref().err().map(Failure::to_string);
+            // The keys have the same stations, so they often fail alike.
+            if let Some(line) = line.filter(|line| !failures.contains(line)) {
+                log(&line);
+                failures.push(line);
             }
-            Err(failure) => exit = report(failure),
+            result.is_ok()
+        };
+        // A key takes no further part in a round after its first failure.
+        let begun = join_all(
+            self.keys
+                .iter_mut()
+                .map(|key| key.begin(&surroundings.held)),
+        )
+        .await;
+        let mut working = Vec::new();
+        for (key, begun) in self.keys.iter_mut().zip(begun) {
+            working.extend(succeeds(begun).then_some(key));
         }
+        for part in Part::IN_ORDER {
+            for key in std::mem::take(&mut working) {
+                let renewed = key.renew_records(part).await;
+                working.extend(succeeds(renewed).then_some(key));
+            }
+        }
+        for key in &working {
+            key.log_counts(self.verbose);
+        }
+        for key in working {
+            succeeds(
+                key.renew_terms(surroundings.horizon, &self.lapses.names)
+                    .await,
+            );
+        }
+        let problem = failures
+            .first()
+            .map(|line| format!("the renewal fails: {line}"));
         self.lapses.metrics.renewal.set(problem);
         self.verbose = exit != Exit::Done;
-        if has_lapsed {
-            exit.max(Exit::Refused)
-        } else {
-            exit
+        match has_lapsed {
+            true => exit.max(Exit::Refused),
+            false => exit,
         }
     }
 
     pub(crate) async fn close(self) {
-        let terms = self.progress.into_iter().map(|(_, terms)| terms.close());
-        tokio::join!(node::close(&self.stations.node), join_all(terms));
+        join_all(self.keys.iter().map(|key| node::close(&key.stations.node))).await;
     }
 }
 
-/// Signs a renewable record again if it has passed a third of its life, or lies in the future.
-fn refresh(issuer: &Issuer, record: &Record, now: WallMs) -> Result<Option<Record>, Failure> {
-    if !is_due(record, now) {
-        return Ok(None);
-    }
-    let mut draft = record.renewal(now);
-    if record.check_time(now) == Err(RecordRefusal::NotYetValid) {
-        // A clock was ahead, and at the same version the later date would win. A tombstone for this
-        // record has at least the next version, and wins a tie.
-        draft.version += 1;
-    }
-    issuer.sign(&draft).map(Some)
-}
-
-async fn renew(
-    issuer: &Issuer,
-    stations: &Stations,
-    confirmed: &mut Confirmed,
-    verbose: bool,
-) -> Result<Exit, Failure> {
-    let now = WallMs::new(format::now());
-    let (mut exit, mut current, mut unchanged) = (Exit::Done, Vec::new(), 0);
-    confirmed.begin_round(stations);
-    for mut issued in issuer.issued()?.into_values() {
-        if issued.renew
-            && !issued.is_too_old()
-            && let Some(record) = refresh(issuer, &issued.record, now)?
-        {
-            issued.record = record;
-        }
-        match now < issued.record.expires_at() {
-            true if confirmed.contains(&issued.record) => unchanged += 1,
-            true => current.push(issued),
-            false => {}
-        }
+impl<'a> RenewedKey<'a> {
+    fn start(issuer: &'a Issuer, node: &NodeArgs) -> Result<Self, Failure> {
+        // Stations give terms only to their signer, and a key may begin to issue them at any time.
+        let mut node = node.clone();
+        node.key.take_if(|_| issuer.org().is_none());
+        Ok(Self {
+            issuer,
+            stations: Stations::start(Stations::for_issuer(issuer, node))?,
+            state: rules::Renewal::default(),
+            counts: (0, 0),
+            has_checked_for_lost_terms: false,
+            has_warned_of_old_stations: false,
+        })
     }
 
-    let answers = stations
-        .put_all(current.iter().map(|issued| &issued.record))
-        .await;
-    let (mut changes, mut successors) = (Vec::new(), Vec::new());
-    for (issued, answers) in current.into_iter().zip(&answers) {
-        if let Some(record) = stations.successor(&issued.record, answers).await {
+    async fn begin(&mut self, held: &[Record]) -> Result<Exit, Failure> {
+        let connected = self.stations.reconnect().await;
+        let links = self.stations.links();
+        let is_only_station = links.len() == 1;
+        let held = held
+            .iter()
+            .filter(|it| is_only_station && self.issuer.has_signed(it));
+        self.state.begin_round(links, held.cloned());
+        self.counts = (0, 0);
+        connected.map(|()| Exit::Done)
+    }
+
+    async fn renew_records(&mut self, part: Part) -> Result<Exit, Failure> {
+        let job = self.state.records(now(), self.issuer.rules(), part);
+        let done = self.stations.run(job).await?;
+        self.counts = (self.counts.0 + done.renewed, self.counts.1 + done.unchanged);
+        for successor in done.submitted.iter().flat_map(|it| &it.successor) {
             log(format_args!(
                 "changed elsewhere: {}",
-                inspect::describe(&record)
+                inspect::describe(successor)
             ));
-            successors.push(record);
-            continue;
         }
-        let name = inspect::name(&issued.record.statement().subject());
-        exit = exit.max(stations.check(&name, answers));
-        if stations.failures(answers).next().is_none() {
-            confirmed.insert(issued.record.clone());
-        }
-        if answers.is_applied() && issued.record.issued_at() == now {
-            changes.push(issued);
-        } else {
-            unchanged += 1;
+        let current = done.submitted.iter().filter(|it| it.successor.is_none());
+        Ok(self.stations.check(current.map(answered)))
+    }
+
+    fn log_counts(&self, verbose: bool) {
+        let (renewed, unchanged) = self.counts;
+        if verbose || renewed > 0 {
+            let name = self.issuer.public_name();
+            log(format_args!(
+                "{name}: renewed {renewed}, unchanged {unchanged}"
+            ));
         }
     }
-    let renewed = changes.len();
-    if renewed > 0 {
-        issuer.remember(&changes)?;
+
+    async fn renew_terms(&mut self, horizon: WallMs, names: &Names) -> Result<Exit, Failure> {
+        let (rules, stations) = (self.issuer.rules(), &self.stations);
+        if !self.has_checked_for_lost_terms && stations.run(rules.has_lost_terms()).await? {
+            log(format_args!(
+                "warning: the station has terms, but the key's folder lacks {}.terms, so they lapse within 30 days. restore that file, or start again with --terms",
+                self.issuer
+                    .key_file
+                    .file_name()
+                    .unwrap_or_default()
+                    .display()
+            ));
+        }
+        self.has_checked_for_lost_terms = true;
+
+        let job = self
+            .state
+            .terms(now(), rules, horizon, &|node| names.get(node));
+        let mut done = stations.run(job).await?;
+        done.sent.is_unsupported &= !self.has_warned_of_old_stations;
+        self.has_warned_of_old_stations |= done.sent.is_unsupported;
+        let exit = stations.check_terms(&done.sent);
+        for node in done
+            .revoked
+            .iter()
+            .filter_map(|it| member(&it.issued.record))
+        {
+            log(format_args!(
+                "revoking {node} again, because its key was stolen"
+            ));
+        }
+        let exit = exit.max(stations.check(done.revoked.iter().map(answered)));
+        done.sent.unsaved.map_or(Ok(exit), Err)
     }
-    adopt_successors(issuer, &successors)?;
-    if verbose || renewed > 0 {
-        let name = issuer.public_name();
-        log(format_args!(
-            "{name}: renewed {renewed}, unchanged {unchanged}"
-        ));
-    }
-    Ok(exit)
 }

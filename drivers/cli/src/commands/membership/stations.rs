@@ -1,60 +1,50 @@
-//! Sends records to the stations, and reports what they answer.
+//! Carries out an issuer's lookups and submissions, and reports what the stations answer.
+
+use std::collections::BTreeMap;
 
 use futures_util::{StreamExt, stream};
-use tidings::code::RecordRefusal;
+use tidings::LinkState;
+use tidings::internal::issuer::{Answers, Job, SentTerms, Step};
 use tidings::record::{Query, Record, RecordError};
 use tidings_tokio::{Node, StaticResolver};
 
 use super::issuer::Issuer;
+use super::list::List;
+use super::meter::Meter;
+use super::{inspect, now};
 use crate::settings::node_args::NodeArgs;
 use crate::startup::node;
 use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::format::{count, stderr_is_terminal};
+use crate::terminal::format::count;
 use crate::terminal::signals::Shutdown;
-use crate::terminal::stderr::{log, progress};
+use crate::terminal::stderr::log;
 
-/// The number of records in flight.
-pub(super) const WINDOW: usize = 64;
+/// The number of requests in flight.
+const WINDOW: usize = 64;
 
 pub(super) struct Stations {
     pub(super) node: Node,
-    pub(super) args: NodeArgs,
-}
-
-/// The answer of each configured station to one record.
-pub(super) struct Answers(Vec<Result<(), RecordError>>);
-
-impl Answers {
-    pub(super) fn stored(&self) -> usize {
-        self.0.iter().filter(|answer| answer.is_ok()).count()
-    }
-
-    /// Whether the record is in effect at a station.
-    pub(super) fn is_applied(&self) -> bool {
-        self.stored() > 0 || self.has(RecordRefusal::NotStored)
-    }
-
-    fn has(&self, reason: RecordRefusal) -> bool {
-        self.0.contains(&Err(RecordError::Refused(reason)))
-    }
-
-    pub(super) fn summary(&self) -> String {
-        format!("stored at {} of {} stations", self.stored(), self.0.len())
-    }
+    args: NodeArgs,
+    /// Which links were up after the last wait for them.
+    awaited: Vec<bool>,
 }
 
 impl Stations {
-    /// Makes a node use the issuer's key if that has terms. Stations give a term to its signer.
+    /// Makes a node use the issuer's key, for which a full station still has room. Stations give
+    /// terms to their signer, so with terms that key even replaces a configured one.
     pub(super) fn for_issuer(issuer: &Issuer, mut args: NodeArgs) -> NodeArgs {
-        if issuer.has_terms() {
+        if issuer.has_terms() || args.key.is_none() {
             args.key = Some(issuer.key_file.clone());
         }
         args
     }
 
     pub(super) fn start(args: NodeArgs) -> Result<Self, Failure> {
-        let node = node::start(&args, false, StaticResolver::new())?;
-        Ok(Self { node, args })
+        Ok(Self {
+            node: node::start(&args, false, StaticResolver::new())?,
+            args,
+            awaited: Vec::new(),
+        })
     }
 
     pub(super) async fn connect(args: NodeArgs) -> Result<Self, Failure> {
@@ -70,42 +60,52 @@ impl Stations {
         Ok(stations)
     }
 
-    /// Waits for the stations, unless all are connected.
-    pub(super) async fn reconnect(&self) -> Result<(), Failure> {
-        let links = self.node.status().links;
-        if links
-            .iter()
-            .all(|link| link.state == tidings::LinkState::Up)
-        {
-            return Ok(());
+    /// Waits for the stations. While one is connected, it waits only once for those that are away.
+    pub(super) async fn reconnect(&mut self) -> Result<(), Failure> {
+        let are_up = |node: &Node| {
+            Vec::from_iter(
+                node.status()
+                    .links
+                    .iter()
+                    .map(|it| it.state == LinkState::Up),
+            )
+        };
+        let up = are_up(&self.node);
+        if !up.contains(&true) || up.contains(&false) && up != self.awaited {
+            node::connected(&self.node, &self.args).await?;
         }
-        node::connected(&self.node, &self.args).await
+        self.awaited = are_up(&self.node);
+        Ok(())
     }
 
-    /// Submits the records in order. After a signal, the remaining ones get no answers.
-    pub(super) async fn put_all(
-        &self,
-        records: impl ExactSizeIterator<Item = &Record>,
-    ) -> Vec<Answers> {
-        let total = count(records.len() as u64);
-        let records = records.take_while(|_| !Shutdown::is_requested());
-        let mut pending = stream::iter(records)
-            .map(|record| self.put(record))
-            .buffered(WINDOW);
-        let mut all = Vec::new();
-        while let Some(answers) = pending.next().await {
-            all.push(answers);
-            if all.len() % WINDOW == 0 && stderr_is_terminal() {
-                progress(format_args!(
-                    "sent {} of {total} records",
-                    count(all.len() as u64)
-                ));
-            }
-        }
-        all
+    /// The number of links so far with each station.
+    pub(super) fn links(&self) -> Vec<u64> {
+        self.node.status().links.iter().map(|it| it.links).collect()
     }
 
-    pub(super) async fn put(&self, record: &Record) -> Answers {
+    /// Runs a job of the issuer to its end.
+    pub(super) async fn run<T>(&self, mut job: Job<'_, T, List>) -> Result<T, Failure> {
+        loop {
+            job = match job? {
+                Step::Find(keys, resume) => {
+                    let find = |key| self.node.find_records(Query::Key(key));
+                    let found = in_order("looked up", keys.into_iter().map(find)).await;
+                    resume(now(), found)
+                }
+                Step::Submit(records, resume) => {
+                    let answers = self.put_all(&records).await;
+                    resume(now(), answers)
+                }
+                Step::Done(result) => return Ok(result),
+            };
+        }
+    }
+
+    pub(super) async fn put_all(&self, records: &[Record]) -> Vec<Answers> {
+        in_order("sent", records.iter().map(|record| self.put(record))).await
+    }
+
+    async fn put(&self, record: &Record) -> Answers {
         let mut answers = vec![Err(RecordError::NoStation); self.args.stations.len()];
         match self.node.put_record(record).await {
             Ok(stored) => {
@@ -118,43 +118,62 @@ impl Stations {
         Answers(answers)
     }
 
-    /// Fetches the record for which a station refused this one as `superseded`.
-    pub(super) async fn successor(&self, record: &Record, answers: &Answers) -> Option<Record> {
-        if !answers.has(RecordRefusal::Superseded) {
-            return None;
-        }
-        let held = self
-            .node
-            .find_records(Query::Key(record.key()))
-            .await
-            .ok()?;
-        held.into_iter().find(|held| held.supersedes(record))
-    }
-
-    /// Logs the failures of the record named `what`, and returns the exit code.
-    pub(super) fn check(&self, what: &str, answers: &Answers) -> Exit {
-        let mut exit = if answers.stored() > 0 {
-            Exit::Done
-        } else {
-            Exit::NoStation
-        };
-        for (address, error) in self.failures(answers) {
-            log(format_args!("cannot store {what} at {address}: {error}"));
-            if let RecordError::Refused(_) = error {
-                exit = Exit::Refused;
+    /// Logs why records were not stored, and returns the exit code.
+    pub(super) fn check<'a>(&self, sent: impl Iterator<Item = (&'a Record, &'a Answers)>) -> Exit {
+        let mut exit = Exit::Done;
+        for (record, answers) in sent {
+            if answers.stored() == 0 {
+                exit = exit.max(Exit::NoStation);
+            }
+            for (station, error) in answers.failures() {
+                let what = inspect::name(&record.statement().subject());
+                let address = &self.args.stations[station];
+                log(format_args!("cannot store {what} at {address}: {error}"));
+                if let RecordError::Refused(_) = error {
+                    exit = Exit::Refused;
+                }
             }
         }
         exit
     }
 
-    /// The stations that have not stored a record. An unreachable one does not count if another
-    /// has.
-    pub(super) fn failures<'a>(
-        &'a self,
-        answers: &'a Answers,
-    ) -> impl Iterator<Item = (&'a str, RecordError)> {
-        let all = self.args.stations.iter().zip(&answers.0);
-        let failed = all.filter_map(|(address, answer)| Some((address.as_str(), answer.err()?)));
-        failed.filter(|(_, error)| *error != RecordError::NoStation || answers.stored() == 0)
+    /// Logs one line for each cause for which terms were not stored, and returns the exit code.
+    pub(super) fn check_terms(&self, sent: &SentTerms<Failure>) -> Exit {
+        let unread = (sent.unread.iter()).map(|it| format!("no station said what it holds: {it}"));
+        let refused = (sent.refused.iter())
+            .map(|(station, error)| format!("{} answers: {error}", self.args.stations[*station]));
+        let mut failed = BTreeMap::<String, u64>::new();
+        for cause in unread.chain(refused) {
+            *failed.entry(cause).or_default() += 1;
+        }
+        for (cause, terms) in &failed {
+            match terms {
+                1 => log(format_args!("cannot store a term, because {cause}")),
+                _ => log(format_args!(
+                    "cannot store {} terms, because {cause}",
+                    count(*terms)
+                )),
+            }
+        }
+        if sent.is_unsupported {
+            log(
+                "warning: no connected station supports terms, so --from invited works like --from members. upgrade the stations",
+            );
+        }
+        match failed.is_empty() {
+            true => Exit::Done,
+            false => Exit::Refused,
+        }
     }
+}
+
+/// Makes the requests in order. After a signal, the remaining ones get no answers.
+async fn in_order<F: Future>(
+    verb: &'static str,
+    requests: impl ExactSizeIterator<Item = F>,
+) -> Vec<F::Output> {
+    let mut meter = Meter::new(verb, requests.len(), "records");
+    let requests = requests.take_while(|_| !Shutdown::is_requested());
+    let answers = stream::iter(requests).buffered(WINDOW);
+    answers.inspect(|_| meter.advance(1)).collect().await
 }

@@ -5,6 +5,7 @@ use std::io::Write;
 use tidings::Delivery;
 
 use crate::terminal::format;
+use crate::values::names::shown;
 use crate::values::payload;
 
 const FIELDS: &str =
@@ -113,10 +114,10 @@ impl Part {
             Self::Topic => write!(out, "{}", fact.topic()),
             Self::Time => write!(out, "{}", format::utc(fact.published_at().as_millis())),
             Self::Publisher => write!(out, "{}", fact.publisher()),
-            Self::Name => write!(out, "{}", fact.name().unwrap_or("-")),
+            Self::Name => write!(out, "{}", shown(fact.name().unwrap_or("-"))),
             Self::Author => {
                 let id = fact.publisher().to_string();
-                match fact.name() {
+                match fact.name().map(shown) {
                     Some(name) => write!(out, "{name} ({id:.8}…)"),
                     None => write!(out, "{id:.8}…"),
                 }

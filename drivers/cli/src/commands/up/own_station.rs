@@ -3,19 +3,20 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
+use tidings::internal::issuer::horizon;
 use tidings::record::Record;
-use tidings::{NodeId, Station, WallMs};
+use tidings::{NodeId, Station};
 use tidings_tokio::StationHandle;
 
-use super::folder::{Folder, Realm};
-use crate::commands::membership::{Terms, adopt};
+use super::folder::Realm;
+use crate::commands::membership::{Surroundings, now};
 use crate::terminal::exit::Failure;
-use crate::terminal::format;
-use crate::terminal::stderr::log;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the records are adopted without a sign of change. A list may have been replaced.
 const PERIOD_MS: u64 = 600_000;
+/// If this many records arrive between two checks, more are probably on their way.
+const BURST: usize = 16;
 
 pub(super) struct OwnStation<'a> {
     pub(super) realm: &'a Realm,
@@ -47,10 +48,17 @@ impl<'a> OwnStation<'a> {
     }
 
     /// Adopts the station's records whenever they change. The renewal reports a failure.
+    ///
+    /// An adoption reads every record, so it waits for the end of a burst, or for the next round.
     pub(super) async fn follow(&self) {
+        let mut before = self.newest(BURST);
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
-            self.adopt(false).ok();
+            let newest = self.newest(BURST);
+            if newest.iter().filter(|it| !before.contains(it)).count() < BURST {
+                self.adopt(false).ok();
+            }
+            before = newest;
         }
     }
 
@@ -58,47 +66,42 @@ impl<'a> OwnStation<'a> {
     ///
     /// It does nothing while the station is unchanged, unless it `retries` after a failure.
     pub(super) fn adopt(&self, retries: bool) -> Result<(), Failure> {
-        let newest = self
-            .station
-            .with(|station, _| self.issued(station).next_back().cloned());
-        let sight = (newest, format::now() / PERIOD_MS);
+        let sight = (self.newest(1).pop(), now().as_millis() / PERIOD_MS);
         let is_done =
             |(seen, succeeded): &(Sight, bool)| *seen == sight && (*succeeded || !retries);
         if self.adopted.borrow().as_ref().is_some_and(is_done) {
             return Ok(());
         }
-        let held = self
-            .station
-            .with(|station, _| Vec::from_iter(self.issued(station).cloned()));
-        let of_realm = adopt(&self.realm.issuer, &held);
-        let result = adopt(&self.realm.org_issuer, &held).and(of_realm);
+        let held = self.held();
+        let of_realm = self.realm.issuer.rules().adopt(now(), &held);
+        let result = self
+            .realm
+            .org_issuer
+            .rules()
+            .adopt(now(), &held)
+            .and(of_realm);
         self.adopted.replace(Some((sight, result.is_ok())));
         result
     }
 
-    pub(super) fn warn_if_terms_are_lost(&self, folder: &Folder) {
-        let has_terms = self
-            .station
-            .with(|station, _| self.issued(station).any(|record| record.term().is_some()));
-        if has_terms && Terms::of(&self.realm.issuer).is_none() {
-            log(format_args!(
-                "warning: the station has terms, but {folder} lacks realm.key.terms, so they lapse within 30 days. start again with --terms"
-            ));
+    /// What the station can tell a round of the renewal. It keeps facts for `log_age`.
+    pub(super) fn surroundings(&self, log_age: Option<Duration>) -> Surroundings {
+        let kept = self.station.with(|station, _| station.status().kept);
+        let kept = (kept.iter()).filter(|kept| kept.realm == self.realm.issuer.realm());
+        let oldest = kept.filter_map(|kept| kept.extent.oldest_at).min();
+        Surroundings {
+            horizon: horizon(now(), log_age, oldest),
+            held: self.held(),
         }
     }
 
-    /// The time before which the realm has no facts. It is 0 if `log_age` is unknown.
-    ///
-    /// The log's oldest entry counts too, because the clock may be wrong.
-    pub(super) fn horizon(&self, log_age: Option<Duration>) -> WallMs {
-        let age = log_age.and_then(|age| u64::try_from(age.as_millis()).ok());
-        let by_age = WallMs::new(format::now().saturating_sub(age.unwrap_or(u64::MAX)));
-        let kept = self.station.with(|station, _| station.status().kept);
-        let kept = kept
-            .iter()
-            .filter(|kept| kept.realm == self.realm.issuer.realm());
-        kept.filter_map(|kept| kept.extent.oldest_at)
-            .fold(by_age, WallMs::min)
+    /// The `count` records from the folder's keys that the station has received last, newest first.
+    fn newest(&self, count: usize) -> Vec<Record> {
+        (self.station).with(|station, _| self.issued(station).rev().take(count).cloned().collect())
+    }
+
+    fn held(&self) -> Vec<Record> {
+        (self.station).with(|station, _| self.issued(station).cloned().collect())
     }
 
     /// The station's records from the folder's two keys.

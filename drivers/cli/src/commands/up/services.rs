@@ -12,6 +12,7 @@ use super::untrusted::Watch;
 use crate::commands::distributor::Service;
 use crate::commands::membership::{Lapses, Renewal};
 use crate::commands::monitor::RenewalMetrics;
+use crate::files::keyfile;
 use crate::settings::keep::age_text;
 use crate::settings::node_args::NodeArgs;
 use crate::terminal::exit::{Failure, print};
@@ -37,17 +38,17 @@ impl Services<'_> {
     /// Runs until a signal, or until the folder has other untrusted stations.
     pub(super) async fn run(self) -> Result<(), Failure> {
         let (folder, station, realm) = (self.folder, &self.station, self.station.realm);
-        let (throwaway, node) = (self.node(None)?, self.node(Some(folder.distributor_key()))?);
+        let (keyless, node) = (self.node(None)?, self.node(Some(folder.distributor_key()))?);
+        let distributor_id = keyfile::load(folder.distributor_key())?.node_id();
         let issuers = vec![&realm.issuer, &realm.org_issuer];
-        let mut renewal = Renewal::start(issuers, throwaway, self.lapses)?.quiet();
+        let mut renewal = Renewal::start(issuers, keyless, self.lapses)?.beside(distributor_id);
         let prepare = || {
             // After a sleep of a month, the services' own records are too old for a renewal.
             let adopted = station.adopt(true);
             let endorsed = setup::endorse_services(folder, realm);
             adopted.and(endorsed).unwrap_or_else(log);
-            station.horizon(self.log_age)
+            station.surroundings(self.log_age)
         };
-        station.warn_if_terms_are_lost(folder);
         // The distributor needs its delegation at the station.
         Shutdown::cancels(renewal.round(prepare())).await;
         let mut distributor = Service::start(
@@ -72,7 +73,6 @@ impl Services<'_> {
         let changed = self
             .untrusted
             .until_changed(distributor.node(), &node.stations);
-        let distributor_id = distributor.id();
         // The services keep running if standard output is closed.
         let on_check = |is_ready: bool, problem: Option<String>| {
             let problem = problem.or_else(|| station.overload(distributor_id));

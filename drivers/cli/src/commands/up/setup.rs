@@ -6,7 +6,6 @@ use std::iter::once;
 use std::path::Path;
 use std::time::Duration;
 
-use tidings::WallMs;
 use tidings::record::Statement;
 use tidings_common::{StateFile, StateFileError, StateFileLock, secrets};
 use tidings_tokio::RemovedFile;
@@ -15,13 +14,12 @@ use super::folder::{Folder, Realm, unwritable, write};
 use super::untrusted::Untrusted;
 use super::{UpArgs, station_file};
 use crate::commands::distributor::derive_keys;
-use crate::commands::membership::{self, Issued, Issuer, TermNotes, Terms};
+use crate::commands::membership::{self, Issuer, Terms};
 use crate::files::keyfile;
 use crate::files::tomlfile::quoted;
 use crate::settings::keep::KeepKeys;
 use crate::settings::prepared;
 use crate::terminal::exit::Failure;
-use crate::terminal::format;
 use crate::terminal::stderr::log;
 use crate::values::realm;
 
@@ -190,20 +188,9 @@ pub(super) fn endorse_services(folder: &Folder, realm: &Realm) -> Result<(), Fai
         (&realm.issuer, Statement::Member { node }),
         (&realm.org_issuer, delegation),
     ] {
-        // A revocation by the operator stands.
-        let listed = issuer.listed(&statement.subject())?;
-        if listed.is_none_or(|listed| listed.is_too_old() || is_abandoned(&listed)) {
-            membership::save(issuer, statement, None, TermNotes::default())?;
-        }
+        membership::endorse(issuer, statement)?;
     }
     Ok(())
-}
-
-/// Whether a record is about to lapse that another host had issued and renewed.
-fn is_abandoned(listed: &Issued) -> bool {
-    let (record, now) = (&listed.record, WallMs::new(format::now()));
-    let life = record.expires_at().since(record.issued_at());
-    listed.may_be_renewed_elsewhere() && record.expires_at().since(now) < life / 3
 }
 
 /// Puts the station's address into the operator's file, unless it is there.

@@ -156,3 +156,23 @@ fn a_drill_on_a_backup_serves_its_history_beside_the_original_and_saves_nothing(
     assert_eq!(replay.exits(0).out(), "before\n");
     assert_eq!(settings(), before);
 }
+
+#[test]
+fn one_command_restores_lapsed_split_services() {
+    let Some(site) = Site::shifted() else { return };
+    let service = up(&site, "");
+    site.start("invite team alice").exits(0);
+    service.stops("-TERM", 0);
+    site.shift("+31d");
+    let _station = site
+        .start("station --config team/station.toml")
+        .awaits("listening on");
+    let renew = "record renew team/realm.key team/org.key --config team/operator.toml";
+    site.start(renew).exits(4).logged("--renew --all");
+    let line = "distributor run acme --key team/distributor.key --config team/operator.toml";
+    let distributor = site.start(&format!("{line} --data team/data --extend-grants"));
+    site.start("invite team --renew --all").exits(0);
+    site.start(renew).exits(0);
+    let _distributor = distributor.awaits("is ready");
+    publish(&site, "alice", "-m hi").exits(0);
+}

@@ -8,11 +8,11 @@ use memchr::memmem::Finder;
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 use tidings::crypto::Profile;
+use tidings::internal::issuer::{Issued, Listed, merge};
 use tidings::record::{Record, Subject};
 use tidings::wire::cbor::Writer;
 use tidings::{KeyId, RealmId, WallMs};
 
-use crate::commands::membership::issued::{Issued, Listed, merge};
 use crate::terminal::exit::Failure;
 use crate::terminal::format;
 
@@ -114,6 +114,15 @@ impl Contents {
         Ok(())
     }
 
+    /// Takes over the key's records that have been verified elsewhere. They are keyed by their bytes.
+    pub(crate) fn recognise(&self, verified: &BTreeMap<&[u8], &Record>) {
+        for entry in &self.file.records {
+            if let Some(record) = entry.bytes().and_then(|it| verified.get(&it[..]).copied()) {
+                entry.verified.get_or_init(|| record.clone());
+            }
+        }
+    }
+
     pub(super) fn set_records(&mut self, records: &[Issued]) {
         self.all.take();
         self.file.records = records.iter().map(Entry::of).collect();
@@ -153,18 +162,19 @@ impl Contents {
         Ok(found)
     }
 
+    /// Returns the tombstones, without verifying the other records.
+    pub(crate) fn tombstones(&self) -> Result<Vec<Record>, Failure> {
+        let mut found = self.containing(b"tombstone")?;
+        found.retain(Record::is_tombstone);
+        Ok(found)
+    }
+
     /// Returns the terms that have this name.
     pub(crate) fn named(&self, name: &str) -> Result<Vec<Record>, Failure> {
         // A short name alone would also occur in many keys and signatures.
         let mut text = Vec::new();
         Writer::new(&mut text).text("name").text(name);
-        let search = Search::new(&text);
-        let mut found = Vec::new();
-        for (index, entry) in self.file.records.iter().enumerate() {
-            if search.matches(entry) {
-                found.push(self.issued(index)?.record);
-            }
-        }
+        let mut found = self.containing(&text)?;
         found.retain(|record| {
             record
                 .term()
@@ -199,15 +209,12 @@ impl Contents {
     ///
     /// It looks at the records that are already verified, and at a sample of the others. Each
     /// change thus removes more than it adds, once a part of the list has ended.
-    pub(crate) fn prune(
-        &mut self,
-        has_ended: impl Fn(&Record, bool) -> bool,
-    ) -> Result<bool, Failure> {
+    pub(crate) fn prune(&mut self, has_ended: impl Fn(&Issued) -> bool) -> Result<bool, Failure> {
         self.verify_sample()?;
         let before = self.file.records.len();
         self.file.records.retain(|entry| {
             let record = entry.verified.get();
-            !record.is_some_and(|record| has_ended(record, entry.renew))
+            !record.is_some_and(|record| has_ended(&entry.issued(record)))
         });
         let has_changed = self.file.records.len() < before;
         if has_changed {
@@ -225,6 +232,15 @@ impl Contents {
     pub(crate) fn set_grants(&mut self, grants: &[Vec<u8>]) {
         let encode = |grant: &Vec<u8>| base16ct::lower::encode_string(grant);
         self.file.grants = grants.iter().map(encode).collect();
+    }
+
+    /// Returns the records whose encoding may contain these bytes.
+    fn containing(&self, bytes: &[u8]) -> Result<Vec<Record>, Failure> {
+        let (search, entries) = (Search::new(bytes), self.file.records.iter().enumerate());
+        let matching = entries.filter(|(_, entry)| search.matches(entry));
+        matching
+            .map(|(index, _)| Ok(self.issued(index)?.record))
+            .collect()
     }
 
     /// Returns the entries about these subjects, with their indices.
@@ -259,8 +275,7 @@ impl Contents {
     fn issued(&self, index: usize) -> Result<Issued, Failure> {
         let entry = &self.file.records[index];
         let verify = || {
-            let bytes = base16ct::mixed::decode_vec(entry.record.get().trim_matches('"')).ok()?;
-            let record = Record::verify(Profile::ED25519, &bytes).ok()?;
+            let record = Record::verify(Profile::ED25519, &entry.bytes()?).ok()?;
             let is_own = (record.signer(), record.realm()) == self.signer;
             is_own.then(|| entry.verified.get_or_init(|| record))
         };
@@ -269,9 +284,7 @@ impl Contents {
             let why = format!("record {number} is not from this key and realm. restore the file");
             return Err(unusable(&self.path, why));
         };
-        let mut issued = Issued::new(record.clone(), entry.renew);
-        issued.latest = entry.latest.map_or(issued.latest, WallMs::new);
-        Ok(issued)
+        Ok(entry.issued(record))
     }
 }
 
@@ -284,6 +297,17 @@ impl Entry {
             latest: (issued.latest > issued.record.issued_at()).then(|| issued.latest.as_millis()),
             verified: issued.record.clone().into(),
         }
+    }
+
+    fn bytes(&self) -> Option<Vec<u8>> {
+        base16ct::mixed::decode_vec(self.record.get().trim_matches('"')).ok()
+    }
+
+    /// Adds the entry's notes to its verified record.
+    fn issued(&self, record: &Record) -> Issued {
+        let mut issued = Issued::new(record.clone(), self.renew);
+        issued.latest = self.latest.map_or(issued.latest, WallMs::new);
+        issued
     }
 }
 

@@ -1,0 +1,71 @@
+//! What the invitation of one member and that of a list have in common.
+
+use std::time::Duration;
+
+use tidings::NodeId;
+use tidings::record::Statement;
+use tidings_common::{StateFile, StateFileError, StateFileLock};
+
+use crate::commands::membership::{self, DeliveryArgs, Issuer, TermNotes};
+use crate::commands::up::folder::{Folder, unwritable};
+use crate::terminal::exit::{Exit, Failure};
+use crate::terminal::format;
+use crate::terminal::stderr::log;
+use crate::values::names::shown;
+
+/// How long to wait for another command that invites the same name.
+pub(super) const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Keeps other commands from giving any name, until the result is dropped. A run with `--names`
+/// holds this lock, because it cannot hold an open file for each of its names.
+pub(super) fn lock_all_names(folder: &Folder) -> Result<StateFileLock, Failure> {
+    let file = folder.members().join(".all");
+    let lock = StateFile::new(&file).and_then(|state| state.lock(LOCK_TIMEOUT));
+    lock.map_err(|error| match error {
+        StateFileError::InUse => Failure::usage(format!(
+            "cannot invite: a run with --names is using {folder}. wait until it has ended"
+        )),
+        other => unwritable(&folder.members(), other),
+    })
+}
+
+/// Admits the nodes. Without a station, it lists them for the next start of `up`.
+pub(super) async fn admit(
+    (folder, issuer): (&Folder, &Issuer),
+    nodes: &[NodeId],
+    life: Option<Duration>,
+    notes: TermNotes,
+    delivery: DeliveryArgs,
+) -> Result<Exit, Failure> {
+    let members = Vec::from_iter(nodes.iter().map(|&node| Statement::Member { node }));
+    let delivery = delivery.noting(notes.clone());
+    let exit = match membership::send(issuer, members.clone(), life, delivery).await {
+        Err(failure) if failure.exit == Exit::NoStation => {
+            membership::save(issuer, members, life, notes.clone())?;
+            postpone(folder)
+        }
+        other => other?,
+    };
+    // The admission has reported a list that cannot be read.
+    for draft in issuer.rules().drafts(nodes).unwrap_or_default() {
+        let names = (draft.term.name.as_ref()).zip(notes.names.get(&draft.term.node));
+        if let Some((kept, new)) = names.filter(|(kept, new)| kept != new) {
+            let (kept, new) = (shown(kept), shown(new));
+            log(format_args!(
+                "warning: this key stays {kept} to its readers, because its earlier facts have that name. to have it appear as {new}, revoke {new} and invite a new key"
+            ));
+        }
+    }
+    Ok(exit)
+}
+
+/// Logs that an admission waits for a station, which is no failure.
+pub(super) fn postpone(folder: &Folder) -> Exit {
+    log(postponed(folder, "the admission"));
+    Exit::Done
+}
+
+pub(super) fn postponed(folder: &Folder, what: &str) -> String {
+    let program = format::program();
+    format!("no station answers. {what} takes effect when you start {program} up {folder}")
+}

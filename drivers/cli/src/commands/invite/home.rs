@@ -1,0 +1,88 @@
+//! The folder `./NAME` that a member receives, and the file that records its name.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use tempfile::TempDir;
+use tidings::NodeId;
+use unicode_normalization::UnicodeNormalization;
+
+use crate::commands::up::folder::{Folder, Realm, unwritable, write};
+use crate::files::keyfile;
+use crate::terminal::exit::Failure;
+
+pub(super) const KEY: &str = "node.key";
+pub(super) const GRANT: &str = "node.grant";
+pub(super) const CONFIG: &str = "node.toml";
+
+/// Fails with the reason if something has the name of the member's folder.
+pub(super) fn check_free(name: &str) -> Result<(), String> {
+    match Path::new(name).symlink_metadata() {
+        Ok(_) => Err(format!(
+            "./{name} exists, and is never overwritten. move it away"
+        )),
+        Err(_) => Ok(()),
+    }
+}
+
+/// Creates a member's folder under a temporary name, so that it appears whole or not at all.
+pub(super) fn draft(within: &Path, name: &str) -> Result<TempDir, Failure> {
+    let draft = tempfile::Builder::new()
+        .prefix(".tidings-")
+        .tempdir_in(within);
+    draft.map_err(|error| unwritable(Path::new(name), error))
+}
+
+/// Returns `id`, or else creates a key in the folder and returns its id.
+pub(super) fn node(home: &Path, id: Option<NodeId>) -> Result<NodeId, Failure> {
+    id.map_or_else(|| Ok(keyfile::generate(home.join(KEY))?.node_id()), Ok)
+}
+
+/// Writes the member's grants and its configuration.
+pub(super) fn fill(
+    home: &Path,
+    realm: &Realm,
+    stations: &[String],
+    grants: &str,
+) -> Result<(), Failure> {
+    write(&home.join(GRANT), grants)?;
+    let table = realm.node_table(stations);
+    let text = format!("{table}key = \"{KEY}\"\ngrant = \"{GRANT}\"\n");
+    write(&home.join(CONFIG), &text)
+}
+
+/// Gives a drafted folder its name.
+pub(super) fn finish(draft: TempDir, name: &str) -> Result<(), Failure> {
+    fs::rename(draft.path(), name).map_err(|error| unwritable(Path::new(name), error))?;
+    drop(draft.keep());
+    Ok(())
+}
+
+/// Creates the folder of the id files, unless it exists.
+pub(super) fn prepare_ids(folder: &Folder) -> Result<(), Failure> {
+    let members = folder.members();
+    if !members.is_dir() {
+        fs::create_dir_all(&members).map_err(|error| unwritable(&members, error))?;
+        folder.hand_over(&members);
+    }
+    Ok(())
+}
+
+/// Keyboards and file systems differ in how they compose accents. An existing name stays.
+pub(super) fn spelling(folder: &Folder, name: String) -> String {
+    match id_file(folder, &name).exists() {
+        true => name,
+        false => name.nfc().collect(),
+    }
+}
+
+pub(super) fn id_file(folder: &Folder, name: &str) -> PathBuf {
+    folder.members().join(format!("{name}.id"))
+}
+
+pub(super) fn save_id(folder: &Folder, name: &str, node: NodeId) -> Result<(), Failure> {
+    let file = id_file(folder, name);
+    write(&file, &format!("{node}\n"))?;
+    folder.hand_over(&file);
+    Ok(())
+}

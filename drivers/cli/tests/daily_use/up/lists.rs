@@ -1,0 +1,91 @@
+//! `invite --names` invites all members of a list.
+
+use std::fs;
+
+use super::{publish, realm, sub, up};
+use crate::common::{setting, wait_until};
+use crate::daily_use::site::{Process, Site, utf16};
+
+fn invite(site: &Site, list: impl AsRef<[u8]>) -> Process {
+    site.write("names.csv", list);
+    site.start("invite team --names names.csv")
+}
+
+#[test]
+fn a_spreadsheet_gives_each_member_a_folder_that_works() {
+    let (site, _up) = realm(&["desk"]);
+    let id = site.start("keygen own.key").exits(0).out();
+    let id = id.trim();
+    let list = format!("Name\tID\r\n\"ann\"\t\r\n\r\nbob\t{id}\r\nann\t\r\ndesk\t\r\n");
+    let run = invite(&site, utf16(&list, u16::to_le_bytes)).exits(0);
+    let out = run.logged("line 5, which repeats").out();
+    assert!(out.starts_with("invited 2, already members 1\n"), "{out}");
+    assert_eq!(site.read("ann/node.toml"), site.read("desk/node.toml"));
+    site.shell("mv own.key bob/node.key && mv own.key.epoch bob/node.key.epoch")
+        .exits(0);
+    for name in ["ann", "bob"] {
+        publish(&site, name, "-m hi").exits(0);
+    }
+    let line = "sub demo/acme/news --config ann/node.toml --from invited --since start --until-now";
+    let out = site
+        .start(&format!("{line} --format {{name}}"))
+        .exits(0)
+        .out();
+    assert!(["ann\nbob\n", "bob\nann\n"].contains(&&*out), "{out}");
+}
+
+#[test]
+fn a_bad_line_is_named_before_anything_changes() {
+    let (site, _up) = realm(&["ann", "eve"]);
+    site.start("invite team --revoke eve").exits(0);
+    fs::remove_dir_all(site.folder.join("eve")).unwrap();
+    fs::create_dir(site.folder.join("photos")).unwrap();
+    let [ann, eve] = ["ann", "eve"].map(|name| site.read(&format!("team/members/{name}.id")));
+    let before = site.start("invite team --list --former").exits(0).out();
+    for (line, why) in [
+        ("../up".to_owned(), "no path"),
+        ("photos".to_owned(), "never overwritten"),
+        (format!("ann {}", "ab".repeat(32)), "has this name"),
+        (format!("bob {ann}"), "by another name"),
+        (format!("eve {eve}"), "was revoked"),
+    ] {
+        let run = invite(&site, format!("first\n{line}")).exits(2);
+        run.logged("line 2 of names.csv").logged(why);
+    }
+    assert!(!site.folder.join("first").exists());
+    assert_eq!(
+        site.start("invite team --list --former").exits(0).out(),
+        before
+    );
+}
+
+#[test]
+fn a_killed_run_is_completed_with_the_keys_that_it_wrote() {
+    let members = setting("TIDINGS_NAMES", 40);
+    let (site, service) = realm(&[]);
+    service.stops("-TERM", 0);
+    // Without a station, the run cannot end for 5 s.
+    let list = String::from_iter((0..members).map(|number| format!("pump{number}\n")));
+    let mut run = invite(&site, &list);
+    wait_until(|| site.folder.join("pump0").exists());
+    run.running.signal("-KILL");
+    run.running.0.wait().unwrap();
+    let key = site.read("pump0/node.key");
+
+    let _up = up(&site, "");
+    invite(&site, &list).exits(0);
+    let again = invite(&site, &list).exits(0).out();
+    assert!(again.starts_with("invited 0,"), "{again}");
+    assert_eq!(site.read("pump0/node.key"), key);
+    let listed = site.start("invite team --list --former").exits(0).out();
+    let active = listed.matches(" active ").count();
+    assert_eq!([active, listed.lines().count()], [members as usize; 2]);
+    publish(&site, "pump0", "-m hi").exits(0);
+    let last = sub(
+        &site,
+        &format!("pump{}", members - 1),
+        "--since start --until-now",
+    );
+    assert_eq!(last.exits(0).out(), "hi\n");
+    assert!(!site.shell("ls -A").exits(0).out().contains(".tidings-"));
+}
