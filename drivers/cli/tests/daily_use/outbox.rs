@@ -1,6 +1,7 @@
 //! A member of a realm of `up` that stores its facts in an outbox.
 
 mod accidents;
+mod copies;
 mod kills;
 mod refusals;
 mod twins;

@@ -104,6 +104,7 @@ use self::commit::{OnDisk, Plan};
 pub use self::error::LogStoreError;
 use self::last_values::LastValues;
 use super::sqlite::failure;
+use super::sqlite::locks::ExclusiveLock;
 use super::sqlite::rows::{Rows, Throttle};
 use super::sqlite::spare::{self, Spare};
 use crate::StateFileLock;
@@ -125,7 +126,7 @@ pub struct LogStore {
     rows: Rows,
     log: Log,
     /// The last field, so that the database closes first.
-    _lock: StateFileLock,
+    _lock: (ExclusiveLock, StateFileLock),
 }
 
 /// The state that requests change. It stands apart from the rows, which a backup borrows meanwhile.

@@ -57,6 +57,7 @@ mod sync;
 mod tallies;
 #[cfg(test)]
 mod tests;
+mod turns;
 
 use std::fs::File;
 use std::time::{Duration, Instant};
@@ -75,6 +76,7 @@ pub(crate) use self::layout::Totals;
 pub(crate) use self::number::Appended;
 pub(crate) use super::sqlite::failure::Cause;
 use super::sqlite::failure::diagnose;
+use super::sqlite::locks::SharedLock;
 pub(crate) use super::sqlite::rows::Throttle;
 use super::sqlite::rows::{PAGE_BYTES, Rows};
 
@@ -102,7 +104,11 @@ pub(crate) struct OutboxStore {
     /// The write-ahead log, once it was synced. It closes before SQLite may remove the file.
     wal: Option<File>,
     rows: Rows,
+    /// It comes after `rows`, so that its descriptors outlast the connection.
+    lock: SharedLock,
     journal: Journal,
+    /// How long a call waits for other connections.
+    patience: Duration,
     folder: Folder,
     appended_at: Option<Instant>,
     /// Whether the journal may have facts of this process that are not committed.
@@ -116,11 +122,21 @@ pub(crate) struct OutboxStore {
     marked: u64,
 }
 
+impl Drop for OutboxStore {
+    fn drop(&mut self) {
+        self.lock.release();
+    }
+}
+
 impl OutboxStore {
     /// Connects to a folder whose [`Locks`] this process holds. A call waits `patience` for other
     /// connections, and then fails with [`Cause::InUse`].
     pub(crate) fn connect(folder: &Folder, patience: Duration) -> Result<Self, Cause> {
-        Self::connect_with(folder, patience, "NORMAL")
+        let mut store = Self::connect_with(folder, patience, "NORMAL")?;
+        // SQLite attaches to its shared memory with the first read.
+        store.rows.pragma("PRAGMA schema_version")?;
+        store.lock = SharedLock::take(store.rows.path())?;
+        Ok(store)
     }
 
     /// Connects to a folder that no other connection can open meanwhile. SQLite then needs no file
@@ -156,6 +172,8 @@ impl OutboxStore {
             wal: None,
             rows: Rows::new(connection, &path),
             journal: Journal(Folder::open_file(&folder.path().join("outbox.journal"))?),
+            lock: SharedLock::default(),
+            patience,
             folder: folder.clone(),
             appended_at: None,
             may_be_behind: true,
@@ -177,8 +195,10 @@ impl OutboxStore {
 
     /// Runs `write` under the write lock. A failure changes nothing.
     fn write<T>(&self, write: impl FnOnce(&Rows) -> Result<T, Cause>) -> Result<T, Cause> {
-        self.rows.transact("BEGIN IMMEDIATE", |rows| {
-            self.replay().and_then(|_| write(rows))
+        self.in_turn(|| {
+            self.rows.transact("BEGIN IMMEDIATE", |rows| {
+                self.replay().and_then(|_| write(rows))
+            })
         })
     }
 
@@ -216,7 +236,7 @@ impl OutboxStore {
                 return self.write(&write);
             }
             // The log gives its room back only after a checkpoint.
-            self.rows.pragma("PRAGMA wal_checkpoint(TRUNCATE)")?;
+            self.truncate_log()?;
             self.write(|rows| write(rows).and_then(|value| self.check_room().map(|()| value)))
         })
     }

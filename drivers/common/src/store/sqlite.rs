@@ -2,5 +2,6 @@
 
 pub(super) mod failure;
 pub(super) mod file;
+pub(super) mod locks;
 pub(super) mod rows;
 pub(super) mod spare;

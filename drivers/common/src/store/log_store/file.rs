@@ -13,6 +13,7 @@ use super::meta::{self, Meta};
 use super::tables::{BUCKETS, ENTRIES, MARKS, META, SPANS};
 use crate::store::sqlite::failure::{Cause, diagnose};
 use crate::store::sqlite::file::Layout;
+use crate::store::sqlite::locks::ExclusiveLock;
 use crate::store::sqlite::rows::{PAGE_BYTES, Rows, Write};
 use crate::{StateFile, StateFileLock};
 
@@ -45,7 +46,7 @@ pub(super) struct Opened {
     pub(super) bytes: u64,
     pub(super) format: u32,
     pub(super) is_new: bool,
-    pub(super) lock: StateFileLock,
+    pub(super) lock: (ExclusiveLock, StateFileLock),
 }
 
 pub(super) fn open(path: &Path, realm: RealmId) -> Result<Opened, Cause> {
@@ -68,6 +69,7 @@ pub(super) fn open(path: &Path, realm: RealmId) -> Result<Opened, Cause> {
     diagnose(|| connection.execute_batch(SETTINGS))?;
     let rows = Rows::new(connection, path);
     let (meta, state) = load(&rows, realm)?;
+    let lock = (ExclusiveLock::take_over(path)?, lock);
     let bytes = rows.used_bytes()?;
     let format = rows.pragma("PRAGMA user_version")?;
     rows.connection()

@@ -58,9 +58,10 @@ impl OutboxStore {
         };
         self.headroom = left;
         if self.is_bursting() || bursts && bytes < MEASURE_EVERY {
-            return self
-                .append_to_burst(entry)
-                .inspect_err(|_| self.rows.roll_back());
+            return self.append_to_burst(entry).inspect_err(|_| {
+                self.rows.roll_back();
+                self.end_turn();
+            });
         }
         self.write(|rows| number::append(rows, header::totals(rows)?, entry))
     }
@@ -68,7 +69,7 @@ impl OutboxStore {
     fn append_to_burst(&mut self, entry: &Entry<'_>) -> Result<Appended, Cause> {
         // The journal must not be overwritten before its facts are committed.
         while !self.is_bursting() {
-            self.rows.execute("BEGIN IMMEDIATE")?;
+            self.in_turn(|| Ok(self.rows.execute("BEGIN IMMEDIATE")?))?;
             match self.replay()? {
                 true => self.rows.execute("COMMIT")?,
                 false => self.journal.restart()?,
@@ -99,6 +100,7 @@ impl OutboxStore {
             self.may_be_behind = self.rows.execute("COMMIT").is_err();
             self.rows.roll_back();
         }
+        self.end_turn();
         if self.may_be_behind {
             self.catch_up()?;
             self.may_be_behind = false;

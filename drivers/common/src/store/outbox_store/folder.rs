@@ -236,7 +236,7 @@ fn check(store: &OutboxStore) -> Result<Totals, Cause> {
     store.read(|rows| LAYOUT.check(rows).and_then(|()| header::check(rows)))
 }
 
-fn try_lock(file: &File) -> io::Result<bool> {
+pub(super) fn try_lock(file: &File) -> io::Result<bool> {
     match file.try_lock() {
         Ok(()) => Ok(true),
         Err(TryLockError::WouldBlock) => Ok(false),

@@ -28,8 +28,8 @@ pub(super) const LAYOUT: Layout = Layout {
     tables: &[QUEUES, BUSY, NAMES, FACTS, SIGNED, ASIDE],
 };
 
-/// The most topics that can have waiting facts.
-pub(super) const MAX_QUEUES: QueueId = 1 << 16;
+/// The most topics that can have waiting facts. It equals the default of a client's `counters`.
+pub(super) const MAX_QUEUES: QueueId = 1 << 17;
 const INDEX_BITS: u32 = 40;
 pub(super) const NO_TTL: u32 = u32::MAX;
 

@@ -80,8 +80,11 @@ impl OutboxStore {
             u64::from(self.rows.pragma("PRAGMA freelist_count")?) * self.rows.page_bytes()?;
         let [least_freed, most_copied] = SHRINK_BYTES;
         if free >= least_freed && self.rows.used_bytes()? <= free.min(most_copied) {
-            self.rows.connection().execute_batch("VACUUM")?;
-            self.rows.checkpoint();
+            self.in_turn(|| {
+                self.rows.connection().execute_batch("VACUUM")?;
+                self.rows.checkpoint();
+                Ok(())
+            })?;
         }
         Ok(())
     }

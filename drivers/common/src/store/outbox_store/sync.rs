@@ -15,9 +15,9 @@ impl OutboxStore {
         let result = match self.has_sync_failed {
             // The system may have dropped the pages whose write failed, and then reports success.
             // A checkpoint writes them again.
-            true => match self.rows.pragma("PRAGMA wal_checkpoint(TRUNCATE)")? {
-                0 => self.sync_log(),
-                _ => Err(Cause::InUse),
+            true => match self.truncate_log()? {
+                true => self.sync_log(),
+                false => Err(Cause::InUse),
             },
             false => self.sync_log(),
         };

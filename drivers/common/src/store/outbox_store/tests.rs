@@ -95,6 +95,19 @@ fn numbers(store: &OutboxStore) -> Vec<(u64, u64)> {
 }
 
 #[test]
+#[cfg(unix)]
+fn a_burst_keeps_its_turn_until_it_ends() {
+    let folder = folder();
+    let mut opened = open(folder.path()).unwrap();
+    let other = OutboxStore::connect(&Folder::new(folder.path()), Duration::ZERO).unwrap();
+    burst(&mut opened.store, &["a"], 1);
+    std::fs::read(folder.path().join("outbox.journal")).unwrap();
+    assert!(matches!(other.in_turn(|| Ok(())), Err(Cause::InUse)));
+    opened.store.end_burst().unwrap();
+    other.in_turn(|| Ok(())).unwrap();
+}
+
+#[test]
 fn a_topic_takes_a_new_epoch_only_after_nobody_had_the_outbox_open() {
     let folder = folder();
     let mut first = open(folder.path()).unwrap();

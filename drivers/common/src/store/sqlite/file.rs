@@ -142,12 +142,16 @@ pub(crate) fn wal_bytes(path: &Path) -> io::Result<u64> {
 }
 
 pub(crate) fn wal_path(path: &Path) -> PathBuf {
-    // SQLite keeps the write-ahead log beside the target of a symbolic link.
-    let mut wal = fs::canonicalize(path)
+    companion_path(path, "-wal")
+}
+
+/// The path of a file that SQLite keeps beside a database, or beside the target of a symbolic link.
+pub(super) fn companion_path(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = fs::canonicalize(path)
         .unwrap_or_else(|_| path.to_owned())
         .into_os_string();
-    wal.push("-wal");
-    wal.into()
+    name.push(suffix);
+    name.into()
 }
 
 /// Syncs what a crash or a restore has left in the system's cache, before anyone reads it.
