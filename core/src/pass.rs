@@ -64,7 +64,8 @@ pub struct PassDraft {
     pub realm: RealmId,
     /// The holder.
     pub node: NodeId,
-    /// What the inviter calls the holder: any text of up to 256 bytes. No rule depends on it.
+    /// What the inviter calls the holder: any text of up to 256 bytes. No permission depends on it,
+    /// but a station logs it, and counts the readers with one name together when a topic is full.
     pub name: Option<String>,
     /// The 1 to 16 filters within which the holder may subscribe. None begins with `_`.
     pub read: Vec<String>,

@@ -8,12 +8,14 @@
 //! | `Links` | connections, their output queues, the budget for long frames |
 //! | `Realms` | filters and their subscribers, topic names, offsets |
 //! | `Subscriptions` | each subscription's cursor, and the timer of its `progress` |
+//! | `Crowds` | who holds the subscriptions of each crowded filter |
 //! | `Logs` | each realm's log, and the place of each cursor in it |
 //! | `Duplicates` | the publications that were already admitted |
 //! | `Fallback` | the filters whose readers need single signatures |
 //! | `Flow` | publishers that wait, their parked publications and their held sequences |
 //! | `Mesh` | peers, their claims and the publications retained for them |
 //! | `Relay` | anycast publications that the driver carries to a station |
+//! | `OpenCalls` | the calls that each link has open |
 //! | `PendingAnswers` | subscriptions that wait for the peers |
 //! | `Records` | signed records, and who may use each realm and topic |
 //! | `Rotation` | the anycast pointers of each topic |
@@ -22,6 +24,7 @@
 
 mod config;
 mod coordinator;
+mod crowds;
 mod cursor;
 mod dead_letters;
 #[cfg(feature = "sim")]
@@ -33,6 +36,7 @@ mod link_verifier;
 mod links;
 mod logs;
 mod mesh;
+mod open_calls;
 mod pending;
 mod realms;
 mod records;

@@ -188,8 +188,9 @@ impl StationConfig {
     /// Serves history in a realm of the [`backbone`](Self::backbone), whose log keeps its entries
     /// for `age`.
     ///
-    /// The station then reads the whole log once, to find the last value of each topic. Those use
-    /// up to an eighth of `limits.ring_bytes` more.
+    /// The station then reads the whole log once, to find the last value of each topic and the
+    /// parts that a replay can skip. The last values may use `limits.ring_bytes` less 32 MiB, and
+    /// at least an eighth of it.
     #[must_use]
     pub fn keep_on_backbone(mut self, realm: RealmId, age: Duration) -> Self {
         self.history.insert(realm, age);
@@ -500,5 +501,14 @@ impl ValidStationConfig {
     /// The configured limits.
     pub const fn limits(&self) -> &StationLimits {
         &self.0.limits
+    }
+
+    /// The most connections that the driver should pass to the station at once. That is
+    /// [`StationLimits::links`], and the links that are reserved for a trusted realm's services.
+    pub fn max_connections(&self) -> usize {
+        let StationConfig {
+            limits, records, ..
+        } = &self.0;
+        limits.links + limits.reserved_links(records.rules.has_realm_key())
     }
 }

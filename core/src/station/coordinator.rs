@@ -5,11 +5,12 @@
 //! `transmit` serves a link. `waiting` decides whether a publication waits. `backbone` is the
 //! driver's side of the external logs and the relay, and `exchange` reads and serves kept logs
 //! between peers. `access` applies the operator's rules, and `refusals` describes what was refused.
-//! `logs`, `mesh`, `realms` and `records` connect the part of the same name.
+//! `crowds`, `logs`, `mesh`, `realms` and `records` connect the part of the same name.
 
 mod access;
 mod anycast;
 mod backbone;
+mod crowds;
 mod exchange;
 mod input;
 mod logs;
@@ -27,6 +28,7 @@ mod transmit;
 mod waiting;
 
 use super::config::{StationConfig, ValidStationConfig};
+use super::crowds::Crowds;
 use super::dead_letters::{DeadLetter, DeadLetters};
 use super::duplicates::Duplicates;
 use super::fallback::Fallback;
@@ -34,6 +36,7 @@ use super::flow::Flow;
 use super::links::Links;
 use super::logs::{Logs, OutputCounts};
 use super::mesh::Mesh;
+use super::open_calls::OpenCalls;
 use super::pending::PendingAnswers;
 use super::realms::Realms;
 use super::records::Records;
@@ -102,12 +105,14 @@ pub struct Station {
     links: Links,
     realms: Realms,
     subscriptions: Subscriptions,
+    crowds: Crowds,
     logs: Logs,
     duplicates: Duplicates,
     flow: Flow,
     fallback: Fallback,
     mesh: Mesh,
     relay: Relay,
+    open_calls: OpenCalls,
     pending: PendingAnswers,
     records: Records,
     rotation: Rotation,
@@ -145,12 +150,14 @@ impl Station {
             links: Links::new(&config),
             realms: Realms::new(limits, &config.pinned, &mut entropy),
             subscriptions: Subscriptions::default(),
+            crowds: Crowds::new(limits.subscribers_per_topic),
             logs: Logs::new(now, &config.log_choice(), limits, &mut entropy),
             duplicates: Duplicates::new(limits.dedup_entries, &mut rng),
             flow: Flow::new(limits, config.waits_for_subscribers()),
             fallback: Fallback::new(limits),
             mesh: Mesh::new(now, &config, seed),
             relay: Relay::new(config.backbone_realms(), config.backbone_budget()),
+            open_calls: OpenCalls::default(),
             pending: PendingAnswers::default(),
             records,
             rotation: Rotation::default(),
@@ -225,6 +232,7 @@ impl Station {
             LinkEvent::Up { binding, .. } => self.accept(now, binding),
             LinkEvent::Down { link, reason } => {
                 self.stop_link(now, link, Ending::Remote(reason));
+                self.links.reserved.remove(&link);
                 let removed = self.links.connections.remove(link);
                 if let Some(peer) = removed.ok_or(Misuse::DeadHandle)?.state.dialled {
                     self.mesh.dialler.handle_down(now, peer, None, false);
@@ -238,16 +246,23 @@ impl Station {
         if binding == Binding::Local && !self.config.allow_local {
             return Err(Misuse::LocalNotAllowed);
         }
-        let (used, limit) = (self.links.connections.len(), self.config.limits.links);
-        self.reports.check_usage(now, "links", used + 1, limit);
-        if used >= limit {
+        let (limits, reserved) = (&self.config.limits, self.links.reserved.len());
+        let used = self.links.connections.len() - reserved;
+        self.reports
+            .check_usage(now, "links", used + 1, limits.links);
+        let is_full = used >= limits.links;
+        if is_full && reserved >= limits.reserved_links(self.records.has_realm_key()) {
             self.counts.links_refused += 1;
             let reason = HandshakeRefusal::Full.text();
             self.reports
                 .record(now, DiagnosticCode::HandshakeFailed, reason);
             return Err(Misuse::TooManyLinks);
         }
-        self.links.accept(now, binding, self.entropy.draw())
+        let link = self.links.accept(now, binding, self.entropy.draw())?;
+        if is_full {
+            self.links.reserved.insert(link);
+        }
+        Ok(link)
     }
 
     /// Closes a link: queues a `goodbye` and then a `Close` action.
@@ -277,6 +292,7 @@ impl Station {
     fn stop_link(&mut self, now: Now, link: LinkId, ending: Ending) -> bool {
         self.unsubscribe_all(now, link);
         self.flow.remove_link(link);
+        self.open_calls.remove_link(link);
         self.records.remove_link(link);
         self.mesh.remove_rival(link);
         for log in &mut self.logs.kept {

@@ -2,7 +2,7 @@
 
 mod read_budget;
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -58,7 +58,7 @@ pub(super) struct LinkState {
     pub(super) address: Option<core::net::SocketAddr>,
     /// Whether the node's last request was for a realm that does not admit it.
     pub(super) is_shut_out: bool,
-    /// Why this side refused another station. The wire carries only a coarse code.
+    /// Why this side refused the handshake. The wire carries only a coarse code.
     refusal: Option<&'static str>,
 }
 
@@ -89,6 +89,8 @@ pub(super) struct LinkCounts {
 #[derive(Debug)]
 pub(super) struct Links {
     pub(super) connections: Connections<LinkState>,
+    /// The links beyond the limit. Only a realm's services may complete a handshake on them.
+    pub(super) reserved: BTreeSet<LinkId>,
     limits: StationLimits,
     read_budget: ReadBudget,
     actions: VecDeque<LinkAction>,
@@ -109,6 +111,7 @@ impl Links {
         };
         Self {
             connections: Connections::new(settings, config.limits.answers),
+            reserved: BTreeSet::new(),
             limits: config.limits.clone(),
             read_budget: ReadBudget::new(config.limits.read_bytes),
             actions: VecDeque::new(),

@@ -60,6 +60,8 @@ pub(super) enum MeshEvent {
     Answered(FilterKey),
     /// This station dropped a number of a peer's claims.
     ClaimsDropped(StationRef, u64),
+    /// A peer's claims have grown to nine tenths of their limit.
+    ManyClaims(StationRef),
     /// The backlog for a peer approaches the named limit.
     Behind(StationRef, &'static str),
 }

@@ -3,11 +3,16 @@
 //! An *interest* is one filter with its subscriptions. It *lingers* after its last subscription
 //! ends, so a returning subscriber finds the same run and can replay what it missed.
 
+mod subscribers;
+mod topics;
+
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
+use self::subscribers::Subscribers;
+use self::topics::Topics;
 use super::shares::Shares;
 use super::status::{RealmInfo, TopicInfo};
 use super::types::{
@@ -19,7 +24,7 @@ use crate::base::deadlines::Deadlines;
 use crate::base::rng::Entropy;
 use crate::base::time::Instant;
 use crate::code::SubscribeRefusal;
-use crate::collections::name_map::NameMap;
+use crate::collections::arena::ArenaMap;
 use crate::topic::{self, filter_trie::FilterTrie};
 use crate::wire::{Position, Subscribe};
 use crate::{NodeId, RealmId, RunId};
@@ -39,7 +44,7 @@ struct Departure {
 
 #[derive(Debug, Default)]
 struct Interest {
-    subscribers: Vec<CursorId>,
+    subscribers: Subscribers,
     /// The lowest offset from which a resume can be complete.
     floor: u64,
     /// The latest departure. A lingering interest counts against the share of this node.
@@ -65,11 +70,11 @@ struct Realm {
     run: RunId,
     /// Increases with every appended publication, every hole and every interest that ends.
     offset: u64,
-    topics: NameMap<TopicId>,
+    topics: Topics,
     /// An exact topic is a filter without wildcards.
     interests: FilterTrie<Interest>,
     /// The subscriptions that also get tallies.
-    tallied: Vec<CursorId>,
+    tallied: Subscribers,
     /// The lingering filters, by the time at which they end.
     lingering: BTreeSet<(Instant, String)>,
     /// The registered deadline. It is early if the first lingering filter was subscribed again.
@@ -83,23 +88,13 @@ impl Realm {
         Self {
             run: new_run_id(entropy),
             offset: 0,
-            topics: NameMap::default(),
+            topics: Topics::default(),
             interests: FilterTrie::default(),
-            tallied: Vec::new(),
+            tallied: Subscribers::default(),
             lingering: BTreeSet::new(),
             deadline: None,
             opened_by,
         }
-    }
-
-    /// The topics with a log that `filter` matches.
-    fn matching_topics<'a>(&'a self, filter: &'a str) -> Vec<(&'a str, &'a TopicId)> {
-        if !topic::has_wildcard(filter) {
-            return Vec::from_iter(self.topics.get(filter).map(|id| (filter, id)));
-        }
-        let all = self.topics.iter();
-        all.filter(|(name, _)| topic::matches(filter, name))
-            .collect()
     }
 }
 
@@ -120,6 +115,9 @@ impl DemandChanges {
 pub(super) struct Realms {
     limits: StationLimits,
     table: BTreeMap<RealmId, Realm>,
+    /// The number of each subscription in the order of arrival.
+    arrivals: ArenaMap<CursorId, u64>,
+    last_arrival: u64,
     deadlines: Deadlines<RealmId>,
     lingering: Shares<LingerKey>,
     lingers_cut: u64,
@@ -132,6 +130,8 @@ impl Realms {
         Self {
             limits: limits.clone(),
             table: pinned.collect(),
+            arrivals: ArenaMap::default(),
+            last_arrival: 0,
             deadlines: Deadlines::default(),
             lingering: Shares::default(),
             lingers_cut: 0,
@@ -147,15 +147,30 @@ impl Realms {
     ) -> Result<(), Rejection<SubscribeRefusal>> {
         use SubscribeRefusal::{TooManyRealms, TooManySubscriptions};
         let limits = &self.limits;
-        if let Some(realm) = self.table.get(&request.realm) {
-            let interest = realm.interests.get(request.filter);
-            let used = interest.map_or(0, |interest| interest.subscribers.len());
+        if self.serves(&request.realm) {
+            let used = self.subscriber_count(request);
             return Rejection::check(used, limits.subscribers_per_topic, TooManySubscriptions);
         }
         let openers = || self.table.values().filter_map(|realm| realm.opened_by);
         Rejection::check(openers().count(), limits.subscribed_realms, TooManyRealms)?;
         let own = openers().filter(|opener| *opener == node).count();
         Rejection::check(own, limits.realms_per_node(), TooManyRealms)
+    }
+
+    /// The number of subscriptions with exactly the filter of this request.
+    pub(super) fn subscriber_count(&self, request: &Subscribe<'_>) -> usize {
+        let interest = self.interest(&request.realm, request.filter);
+        interest.map_or(0, |interest| interest.subscribers.len())
+    }
+
+    /// The subscriptions with exactly this filter.
+    pub(super) fn subscribers_of(&self, (id, filter): &FilterKey) -> Vec<CursorId> {
+        let interest = self.interest(id, filter);
+        interest.map_or_else(Vec::new, |interest| interest.subscribers.iter().collect())
+    }
+
+    fn interest(&self, id: &RealmId, filter: &str) -> Option<&Interest> {
+        self.table.get(id)?.interests.get(filter)
     }
 
     /// Adds a subscription, and opens its realm if necessary.
@@ -181,29 +196,42 @@ impl Realms {
                 interest.floor = realm.offset;
             }
         }
-        interest.subscribers.push(cursor);
+        self.last_arrival += 1;
+        self.arrivals.insert(cursor, self.last_arrival);
+        interest.subscribers.push(self.last_arrival, cursor);
     }
 
     /// The subscriptions that match a topic. `None` if not even a lingering filter matches.
     pub(super) fn subscribers(&self, id: &RealmId, name: &str) -> Option<Vec<CursorId>> {
         let interests = self.table.get(id)?.interests.matching(name);
-        let all = interests.iter().flat_map(|interest| &interest.subscribers);
-        (!interests.is_empty()).then(|| all.copied().collect())
+        let mut cursors = Vec::new();
+        for interest in &interests {
+            cursors.reserve(interest.subscribers.len());
+            cursors.extend(interest.subscribers.iter());
+        }
+        (!interests.is_empty()).then_some(cursors)
     }
 
     /// The subscriptions that match a topic.
     pub(super) fn cursors(&self, id: &RealmId, name: &str) -> Vec<CursorId> {
         let mut cursors = self.subscribers(id, name).unwrap_or_default();
         if topic::is_tally(name) {
-            cursors.extend(self.table.get(id).iter().flat_map(|realm| &realm.tallied));
+            cursors.extend(
+                self.table
+                    .get(id)
+                    .iter()
+                    .flat_map(|realm| realm.tallied.iter()),
+            );
         }
         cursors
     }
 
-    /// Lets a subscription match every tally of its realm.
+    /// Lets the newest subscription match every tally of its realm.
     pub(super) fn add_tallied(&mut self, id: &RealmId, cursor: CursorId) {
-        if let Some(realm) = self.table.get_mut(id) {
-            realm.tallied.push(cursor);
+        if let Some(realm) = self.table.get_mut(id)
+            && let Some(arrival) = self.arrivals.get(cursor)
+        {
+            realm.tallied.push(*arrival, cursor);
         }
     }
 
@@ -230,11 +258,12 @@ impl Realms {
         filter: &str,
         cursor: CursorId,
     ) -> Vec<TopicId> {
-        if let Some(realm) = self.table.get_mut(&id)
+        if let Some(arrival) = self.arrivals.remove(cursor)
+            && let Some(realm) = self.table.get_mut(&id)
             && let Some(interest) = realm.interests.get_mut(filter)
         {
-            interest.subscribers.retain(|other| *other != cursor);
-            realm.tallied.retain(|other| *other != cursor);
+            interest.subscribers.remove(arrival);
+            realm.tallied.remove(arrival);
             if interest.is_kept {
                 if interest.subscribers.is_empty() {
                     self.changes.push(id, filter, Some(Demand::Idle));
@@ -317,20 +346,11 @@ impl Realms {
             // This puts every earlier position below the floor of a later interest.
             realm.offset += 1;
         }
-        // The topics are scanned at most once, however many filters end.
-        let candidates = match filters {
-            [_, _, ..] if filters.iter().any(|filter| topic::has_wildcard(filter)) => {
-                realm.topics.iter().collect()
-            }
-            _ => filters
-                .iter()
-                .flat_map(|filter| realm.matching_topics(filter))
-                .collect::<Vec<_>>(),
-        };
+        let candidates = realm.topics.candidates(filters.iter().map(String::as_str));
         let unwanted = candidates
             .into_iter()
             .filter(|(name, _)| !realm.interests.matches(name));
-        let unwanted = unwanted.map(|(_, topic)| *topic).collect();
+        let unwanted = unwanted.map(|(_, topic)| topic).collect();
         if realm.interests.is_empty() && realm.opened_by.is_some() {
             self.deadlines.cancel(realm.deadline, id);
             self.table.remove(&id);
@@ -386,11 +406,7 @@ impl Realms {
 
     /// Queues the current demand of a filter again, so that peers get its claim again.
     pub(super) fn repeat_demand(&mut self, (id, filter): &FilterKey) {
-        if let Some(interest) = self
-            .table
-            .get(id)
-            .and_then(|realm| realm.interests.get(filter))
-        {
+        if let Some(interest) = self.interest(id, filter) {
             self.changes.push(*id, filter, Some(interest.demand()));
         }
     }
@@ -408,7 +424,7 @@ impl Realms {
             .and_then(|realm| realm.interests.get_mut(filter));
         interest.map_or_else(Vec::new, |interest| {
             interest.floor = offset;
-            interest.subscribers.clone()
+            interest.subscribers.iter().collect()
         })
     }
 
@@ -465,7 +481,12 @@ impl Realms {
         };
         let count = |interest: &Interest| interest.subscribers.len();
         let mut names = BTreeMap::from_iter(realm.interests.entries(count));
-        names.extend(realm.topics.iter().map(|(name, _)| (name.into(), 0)));
+        names.extend(
+            realm
+                .topics
+                .starting_with("")
+                .map(|(name, _)| (name.into(), 0)),
+        );
         let info = |(name, own): (String, usize)| TopicInfo {
             subscribers: match topic::has_wildcard(&name) {
                 true => own,
@@ -503,7 +524,7 @@ impl Realms {
     pub(super) fn interest_memory(&self) -> usize {
         let realms = self.table.values();
         let tries: usize = realms.map(|realm| realm.interests.memory()).sum();
-        tries + self.lingering.memory()
+        tries + self.lingering.memory() + self.arrivals.memory()
     }
 }
 
@@ -511,9 +532,7 @@ impl RealmIndex for Realms {
     fn recording(&self, (id, filter): &FilterKey) -> Option<Recording> {
         let realm = self.table.get(id)?;
         let (run, offset) = (realm.run, realm.offset);
-        let topics = realm.matching_topics(filter);
-        let mut topics: Vec<TopicId> = topics.into_iter().map(|(_, id)| *id).collect();
-        topics.sort_unstable();
+        let topics = realm.topics.matching(filter);
         Some(Recording {
             position: Position { run, offset },
             floor: realm.interests.get(filter)?.floor,
@@ -522,7 +541,7 @@ impl RealmIndex for Realms {
     }
 
     fn topic(&self, id: &RealmId, name: &str) -> Option<TopicId> {
-        self.table.get(id)?.topics.get(name).copied()
+        self.table.get(id)?.topics.get(name)
     }
 
     fn offset(&self, id: &RealmId) -> u64 {

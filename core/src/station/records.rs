@@ -7,6 +7,7 @@ mod access;
 mod admission;
 mod config;
 mod holders;
+mod identities;
 mod rules;
 mod sharing;
 mod storage;
@@ -198,7 +199,12 @@ impl Records {
         priority: Priority,
     ) -> Result<(), RecordRefusal> {
         let (realm, subject) = (record.realm(), record.statement().subject());
-        self.table.insert(now, record, priority)?;
+        match self.table.insert(now, record.clone(), priority) {
+            Err(RecordRefusal::StoreFull) if self.is_for_service(&record) => {
+                self.table.insert(now, record, Priority::Reserved)?;
+            }
+            inserted => inserted?,
+        }
         self.access.members.recheck(now.mono, realm, &subject);
         if let Subject::Member(node) | Subject::Term(node) = subject {
             self.holders.recheck(now.mono, node);

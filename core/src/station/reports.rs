@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
+use super::types::nears_limit;
 use crate::api::action::Action;
 use crate::base::time::{Instant, Now};
 use crate::code::DiagnosticCode;
@@ -24,6 +25,16 @@ pub struct RefusedRequest {
     pub topic: Option<String>,
     /// The node's clock minus the station's in milliseconds, if the code is `node_clock`.
     pub clock_offset_ms: Option<i64>,
+    /// The name in the node's pass, if it has one. Escape it before printing.
+    pub pass_name: Option<String>,
+}
+
+#[derive(Debug)]
+struct Occurrence {
+    code: DiagnosticCode,
+    peer: Option<StationRef>,
+    reason: &'static str,
+    request: Option<RefusedRequest>,
 }
 
 #[derive(Debug, Default)]
@@ -38,6 +49,11 @@ pub(super) struct Reports {
     latest: BTreeMap<DiagnosticCode, RefusedRequest>,
     /// The request behind the last report of a code.
     reported: BTreeMap<DiagnosticCode, Option<RefusedRequest>>,
+    /// The limit that the next report of `NearLimit` will name.
+    next_limit: Option<&'static str>,
+    /// The warnings about other limits, one for each. A report has only one reason, and many
+    /// warnings come only once, so they wait for their turn.
+    other_limits: VecDeque<Occurrence>,
     /// The heaviest publishers of the log that has last reached its size, with their bytes.
     pub(super) heaviest: Vec<(NodeId, u64)>,
 }
@@ -54,9 +70,15 @@ impl Reports {
         peer: Option<StationRef>,
         reason: &'static str,
     ) {
-        self.latest.remove(&code);
-        let due = self.diagnostics.record(now.mono, code, peer, reason);
-        self.queue(due);
+        self.count(
+            now,
+            Occurrence {
+                code,
+                peer,
+                reason,
+                request: None,
+            },
+        );
     }
 
     /// Names the topic of the refusal that is recorded next. `None` keeps an earlier name.
@@ -73,6 +95,7 @@ impl Reports {
         code: DiagnosticCode,
         reason: &'static str,
         (node, address): (Option<NodeId>, Option<SocketAddr>),
+        pass_name: Option<&str>,
     ) {
         let topic = self.topic.take();
         let Some(node) = node else {
@@ -83,6 +106,7 @@ impl Reports {
             address,
             topic,
             clock_offset_ms: None,
+            pass_name: pass_name.map(String::from),
         };
         self.record_request(now, code, reason, request);
     }
@@ -94,9 +118,36 @@ impl Reports {
         reason: &'static str,
         request: RefusedRequest,
     ) {
-        self.latest.insert(code, request);
-        let due = self.diagnostics.record(now.mono, code, None, reason);
-        self.queue(due);
+        self.count(
+            now,
+            Occurrence {
+                code,
+                peer: None,
+                reason,
+                request: Some(request),
+            },
+        );
+    }
+
+    fn count(&mut self, now: Now, new: Occurrence) {
+        let Occurrence { code, reason, .. } = new;
+        if code == DiagnosticCode::NearLimit && *self.next_limit.get_or_insert(reason) != reason {
+            match self
+                .other_limits
+                .iter_mut()
+                .find(|old| old.reason == reason)
+            {
+                Some(old) => *old = new,
+                None => self.other_limits.push_back(new),
+            }
+            return;
+        }
+        match new.request {
+            Some(request) => self.latest.insert(code, request),
+            None => self.latest.remove(&code),
+        };
+        let due = self.diagnostics.record(now.mono, code, new.peer, reason);
+        self.queue(now, due);
     }
 
     pub(super) fn reported_refusal(&self, code: DiagnosticCode) -> Option<&RefusedRequest> {
@@ -105,12 +156,12 @@ impl Reports {
 
     /// Warns if a table has just grown to nine tenths of its limit.
     pub(super) fn check_usage(&mut self, now: Now, name: &'static str, used: usize, limit: usize) {
-        if used < limit && used == limit - limit / 10 {
+        if nears_limit(used.saturating_sub(1), used, limit) {
             self.record(now, DiagnosticCode::NearLimit, name);
         }
     }
 
-    fn queue(&mut self, due: Option<Diagnostic>) {
+    fn queue(&mut self, now: Now, due: Option<Diagnostic>) {
         self.deadline = self.diagnostics.poll_timeout();
         let Some(due) = due else { return };
         self.reported
@@ -124,6 +175,12 @@ impl Reports {
             }
             None => self.pending.push_back(due),
         }
+        if due.code == DiagnosticCode::NearLimit {
+            self.next_limit = None;
+            if let Some(next) = self.other_limits.pop_front() {
+                self.count(now, next);
+            }
+        }
     }
 
     pub(super) fn poll_action(&mut self) -> Option<Action> {
@@ -136,6 +193,6 @@ impl Reports {
 
     pub(super) fn handle_timeout(&mut self, now: Now) {
         let due = self.diagnostics.handle_timeout(now.mono);
-        self.queue(due);
+        self.queue(now, due);
     }
 }

@@ -33,6 +33,8 @@ pub struct StationLink {
     pub subscriptions: usize,
     /// The number of publications whose answers are delayed.
     pub unanswered: usize,
+    /// The node's calls that have neither been answered nor timed out, up to 1024.
+    pub open_calls: usize,
     /// Whether the node has no subscription, and the realm of its last request does not admit it.
     pub not_admitted: bool,
 }

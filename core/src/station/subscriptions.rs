@@ -21,6 +21,8 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 pub(super) struct Subscriptions {
     cursors: Arena<CursorId, Cursor>,
     progress: Deadlines<CursorId>,
+    /// The link and the request id of each cursor, by its node. Peers are left out.
+    by_node: BTreeSet<(NodeId, Option<(LinkId, u64)>)>,
 }
 
 impl Subscriptions {
@@ -54,12 +56,17 @@ impl Subscriptions {
             holes: Vec::new(),
         });
         self.progress.insert(progress_at, id);
+        if !support.is_peer {
+            self.by_node.insert((node, Some((link, request.id))));
+        }
         id
     }
 
     pub(super) fn remove(&mut self, id: CursorId) -> Option<Cursor> {
         let cursor = self.cursors.remove(id)?;
         self.progress.cancel(Some(cursor.progress_at), id);
+        self.by_node
+            .remove(&(cursor.node, Some((cursor.link, cursor.id))));
         Some(cursor)
     }
 
@@ -90,6 +97,13 @@ impl Subscriptions {
     pub(super) fn needs_single(&self, id: CursorId) -> bool {
         self.get(id)
             .is_some_and(|cursor| cursor.support.needs_single)
+    }
+
+    /// The sorted addresses of one node's cursors.
+    pub(super) fn of_node(&self, node: NodeId) -> impl Iterator<Item = (LinkId, u64)> {
+        // No entry has `None`, which only serves as the lower bound.
+        let from_node = self.by_node.range((node, None)..);
+        from_node.map_while(move |(other, address)| address.filter(|_| *other == node))
     }
 
     /// The sorted addresses of the nodes' cursors whose node and realm are selected.
@@ -135,6 +149,6 @@ impl Subscriptions {
 
     pub(super) fn memory(&self) -> usize {
         let cursors: usize = self.cursors.iter().map(|(_, cursor)| cursor.memory()).sum();
-        cursors + self.cursors.memory()
+        cursors + self.cursors.memory() + self.by_node.len() * 96
     }
 }

@@ -14,6 +14,11 @@ use crate::{LinkId, NodeId, RealmId, RunId, StationRef};
 
 /// The lowest `max_frame` of a station in a mesh.
 pub(super) const MIN_PEER_FRAME: u32 = 4096;
+
+/// Whether a table has just grown to nine tenths of its limit, and still has room.
+pub(super) fn nears_limit(before: usize, used: usize, limit: usize) -> bool {
+    used < limit && (before + 1..=used).contains(&(limit - limit / 10))
+}
 /// How long a filter outlives its last subscription.
 pub(super) const LINGER: Duration = Duration::from_secs(120);
 

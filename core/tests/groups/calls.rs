@@ -208,6 +208,39 @@ fn a_burst_up_to_the_limit_passes_small_station_queues() {
 }
 
 #[test]
+fn a_caller_with_all_calls_open_is_named_and_delays_another_by_one_request() {
+    const OTHER: u64 = 3;
+    let mut pair = CallerAndTarget::new(1, &[0], &[0]);
+    pair.site.add_node(OTHER, &[0]);
+    pair.succeeds(Suite::X25519);
+    let call = pair.request("reverse", b"").suite(Suite::X25519);
+    for _ in 0..1024 {
+        pair.start(&call).unwrap();
+    }
+    pair.site.run_ms(3000);
+    pair.site
+        .with(OTHER, |client, now| client.call(now, &call))
+        .unwrap();
+    pair.site.run_ms(1000);
+
+    let callers = [CALLER, OTHER].map(|node| pair.site.id(node));
+    let answered = [(); 2].map(|()| {
+        pair.site.with(TARGET, |client, now| {
+            let request = client.poll_request(pair.service).unwrap();
+            client.reply(now, request.id, Ok(b"")).unwrap();
+            request.caller
+        })
+    });
+    assert_eq!(answered, callers);
+    pair.site.run_ms(200);
+    assert!(pair.site.net.tap.reports.contains(&(0, "many_calls")));
+    let links = pair.site.net.at_station(0).status().links;
+    let calling = links.iter().filter(|link| link.open_calls > 0);
+    let calling = Vec::from_iter(calling.map(|link| (link.peer, link.open_calls)));
+    assert_eq!(calling, [(Some(callers[0]), 1023)]);
+}
+
+#[test]
 fn invalid_calls_are_refused_and_closing_ends_open_ones() {
     let mut pair = CallerAndTarget::new(1, &[0], &[0]);
     let largest = pair.request("reverse", &[7; MAX_BODY]);

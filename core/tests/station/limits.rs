@@ -3,6 +3,8 @@
 //! `subscribers.rs` covers the per-link and realm limits. `link/read_budget.rs` covers
 //! `read_bytes`.
 
+mod fleet;
+
 use tidings::code::PublishRefusal;
 use tidings::sim::Net;
 use tidings::wire::{Frame, ResumeOutcome};

@@ -5,7 +5,7 @@ mod batches;
 mod credit;
 mod kept;
 mod membership;
-mod net;
+pub(crate) mod net;
 mod outages;
 mod records;
 mod registry;

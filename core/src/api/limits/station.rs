@@ -13,6 +13,9 @@ const RECORD_BYTES_PER_MEMBER: usize = 4096;
 #[non_exhaustive]
 pub struct StationLimits {
     /// Concurrent links. Default 65,536. A further connection is closed and reported.
+    ///
+    /// A station that trusts a realm's key reserves 8 to 256 more for the holders of that key, of
+    /// its organisations' keys and of its distributors' keys.
     pub links: usize,
     /// Realms with subscriptions, not counting pinned realms. Default 1000. One node may open a
     /// quarter of them. A further subscription is refused with `too_many_realms`.
@@ -28,6 +31,9 @@ pub struct StationLimits {
     pub topics: usize,
     /// Subscriptions per topic or filter. Default 65,536. A further one is refused with
     /// `too_many_subscriptions`.
+    ///
+    /// If one user holds at least 16 of them, and over twice as many as the newcomer, the station
+    /// withdraws one of those instead. A user is a node, or all holders of passes with one name.
     pub subscribers_per_topic: usize,
     /// Subscriptions per link. Default 1024. A further one is refused with
     /// `too_many_subscriptions`.
@@ -89,6 +95,8 @@ pub struct StationLimits {
     /// are only counted.
     pub dead_letters: usize,
     /// Memory for stored records, in bytes. Default 256 MiB. A record that does not fit is refused.
+    ///
+    /// Up to 64 records that the distributors of trusted realms need may exceed the limit.
     pub record_bytes: usize,
 }
 
@@ -121,6 +129,15 @@ impl Default for StationLimits {
 }
 
 impl StationLimits {
+    /// The links beyond `links` on which only a realm's services are admitted. Other nodes occupy
+    /// them during their handshakes, so a larger fleet needs more.
+    pub(crate) fn reserved_links(&self, has_realm_key: bool) -> usize {
+        match has_realm_key {
+            true => (self.links / 64).clamp(8, 256),
+            false => 0,
+        }
+    }
+
     /// Realms that the subscriptions of one node may open.
     pub(crate) fn realms_per_node(&self) -> usize {
         self.subscribed_realms.div_ceil(4)
@@ -143,6 +160,8 @@ impl StationLimits {
             (1, 4096),
             (self.answers.saturating_add(1), 1024),
             (self.ones_per_link, 128),
+            // Open calls.
+            (1024, 48),
             (self.subscriptions_per_link, 256),
             (self.topics, 16),
         ]);
@@ -154,7 +173,7 @@ impl StationLimits {
             .saturating_mul(self.topics);
         // Answers that back-pressure delays, and sequences that are held.
         let waiting = self.links.saturating_mul(self.publish_window);
-        let topic = sum(&[(1, 2048 + 2 * TOPIC), (self.ring_items, 160)]);
+        let topic = sum(&[(1, 2048 + 3 * TOPIC), (self.ring_items, 160)]);
         let realms = self.subscribed_realms.saturating_add(pinned);
         let peer = sum(&[
             (1, link),
@@ -172,7 +191,7 @@ impl StationLimits {
             (self.dead_letters, 6 * 1024),
             (1, 12 * FLOOR + DEDUP_COUNTERS),
             (self.links, link),
-            (subscriptions, 1024 + TOPIC),
+            (subscriptions, 1536 + TOPIC),
             (wide, 256),
             (self.topics, topic),
             (waiting, 128 + 48),
@@ -191,6 +210,9 @@ impl StationLimits {
             ),
             (2, self.read_bytes),
             (1, self.record_bytes),
+            // The room that is reserved for services.
+            (1, 1 << 20),
+            (self.reserved_links(true), link),
             (self.links, 128 + 256),
             // Cached batches of frames.
             (4, 20 * 1024),

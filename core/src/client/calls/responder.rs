@@ -1,4 +1,7 @@
 //! Incoming calls: the served procedures, and the requests that await a reply.
+//!
+//! Callers take turns: a service reads one request of each in every *round*. A caller with a long
+//! backlog therefore delays another by one request, and it cannot take all the room either.
 
 use alloc::collections::VecDeque;
 use alloc::string::String;
@@ -12,18 +15,31 @@ use crate::call::{
     RequestId, Response, ServiceId,
 };
 use crate::collections::arena::Arena;
+use crate::collections::btree::BTreeMap;
 use crate::wire::Publication;
 use crate::{Duration, Entropy, Instant, NodeId, Now, RealmId, soonest, topic};
 
 const MAX_SERVICES: usize = 256;
+/// A caller with more open requests is *heavy*.
+const FEW_REQUESTS: usize = 32;
+/// The room beyond [`MAX_OPEN`] that the other callers have while one is heavy.
+const RESERVED_REQUESTS: usize = 256;
 
 #[derive(Debug)]
 struct Service {
     realm: RealmId,
     procedure: String,
-    unread: VecDeque<Request>,
+    /// Each request with its round, by which they are sorted.
+    unread: VecDeque<(u64, Request)>,
     /// Whether the driver has been told of requests, and has not drained them since.
     announced: bool,
+}
+
+#[derive(Debug, Default)]
+struct Share {
+    open: usize,
+    /// The round of the caller's latest request.
+    round: u64,
 }
 
 /// Where the answer to a message goes.
@@ -73,6 +89,10 @@ pub(in crate::client) enum Received {
 pub(in crate::client) struct Responder {
     services: Arena<ServiceId, Service>,
     requests: Arena<RequestId, (ServiceId, OpenRequest)>,
+    /// The callers that have open requests.
+    shares: BTreeMap<NodeId, Share>,
+    /// The highest round of which a request was read.
+    round: u64,
     deadlines: Deadlines<RequestId>,
     keys: CallKeys,
 }
@@ -193,17 +213,22 @@ impl Responder {
         } = request.to;
         let refusal = match self.find(realm, procedure) {
             None => Response::NoProcedure,
-            Some(_) if self.len() >= MAX_OPEN => Response::Busy,
+            Some(_) if !self.has_room_for(caller) => Response::Busy,
             Some(service_id) => {
                 let service = self.services.get_mut(service_id)?;
                 let id = self.requests.insert((service_id, request));
                 self.deadlines.insert(deadline, id);
-                service.unread.push_back(Request {
+                let share = self.shares.entry(caller).or_default();
+                let round = share.round.max(self.round) + 1;
+                (share.open, share.round) = (share.open + 1, round);
+                let at = service.unread.partition_point(|(own, _)| *own <= round);
+                let request = Request {
                     id,
                     caller,
                     body,
                     deadline,
-                });
+                };
+                service.unread.insert(at, (round, request));
                 let announced = core::mem::replace(&mut service.announced, true);
                 return (!announced).then_some(Received::Ready(service_id));
             }
@@ -211,11 +236,31 @@ impl Responder {
         Some(Received::Answer(request.reply(now, refusal, entropy)))
     }
 
+    fn has_room_for(&self, caller: NodeId) -> bool {
+        let own = self.shares.get(&caller).map_or(0, |share| share.open);
+        let may_use_reserve =
+            || own < FEW_REQUESTS && self.shares.values().any(|share| share.open > FEW_REQUESTS);
+        self.len() < MAX_OPEN || self.len() < MAX_OPEN + RESERVED_REQUESTS && may_use_reserve()
+    }
+
+    fn close(&mut self, id: RequestId) -> Option<(ServiceId, OpenRequest)> {
+        let (service, request) = self.requests.remove(id)?;
+        if let Some(share) = self.shares.get_mut(&request.to.caller) {
+            share.open -= 1;
+            if share.open == 0 {
+                self.shares.remove(&request.to.caller);
+            }
+        }
+        Some((service, request))
+    }
+
     pub(in crate::client) fn poll_request(&mut self, id: ServiceId) -> Option<Request> {
         let service = self.services.get_mut(id)?;
         let request = service.unread.pop_front();
         service.announced &= !service.unread.is_empty();
-        request
+        let (round, request) = request?;
+        self.round = self.round.max(round);
+        Some(request)
     }
 
     /// Whether a reply to this request can still be sent.
@@ -233,7 +278,7 @@ impl Responder {
         response: Response<'_>,
         entropy: &mut Entropy,
     ) -> Option<Envelope> {
-        let (_, request) = self.requests.remove(id)?;
+        let (_, request) = self.close(id)?;
         self.deadlines.cancel(Some(request.to.deadline), id);
         (now.mono < request.to.deadline).then(|| request.reply(now, response, entropy))
     }
@@ -245,10 +290,10 @@ impl Responder {
     pub(in crate::client) fn handle_timeout(&mut self, now: Instant) {
         self.keys.handle_timeout(now);
         while let Some(id) = self.deadlines.pop_due(now) {
-            if let Some((service, _)) = self.requests.remove(id)
+            if let Some((service, _)) = self.close(id)
                 && let Some(service) = self.services.get_mut(service)
             {
-                service.unread.retain(|request| request.id != id);
+                service.unread.retain(|(_, request)| request.id != id);
             }
         }
     }
@@ -260,7 +305,7 @@ impl Responder {
 
     pub(in crate::client) fn memory(&self) -> usize {
         let unread = self.services.iter().flat_map(|(_, own)| &own.unread);
-        let bodies: usize = unread.map(|request| request.body.len()).sum();
+        let bodies: usize = unread.map(|(_, request)| request.body.len()).sum();
         bodies + 1024 * self.services.len() + 384 * self.len() + self.keys.memory()
     }
 }

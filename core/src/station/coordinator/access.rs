@@ -9,7 +9,7 @@ use crate::base::time::Now;
 use crate::code::{DiagnosticCode, PublishRefusal};
 use crate::station::records::AccessRules;
 use crate::wire::{Frame, Publication, capability};
-use crate::{LinkId, NodeId, RealmId};
+use crate::{LinkId, NodeId};
 
 impl Station {
     /// Replaces the access rules, and withdraws the subscriptions that they do not allow. Returns
@@ -26,7 +26,7 @@ impl Station {
         for (_, link) in self.mesh.linked().collect::<Vec<_>>() {
             self.send_rules(link);
         }
-        Ok(self.review_subscriptions(now, |_, _| true))
+        Ok(self.review(now, Vec::from_iter(self.subscriptions.select(|_, _| true))))
     }
 
     pub(super) fn handle_pass(&mut self, now: Now, link: LinkId, node: NodeId, pass: &[u8]) {
@@ -63,16 +63,8 @@ impl Station {
         })
     }
 
-    /// Withdraws those of the selected subscriptions that are no longer allowed, and counts them.
-    pub(super) fn review_subscriptions(
-        &mut self,
-        now: Now,
-        select: impl FnMut(NodeId, RealmId) -> bool,
-    ) -> usize {
-        self.review(now, Vec::from_iter(self.subscriptions.select(select)))
-    }
-
-    fn review(&mut self, now: Now, subscriptions: Vec<(LinkId, u64)>) -> usize {
+    /// Withdraws those of the subscriptions that are no longer allowed, and counts them.
+    pub(super) fn review(&mut self, now: Now, subscriptions: Vec<(LinkId, u64)>) -> usize {
         let mut withdrawn = 0;
         for (link, id) in subscriptions {
             if let Some(cursor) = self.links.cursor(link, id)

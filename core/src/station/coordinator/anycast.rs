@@ -75,6 +75,14 @@ impl Station {
         // An anycast from a peer may be retried, so it is counted when it becomes a dead letter.
         if input.via == Via::Direct && matches!(result, Ok(Destination::Nowhere) | Err(_)) {
             self.counts.anycasts_unrouted += 1;
+        } else if let Some((link, _)) = input.origin
+            && call::is_call_topic(input.publication.topic)
+            && self
+                .open_calls
+                .handle_sent(now.mono, link, &input.publication)
+        {
+            self.reports.name_topic(Some(input.publication.topic));
+            self.report_refusal(now, link, DiagnosticCode::NearLimit, "many_calls");
         }
         result
     }
@@ -82,15 +90,18 @@ impl Station {
     pub(super) fn queue_anycast(&mut self, input: &Submission<'_>, link: LinkId, id: u64) {
         let (now, publication) = (self.now, &input.publication);
         let cursor = self.links.cursor(link, id);
-        let must_wait = call::is_call_topic(publication.topic)
-            && self.choose_local(cursor.as_slice(), publication).is_err();
+        let is_call = call::is_call_topic(publication.topic);
+        if is_call {
+            self.open_calls.handle_delivered(link, publication);
+        }
+        let must_wait = is_call && self.choose_local(cursor.as_slice(), publication).is_err();
         if !must_wait {
             return self.send_anycast((link, id), input.via, publication.bytes);
         }
         let ttl = Duration::from_millis(publication.ttl_ms.unwrap_or(0).into());
         self.flow
             .requests
-            .push(now.mono, (link, id), publication.bytes, input.via, ttl);
+            .push(now.mono, (link, id), publication, input.via, ttl);
     }
 
     /// Sends the held requests for which the target on a link has room, and drops expired ones.
@@ -184,7 +195,7 @@ impl Station {
         let can_wait = cursor.pacing.is_some()
             && call::target(publication.topic).is_some()
             && length <= self.links.max_object(cursor.link)
-            && self.flow.requests.has_room(length);
+            && self.flow.requests.has_room(publication);
         can_wait.then_some(Destination::Anycast(cursor.link, cursor.id))
     }
 

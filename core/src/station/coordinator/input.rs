@@ -116,8 +116,14 @@ impl Station {
 
     fn handshake(&mut self, now: Now, link: LinkId, body: &[u8]) -> Result<(), LinkError> {
         let mut refusal = None;
+        let is_reserved = self.links.reserved.contains(&link);
         let admit = |peer: &Peer| match peer.role {
             _ if self.draining => Err(HandshakeRefusal::Draining),
+            _ if is_reserved && !self.records.is_service(peer) => {
+                self.counts.links_refused += 1;
+                refusal = Some(HandshakeRefusal::Full.text());
+                Err(HandshakeRefusal::Full)
+            }
             Role::Station => {
                 let listed = self.mesh.find(peer.id).ok_or("not_a_peer");
                 refusal = listed.and_then(|_| check_support(peer)).err();

@@ -66,8 +66,13 @@ impl Station {
             if exceeded.is_first {
                 let sender = (Some(*publisher), self.link_address(link));
                 self.reports.name_topic(Some(topic));
-                self.reports
-                    .record_refusal(now, DiagnosticCode::NearLimit, "quota_used", sender);
+                self.reports.record_refusal(
+                    now,
+                    DiagnosticCode::NearLimit,
+                    "quota_used",
+                    sender,
+                    None,
+                );
             }
             return Err(PublishRefusal::NotStored.into());
         }

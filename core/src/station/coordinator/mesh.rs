@@ -397,6 +397,14 @@ impl Station {
                     self.reports
                         .record_for(now, DiagnosticCode::PeerBehind, Some(peer), limit);
                 }
+                MeshEvent::ManyClaims(peer) => {
+                    self.reports.record_for(
+                        now,
+                        DiagnosticCode::NearLimit,
+                        Some(peer),
+                        "claims_per_peer",
+                    );
+                }
                 MeshEvent::ClaimsDropped(peer, count) => {
                     self.counts.peer_claims_dropped += count;
                     self.report_peer(

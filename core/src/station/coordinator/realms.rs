@@ -24,6 +24,16 @@ impl Station {
         self.realms.info(realm)
     }
 
+    /// The size at which a [kept](crate::StationConfig::keep) realm would hold its entries for
+    /// their whole age, at the rate of the last hours. If it is kept for ever, its size in 30 days.
+    /// `None` until the station knows that rate.
+    ///
+    /// While this exceeds the limit, the station reports `NearLimit` as `log_too_small` once a day.
+    pub fn needed_bytes(&self, realm: RealmId) -> Option<u64> {
+        let log = self.logs.kept.iter().find(|log| log.realm() == realm);
+        log?.needed_bytes()
+    }
+
     /// Lists the topics and filters of a realm at this station, sorted by name.
     ///
     /// Peers claim topics by hash, so their topics are not included.

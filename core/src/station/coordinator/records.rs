@@ -159,9 +159,8 @@ impl Station {
     /// Withdraws what former members and delegates may no longer read, and shares new records.
     fn apply_records(&mut self, now: Now) {
         let ended = core::iter::from_fn(|| self.records.next_ended_membership(now));
-        let ended: BTreeSet<_> = ended.collect();
-        if !ended.is_empty() {
-            self.review_subscriptions(now, |node, realm| ended.contains(&(realm, node)));
+        for node in BTreeSet::from_iter(ended.map(|(_, node)| node)) {
+            self.review(now, self.subscriptions.of_node(node).collect());
         }
         self.review_holders(now);
         self.send_records(now);

@@ -17,20 +17,27 @@ impl Station {
         }
     }
 
+    /// The name in the pass that a link has shown, if one of the realm's inviters signed it. Escape
+    /// it before printing.
+    pub fn pass_name(&self, link: LinkId) -> Option<&str> {
+        self.records.named_holder(link).map(|(_, name)| name)
+    }
+
     /// The request behind the last [`Diagnostic`](crate::diagnostic::Diagnostic) with this code.
     ///
     /// `None` unless that diagnostic reports the refusal of a node's publication or subscription.
     /// `NearLimit` with the reason `slow_subscriber` names the subscription that holds publishers.
     /// With `slow_responder`, it names the node for which calls queue.
     /// With `quota_used`, it names the publisher that has reached its quota.
+    /// With `many_subscriptions` or `many_calls`, it names the node that has so many.
     /// `NodeClock` names a node whose clock is over five minutes off.
     pub fn reported_refusal(&self, code: DiagnosticCode) -> Option<&RefusedRequest> {
         self.reports.reported_refusal(code)
     }
 
-    /// The publishers behind the last diagnostic with the reason `log_evicting`, `log_full` or
-    /// `backbone_full`: up to three, each with the bytes that it has added to that log since this
-    /// station started. The heaviest comes first.
+    /// The publishers behind the last diagnostic with the reason `log_too_small`, `log_evicting`,
+    /// `log_full` or `backbone_full`: up to three, each with the bytes that it has added to that
+    /// log since this station started. The heaviest comes first.
     pub fn reported_publishers(&self) -> &[(NodeId, u64)] {
         &self.reports.heaviest
     }
@@ -43,7 +50,9 @@ impl Station {
         reason: &'static str,
     ) {
         let sender = (self.links.peer(link), self.link_address(link));
-        self.reports.record_refusal(now, code, reason, sender);
+        let pass_name = self.records.named_holder(link).map(|(_, name)| name);
+        self.reports
+            .record_refusal(now, code, reason, sender, pass_name);
     }
 
     /// Reports a node whose clock is too far from this station's. Such a node may get no keys, and
@@ -59,6 +68,7 @@ impl Station {
                 address: self.link_address(link),
                 topic: None,
                 clock_offset_ms: Some(offset),
+                pass_name: self.pass_name(link).map(Into::into),
             };
             self.reports
                 .record_request(now, DiagnosticCode::NodeClock, "wrong_clock", request);

@@ -23,6 +23,7 @@ impl Station {
                 probes: connection.link.probes(),
                 subscriptions: connection.state.subscriptions.len(),
                 unanswered: connection.state.unanswered,
+                open_calls: self.open_calls.count(self.now.mono, link),
                 not_admitted: connection.state.is_shut_out
                     && connection.state.subscriptions.is_empty(),
             });
@@ -97,10 +98,13 @@ impl Station {
         let subscriptions = limits.links.saturating_mul(limits.subscriptions_per_link);
         let mut report = MemoryReport::default();
 
-        let bytes = links.memory() + rings.frame_memory();
-        let capacity = limits.links + self.mesh.dialler.iter().len();
+        let bytes = links.memory() + rings.frame_memory() + self.open_calls.memory();
+        let capacity = limits.links + links.reserved.len() + self.mesh.dialler.iter().len();
         report.add("links", links.connections.len(), capacity, bytes);
-        let bytes = self.subscriptions.memory() + rings.reader_memory() + self.pending.memory();
+        let bytes = self.subscriptions.memory()
+            + rings.reader_memory()
+            + self.pending.memory()
+            + self.crowds.memory();
         report.add(
             "subscriptions",
             self.subscriptions.len(),

@@ -100,6 +100,7 @@ impl Station {
         }
         self.links
             .check_subscribe(link, topic::has_wildcard(request.filter))?;
+        self.make_room_for_subscriber(now, (link, node), request);
         self.realms.check_subscribe(node, request)
     }
 
@@ -149,6 +150,7 @@ impl Station {
         if support.has_tallies {
             self.realms.add_tallied(&request.realm, id);
         }
+        self.count_subscriber(now, id, request);
         self.attach(now, id, request.resume);
     }
 
@@ -283,6 +285,7 @@ impl Station {
                 return;
             }
             self.pending.remove(id);
+            self.crowds.remove(&cursor.key, id);
             if !cursor.support.only_reads {
                 self.relay.remove_filter(&cursor.key);
             }

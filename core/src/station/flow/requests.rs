@@ -11,11 +11,11 @@ use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 
 use super::patience::{REPLY_MARGIN, REPORTED_BACKLOG};
-use crate::LinkId;
 use crate::api::limits::MemoryReport;
 use crate::base::time::{Duration, Instant};
 use crate::call::MAX_TIMEOUT;
-use crate::wire::Via;
+use crate::wire::{Publication, Via};
+use crate::{LinkId, NodeId};
 
 /// What a request costs besides its own bytes.
 const OVERHEAD: usize = 128;
@@ -29,12 +29,37 @@ type Rank = (Instant, u64);
 pub(in crate::station) struct Request {
     pub(in crate::station) object: Box<[u8]>,
     pub(in crate::station) via: Via,
+    caller: NodeId,
     late_at: Instant,
 }
 
 impl Request {
     fn weight(&self) -> usize {
         self.object.len() + OVERHEAD
+    }
+}
+
+/// The bytes of the held requests.
+#[derive(Debug, Default)]
+struct Load {
+    total: usize,
+    by_caller: BTreeMap<NodeId, usize>,
+}
+
+impl Load {
+    fn add(&mut self, request: &Request) {
+        self.total += request.weight();
+        *self.by_caller.entry(request.caller).or_default() += request.weight();
+    }
+
+    fn remove(&mut self, request: &Request) {
+        self.total -= request.weight();
+        if let Some(bytes) = self.by_caller.get_mut(&request.caller) {
+            *bytes -= request.weight();
+            if *bytes == 0 {
+                self.by_caller.remove(&request.caller);
+            }
+        }
     }
 }
 
@@ -57,7 +82,7 @@ impl Backlog {
 pub(in crate::station) struct HeldRequests {
     backlogs: BTreeMap<Inbox, Backlog>,
     arrivals: u64,
-    bytes: usize,
+    load: Load,
     max_bytes: usize,
     dropped: u64,
 }
@@ -70,8 +95,11 @@ impl HeldRequests {
         }
     }
 
-    pub(in crate::station) fn has_room(&self, length: usize) -> bool {
-        self.bytes + length + OVERHEAD <= self.max_bytes
+    /// A caller gets no more room once it holds as much as is left for all others.
+    pub(in crate::station) fn has_room(&self, request: &Publication<'_>) -> bool {
+        let free = self.max_bytes.saturating_sub(self.load.total);
+        let own = self.load.by_caller.get(&request.publisher);
+        request.bytes.len() + OVERHEAD <= free && own.is_none_or(|own| *own < free)
     }
 
     /// Holds a request for which there is room. `ttl` counts from now, because the caller's clock
@@ -80,17 +108,18 @@ impl HeldRequests {
         &mut self,
         now: Instant,
         inbox: Inbox,
-        object: &[u8],
+        publication: &Publication<'_>,
         via: Via,
         ttl: Duration,
     ) {
         let ttl = ttl.min(MAX_TIMEOUT);
         let request = Request {
-            object: object.into(),
+            object: publication.bytes.into(),
             via,
+            caller: publication.publisher,
             late_at: now.saturating_add(ttl - REPLY_MARGIN.min(ttl / 2)),
         };
-        self.bytes += request.weight();
+        self.load.add(&request);
         self.arrivals += 1;
         let backlog = self.backlogs.entry(inbox).or_insert_with(|| Backlog {
             timely: BTreeMap::new(),
@@ -119,7 +148,7 @@ impl HeldRequests {
             late.insert(rank, request);
         }
         while let Some(expired) = late.first_entry().filter(|first| first.key().0 <= now) {
-            self.bytes -= expired.remove().weight();
+            self.load.remove(&expired.remove());
             self.dropped += 1;
         }
         // Among the late requests, the one with the most time left has the best chance.
@@ -128,7 +157,7 @@ impl HeldRequests {
             return None;
         };
         let request = fits(next.get().object.len()).then(|| next.remove())?;
-        self.bytes -= request.weight();
+        self.load.remove(&request);
         Some(request)
     }
 
@@ -136,7 +165,7 @@ impl HeldRequests {
     pub(in crate::station) fn remove(&mut self, inbox: Inbox) {
         if let Some(Backlog { timely, late, .. }) = self.backlogs.remove(&inbox) {
             for request in timely.values().chain(late.values()) {
-                self.bytes -= request.weight();
+                self.load.remove(request);
                 self.dropped += 1;
             }
         }
@@ -175,6 +204,7 @@ impl HeldRequests {
     }
 
     pub(in crate::station) fn report_memory(&self, report: &mut MemoryReport) {
-        report.add("request_bytes", self.bytes, self.max_bytes, self.bytes);
+        let bytes = self.load.total;
+        report.add("request_bytes", bytes, self.max_bytes, bytes);
     }
 }

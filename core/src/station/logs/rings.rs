@@ -52,8 +52,8 @@ pub(in crate::station) struct Rings {
     /// The logs that are not empty, by their size in bytes. Only the byte budget needs that order,
     /// so it is kept from when the budget is reached until half of it is free.
     by_size: Option<BTreeSet<(usize, TopicId)>>,
-    /// The number of logs that are not empty.
-    filled: usize,
+    /// The logs that are empty.
+    empty: BTreeSet<TopicId>,
     bytes: usize,
     readers: ArenaMap<CursorId, Reader>,
     frames: FrameCache,
@@ -83,6 +83,7 @@ impl Rings {
     ) -> TopicId {
         let ring = HeapRing::with_capacity(self.ring_items, self.max_bytes);
         let topic = self.logs.insert(TopicLog::new(now.mono, first, ring));
+        self.empty.insert(topic);
         self.shares.insert(first.publisher, (now.mono, topic));
         for cursor in subscribers {
             self.add_reader(now, *cursor, &[topic], u64::MAX);
@@ -111,6 +112,7 @@ impl Rings {
         let log = self.logs.remove(topic)?;
         debug_assert!(log.is_fully_read(), "a loss would go unreported");
         self.resize(topic, log.ring.bytes(), 0);
+        self.empty.remove(&topic);
         self.shares.remove(log.opened.0, &(log.opened.1, topic));
         for reader in &log.readers {
             if let Some(cursor) = self.readers.get_mut(reader.cursor) {
@@ -122,10 +124,9 @@ impl Rings {
 
     /// Up to `limit` logs that are empty and have no loss left to report.
     pub(in crate::station) fn empty_rings(&self, limit: usize) -> Vec<TopicId> {
-        let limit = limit.min(self.logs.len() - self.filled);
-        let logs = self.logs.iter();
-        let empty = logs.filter(|(_, log)| log.ring.is_empty() && log.is_fully_read());
-        empty.map(|(topic, _)| topic).take(limit).collect()
+        let is_read = |topic: &TopicId| self.logs.get(*topic).is_some_and(TopicLog::is_fully_read);
+        let candidates = self.empty.iter().copied().take(EVICTION_SCAN);
+        candidates.filter(is_read).take(limit).collect()
     }
 
     /// Finds a fully sent log that must give way to a new topic of `publisher`.
@@ -224,7 +225,11 @@ impl Rings {
 
     fn resize(&mut self, topic: TopicId, before: usize, after: usize) {
         self.bytes = self.bytes - before + after;
-        self.filled = self.filled - usize::from(before > 0) + usize::from(after > 0);
+        if after == 0 {
+            self.empty.insert(topic);
+        } else if before == 0 {
+            self.empty.remove(&topic);
+        }
         self.by_size.take_if(|_| self.bytes < self.max_bytes / 2);
         if let Some(by_size) = self.by_size.as_mut().filter(|_| before != after) {
             by_size.remove(&(before, topic));
@@ -379,7 +384,7 @@ impl Rings {
     /// The bytes that the logs allocate, without the publications.
     pub(in crate::station) fn memory(&self) -> usize {
         let logs: usize = self.logs.iter().map(|(_, log)| log.memory()).sum();
-        let sorted = self.by_size.as_ref().map_or(0, BTreeSet::len);
+        let sorted = self.by_size.as_ref().map_or(0, BTreeSet::len) + self.empty.len();
         logs + self.logs.memory() + sorted * 40 + self.shares.memory()
     }
 

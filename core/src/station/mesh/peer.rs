@@ -12,7 +12,7 @@ use super::{FEED_ID, MeshEvent, PeerLinks};
 use crate::api::error::LinkError;
 use crate::api::limits::StationLimits;
 use crate::base::time::{Duration, Instant, Now};
-use crate::station::types::{FilterKey, Hole, Terms};
+use crate::station::types::{FilterKey, Hole, Terms, nears_limit};
 use crate::wire::{Event, Frame, InterestAck, Position, Progress, ResumeOutcome, Subscribed};
 use crate::{LinkId, NodeId, RunId, StationRef};
 
@@ -142,6 +142,7 @@ impl Peer {
             Frame::FeedSync(offset) => self.feed.handle_sync(offset)?,
             Frame::Interest(interest) | Frame::InterestSingle(interest) => {
                 let single = matches!(frame, Frame::InterestSingle(_));
+                let before = self.claims.len();
                 match self.claims.apply(&interest, single, self.max_claims) {
                     Update::Late => {}
                     Update::OutOfStep => send(&Frame::InterestWanted),
@@ -152,6 +153,8 @@ impl Peer {
                         }));
                         if dropped > 0 {
                             events.push_back(MeshEvent::ClaimsDropped(self.station, dropped));
+                        } else if nears_limit(before, self.claims.len(), self.max_claims) {
+                            events.push_back(MeshEvent::ManyClaims(self.station));
                         }
                     }
                 }

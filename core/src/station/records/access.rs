@@ -46,7 +46,14 @@ impl Access {
     }
 
     pub(super) fn has_realm_key(&self) -> bool {
-        !self.rules.realm_keys.is_empty()
+        self.rules.has_realm_key()
+    }
+
+    pub(super) fn realm_keys(&self) -> impl Iterator<Item = (RealmId, KeyId)> {
+        self.rules
+            .realm_keys
+            .iter()
+            .map(|(realm, key)| (*realm, *key))
     }
 
     pub(super) fn realm_key(&self, realm: &RealmId) -> Option<KeyId> {

@@ -72,6 +72,10 @@ pub struct AccessRules {
 }
 
 impl AccessRules {
+    pub(in crate::station) fn has_realm_key(&self) -> bool {
+        !self.realm_keys.is_empty()
+    }
+
     /// Sets the key that signs a realm's records. See [`crate::StationConfig::trust`].
     #[must_use]
     pub fn trust(mut self, realm: RealmId, realm_key: KeyId) -> Self {

@@ -1,21 +1,23 @@
 //! The records that a station holds, one per slot.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 
 use sha2::{Digest, Sha256};
 
-use crate::KeyId;
 use crate::api::limits::MemoryReport;
 use crate::base::deadlines::Deadlines;
 use crate::base::settled_clock::SettledClock;
 use crate::base::time::{Instant, Now, WallMs};
 use crate::code::RecordRefusal;
 use crate::record::{
-    self, Inviter, MAX_PER_KEY, MAX_RECORD, Record, RecordKey, RecordSlot, Subject,
+    self, Inviter, MAX_PER_KEY, MAX_RECORD, Record, RecordKey, RecordSlot, Statement, Subject,
 };
+use crate::{KeyId, RealmId};
 
 /// The estimated memory for a record with its index entries, in bytes.
 const RECORD_COST: usize = 1280;
+/// The most records of services that the table holds beyond its limit.
+const RESERVED_RECORDS: usize = 64;
 
 /// A record's claim on the store. The value is how many sixteenths of it may be in use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,10 +33,14 @@ pub(super) enum Priority {
     RealmKey = 16,
     /// An earlier run acknowledged the record, so it is kept even if the limit is now lower.
     Acknowledged,
+    /// A trusted realm's service needs the record, which found no other room.
+    Reserved,
 }
 
 /// The hash of an encoded record.
 type Fingerprint = [u8; 32];
+/// A realm, the id of an organisation's key or of a distributor, and the record's serial number.
+type Appointment = (RealmId, [u8; 32], u64);
 
 #[derive(Debug)]
 struct Entry {
@@ -57,6 +63,10 @@ pub(super) struct Table {
     entries: BTreeMap<u64, Entry>,
     slots: BTreeMap<RecordSlot, u64>,
     fingerprints: BTreeMap<Fingerprint, u64>,
+    /// The directories and the delegations of distributors.
+    appointments: BTreeSet<Appointment>,
+    /// The slots that use the reserved room.
+    reserved: BTreeSet<RecordSlot>,
     removals: Deadlines<u64>,
     clock: SettledClock,
     last_serial: u64,
@@ -72,6 +82,8 @@ impl Table {
             entries: BTreeMap::new(),
             slots: BTreeMap::new(),
             fingerprints: BTreeMap::new(),
+            appointments: BTreeSet::new(),
+            reserved: BTreeSet::new(),
             removals: Deadlines::default(),
             // Storage does not say when the station stopped.
             clock: SettledClock::new(now, WallMs::new(0)),
@@ -104,6 +116,10 @@ impl Table {
         self.bytes += cost(&record);
         self.term_bytes += term_cost(&record);
         self.slots.insert(slot, serial);
+        self.appointments.extend(appointment(&record, serial));
+        if priority == Priority::Reserved {
+            self.reserved.insert(slot);
+        }
         self.fingerprints
             .insert(fingerprint(record.as_bytes()), serial);
         self.removals.insert(removal, serial);
@@ -122,6 +138,8 @@ impl Table {
     fn has_room(&self, record: &Record, held: Option<&Record>, priority: Priority) -> bool {
         let limit = match priority {
             Priority::Acknowledged => usize::MAX,
+            Priority::Reserved if self.reserved.len() < RESERVED_RECORDS => usize::MAX,
+            Priority::Reserved => 0,
             _ => self.max_bytes / 16 * priority as usize,
         };
         let growth = cost(record).saturating_sub(held.map_or(0, cost));
@@ -133,8 +151,10 @@ impl Table {
                 && self.under(&record.key()).count() < MAX_PER_KEY
     }
 
+    /// The threshold lies below the share of a distributor, which is the lowest in a trusted realm.
     pub(super) fn is_nearly_full(&self) -> bool {
-        self.bytes > self.max_bytes / 10 * 9 || self.term_bytes > self.max_bytes / 20 * 9
+        let threshold = self.max_bytes / 5 * 4;
+        self.bytes > threshold || self.term_bytes > threshold / 2
     }
 
     fn remove(&mut self, slot: &RecordSlot) {
@@ -146,6 +166,9 @@ impl Table {
             self.fingerprints
                 .remove(&fingerprint(entry.record.as_bytes()));
             self.removals.cancel(entry.removal, serial);
+            if let Some(appointment) = appointment(&entry.record, serial) {
+                self.appointments.remove(&appointment);
+            }
         }
     }
 
@@ -174,6 +197,17 @@ impl Table {
         self.slots
             .range(first..=last)
             .filter_map(|(_, serial)| self.record(serial))
+    }
+
+    /// The records that name `id` as an organisation's key or as a distributor, from any signer.
+    pub(super) fn appointments(
+        &self,
+        realm: RealmId,
+        id: [u8; 32],
+    ) -> impl Iterator<Item = &Record> {
+        self.appointments
+            .range((realm, id, 0)..=(realm, id, u64::MAX))
+            .filter_map(|(.., serial)| self.record(serial))
     }
 
     /// Returns the first record whose serial is at least `serial`.
@@ -207,13 +241,27 @@ impl Table {
             return (entry.record.is_tombstone() && until <= now.wall).then_some(Expiry::Held);
         }
         self.remove(&slot);
+        self.reserved.remove(&slot);
         Some(Expiry::Removed(slot))
     }
 
     pub(super) fn report_memory(&self, report: &mut MemoryReport) {
-        let capacity = self.max_bytes / RECORD_COST;
+        let capacity = self.max_bytes / RECORD_COST + self.reserved.len();
         report.add("records", self.entries.len(), capacity, self.bytes);
     }
+}
+
+fn appointment(record: &Record, serial: u64) -> Option<Appointment> {
+    let id = match record.statement() {
+        Statement::Directory { org_key, .. } => org_key.as_bytes(),
+        Statement::Delegation {
+            node,
+            distributor: true,
+            ..
+        } => node.as_bytes(),
+        _ => return None,
+    };
+    Some((record.realm(), *id, serial))
 }
 
 /// The bytes charged for a record. Apart from terms, all records of a slot cost the same.

@@ -3,6 +3,7 @@
 mod admission;
 mod permissions;
 mod resolver;
+mod services;
 mod store;
 mod terms;
 

@@ -170,12 +170,22 @@ impl ConnectionLimiter {
         Self(Arc::new(Mutex::new(State {
             limits,
             links,
+            reserve: 0,
             status: ConnectionCounts::default(),
             hosts: BTreeMap::new(),
             lingering: BTreeMap::new(),
             failed: 0,
+            crowded: None,
+            warn_at: None,
             reports: [None; LimitReached::ALL.len()],
         })))
+    }
+
+    /// Lets `reserve` further connections reach the station, which admits only a realm's services
+    /// on them. A quarter stays free for this host, because refused nodes keep trying.
+    pub(crate) fn with_reserve(self, reserve: usize) -> Self {
+        lock(&self.0).reserve = reserve;
+        self
     }
 
     /// Requests a permit for a new connection. `handshaking` is whether it starts with TLS.
@@ -212,6 +222,7 @@ impl ConnectionLimiter {
         let mut state = lock(&self.0);
         state.free(now);
         state.enter(host, from, handshaking)?;
+        warn_if_crowded(state, now);
         Ok(ConnectionPermit {
             state: Arc::clone(&self.0),
             host,
@@ -278,12 +289,13 @@ impl ConnectionPermit {
             state.count(limit, client);
             return Err(limit);
         }
-        state.add(host, self.handshaking);
+        state.add(host, client, self.handshaking);
         if self.handshaking {
             state.finish_handshake(self.host);
         }
         state.leave(std::mem::replace(&mut self.host, host));
         self.lingers = now.saturating_add(LINGER);
+        warn_if_crowded(state, now);
         Ok(())
     }
 }
@@ -349,11 +361,15 @@ impl PendingReport {
 struct State {
     limits: ConnectionLimits,
     links: usize,
+    reserve: usize,
     status: ConnectionCounts,
     hosts: BTreeMap<Host, Open>,
     /// Failed handshakes by expiry, with a serial number to break ties.
     lingering: BTreeMap<(Instant, u64), Host>,
     failed: u64,
+    /// The address that has last neared its limit of links, until it is reported.
+    crowded: Option<IpAddr>,
+    warn_at: Option<Instant>,
     reports: [Option<PendingReport>; LimitReached::ALL.len()],
 }
 
@@ -363,16 +379,21 @@ impl State {
             self.count(limit, from);
             return Err(limit);
         }
-        self.add(host, handshaking);
+        self.add(host, from, handshaking);
         Ok(())
     }
 
-    fn add(&mut self, host: Host, handshaking: bool) {
+    fn add(&mut self, host: Host, from: IpAddr, handshaking: bool) {
         let open = self.hosts.entry(host).or_default();
         open.all += 1;
+        let all = open.all;
         open.handshaking += usize::from(handshaking);
         self.status.open += 1;
         self.status.handshakes += usize::from(handshaking);
+        let limit = self.limits.links_per_address;
+        if all < limit && all == limit - limit / 10 && self.is_bounded(host) {
+            self.crowded = Some(from);
+        }
     }
 
     /// The limit that one more connection would exceed. Per-address limits come first, because they
@@ -380,12 +401,19 @@ impl State {
     fn reached_limit(&self, host: Host, handshaking: bool) -> Option<LimitReached> {
         if let Some(limit) = self.reached_address_limit(host, handshaking) {
             Some(limit)
-        } else if self.status.open >= self.links {
+        } else if self.status.open >= self.max_open(host) {
             Some(LimitReached::Links)
         } else if handshaking && self.status.handshakes >= self.limits.handshakes {
             Some(LimitReached::Handshakes)
         } else {
             None
+        }
+    }
+
+    fn max_open(&self, host: Host) -> usize {
+        match host {
+            Host::Loopback(_) => self.links + self.reserve,
+            _ => self.links + self.reserve - self.reserve / 4,
         }
     }
 
@@ -469,6 +497,21 @@ impl State {
             }
         }
     }
+}
+
+/// Warns of an address that has neared its limit of links, after releasing the lock.
+fn warn_if_crowded(mut state: MutexGuard<'_, State>, now: Instant) {
+    let Some(address) = state.crowded.take().filter(|_| state.warn_at <= Some(now)) else {
+        return;
+    };
+    state.warn_at = Some(now.saturating_add(WINDOW));
+    drop(state);
+    tracing::warn!(
+        target: "tidings",
+        code = "near_limit",
+        reason = "address_links",
+        "limit nearly reached for {address}. raise station.connection_limits.links_per_address"
+    );
 }
 
 /// Ignores poisoning, because no update under this lock can panic.

@@ -8,7 +8,9 @@ use super::{KeptLog, Outstanding};
 use crate::WallMs;
 use crate::base::settled_clock::EXPIRY_HELD;
 use crate::base::time::{Duration, Instant, Now};
-use crate::code::DiagnosticCode::{ClockJumped, DeliveryGap, DeliveryInterrupted, DeliveryResumed};
+use crate::code::DiagnosticCode::{
+    ClockJumped, DeliveryGap, DeliveryInterrupted, DeliveryResumed, NearLimit,
+};
 use crate::station::logs::effect::Effect;
 use crate::station::types::CursorId;
 use crate::store::{Commit, Extent, Request};
@@ -79,6 +81,9 @@ impl KeptLog {
             self.status.evicted += removed;
             effects.extend(self.usage.warn_of_eviction(now.mono));
         }
+        if self.pruning.warns_of_size(now.mono, &extent) {
+            effects.push(self.usage.report(NearLimit, "log_too_small"));
+        }
         self.set_extent(extent);
         let is_full = self.pruning.is_full(&extent, 0);
         match (
@@ -104,6 +109,11 @@ impl KeptLog {
         // A removal that is under way continues at once.
         self.is_commit_due |= removed > 0 && self.time_left() == Some(Duration::ZERO);
         self.schedule_check(now.mono);
+    }
+
+    /// The size that the commits so far suggest for this log.
+    pub(in crate::station) fn needed_bytes(&self) -> Option<u64> {
+        self.pruning.needed_bytes()
     }
 
     fn finish_commit(

@@ -1,8 +1,11 @@
 //! Decides when a log removes entries, and when that deserves a warning.
 
+mod forecast;
+
+use self::forecast::Forecast;
 use crate::WallMs;
 use crate::base::settled_clock::SettledClock;
-use crate::base::time::Duration;
+use crate::base::time::{Duration, Instant};
 use crate::store::{Extent, Retention};
 
 /// All times are wall times.
@@ -13,6 +16,7 @@ pub(super) struct Pruning {
     refuses_when_full: bool,
     /// Whether the operator has been told that the current clock holds entries back.
     has_warned_of_clock: bool,
+    forecast: Forecast,
 }
 
 impl Pruning {
@@ -22,6 +26,7 @@ impl Pruning {
             max_bytes: retention.bytes,
             refuses_when_full: retention.refuses_when_full,
             has_warned_of_clock: false,
+            forecast: Forecast::new(retention),
         }
     }
 
@@ -55,6 +60,15 @@ impl Pruning {
     /// Whether the log refuses publications once it has stored `waiting` more bytes.
     pub(super) fn is_full(&self, extent: &Extent, waiting: usize) -> bool {
         self.refuses_when_full && extent.bytes.saturating_add(waiting as u64) >= self.max_bytes
+    }
+
+    /// Takes note of a commit. Returns whether to warn that the size cannot hold the age.
+    pub(super) fn warns_of_size(&mut self, now: Instant, extent: &Extent) -> bool {
+        self.forecast.handle_commit(now, extent)
+    }
+
+    pub(super) fn needed_bytes(&self) -> Option<u64> {
+        self.forecast.needed()
     }
 
     /// Whether to warn that `wall` would remove entries. That happens once until the clock settles.

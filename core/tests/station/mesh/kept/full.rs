@@ -42,6 +42,38 @@ fn named(mesh: &MeshNet, host: usize) -> Vec<NodeId> {
     heaviest.map(|(node, _)| *node).collect()
 }
 
+/// Sends this many large publications at each three hours, to a log of 16 MiB and 30 days. Returns
+/// the number of warnings, and the MiB that the log needs.
+fn forecast(counts: &[usize]) -> (usize, Option<u64>) {
+    let mut store = Store::default();
+    (store.retention.age, store.retention.bytes) = (secs(30 * 86_400), 16 << 20);
+    let mut mesh = keeping(1, &store);
+    let publisher = mesh.node(&[0]);
+    for count in counts {
+        mesh.run(180 * MINUTE);
+        send_large(&mut mesh, publisher, *count);
+        mesh.publish(publisher, 1);
+        mesh.run(1000);
+    }
+    let warnings = mesh.reports.iter().filter(|it| it.1 == "log_too_small");
+    let needed = mesh.stations[0].needed_bytes(realm());
+    (
+        warnings.count(),
+        needed.map(|bytes| (bytes + (1 << 19)) >> 20),
+    )
+}
+
+#[test]
+fn a_log_that_is_too_small_for_its_age_warns_once_on_the_first_day() {
+    // 128 KiB in three hours are 1 MiB a day.
+    assert_eq!(forecast(&[1; 6]), (1, Some(30)));
+}
+
+#[test]
+fn a_single_import_gives_no_warning_about_the_size() {
+    assert_eq!(forecast(&[8, 0, 1, 0]), (0, Some(15)));
+}
+
 #[test]
 fn the_warning_of_an_eviction_names_the_heaviest_publishers_at_every_station() {
     let mut mesh = of_one_mib(2, 3600, false);

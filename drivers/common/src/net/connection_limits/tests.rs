@@ -26,6 +26,16 @@ fn linked(limiter: &ConnectionLimiter, from: &str) -> ConnectionPermit {
 }
 
 #[test]
+fn other_hosts_leave_a_quarter_of_the_reserve_to_this_one() {
+    let limiter = ConnectionLimiter::new(limits(), 1).with_reserve(4);
+    let refusal = |from| limiter.acquire(at(from), true, NOW).err();
+    let _remote = [1, 2, 3, 4].map(|host| linked(&limiter, &format!("192.0.2.{host}")));
+    assert_eq!(refusal("192.0.2.5"), Some(LimitReached::Links));
+    let _local = linked(&limiter, "127.0.0.1");
+    assert_eq!(refusal("127.0.0.1"), Some(LimitReached::Links));
+}
+
+#[test]
 fn an_address_has_its_share_and_others_have_theirs() {
     let limiter = ConnectionLimiter::new(limits(), 100);
     let mut one = limiter.acquire(at("192.0.2.1"), true, NOW).unwrap();

@@ -1,0 +1,50 @@
+//! A list of subscriptions in the order of their arrival, from which any one leaves cheaply.
+
+use alloc::vec::Vec;
+
+use crate::station::types::CursorId;
+
+/// A subscription that leaves only vacates its place. Closing the gap each time would take
+/// quadratic time when a whole fleet disconnects.
+#[derive(Debug, Default)]
+pub(super) struct Subscribers {
+    /// Sorted by the number of arrival. At most half of the places are vacant.
+    places: Vec<(u64, Option<CursorId>)>,
+    len: usize,
+}
+
+impl Subscribers {
+    /// Adds a subscription whose number of arrival is above all earlier ones.
+    pub(super) fn push(&mut self, arrival: u64, cursor: CursorId) {
+        // Most filters never get a second subscription.
+        if self.places.is_empty() {
+            self.places.reserve_exact(1);
+        }
+        self.places.push((arrival, Some(cursor)));
+        self.len += 1;
+    }
+
+    pub(super) fn remove(&mut self, arrival: u64) {
+        if let Ok(at) = self.places.binary_search_by_key(&arrival, |(own, _)| *own)
+            && self.places[at].1.take().is_some()
+        {
+            self.len -= 1;
+        }
+        if self.places.len() > 2 * self.len {
+            self.places.retain(|(_, cursor)| cursor.is_some());
+            self.places.shrink_to(2 * self.len);
+        }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = CursorId> {
+        self.places.iter().filter_map(|(_, cursor)| *cursor)
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.len
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.len == 0
+    }
+}
