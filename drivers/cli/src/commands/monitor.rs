@@ -3,6 +3,7 @@
 pub(crate) mod meanings;
 mod metrics;
 pub(crate) mod snapshot;
+mod users;
 
 use std::convert::Infallible;
 use std::net::SocketAddr;

@@ -13,7 +13,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use tidings_common::RecordStoreHealth;
+use tidings_common::{RecordStore, RecordStoreHealth};
 use tidings_tokio::{StationServer, StationServerBuilder};
 
 use super::monitor::Monitor;
@@ -69,8 +69,21 @@ impl RunningStation {
     /// Starts a station, which accepts nodes from now on. Returns `None` if a signal ends the wait
     /// for its backbone.
     pub(crate) async fn start(args: StationArgs) -> Result<Option<Self>, Failure> {
+        Self::start_on(args, None).await
+    }
+
+    /// Like [`start`](Self::start), with the record store if the caller has opened it already.
+    pub(crate) async fn start_on(
+        args: StationArgs,
+        opened: Option<RecordStore>,
+    ) -> Result<Option<Self>, Failure> {
         let hangups = args.reload.then(Hangups::take_over);
-        let settings = args.clone().into_settings()?;
+        let mut settings = args.clone().into_settings()?;
+        let configured_links = settings.limits.links;
+        #[cfg(unix)]
+        {
+            settings.limits.links = open_files::make_room(configured_links);
+        }
         let key_file = key_file(&settings)?;
         let key = keyfile::load_or_generate(key_file.as_deref())?;
         let monitor = settings.metrics.map(Monitor::bind).transpose()?;
@@ -81,7 +94,8 @@ impl RunningStation {
         let (reports, backbone) = (ReportLog::new(args.names.clone()), Health::default());
         let callback = reports.clone();
         let builder = builder.on_report(move |report| callback.log(report));
-        let Some((station, records)) = start(&settings, builder, backbone.clone()).await? else {
+        let Some((station, records)) = start(&settings, builder, backbone.clone(), opened).await?
+        else {
             return Ok(None);
         };
         let station = Arc::new(station);
@@ -93,8 +107,8 @@ impl RunningStation {
             );
         }
         settings.websocket.log_address(&station);
-        #[cfg(unix)]
-        open_files::raise_limit(settings.limits.links);
+        // A reload compares the file with these settings.
+        settings.limits.links = configured_links;
         if let Some(monitor) = monitor {
             let observed = Observed {
                 station: Arc::clone(&station),

@@ -21,7 +21,7 @@ use clap::Args;
 use tidings::distributor::DistributorConfig;
 use tidings::record::Record;
 use tidings::store::Retention;
-use tidings::{RecordWrites, topic};
+use tidings::topic;
 use tidings_common::files::KeyStore;
 use tidings_common::{RecordStore, StateFile};
 use tidings_tokio::StationServer;
@@ -97,9 +97,10 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     flags.private_realm = Some(realm::name(None, &realm.group).to_owned());
     let metrics = flags.renewal.insert(RenewalMetrics::default()).clone();
     let (mut settings, mut stored) = (flags.clone().into_settings()?, Vec::new());
+    let mut store = None;
     if let Some(data) = &settings.admission.data {
         warn_if_records_are_lost(&folder, data);
-        stored = store_revocations(&realm, data)?;
+        (store, stored) = store_revocations(&realm, data)?;
     } else {
         // The backbone has these already, so they are no news for the log.
         stored.extend(
@@ -113,7 +114,7 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     }
     let members = MemberLog::new(&folder, &realm.issuer, flags.names.clone(), stored);
 
-    let Some(station) = RunningStation::start(flags.clone()).await? else {
+    let Some(station) = RunningStation::start_on(flags.clone(), store).await? else {
         return Ok(Exit::Done);
     };
     let server = station.server();
@@ -300,20 +301,22 @@ fn warn_if_records_are_lost(folder: &Folder, data: &Path) {
 }
 
 /// Stores the tombstones that were issued while the station was stopped. It would otherwise serve
-/// those members until the first renewal. Returns the records that the store had.
-fn store_revocations(realm: &Realm, data: &Path) -> Result<Vec<Record>, Failure> {
-    let mut writes = RecordWrites::default();
-    writes.put = realm.issuer.tombstones()?;
-    writes.put.extend(realm.org_issuer.tombstones()?);
+/// those members until the first renewal. Returns the open store, and the records that it had.
+fn store_revocations(
+    realm: &Realm,
+    data: &Path,
+) -> Result<(Option<RecordStore>, Vec<Record>), Failure> {
+    let mut tombstones = realm.issuer.tombstones()?;
+    tombstones.extend(realm.org_issuer.tombstones()?);
     // The station's start explains a store that does not open.
     let Ok(mut store) = RecordStore::open(data) else {
-        return Ok(Vec::new());
+        return Ok((None, Vec::new()));
     };
     let stored = store.loaded().to_vec();
-    if !writes.put.is_empty() && store.write(&writes).is_err() {
+    if store.preload(tombstones).is_err() {
         log("warning: revocations take effect only with the first renewal");
     }
-    Ok(stored)
+    Ok((Some(store), stored))
 }
 
 /// The address at which this host reaches the station.

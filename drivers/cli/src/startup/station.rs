@@ -46,17 +46,20 @@ pub(crate) fn key_file(settings: &StationPart) -> Result<Option<PathBuf>, Failur
 
 /// Applies the settings and starts the station. Returns `None` if a signal ends the wait for the
 /// backbone. A station with a data folder comes with the health of its record store.
+///
+/// `opened` is that store if the caller has opened it already, which verifies every record.
 pub(crate) async fn start(
     settings: &StationPart,
     builder: StationServerBuilder,
     health: Health,
+    opened: Option<RecordStore>,
 ) -> Result<Option<(StationServer, Option<RecordStoreHealth>)>, Failure> {
     warn_of_left_secret(settings);
     let mut records = None;
     let builder = settings.apply(builder);
     let started = match settings.backbone.is_requested() {
         true => Shutdown::cancels(backbone::start(settings, builder, health)).await,
-        false => Some(start_locally(settings, builder, &mut records).await),
+        false => Some(start_locally(settings, builder, opened, &mut records).await),
     };
     let station = started.transpose()?;
     if let Some(station) = &station {
@@ -100,6 +103,7 @@ pub(crate) fn warn_of_rules(settings: &StationPart, station: &StationServer) {
 async fn start_locally(
     settings: &StationPart,
     mut builder: StationServerBuilder,
+    opened: Option<RecordStore>,
     health: &mut Option<RecordStoreHealth>,
 ) -> Result<StationServer, Failure> {
     let admission = &settings.admission;
@@ -108,8 +112,9 @@ async fn start_locally(
     }
     let started = match &admission.data {
         Some(folder) => {
-            let records =
-                RecordStore::open(folder).map_err(|error| folder_failure(folder, error))?;
+            let records = opened
+                .map_or_else(|| RecordStore::open(folder), Ok)
+                .map_err(|error| folder_failure(folder, error))?;
             for (store, retention) in logs::open(folder, &settings.keep)? {
                 builder = builder.keep(store, retention);
             }

@@ -4,6 +4,7 @@
 pub(super) mod check;
 mod copy;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -100,6 +101,29 @@ impl RecordStore {
     #[doc(hidden)]
     pub fn loaded(&self) -> &[Record] {
         &self.loaded
+    }
+
+    /// Stores those of the `records` that are new or supersede a loaded one, and adds them to what
+    /// [`configure`](Self::configure) hands over.
+    ///
+    /// # Errors
+    /// As for [`write`](Self::write).
+    #[doc(hidden)]
+    pub fn preload(&mut self, records: Vec<Record>) -> Result<(), RecordStoreError> {
+        let mut new = BTreeMap::from_iter(records.into_iter().map(|it| (it.slot(), it)));
+        for held in &self.loaded {
+            if new.get(&held.slot()).is_some_and(|it| !it.supersedes(held)) {
+                new.remove(&held.slot());
+            }
+        }
+        if new.is_empty() {
+            return Ok(());
+        }
+        let mut writes = RecordWrites::default();
+        writes.put.extend(new.into_values());
+        self.write(&writes)?;
+        self.loaded.append(&mut writes.put);
+        Ok(())
     }
 
     /// Returns a handle that tells whether the store can be written.

@@ -171,6 +171,21 @@ const STATION: &[Row] = &[
         "check this host's clock. if it is right, do nothing",
     ],
     [
+        "many_subscriptions",
+        "one node, or the holders of passes with one name, have 1,000 subscriptions to one topic",
+        "make that program close its readers. /status lists it under users",
+    ],
+    [
+        "many_calls",
+        "one node has over 900 calls open, so its further calls will fail as busy",
+        "make that program call less often, or its target answer faster",
+    ],
+    [
+        "log_too_small",
+        "at its present rate, a kept realm will reach its size limit before its age",
+        "raise --keep-bytes to the size that the warning names, or shorten --keep",
+    ],
+    [
         "log_evicting",
         "a kept realm has reached its size limit, and removes entries before their age",
         "raise --keep-bytes, limit the publishers with --keep-quota, or add --keep-full refuse",

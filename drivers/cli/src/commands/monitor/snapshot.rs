@@ -7,10 +7,11 @@ use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 use tidings::store::KeptRealm;
-use tidings::{PeerStatus, StationLimits, StationLink};
+use tidings::{LinkId, PeerStatus, StationLimits, StationLink};
 use tidings_common::RecordStoreHealth;
 use tidings_tokio::{LimitReached, StationServer};
 
+use super::users::{self, User};
 use crate::terminal::format;
 use crate::values::names::Names;
 
@@ -65,6 +66,9 @@ pub(crate) struct Snapshot {
     /// The links with the most unanswered publications come first.
     pub(crate) links: Vec<Link>,
     pub(crate) links_omitted: usize,
+    /// Those with the most subscriptions and open calls. Stations up to 0.1.4 do not send them.
+    #[serde(default)]
+    pub(crate) users: Vec<User>,
     /// The topics with the most lag come first.
     pub(crate) topics: Vec<Topic>,
     pub(crate) topics_omitted: usize,
@@ -112,6 +116,8 @@ pub(crate) struct Kept {
     /// The entries that the size limit removed before their age.
     #[serde(default)]
     pub(crate) evicted: u64,
+    /// The size that the age needs at the present rate, once the station knows that.
+    pub(crate) needed_bytes: Option<u64>,
 }
 
 #[derive(Debug, Default, Deserialize, Serialize)]
@@ -121,6 +127,8 @@ pub(crate) struct Link {
     /// The name under which the folder of `tidings up` has invited the node. It is personal, so it
     /// must not reach `/metrics`.
     pub(crate) name: Option<String>,
+    /// The name in the node's pass, which is personal too.
+    pub(crate) pass_name: Option<String>,
     pub(crate) role: Option<String>,
     pub(crate) age_ms: u64,
     pub(crate) round_trip_ms: Option<u64>,
@@ -154,6 +162,7 @@ impl Snapshot {
             .links
             .sort_by_key(|link| Reverse((link.unanswered, link.subscriptions)));
         let links = status.links.iter().take(MAX_ROWS);
+        let pass_names = pass_names(station, &status.links);
         let mut topics = topics(station);
         topics.sort_by_key(|topic| Reverse((topic.lag, topic.published)));
         Self {
@@ -177,9 +186,16 @@ impl Snapshot {
             peers: status.peers.iter().map(Peer::from).collect(),
             peer_ring_items: observed.limits.peer_ring_items as u64,
             peer_ring_bytes: observed.limits.peer_ring_bytes as u64,
-            kept: status.kept.iter().map(Kept::from).collect(),
+            kept: status
+                .kept
+                .iter()
+                .map(|kept| Kept::of(kept, station))
+                .collect(),
             links_omitted: status.links.len().saturating_sub(MAX_ROWS),
-            links: links.map(|link| Link::of(link, &observed.names)).collect(),
+            links: links
+                .map(|link| Link::of(link, &observed.names, pass_names.get(&link.link)))
+                .collect(),
+            users: users::heaviest(&status.links, &pass_names, &observed.names),
             topics_omitted: topics.len().saturating_sub(MAX_ROWS),
             topics: topics.into_iter().take(MAX_ROWS).collect(),
         }
@@ -205,6 +221,14 @@ fn counts(totals: impl IntoIterator<Item = (&'static str, u64)>) -> Counts {
         .into_iter()
         .map(|(name, total)| (name.to_owned(), total))
         .collect()
+}
+
+fn pass_names(station: &StationServer, links: &[StationLink]) -> BTreeMap<LinkId, String> {
+    station.handle().with(|station, _| {
+        let ids = links.iter().map(|link| link.link);
+        ids.filter_map(|id| Some((id, station.pass_name(id)?.to_owned())))
+            .collect()
+    })
 }
 
 fn tables(station: &StationServer) -> BTreeMap<String, Table> {
@@ -249,8 +273,8 @@ impl From<&PeerStatus> for Peer {
     }
 }
 
-impl From<&KeptRealm> for Kept {
-    fn from(kept: &KeptRealm) -> Self {
+impl Kept {
+    fn of(kept: &KeptRealm, station: &StationServer) -> Self {
         let extent = kept.extent;
         let oldest = extent.oldest_at.map(|at| at.as_millis());
         Self {
@@ -267,15 +291,19 @@ impl From<&KeptRealm> for Kept {
             damaged_reads: kept.damaged_reads,
             failed_reads: kept.failed_reads,
             evicted: kept.evicted,
+            needed_bytes: station
+                .handle()
+                .with(|station, _| station.needed_bytes(kept.realm)),
         }
     }
 }
 
 impl Link {
-    fn of(link: &StationLink, names: &Names) -> Self {
+    fn of(link: &StationLink, names: &Names, pass_name: Option<&String>) -> Self {
         Self {
             id: link.peer.map(|id| id.to_string()),
             name: link.peer.and_then(|id| names.get(id)),
+            pass_name: pass_name.cloned(),
             role: link.role.map(|role| role.to_string()),
             age_ms: format::now().saturating_sub(link.since.as_millis()),
             round_trip_ms: link.round_trip.map(|time| time.as_millis() as u64),

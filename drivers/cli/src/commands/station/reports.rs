@@ -8,10 +8,12 @@ use bytesize::ByteSize;
 use serde_json::{Value, json};
 use tidings::code::{DiagnosticCode, SubscribeRefusal};
 use tidings::diagnostic::Diagnostic;
-use tidings::{NodeId, RefusedRequest};
+use tidings::store::Retention;
+use tidings::{NodeId, RefusedRequest, Station};
 use tidings_tokio::{StationServer, TlsFaults};
 use tracing::Level;
 
+use crate::settings::keep::age_text;
 use crate::terminal::format::{clock_offset, count};
 use crate::terminal::stderr::log_event;
 use crate::values::names::{Names, some_of};
@@ -93,18 +95,28 @@ impl ReportLog {
             DiagnosticCode::NearLimit if report.reason == "quota_used" => {
                 "a publisher is refused until midnight UTC"
             }
+            DiagnosticCode::NearLimit if report.reason == "many_subscriptions" => {
+                "one user has 1,000 or more subscriptions to one topic"
+            }
+            DiagnosticCode::NearLimit if report.reason == "many_calls" => {
+                "one node has over 900 calls open"
+            }
+            DiagnosticCode::NearLimit if report.reason == "log_too_small" => {
+                "a log will reach its size before its age"
+            }
             DiagnosticCode::NearLimit => "limit nearly reached",
             DiagnosticCode::NodeClock => "a node connected whose clock differs",
             DiagnosticCode::ClockJumped if !report.reason.is_empty() => CLOCK_WARNING,
             _ => return,
         };
         let station = self.station.get().and_then(Weak::upgrade);
-        if let ("log_evicting" | "log_full" | "backbone_full", Some(station)) =
+        if let ("log_too_small" | "log_evicting" | "log_full" | "backbone_full", Some(station)) =
             (report.reason, &station)
         {
             let handle = station.handle();
             let heaviest = handle.with(|station, _| station.reported_publishers().to_vec());
-            return self.log_usage(report, what, &heaviest);
+            let need = handle.with(|station, _| largest_need(station));
+            return self.log_usage(report, what, &heaviest, need);
         }
         let request = station.and_then(|station| {
             let handle = station.handle();
@@ -122,8 +134,14 @@ impl ReportLog {
         }
     }
 
-    /// Logs that a log has reached its size, and who has filled it.
-    fn log_usage(&self, report: Diagnostic, what: &str, heaviest: &[(NodeId, u64)]) {
+    /// Logs that a log reaches its size, who fills it, and which size it needs.
+    fn log_usage(
+        &self,
+        report: Diagnostic,
+        what: &str,
+        heaviest: &[(NodeId, u64)],
+        need: Option<(u64, Retention)>,
+    ) {
         let (mut message, mut fields) = describe(report.code, what, report.count, report.reason);
         if !heaviest.is_empty() {
             let shown = heaviest.iter().map(|&(node, bytes)| {
@@ -135,8 +153,29 @@ impl ReportLog {
             json!({ "node": node.to_string(), "name": self.names.get(node), "bytes": bytes })
         });
         fields["publishers"] = publishers.collect();
+        if let Some((needed, retention)) = need {
+            let time = match retention.age {
+                Duration::MAX => "30 more days".to_owned(),
+                age => age_text(age),
+            };
+            message += &format!(
+                ". at its present rate, it needs {} for {time}, but may use {}. raise --keep-bytes",
+                ByteSize(needed),
+                ByteSize(retention.bytes)
+            );
+            fields["needed_bytes"] = needed.into();
+        }
         log_event(Level::WARN, message, fields);
     }
+}
+
+/// The size that a log needs beyond its limits, and those limits. One setting gives the size of
+/// every log, so the largest need decides.
+fn largest_need(station: &Station) -> Option<(u64, Retention)> {
+    let logs = station.status().kept.into_iter();
+    logs.filter_map(|log| Some((station.needed_bytes(log.realm)?, log.retention)))
+        .filter(|(needed, retention)| *needed > retention.bytes)
+        .max_by_key(|(needed, _)| *needed)
 }
 
 /// Logs the connections that never became links.
@@ -181,6 +220,9 @@ fn log_repeated(
         return;
     }
     let (mut message, mut fields) = describe(code, what, times, reason);
+    if let Some(remedy) = remedy(code, reason) {
+        message += &format!(". {remedy}");
+    }
     let level = match code {
         DiagnosticCode::DeliveryResumed => Level::INFO,
         _ => Level::WARN,
@@ -191,6 +233,10 @@ fn log_repeated(
             fields["name"] = name.into();
         }
         fields["node"] = request.node.to_string().into();
+        if let Some(name) = request.pass_name {
+            message += &format!(" with the pass of {name:?}");
+            fields["pass_name"] = name.into();
+        }
         if let Some(address) = request.address {
             message += &format!(" at {address}");
             fields["address"] = address.to_string().into();
@@ -208,6 +254,20 @@ fn log_repeated(
         }
     }
     log_event(level, message, fields);
+}
+
+/// The next step after the warning about a limit that a growing fleet meets.
+fn remedy(code: DiagnosticCode, reason: &str) -> Option<String> {
+    let also = match reason {
+        "links" => ", and check the limit on open files",
+        "claims_per_peer"
+        | "record_bytes"
+        | "subscribed_realms"
+        | "subscribers_per_topic"
+        | "topics" => "",
+        _ => return None,
+    };
+    (code == DiagnosticCode::NearLimit).then(|| format!("raise station.limits.{reason}{also}"))
 }
 
 fn describe(code: DiagnosticCode, what: &str, times: u64, reason: &str) -> (String, Value) {

@@ -172,7 +172,8 @@ impl View {
                 _ => "in handshake".to_owned(),
             };
             // The id comes first, so that a long name cannot push it off the screen.
-            who.extend(link.name.iter().flat_map(|name| [" ", name.as_str()]));
+            let names = link.name.iter().chain(&link.pass_name);
+            who.extend(names.flat_map(|name| [" ", name.as_str()]));
             let round_trip = link.round_trip_ms.map_or_else(|| "-".into(), millis);
             [
                 millis(link.age_ms),

@@ -5,6 +5,7 @@
 //! another build of the command for it.
 #![cfg(target_os = "linux")]
 
+mod full_station;
 mod overload;
 mod rig;
 
