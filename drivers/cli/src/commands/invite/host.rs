@@ -84,7 +84,23 @@ pub(super) fn endpoint(text: &str, default_port: u16) -> Result<(String, u16), F
     let port = port.map_or(Ok(default_port), str::parse::<u16>).ok();
     let port = port.filter(|port| *port != 0);
     let port = port.ok_or_else(|| refuse("a port is a number from 1 to 65535"))?;
+    if !is_host(&host) {
+        return Err(refuse(
+            "write the name or the IP address at which members reach that host",
+        ));
+    }
     Ok((host, port))
+}
+
+fn is_host(text: &str) -> bool {
+    let in_brackets = text.strip_prefix('[').and_then(|it| it.strip_suffix(']'));
+    // An IPv6 address may end with its zone.
+    let bare = in_brackets.and_then(|it| it.split('%').next());
+    let is_plain = |c: char| c.is_alphanumeric() || "-._".contains(c);
+    match bare.unwrap_or(text).parse::<IpAddr>() {
+        Ok(ip) => !ip.is_unspecified(),
+        Err(_) => !text.is_empty() && text.chars().all(is_plain),
+    }
 }
 
 /// Creates a private folder with the key of a new station. Also returns its id and its address.

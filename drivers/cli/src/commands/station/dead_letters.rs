@@ -35,6 +35,7 @@ impl DeadLetterLog {
     pub(super) async fn update(&mut self, station: &StationServer) {
         for _ in 0..MAX_BATCH {
             match station.next_dead_letter(Duration::ZERO).await {
+                Some(letter) if is_reply(&letter) => {}
                 Some(letter) => self.latest = Some(letter),
                 None => break,
             }
@@ -60,6 +61,12 @@ impl DeadLetterLog {
             log_event(Level::INFO, message, fields);
         }
     }
+}
+
+/// A service sends each reply to all of its stations, although the caller may use only one.
+fn is_reply(letter: &DeadLetter) -> bool {
+    let inbox = letter.subject.strip_prefix("_call/");
+    inbox.is_some_and(|inbox| inbox.contains('/'))
 }
 
 /// The count of each reason that has occurred, such as `3 no_subscriber`.
