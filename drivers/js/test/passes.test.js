@@ -3,10 +3,11 @@ import { readFileSync } from "node:fs";
 import { describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { range } from "./support/processes.js";
+import { freePort, range, start, TIDINGS } from "./support/processes.js";
 import { opened, payloads, realm, take } from "./support/stations.js";
 
 import { invite, segment } from "tidings";
+import WebSocket from "ws";
 
 const OWN = `demo/acme/users/${segment("*")}`;
 const read = [`${OWN}/**`];
@@ -33,6 +34,20 @@ describe("a page with passes", { concurrency: 3 }, () => {
     assert.deepEqual(payloads(facts), range(60));
     assert.ok(facts.every((fact) => fact.sealed && fact.name === "alice"));
     assert.ok(requests >= 3, `${requests} requests`);
+  });
+
+  it("reads through the WebSocket of an untrusted station", async (t) => {
+    const team = await realm(t);
+    const at = `127.0.0.2:${await freePort()}`;
+    await team.command(["invite", "team", "relay", "--station", at, "--untrusted"]);
+    const station = ["station", "--config", "relay/station.toml"];
+    await start(t, TIDINGS, station, { cwd: team.folder }).expect(/listening on/);
+    const site = await team.invite("site", "--inviter", "demo/acme/users/**");
+    const alice = await opened(t, await team.invite("alice"));
+    await alice.send(`${OWN}/mail`, "hello");
+    const page = await opened(t, (id) => invite(site, id, { read }), { WebSocket });
+    const [fact] = await take(await page.read(read[0], { sources: "invited", last: true }), 1);
+    assert.deepEqual([fact.payload, fact.sealed, fact.name], ["hello", true, "alice"]);
   });
 
   it("cannot read another user's topic, publish or call, and ends with its inviter", async (t) => {

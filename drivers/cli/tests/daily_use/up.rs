@@ -14,6 +14,7 @@ mod sources;
 mod starts;
 mod terms;
 mod unattended;
+mod untrusted;
 mod websocket;
 
 use std::fs;

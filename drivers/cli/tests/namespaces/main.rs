@@ -2,7 +2,8 @@
 //!
 //! Each driver provides a station, a publisher and a subscriber. The test confirms that each fault
 //! takes effect, and waits for full recovery before the next one. At the end, each subscriber's
-//! ledger must balance. A second test, in `mesh`, partitions a mesh of stations.
+//! ledger must balance. A second test, in `mesh`, partitions a mesh of stations. Those in
+//! `untrusted` run a private realm through a station that has none of its keys.
 //!
 //! The test needs Linux, root and iproute2, and is skipped otherwise. `TIDINGS_NAMESPACES=later`
 //! leaves it to a stage of its own.
@@ -20,6 +21,10 @@ mod mio;
 mod missing;
 mod net;
 mod party;
+#[path = "../daily_use/site.rs"]
+#[allow(dead_code, reason = "the test `cli` uses the rest")]
+mod site;
+mod untrusted;
 
 /// The part of the command's `terminal` module that the ledger needs.
 mod terminal {
@@ -39,7 +44,7 @@ use party::{Driver, Pace, Reader, Station, Writer};
 /// A test's name, its namespaces and its function.
 type Test = (&'static str, &'static [&'static str], fn(&Net));
 
-const TESTS: [Test; 2] = [
+const TESTS: [Test; 5] = [
     (
         "every_trouble_of_a_network_is_on_the_ledger",
         &PARTIES,
@@ -49,6 +54,21 @@ const TESTS: [Test; 2] = [
         "mesh::partitions_end_in_a_replay_or_a_gap",
         &mesh::SITES,
         mesh::partitions_end_in_a_replay_or_a_gap,
+    ),
+    (
+        "untrusted::the_recipes_need_no_port_at_home_and_no_secret_at_the_station",
+        &untrusted::HOSTS,
+        untrusted::the_recipes_need_no_port_at_home_and_no_secret_at_the_station,
+    ),
+    (
+        "untrusted::a_restored_station_gets_a_revoked_member_no_key",
+        &untrusted::HOSTS,
+        untrusted::a_restored_station_gets_a_revoked_member_no_key,
+    ),
+    (
+        "untrusted::either_host_can_be_off_for_a_day",
+        &untrusted::HOSTS,
+        untrusted::either_host_can_be_off_for_a_day,
     ),
 ];
 const PACE: Pace = Pace {

@@ -33,7 +33,8 @@ fn run(program: &str, args: &[&str]) -> Result<String, String> {
     }
 }
 
-fn space(name: &str) -> String {
+/// The name of a party's namespace.
+pub(crate) fn space(name: &str) -> String {
     format!("{PREFIX}{}-{name}", std::process::id())
 }
 
