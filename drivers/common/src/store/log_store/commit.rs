@@ -97,7 +97,7 @@ impl Plan {
             }
             (meta.last, meta.last_at) = (last.number, last.stored_at);
         }
-        last_values.save(&mut meta, &mut index);
+        last_values.save(&mut meta, removed, &mut index);
         if is_appending && meta.lost > old.removed {
             meta.doubtful = meta.last;
         }

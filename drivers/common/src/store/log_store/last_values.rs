@@ -138,16 +138,19 @@ impl LastValues {
         self.marks.set(rows, change.number, true)
     }
 
-    /// Adds the writes that make the changes durable. `meta` now includes the commit.
-    pub(super) fn save(&mut self, meta: &mut Meta, writes: &mut Vec<Write>) {
+    /// Adds the writes that make the changes durable. `meta` now includes the commit, which has
+    /// `removed` this many entries.
+    pub(super) fn save(&mut self, meta: &mut Meta, removed: u64, writes: &mut Vec<Write>) {
         self.buckets.write_reshaped(meta, writes);
         if self.marks.changed() >= MAX_CHANGED_BLOCKS {
             self.marks.write(meta, writes);
         }
         let excess = self.buckets.changed().saturating_sub(self.max_buckets);
-        // A log that has expired gives back the space of its journal.
-        if self.recent.len() >= MAX_RECENT || excess > 0 || meta.is_empty() {
-            let share = self.recent.len() / CHANGES_PER_BUCKET;
+        // Removals advance the sweep too, or the journal would crowd out the entries of a log that
+        // must shrink.
+        let changes = self.recent.len().max(removed as usize);
+        if changes >= MAX_RECENT || excess > 0 || meta.is_empty() {
+            let share = changes / CHANGES_PER_BUCKET;
             self.sweep(meta, share.max(excess) + EXTRA_BUCKETS, writes);
         } else if meta.sealed < meta.last {
             writes.push(journal::recent_row(meta, &self.recent));

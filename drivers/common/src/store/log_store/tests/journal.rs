@@ -101,6 +101,16 @@ fn a_lost_row_of_the_journal_is_reported_also_after_a_restart() {
 }
 
 #[test]
+fn the_journal_of_an_idle_log_goes_with_its_entries() {
+    let (_folder, mut store) = with_journal();
+    stream(&mut store, 20, 100, 600);
+    assert!(store.log.disk.meta.has_journal());
+    settle(&mut store, 20_001, u64::MAX);
+    assert!(!store.log.disk.meta.has_journal());
+    assert!(numbers(&mut store, None, true).into_iter().eq(2406..=3005));
+}
+
+#[test]
 fn a_failed_commit_changes_no_last_value_and_no_rank() {
     let (_folder, mut store) = with_journal();
     store.rows.pragma("PRAGMA max_page_count = 1").unwrap();
