@@ -11,6 +11,7 @@ mod limits;
 mod link_verifier;
 mod memory;
 mod mesh;
+mod narrow_replays;
 mod publishing;
 mod resume;
 mod rings;
