@@ -21,6 +21,9 @@
 //! `log-v2/` holds that log in the second format. `NODE` then published 4 to 300 on `demo/a` in
 //! batches, which the log has as packs.
 //!
+//! `log-v3/` holds a backup of that log from a running station, with a journal of last values.
+//! `NODE` then published 1 to 140, on 100 topics in turn.
+//!
 //! `refusing-v1/` holds the first log with `keep_full = "refuse"`. It has the facts of `log-v1/`.
 //!
 //! `up-v1/` holds the first folder of `tidings up`, without the station's stores. Its member
@@ -329,6 +332,12 @@ fn a_kept_log_keeps_its_entries_and_its_last_values() {
 fn a_kept_log_keeps_its_packs_and_the_entries_before_them() {
     let all = format!("1\n2\n3\nx\n{}", numbers(4, 301));
     assert_log("log-v2", &all, "x\n300\n");
+}
+
+#[test]
+fn a_kept_log_keeps_the_last_values_in_its_journal() {
+    let all = format!("1\n2\n3\nx\n{}{}", numbers(4, 301), numbers(1, 141));
+    assert_log("log-v3", &all, &format!("x\n300\n{}", numbers(41, 141)));
 }
 
 #[test]
