@@ -12,6 +12,8 @@ use crate::{Duration, Instant, KeyId, NodeId, Now};
 /// How often the distributor checks its delegation and renews its advertisement.
 const RENEW_EVERY: Duration = Duration::from_secs(60);
 const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// How many renewals come early for a station that does not know the organisation yet.
+const EARLY_RENEWALS: u8 = 15;
 /// How often an idle distributor reads the clocks. After a sleep, members cannot find it until it
 /// has noticed that.
 const WAKE_EVERY: Duration = Duration::from_secs(1);
@@ -35,6 +37,8 @@ pub(crate) struct Authority {
     renew_at: Option<Instant>,
     /// Whether a renewal was requested after the last advertisement had been signed.
     is_outdated: bool,
+    /// How many of the [`EARLY_RENEWALS`] are left.
+    early_renewals: u8,
     wake_at: Instant,
     /// The result of the last renewal.
     ready: Result<(), NotReady>,
@@ -48,6 +52,7 @@ impl Authority {
             key: None,
             renew_at: Some(now),
             is_outdated: false,
+            early_renewals: EARLY_RENEWALS,
             wake_at: now,
             ready: Err(NotReady::Starting),
         }
@@ -67,6 +72,7 @@ impl Authority {
     /// advertisement, another follows it at once.
     pub(crate) fn renew_soon(&mut self, now: Instant) {
         self.is_outdated = true;
+        self.early_renewals = EARLY_RENEWALS;
         self.renew_at = self.renew_at.map(|at| at.min(now));
     }
 
@@ -75,6 +81,15 @@ impl Authority {
         self.renew_at = self
             .renew_at
             .map(|at| at.min(now.saturating_add(RETRY_AFTER)));
+    }
+
+    /// Follows a renewal that one station has refused for lack of the organisation's records. A new
+    /// station gets those within seconds, and its members cannot use the other stations' copies.
+    pub(crate) fn handle_unprepared_station(&mut self, now: Instant) {
+        if let Some(left) = self.early_renewals.checked_sub(1) {
+            self.early_renewals = left;
+            self.check_soon(now);
+        }
     }
 
     /// The result of the last renewal, unless its lease has ended while the next one is under way.

@@ -274,11 +274,18 @@ impl Client {
 
     fn advertisement_stored(&mut self, service: ServiceId, stored: Stored) {
         if let Some(Distributor { authority, .. }) = self.distribution.behind(service) {
-            let superseded = Err(RecordError::Refused(RecordRefusal::Superseded));
-            let is_superseded = stored.iter().any(|(_, result)| *result == superseded);
+            let has = |reason| {
+                let refusal = Err(RecordError::Refused(reason));
+                stored.iter().any(|(_, result)| *result == refusal)
+            };
+            let is_superseded = has(RecordRefusal::Superseded);
+            let is_unprepared = has(RecordRefusal::UntrustedSigner);
             let results = stored.into_iter().map(|(_, result)| result);
             let anywhere = results.fold(Err(RecordError::NoStation), Result::or);
             authority.finish_renewal(self.now.mono, anywhere.map_err(NotReady::Advertisement));
+            if is_unprepared {
+                authority.handle_unprepared_station(self.now.mono);
+            }
             if let Some(key) = authority.key.filter(|_| is_superseded) {
                 self.look_up(Query::Key(key), Waiter::Superseded(service));
             }

@@ -4,7 +4,7 @@ use tidings::Duration;
 use tidings::distributor::DistributorSecret;
 use tidings::sim::Deployment;
 
-use super::{DISTRIBUTOR, MINUTE, Member, WRITER, set_delay, site};
+use super::{DISTRIBUTOR, MINUTE, Member, WRITER, set_delay, site, status};
 
 /// The delay of the distributor's links. A renewal takes three round trips.
 const DELAY: Duration = Duration::from_millis(100);
@@ -52,6 +52,22 @@ fn a_station_that_connects_during_a_renewal_gets_the_advertisement() {
         site.distribute(DISTRIBUTOR, |config| config);
         assert!(serves_soon(site), "with a delay of {delay:?}");
     }
+}
+
+#[test]
+fn a_station_that_learns_of_the_organisation_late_gets_the_advertisement() {
+    let site = &mut Deployment::new(1, false);
+    site.add_mesh(1, |config| config);
+    site.delegate(DISTRIBUTOR);
+    site.add_mesh(1, |config| config);
+    site.add_node(DISTRIBUTOR, &[0, 1]);
+    site.add_node(WRITER, &[1]);
+    site.admit(WRITER);
+    site.distribute(DISTRIBUTOR, |config| config);
+    site.run_ms(8000);
+    assert_eq!(status(site).ready, Ok(()));
+    site.delegate(DISTRIBUTOR);
+    assert!(serves_soon(site));
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use crate::common::{TIMEOUT, wait_until};
 use crate::net::{Net, address, space};
 use crate::site::{Process, Site};
 
@@ -26,7 +27,8 @@ pub(crate) fn the_recipes_need_no_port_at_home_and_no_secret_at_the_station(net:
         hosts.invite(name);
         let id = format!("$(cat team/members/{name}.id)");
         let delegate = format!("org delegate team/org.key {id} --config team/operator.toml");
-        hosts.run("home", &delegate).exits(0);
+        // The station refuses a delegation until `up` has sent it the organisation's record.
+        wait_until(|| hosts.run("home", &delegate).running.wait(TIMEOUT) == 0);
     }
     assert!(!hosts.0.read("pump/node.toml").contains("127.0.0.1"));
     sensors(&hosts, net);

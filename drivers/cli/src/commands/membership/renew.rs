@@ -130,16 +130,22 @@ impl<'a> Renewal<'a> {
             let schedule = Schedule::new(self.last_round, self.clock.now().mono, every);
             while let Some(deadline) = schedule.deadline(self.clock.now()) {
                 tokio::time::sleep(self.clock.until(deadline)).await;
-                if self
-                    .keys
-                    .iter()
-                    .any(|it| it.state.has_new_link(&it.stations.links()))
-                {
+                if self.has_new_link() {
                     break;
                 }
             }
             self.round(prepare()).await;
         }
+    }
+
+    /// Each key has its own links. A new station refuses delegations until the realm's key has
+    /// reached it, so an organisation's link counts only then.
+    fn has_new_link(&self) -> bool {
+        let of_first_key = self.keys.first().map(|key| key.stations.connected());
+        self.keys.iter().any(|key| {
+            key.state.has_new_link(&key.stations.links())
+                && Some(key.stations.connected()) <= of_first_key
+        })
     }
 
     /// Serves each issuer once, and logs every failure.

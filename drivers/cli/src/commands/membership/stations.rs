@@ -78,6 +78,12 @@ impl Stations {
         Ok(())
     }
 
+    /// The number of stations that are connected.
+    pub(super) fn connected(&self) -> usize {
+        let links = self.node.status().links;
+        links.iter().filter(|it| it.state == LinkState::Up).count()
+    }
+
     /// The number of links so far with each station.
     pub(super) fn links(&self) -> Vec<u64> {
         self.node.status().links.iter().map(|it| it.links).collect()
