@@ -22,6 +22,10 @@ PREFIX = "demo/acme/mqtt"
 GROUP = 1000
 # The most messages that the broker may send before the bridge has acknowledged them.
 WINDOW = 10_000
+SMALL_WINDOW = (
+    "warning: without MQTT 5, the broker limits how many messages share one sync. "
+    "for high rates, raise its limit on messages in flight"
+)
 
 
 class Arrival(NamedTuple):
@@ -33,34 +37,53 @@ class Arrival(NamedTuple):
 class Source:
     """A lasting session at the broker. Its thread keeps receiving while the bridge syncs."""
 
-    def __init__(self, client_id: str, topics: str, saved: Path) -> None:
+    def __init__(self, client_id: str, broker: tuple[str, int], topics: str, saved: Path) -> None:
+        self.client_id, self.broker = client_id, broker
         self.topics, self.saved = topics, saved
         # A session keeps its filters and cannot list them, so `saved` has that of the last run.
         self.earlier = saved.read_text("utf-8") if saved.exists() else ""
         self.connection = 0
         self.arrivals: queue.Queue[Arrival | SystemExit] = queue.Queue(GROUP)
+        self.is_version_settled = False
+        self.connect(has_version_5=True)
+
+    def connect(self, has_version_5: bool) -> None:
+        self.has_version_5 = has_version_5
         self.client = mqtt.Client(
-            CallbackAPIVersion.VERSION2, client_id, protocol=mqtt.MQTTv5, manual_ack=True
+            CallbackAPIVersion.VERSION2,
+            self.client_id,
+            clean_session=None if has_version_5 else False,
+            protocol=mqtt.MQTTv5 if has_version_5 else mqtt.MQTTv311,
+            manual_ack=True,
         )
-        self.client.on_connect = lambda _client, _data, _flags, code, _more: self.subscribe(code)
+        self.client.on_connect = lambda _client, _data, flags, code, _more: self.greet(flags, code)
         self.client.on_subscribe = lambda _client, _data, _id, codes, _more: self.check(codes[0])
         self.client.on_unsubscribe = lambda *_: self.save_filter()
         self.client.on_disconnect = lambda _client, _data, _flags, code, _more: self.lost(code)
         self.client.on_message = lambda _client, _data, message: self.receive(message)
-
-    def start(self, host: str, port: int) -> None:
-        session = Properties(PacketTypes.CONNECT)  # type: ignore[no-untyped-call]
-        session.SessionExpiryInterval = 0xFFFFFFFF  # never
-        session.ReceiveMaximum = WINDOW
-        self.client.connect_async(host, port, clean_start=False, properties=session)
+        if has_version_5:
+            session = Properties(PacketTypes.CONNECT)  # type: ignore[no-untyped-call]
+            session.SessionExpiryInterval = 0xFFFFFFFF  # never
+            session.ReceiveMaximum = WINDOW
+            self.client.connect_async(*self.broker, clean_start=False, properties=session)
+        else:
+            self.client.connect_async(*self.broker)
         self.client.loop_start()
 
-    def subscribe(self, code: ReasonCode) -> None:
+    def greet(self, flags: mqtt.ConnectFlags, code: ReasonCode) -> None:
         print(f"MQTT: {code}", file=sys.stderr)
-        # Only a filter that is new to the session brings its retained messages.
+        if code.is_failure:
+            return
+        self.is_version_settled = True
+        if not self.has_version_5:
+            print(SMALL_WINDOW, file=sys.stderr)
+        # Only a filter that is new to the session should bring its retained messages.
         options = SubscribeOptions(qos=1, retainHandling=SubscribeOptions.RETAIN_SEND_IF_NEW_SUB)
         try:
-            self.client.subscribe(self.topics, options=options)
+            if self.has_version_5:
+                self.client.subscribe(self.topics, options=options)
+            elif not flags.session_present or self.earlier != self.topics:
+                self.client.subscribe(self.topics, qos=1)
         except ValueError as error:
             self.refuse(error)
 
@@ -87,6 +110,11 @@ class Source:
     def lost(self, code: ReasonCode) -> None:
         print(f"MQTT: disconnected ({code})", file=sys.stderr)
         self.connection += 1
+        # A broker that lacks a version may refuse it for any reason, or just hang up.
+        if not self.is_version_settled:
+            self.client.loop_stop()
+            time.sleep(0 if self.has_version_5 else 5)
+            self.connect(not self.has_version_5)
 
     def receive(self, message: mqtt.MQTTMessage) -> None:
         self.arrivals.put(Arrival(message, time.time(), self.connection))
@@ -124,8 +152,8 @@ def submit(node: tidings.Node, arrival: Arrival) -> None:
 
 def main(config: str, host: str, port: str, topics: str = FILTER) -> None:
     with tidings.open(config) as node:
-        source = Source(f"tidings-{node.id[:12]}", topics, Path(f"{config}.mqtt-filter"))
-        source.start(host, int(port))
+        saved = Path(f"{config}.mqtt-filter")
+        source = Source(f"tidings-{node.id[:12]}", (host, int(port)), topics, saved)
         while True:
             group = source.take_group()
             for arrival in group:

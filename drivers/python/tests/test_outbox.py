@@ -284,6 +284,30 @@ def test_a_new_filter_replaces_that_of_the_last_run(bridge_arguments, broker, sp
     assert (large["dropped_bytes"], last["body"]) == (2 << 20, "new")
 
 
+def test_the_bridge_falls_back_if_the_broker_lacks_mqtt_5(
+    bridge_arguments, broker, script, spawn, node
+):
+    older_broker = """
+        import select, socket, sys
+        listener = socket.create_server(("127.0.0.1", 0))
+        print("port", listener.getsockname()[1])
+        while b"MQTT\\5" in (connect := (near := listener.accept()[0]).recv(4096)):
+            near.sendall(bytes([0x20, 2, 0, 1]))  # unacceptable protocol version
+            near.close()
+        far = socket.create_connection(("127.0.0.1", sys.argv[1]))
+        far.sendall(connect)
+        while data := (ready := select.select([near, far], [], [])[0][0]).recv(4096):
+            (far if ready is near else near).sendall(data)
+    """
+    port = script(older_broker, str(broker.port)).expect("port")
+    spawn(sys.executable, *bridge_arguments[:-1], port).expect("without MQTT 5")
+    broker.expect("Sending SUBACK")
+    publish_mqtt(broker, [("sensors/pump", "on")])
+    broker.expect("Received PUBACK")
+    [fact] = take(node.read("demo/**", sources="open", since="start"), 1)
+    assert fact.payload["body"] == "on"
+
+
 @pytest.mark.parametrize(
     ("broker", "topics"), [("max_qos 0\n", "sensors/#"), ("", "a/#/b")], indirect=["broker"]
 )
