@@ -12,6 +12,7 @@ use tidings_common::RecordStoreHealth;
 use tidings_tokio::{LimitReached, StationServer};
 
 use super::users::{self, User};
+use crate::startup::node::counter;
 use crate::terminal::format;
 use crate::values::names::Names;
 
@@ -210,9 +211,12 @@ impl Snapshot {
 pub(crate) fn rejected_connections(station: &StationServer) -> Vec<(&'static str, u64)> {
     let (faults, connections) = (station.tls_faults(), station.connection_counts());
     let faults = faults.iter().map(|(fault, total)| (fault.text(), total));
-    let limits = LimitReached::ALL
-        .iter()
-        .map(|limit| (limit.text(), connections.refused(*limit)));
+    // On a reserved link, the station itself refuses a node, once it knows who that is.
+    let refused_later = counter(&station.status().counters, "links_refused");
+    let limits = LimitReached::ALL.iter().map(|limit| match limit {
+        LimitReached::Links => (limit.text(), connections.refused(*limit) + refused_later),
+        _ => (limit.text(), connections.refused(*limit)),
+    });
     faults.chain(limits).collect()
 }
 

@@ -19,17 +19,23 @@ fn limited(limit: &str) -> (Site, Process) {
     (site, second)
 }
 
+fn status(service: &Process) -> Value {
+    let http = between(&service.err(), "http://", "/metrics");
+    request(&http, "GET /status").1.parse().unwrap()
+}
+
 #[test]
 fn the_operator_revokes_a_member_although_all_links_are_taken() {
     let (site, service) = limited("links = 10");
     let alice = sub(&site, "alice", "").awaits("carried by");
     let _crowd = [(); 10].map(|()| sub(&site, "bob", ""));
-    let _service = service
+    let service = service
         .awaits("raise station.limits.links")
         .awaits(": full");
     let revoked = site.start("invite team --revoke alice").exits(0);
     assert!(!revoked.err().contains("no station"), "{}", revoked.err());
     alice.awaits("not_allowed");
+    assert!(status(&service)["rejected_connections"]["links"].as_u64() > Some(0));
 }
 
 #[test]
@@ -51,8 +57,7 @@ fn a_visitor_that_leaks_readers_gives_way_and_is_named() {
     let _alice = sub(&site, "alice", "").awaits("carried by");
     let service = service.awaits("with the pass of \"ann\"");
 
-    let http = between(&service.err(), "http://", "/metrics");
-    let status: Value = request(&http, "GET /status").1.parse().unwrap();
+    let status = status(&service);
     assert_eq!(status["users"][0]["pass_name"], "ann", "{status}");
     assert!(status["users"][0]["subscriptions"].as_u64() >= Some(15));
 }
