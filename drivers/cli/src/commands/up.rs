@@ -306,13 +306,18 @@ fn store_revocations(
     realm: &Realm,
     data: &Path,
 ) -> Result<(Option<RecordStore>, Vec<Record>), Failure> {
-    let mut tombstones = realm.issuer.tombstones()?;
-    tombstones.extend(realm.org_issuer.tombstones()?);
     // The station's start explains a store that does not open.
     let Ok(mut store) = RecordStore::open(data) else {
         return Ok((None, Vec::new()));
     };
     let stored = store.loaded().to_vec();
+    let mut tombstones = Vec::new();
+    for issuer in [&realm.issuer, &realm.org_issuer] {
+        issuer.recognise(&stored);
+        // This verifies the other entries too, because a damaged one may have been a tombstone.
+        let listed = issuer.issued()?.into_values().map(|issued| issued.record);
+        tombstones.extend(listed.filter(Record::is_tombstone));
+    }
     if store.preload(tombstones).is_err() {
         log("warning: revocations take effect only with the first renewal");
     }

@@ -56,7 +56,7 @@ impl<'a> GrantFiles<'a> {
         })
     }
 
-    /// Signs a grant for the organisation's keys, and adds the member's other grants that still hold.
+    /// Signs a grant for the organisation's keys, and adds the member's other valid grants.
     ///
     /// Those come from the old file and from the realm's list, because the operator may have no
     /// copy of the file that this one replaces.

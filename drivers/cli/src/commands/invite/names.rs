@@ -174,7 +174,8 @@ fn parse_cells(cells: &[&str]) -> Result<(String, Option<NodeId>), String> {
         [first, ..] if parse::node(first).is_ok() => Err(format!("it begins with an id. {FORM}")),
         [name] => Ok((parse_name(name)?, None)),
         [name, id] => {
-            let id = parse::node(id).map_err(|why| format!("{why}. {FORM}"))?;
+            let id = parse::node(id)
+                .map_err(|_| format!("what follows the name is no id of 64 hex digits. {FORM}"))?;
             Ok((parse_name(name)?, Some(id)))
         }
         _ => Err(format!("it has more than two columns. {FORM}")),
@@ -186,7 +187,7 @@ mod tests {
     use super::*;
 
     fn with_id(text: &str) -> String {
-        text.replace("%", &"ab".repeat(32))
+        text.replace('%', &"ab".repeat(32))
     }
 
     #[test]

@@ -89,7 +89,8 @@ struct RenewedKey<'a> {
     stations: Stations,
     state: rules::Renewal,
     /// How many records the present round has renewed, and how many it has left as they were.
-    counts: (usize, usize),
+    /// `None` after a failure.
+    counts: Option<(usize, usize)>,
     has_checked_for_lost_terms: bool,
     has_warned_of_old_stations: bool,
 }
@@ -113,8 +114,8 @@ impl<'a> Renewal<'a> {
         })
     }
 
-    /// Adapts the renewal to `tidings up`. It serves `distributor` before the other members, and its
-    /// first round does not log that nothing has changed.
+    /// Adapts the renewal to `tidings up`. It serves `distributor` before the other members, and
+    /// its first round does not log that nothing has changed.
     pub(crate) fn beside(mut self, distributor: NodeId) -> Self {
         for key in &mut self.keys {
             key.state = rules::Renewal::new(Some(distributor));
@@ -164,27 +165,28 @@ impl<'a> Renewal<'a> {
             }
             result.is_ok()
         };
-        // A key takes no further part in a round after its first failure.
         let begun = join_all(
             self.keys
                 .iter_mut()
                 .map(|key| key.begin(&surroundings.held)),
         )
         .await;
-        let mut working = Vec::new();
+        let mut connected = Vec::new();
         for (key, begun) in self.keys.iter_mut().zip(begun) {
-            working.extend(succeeds(begun).then_some(key));
+            connected.extend(succeeds(begun).then_some(key));
         }
+        // A failure does not end the round, because records go out even if they cannot be listed.
         for part in Part::IN_ORDER {
-            for key in std::mem::take(&mut working) {
-                let renewed = key.renew_records(part).await;
-                working.extend(succeeds(renewed).then_some(key));
+            for key in &mut connected {
+                if !succeeds(key.renew_records(part).await) {
+                    key.counts = None;
+                }
             }
         }
-        for key in &working {
+        for key in &connected {
             key.log_counts(self.verbose);
         }
-        for key in working {
+        for key in connected {
             succeeds(
                 key.renew_terms(surroundings.horizon, &self.lapses.names)
                     .await,
@@ -215,7 +217,7 @@ impl<'a> RenewedKey<'a> {
             issuer,
             stations: Stations::start(Stations::for_issuer(issuer, node))?,
             state: rules::Renewal::default(),
-            counts: (0, 0),
+            counts: None,
             has_checked_for_lost_terms: false,
             has_warned_of_old_stations: false,
         })
@@ -229,14 +231,17 @@ impl<'a> RenewedKey<'a> {
             .iter()
             .filter(|it| is_only_station && self.issuer.has_signed(it));
         self.state.begin_round(links, held.cloned());
-        self.counts = (0, 0);
+        self.counts = Some((0, 0));
         connected.map(|()| Exit::Done)
     }
 
     async fn renew_records(&mut self, part: Part) -> Result<Exit, Failure> {
         let job = self.state.records(now(), self.issuer.rules(), part);
         let done = self.stations.run(job).await?;
-        self.counts = (self.counts.0 + done.renewed, self.counts.1 + done.unchanged);
+        if let Some((renewed, unchanged)) = &mut self.counts {
+            *renewed += done.renewed;
+            *unchanged += done.unchanged;
+        }
         for successor in done.submitted.iter().flat_map(|it| &it.successor) {
             log(format_args!(
                 "changed elsewhere: {}",
@@ -248,8 +253,9 @@ impl<'a> RenewedKey<'a> {
     }
 
     fn log_counts(&self, verbose: bool) {
-        let (renewed, unchanged) = self.counts;
-        if verbose || renewed > 0 {
+        if let Some((renewed, unchanged)) = self.counts
+            && (verbose || renewed > 0)
+        {
             let name = self.issuer.public_name();
             log(format_args!(
                 "{name}: renewed {renewed}, unchanged {unchanged}"

@@ -14,6 +14,7 @@ use ratatui::widgets::{Block, Borders, Row, Table};
 use crate::commands::monitor::snapshot::Snapshot;
 use crate::terminal::exit::Failure;
 use crate::terminal::format::{self, count, printable};
+use crate::values::names::shown;
 
 /// The width of every column except the last, which holds a name.
 const COLUMN: u16 = 11;
@@ -173,7 +174,7 @@ impl View {
             };
             // The id comes first, so that a long name cannot push it off the screen.
             let names = link.name.iter().chain(&link.pass_name);
-            who.extend(names.flat_map(|name| [" ", name.as_str()]));
+            who.extend(names.map(|name| format!(" {}", shown(name))));
             let round_trip = link.round_trip_ms.map_or_else(|| "-".into(), millis);
             [
                 millis(link.age_ms),

@@ -28,15 +28,13 @@ pub(super) struct MemberLog<'a> {
 }
 
 impl<'a> MemberLog<'a> {
-    /// `stored` has the station's records, so what changed during a stop counts as new. The
-    /// issuer need not verify those again.
+    /// `stored` has the station's records, so what changed during a stop counts as new.
     pub(super) fn new(
         folder: &'a Folder,
         issuer: &'a Issuer,
         names: Names,
         stored: Vec<Record>,
     ) -> Self {
-        issuer.recognise(&stored);
         let filed = folder.filed_names();
         names.replace(with_terms(filed.clone(), issuer));
         let known = stored

@@ -14,15 +14,14 @@ fn invite(site: &Site, list: impl AsRef<[u8]>) -> Process {
 #[test]
 fn a_spreadsheet_gives_each_member_a_folder_that_works() {
     let (site, _up) = realm(&["desk"]);
-    let id = site.start("keygen own.key").exits(0).out();
+    let id = site.start("keygen node.key").exits(0).out();
     let id = id.trim();
     let list = format!("Name\tID\r\n\"ann\"\t\r\n\r\nbob\t{id}\r\nann\t\r\ndesk\t\r\n");
     let run = invite(&site, utf16(&list, u16::to_le_bytes)).exits(0);
     let out = run.logged("line 5, which repeats").out();
     assert!(out.starts_with("invited 2, already members 1\n"), "{out}");
     assert_eq!(site.read("ann/node.toml"), site.read("desk/node.toml"));
-    site.shell("mv own.key bob/node.key && mv own.key.epoch bob/node.key.epoch")
-        .exits(0);
+    site.shell("mv node.key node.key.epoch bob").exits(0);
     for name in ["ann", "bob"] {
         publish(&site, name, "-m hi").exits(0);
     }

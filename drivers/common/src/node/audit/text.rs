@@ -6,6 +6,7 @@ use tidings::record::{Record, Term};
 use tidings::{NodeId, Notice, WallMs};
 use tidings_json::internal::{Fault, Remark};
 
+use crate::formats::names::shown;
 use crate::formats::parse::counted;
 use crate::formats::times;
 
@@ -98,7 +99,7 @@ impl Names {
 /// Names can be reused, so the id stays.
 pub fn named(term: &Term) -> String {
     match &term.name {
-        Some(name) => format!("{name} ({})", term.node),
+        Some(name) => format!("{} ({})", shown(name), term.node),
         None => term.node.to_string(),
     }
 }

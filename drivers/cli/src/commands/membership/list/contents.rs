@@ -114,7 +114,7 @@ impl Contents {
         Ok(())
     }
 
-    /// Takes over the key's records that have been verified elsewhere. They are keyed by their bytes.
+    /// Takes over the key's records that have been verified elsewhere, keyed by their bytes.
     pub(crate) fn recognise(&self, verified: &BTreeMap<&[u8], &Record>) {
         for entry in &self.file.records {
             if let Some(record) = entry.bytes().and_then(|it| verified.get(&it[..]).copied()) {
