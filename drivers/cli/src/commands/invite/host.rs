@@ -154,7 +154,7 @@ fn check(folder: &Folder, realm: &Realm, settings: &StationPart) -> Result<Socke
     match listen.filter(|_| missing.is_empty()) {
         Some(listen) => Ok(listen.socket),
         None => Err(refuse(format_args!(
-            "this realm cannot have several hosts yet. restart up with {}{}. for a station without the realm's keys, add --untrusted instead",
+            "this realm cannot have several hosts yet. add --untrusted for a station without the realm's keys, or restart up with {}{}",
             missing.join(" "),
             match prepared::is_read_only(&folder.station_file()) {
                 true => ", and put its listener and its backbone into the read-only station.toml",

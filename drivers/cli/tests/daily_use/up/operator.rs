@@ -12,7 +12,7 @@ use crate::daily_use::site::{Site, is_available};
 #[test]
 fn a_first_start_logs_only_what_a_new_user_needs() {
     let site = Site::new();
-    let log = up(&site, "").logged("distributor is ready").err();
+    let log = up(&site, "").awaits("distributor is ready").err();
     let starts = Vec::from_iter(log.lines().filter_map(|line| line.split(' ').next()));
     assert_eq!(
         starts,
