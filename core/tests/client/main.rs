@@ -14,6 +14,7 @@ mod credit;
 mod delivery;
 mod endings;
 mod error_messages;
+mod fleet;
 mod idle_lanes;
 mod limits;
 mod long_lived;
