@@ -23,6 +23,7 @@ import gen_mesh
 import gen_node
 import gen_objects
 import gen_order
+import gen_packed_positions
 import gen_passes
 import gen_peer_logs
 import gen_permissions
@@ -69,6 +70,7 @@ FAMILIES = (
     gen_links.backoff,
     gen_backlog.family,
     gen_topics.positions,
+    gen_packed_positions.family,
     gen_topics.codes,
     gen_flow.dedup,
     gen_order.family,

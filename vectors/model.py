@@ -23,6 +23,7 @@ import model_mesh
 import model_node
 import model_outcomes
 import model_paced
+import model_packed_positions
 import model_passes
 import model_peer_logs
 import model_permissions
@@ -168,6 +169,10 @@ def positions(entry):
     return as_json(frames.read_positions(bytes.fromhex(entry["hex"])))
 
 
+def packed_positions(entry):
+    return as_json(model_packed_positions.read(bytes.fromhex(entry["hex"])))
+
+
 def codes(entry):
     title, field, rows = frames.closed_sets()[entry["section"]]
     for number, text, means, do in rows:
@@ -209,6 +214,7 @@ FAMILIES = {
     "links": links,
     "handshake": handshake,
     "positions": positions,
+    "packed_positions": packed_positions,
     "codes": codes,
     **TRACES,
     "rfc/rfc8032": ed25519_family,

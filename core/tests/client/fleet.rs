@@ -5,7 +5,7 @@
 mod site;
 
 use tidings::reader::SavePace;
-use tidings::wire::{LanePosition, Positions, PositionsFault};
+use tidings::wire::{LanePosition, Positions};
 use tidings::{ClientLimits, NodeId, Sources, Start, Subscribe};
 
 use self::site::{Site, topic};
@@ -29,7 +29,6 @@ fn a_reader_joins_resumes_and_replays_a_fleet_and_names_what_is_missing() {
     let (mut site, topics) = (Site::new(members), 2 * members);
     let assert_cheap = |site: &Site| {
         assert_eq!(site.seen.lookups as u64, 2 * members);
-        println!("{} bytes", site.seen.peak);
         let most = (20 << 20) + 1000 * topics as usize;
         assert!(site.seen.peak < most, "{} of {most}", site.seen.peak);
     };
@@ -238,37 +237,5 @@ fn only_a_position_beyond_one_cbor_value_is_packed_and_saved_more_rarely() {
         let pace = SavePace::after(&bytes);
         assert_eq!(pace.is_due(ms(500), true), lanes == 11_914);
         assert!(pace.is_due(secs(60), true) && !pace.is_due(secs(60), false));
-    }
-}
-
-#[test]
-fn packed_lanes_have_one_encoding() {
-    let publisher = [&b"\x58\x20"[..], &[7; 32]].concat();
-    let decode = |first: &[u8], second: &[u8]| {
-        let lanes = [first, b"\x61a\x02\x09\x82\x01\x04", second].concat();
-        let mut bytes = b"\xa3\x66packed".to_vec();
-        tidings::wire::cbor::Writer::new(&mut bytes).bytes(&lanes);
-        bytes.extend(b"\x67version\x02\x68stations\x80");
-        let decoded = Positions::decode(&bytes)?;
-        assert_eq!(decoded.encode(), bytes);
-        Ok(decoded.lanes().len())
-    };
-    assert_eq!(decode(&publisher, b"\x40\x60\x03\x09\x80"), Ok(2));
-    assert_eq!(decode(b"\x40", b""), Err(PositionsFault::BadField));
-    for (fault, second) in [
-        ("a repeated lane", &b"\x40\x60\x02\x09\x80"[..]),
-        ("a lower epoch", b"\x40\x60\x01\x09\x80"),
-        ("a topic that is spelled again", b"\x40\x61a\x03\x09\x80"),
-        ("a wildcard", b"\x40\x63b/*\x03\x09\x80"),
-        ("a long head", b"\x40\x60\x18\x03\x09\x80"),
-        ("a hole above seq", b"\x40\x60\x03\x09\x82\x01\x0a"),
-        ("an endless array", b"\x40\x60\x03\x09\x9a\xff\xff\xff\xff"),
-        ("half a lane", b"\x40\x60\x03"),
-    ] {
-        assert_eq!(
-            decode(&publisher, second),
-            Err(PositionsFault::BadField),
-            "{fault}"
-        );
     }
 }

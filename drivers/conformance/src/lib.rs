@@ -59,6 +59,7 @@ families![
     ("objects", wire::objects::run),
     ("order", traces::order::run),
     ("outcomes", traces::outcomes::run),
+    ("packed_positions", wire::positions::run_packed),
     ("passes", traces::passes::run),
     ("peer_logs", traces::peer_logs::station),
     ("permissions", traces::permissions::run),

@@ -33,7 +33,8 @@ families! {
     "": cbor codes frames handshake ids keys objects positions publications seal seal_limits topics
         backoff continuity dedup guess hub links liveness mesh node order outcomes resume ring
         sources station batches runs calls grants records credit history key_history permissions
-        sequences tallies terms derived_keys names peer_logs history_reader passes slow_links;
+        sequences tallies terms derived_keys names peer_logs history_reader passes slow_links
+        packed_positions;
     "rfc/": rfc8032 rfc8949;
 }
 

@@ -1,4 +1,4 @@
-//! `positions`: the encoding of committed positions.
+//! `positions` and `packed_positions`: the encoding of committed positions.
 
 use serde_json::{Value, json};
 use tidings::wire::Positions;
@@ -7,6 +7,14 @@ use super::frames::position;
 use crate::entry::{Fields, Result, ensure, hex, refused, without_nulls};
 
 pub(crate) fn run(entry: &Value) -> Result<Value> {
+    decode(entry, 1)
+}
+
+pub(crate) fn run_packed(entry: &Value) -> Result<Value> {
+    decode(entry, 2)
+}
+
+fn decode(entry: &Value, version: u8) -> Result<Value> {
     let bytes = entry.bytes("hex")?;
     let positions = Positions::decode(&bytes).map_err(|fault| refused(fault.text()))?;
     ensure!(positions.encode() == bytes, "re-encoding changes the bytes");
@@ -34,7 +42,7 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
         hex(&Vec::from_iter(bytes))
     });
     Ok(without_nulls(json!({
-        "lanes": lanes, "version": 1, "stations": stations,
+        "lanes": lanes, "version": version, "stations": stations,
         "evicted": positions.evicted(), "expires": expires,
         "proofs": Some(positions.proofs()).filter(|it| !it.is_empty()).map(hex),
     })))
