@@ -16,7 +16,8 @@ use tidings_benches::reader::FILTER;
 
 const SENSORS: u64 = 1000;
 const RUNS_PER_ROUND: u64 = 2000;
-const ROUNDS: u64 = 50;
+/// Enough for more runs than the reader and its position remember.
+const ROUNDS: u64 = 80;
 /// A round lasts 20 minutes, in steps of 12 seconds. Each sensor sends once in it.
 const STEPS: u64 = 100;
 /// The reading that every tenth sensor loses.
