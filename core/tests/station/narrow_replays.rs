@@ -2,7 +2,7 @@
 
 use tidings::sim::{ExternalLog, LogDriver};
 use tidings::store::{Event, MemoryStore, Retention};
-use tidings::wire::capability::{CREDIT, HISTORY, TALLIES};
+use tidings::wire::capability::{BATCH, CREDIT, HISTORY, TALLIES};
 use tidings::wire::{self, CreditLimits, Frame, History, Pace, SubscribePaced};
 use tidings::{Duration, Rng, Seed, StationConfig, WallMs, topic};
 
@@ -10,7 +10,7 @@ use crate::common::{Fact, Far, at, id_of, realm, signer, station};
 use crate::scripted_nodes::{ScriptedNodes, config};
 
 const PUBLISHER: u64 = 1;
-const CAPABILITIES: u64 = CREDIT | HISTORY | TALLIES;
+const CAPABILITIES: u64 = BATCH | CREDIT | HISTORY | TALLIES;
 const GAP: &str = "gap";
 const FILTERS: [&str; 7] = [
     "t/rare/1",
@@ -126,6 +126,7 @@ trait Site {
                             words.push(GAP.to_owned());
                         }
                         Frame::CaughtUp(_) => caught_up += 1,
+                        Frame::Refused(refused) => panic!("{refused:?}"),
                         _ => {}
                     }
                 }
@@ -323,7 +324,7 @@ impl OnDisk {
     fn new(seed: u8, topics: impl Iterator<Item = String>) -> Self {
         let start = |store: &MemoryStore| {
             let config = limited(24_000).keep(realm(), Retention::default(), store.contents());
-            ScriptedNodes::at(station(config.batch_signatures(false)))
+            ScriptedNodes::at(station(config))
         };
         let store = MemoryStore::new(seed);
         let mut site = Self {
