@@ -341,7 +341,11 @@ impl Log {
     /// Empties the journal, so that the next start has nothing to apply, and earlier releases can
     /// open the file.
     fn close(&mut self, rows: &Rows) -> rusqlite::Result<()> {
+        if self.is_broken {
+            return Ok(());
+        }
         let mut last_values = self.take_last_values(rows)?;
+        // Each step leaves fewer changed buckets in memory, even if damage stops their writes.
         while self.disk.meta.has_journal() || self.disk.format > file::CLOSED_FORMAT {
             self.disk = Plan::closing(self.disk, &mut last_values).write(rows)?;
         }
