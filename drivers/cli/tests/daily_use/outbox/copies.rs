@@ -1,4 +1,4 @@
-//! An application that copies the SQLite files which it has open, and so releases their POSIX locks.
+//! An application that copies its open SQLite files, and so releases their POSIX locks.
 
 use std::path::Path;
 

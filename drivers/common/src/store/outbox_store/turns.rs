@@ -1,8 +1,8 @@
 //! Lets the writers of an outbox take turns, even after SQLite has lost its write lock.
 //!
-//! An application that copies the folder during a transaction releases that lock. A writer therefore
-//! also locks `outbox.journal`, with a lock that only its own descriptor releases. Windows needs no
-//! such lock, which would also keep other processes from reading the journal.
+//! An application that copies the folder during a transaction releases that lock. A writer
+//! therefore also locks `outbox.journal`, with a lock that only its own descriptor releases.
+//! Windows needs no such lock, which would also keep other processes from reading the journal.
 
 use std::time::Instant;
 
