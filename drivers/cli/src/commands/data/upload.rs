@@ -1,5 +1,6 @@
 //! `tidings data upload`: writes a stopped folder's logs and records to a backbone.
 
+use std::collections::BTreeSet;
 use std::error::Error;
 use std::fs;
 use std::path::Path;
@@ -171,24 +172,34 @@ fn open_stores(dir: &Path, settings: &StationPart) -> Fallible<(Vec<LogStore>, V
         .clone()
         .filter(|data| data.starts_with(dir));
     let mut places = named.into_iter().chain([dir.join("data"), dir.to_owned()]);
-    let data = places
-        .find(|data| data.join("records.redb").exists())
-        .ok_or(
-            "it has no records.redb. name a data folder, the folder of up, or a complete backup",
-        )?;
-    let records = RecordStore::open(&data)?.loaded().to_vec();
+    let has_records = |data: &Path| data.join("records.redb").exists();
+    let data = places.find(|data| has_records(data) || !realms_in(data).is_empty());
+    let data = data.ok_or(
+        "it has neither records.redb nor a log. name a data folder, the folder of up, or a complete backup",
+    )?;
+    let mut records = Vec::new();
+    if has_records(&data) {
+        records.extend_from_slice(RecordStore::open(&data)?.loaded());
+    } else {
+        log("warning: the folder has no records.redb, so no members or revocations are uploaded");
+    }
     let mut stores = Vec::new();
-    for file in fs::read_dir(&data)? {
-        let name = file?.file_name();
-        let stem = name.to_str().and_then(|name| name.strip_suffix(".sqlite"));
-        if let Some(realm) = stem.and_then(|stem| stem.parse().ok())
-            && is_wanted(realm, settings)
-        {
+    for realm in realms_in(&data) {
+        if is_wanted(realm, settings) {
             stores.push(LogStore::open(&data, realm)?);
         }
     }
-    stores.sort_by_key(LogStore::realm);
     Ok((stores, records))
+}
+
+/// The realms that have a log in a folder.
+fn realms_in(data: &Path) -> BTreeSet<RealmId> {
+    let files = fs::read_dir(data).into_iter().flatten().flatten();
+    let realm_of = |file: fs::DirEntry| -> Option<RealmId> {
+        let name = file.file_name();
+        name.to_str()?.strip_suffix(".sqlite")?.parse().ok()
+    };
+    files.filter_map(realm_of).collect()
 }
 
 /// Settings that name no realm stand for all logs of the folder.

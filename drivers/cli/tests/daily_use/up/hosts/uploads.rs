@@ -75,7 +75,11 @@ fn a_history_that_does_not_fit_is_not_served_and_its_removed_start_stays_a_gap()
         nats.url()
     );
     site.start(&start).exits(2).logged("unfinished upload");
-    upload(&site, &nats, "--keep-bytes 8MiB").exits(0);
+    // A backup has no records if NATS went away after its log.
+    site.shell("rm data/records.redb").exits(0);
+    upload(&site, &nats, "--keep-bytes 8MiB")
+        .exits(0)
+        .logged("no records.redb");
     upload(&site, &nats, "").exits(0).logged("uploaded already");
 
     let data = format!("--data={}", site.folder.join("data").display());
