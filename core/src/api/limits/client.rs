@@ -14,7 +14,8 @@ pub struct ClientLimits {
     /// Local subscriptions. Default 1024. At the limit, subscribing is refused.
     pub subscriptions: usize,
     /// Lanes over all subscriptions. Default 131,072, allocated as needed. A lane is one publisher
-    /// on one topic in one subscription. Readers get a `Warning` at 80 % of a limit of 1024 or more.
+    /// on one topic in one subscription. Readers get a `Warning` at 80 % of a limit of 1024 or
+    /// more.
     ///
     /// At the limit, a quiet lane rests early. If the limit is below its default, only the lanes of
     /// `read` and of subscriptions to history do that. If no lane can rest, a fact that needs a new
