@@ -62,7 +62,7 @@ class Source:
         self.client.on_disconnect = lambda _client, _data, _flags, code, _more: self.lost(code)
         self.client.on_message = lambda _client, _data, message: self.receive(message)
         if has_version_5:
-            session = Properties(PacketTypes.CONNECT)  # type: ignore[no-untyped-call]
+            session = Properties(PacketTypes.CONNECT)  # type: ignore[no-untyped-call,unused-ignore]
             session.SessionExpiryInterval = 0xFFFFFFFF  # never
             session.ReceiveMaximum = WINDOW
             self.client.connect_async(*self.broker, clean_start=False, properties=session)
