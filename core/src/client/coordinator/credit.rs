@@ -55,13 +55,7 @@ impl Client {
         if !self.upstream.is_watched(id) {
             return;
         }
-        if let Some(reader) = self.upstream.caught_up_reader(id)
-            && self.upstream.unverified(id).items == 0
-            && self.admission.deferred.load_of(reader).items == 0
-            && self.with_subscriptions(|all, host| all.catch_up(host, reader))
-        {
-            self.upstream.handle_told(id);
-        }
+        self.announce_caught_up(id);
         self.update_paced(id);
         let room = self.room(id);
         self.upstream
@@ -70,6 +64,17 @@ impl Client {
                     .send_urgent(link, &Frame::Credit(credit), &mut self.actions);
             });
         self.drain_upstream();
+    }
+
+    /// Queues `CaughtUp` if the history has ended, and none of its facts still waits.
+    pub(super) fn announce_caught_up(&mut self, id: UpstreamId) {
+        if let Some(reader) = self.upstream.caught_up_reader(id)
+            && self.upstream.unverified(id).items == 0
+            && self.admission.deferred.load_of(reader).items == 0
+            && self.with_subscriptions(|all, host| all.catch_up(host, reader))
+        {
+            self.upstream.handle_told(id);
+        }
     }
 
     /// Tells the readers how far credit limits them.

@@ -345,6 +345,8 @@ impl Client {
             let expected = self.upstream.handle_frame(self.now, id, &from, frame);
             self.reports.unasked_frames += u64::from(!expected);
             self.drain_upstream();
+            // Otherwise, the notice's place among the facts would depend on where a read ends.
+            self.announce_caught_up(id);
         }
     }
 
