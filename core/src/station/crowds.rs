@@ -11,7 +11,7 @@ use super::shares::Shares;
 use super::types::{CursorId, FilterKey};
 use crate::NodeId;
 
-/// The operator is told of a user with this many subscriptions to one filter.
+/// The station warns of a user with this many subscriptions to one filter.
 pub(super) const MANY_SUBSCRIPTIONS: usize = 1000;
 /// A user with fewer subscriptions to a filter never gives way.
 const FEW_SUBSCRIPTIONS: usize = 16;

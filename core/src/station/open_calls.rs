@@ -10,7 +10,7 @@ use crate::wire::{Body, Publication};
 
 /// The most calls that are counted for one link. A client opens no more.
 const MAX_COUNTED: usize = 1024;
-/// The operator is told of a caller with this many open calls.
+/// The station warns of a caller with this many open calls.
 const MANY_CALLS: usize = MAX_COUNTED / 10 * 9;
 
 #[derive(Debug, Default)]

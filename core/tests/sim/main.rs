@@ -146,10 +146,13 @@ fn detects_a_commit_of_unread_facts() {
 
 #[test]
 fn detects_a_commit_past_an_unreported_drop() {
-    // Credit prevents most of the drops.
+    // Credit prevents most of the drops. Even without it, only about one seed in 500 has the case.
     let mut options = with(Sabotage::CommitUntold);
     options.without_credit = true;
-    caught_with(&options, &["ledger"]);
+    let broken = run(540, &options).broken;
+    assert!(broken.iter().any(|broken| broken.rule == "ledger"));
+    options.sabotage = None;
+    assert!(run(540, &options).broken.is_empty());
 }
 
 #[test]

@@ -63,7 +63,7 @@ const FAULTS: &[(&str, &str, &str)] = &[
     (
         "TidingsTableNearlyFull",
         "tidings_table_used{table=\"links\"",
-        "16000x20",
+        "53000x20",
     ),
     (
         "TidingsTableNearlyFull",
@@ -73,7 +73,7 @@ const FAULTS: &[(&str, &str, &str)] = &[
     (
         "TidingsTableNearlyFull",
         "tidings_table_used{table=\"topics\"",
-        "9000x20",
+        "105000x20",
     ),
     (
         "TidingsTableNearlyFull",

@@ -24,10 +24,11 @@ fn small_file() -> (TempDir, Vec<u8>) {
     let (folder, mut store) = new_store();
     append(&mut store, 4076, 0);
     append(&mut store, 30, 200);
+    settle(&mut store, 40_771, u64::MAX);
+    // A large removal empties the journal, so the last entry follows it.
     append(&mut store, 1, 4200);
     let state = Some(Bytes::from_static(b"state"));
     commit(&mut store, Commit { state, ..idle() });
-    settle(&mut store, 40_771, u64::MAX);
     store.rows.checkpoint();
     assert!(store.log.disk.meta.has_journal());
     let content = fs::read(file_in(folder.path())).unwrap();
