@@ -76,7 +76,7 @@ pub enum Lack {
 
 impl Past {
     /// The records with which the station starts. Revocations always count at once. Memberships
-    /// come from the folder only if the streams are new, because members would be refused otherwise.
+    /// come from the folder only if the streams are new, or else members would be refused.
     pub(crate) fn take_records(&mut self) -> Vec<Record> {
         let is_new = self.realms.values().any(|realm| realm.is_marked);
         self.records

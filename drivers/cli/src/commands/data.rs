@@ -30,7 +30,7 @@ use crate::values::parse;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DataCommand {
-    /// Copy a folder with its logs, records and keys, and with what its backbone has, whether or not
+    /// Copy a folder with its logs, records and keys, and what its backbone has, whether or not
     /// its station runs
     Backup {
         /// A station's data folder, or a folder that contains it, such as that of tidings up

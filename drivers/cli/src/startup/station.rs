@@ -68,7 +68,7 @@ pub(crate) async fn start(
     Ok(station.map(|station| (station, records)))
 }
 
-/// Whoever has moved the distributor out of a folder of `up` wants this host to read nothing.
+/// An operator who moves the distributor out of the folder wants this host to read nothing.
 fn warn_of_left_secret(settings: &StationPart) {
     let Some(key) = &settings.key else { return };
     let distributor = key.with_file_name("distributor.key");

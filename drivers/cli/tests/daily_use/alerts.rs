@@ -78,7 +78,7 @@ const FAULTS: &[(&str, &str, &str)] = &[
     (
         "TidingsTableNearlyFull",
         "tidings_table_used{table=\"records\"",
-        "50000x20",
+        "200000x20",
     ),
     (
         "TidingsClockSkew",

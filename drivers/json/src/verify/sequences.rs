@@ -304,7 +304,7 @@ impl Digests {
         self.file.write_all(&digest.to_bytes())
     }
 
-    /// Returns whether `digest` is a copy of the stored one. Of two twins, the earlier one stays, so
+    /// Returns whether `digest` is a copy of the stored one. Of two twins, the earlier stays, so
     /// that the date of a fact does not depend on the order of the lines.
     fn merge(&mut self, span: &Span, index: u64, digest: &Digest) -> io::Result<bool> {
         let stored = self.read(span, index)?;

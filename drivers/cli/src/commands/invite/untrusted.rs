@@ -1,4 +1,4 @@
-//! `tidings invite --station HOST --untrusted`: writes the folder of a station that gets none of the
+//! `tidings invite --station HOST --untrusted`: writes the folder of a station with none of the
 //! realm's keys. `--renew` and `--revoke` also take the name of such a station.
 
 use std::fs;
