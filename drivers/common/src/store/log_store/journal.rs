@@ -3,6 +3,8 @@
 //! Appending a change is much cheaper than rewriting the rows that it concerns. The most recent
 //! changes share the page of the metadata, which every commit writes anyway.
 
+use std::ops::RangeInclusive;
+
 use bytes::{Buf, BufMut};
 use rusqlite::Result;
 
@@ -50,13 +52,20 @@ pub(super) fn deletions(old: &Meta, new: &Meta) -> impl Iterator<Item = Write> +
     sealed.into_iter().chain(recent)
 }
 
-/// Visits the changes in order. Returns `false` if damage has cost some.
+/// What a replay of the journal finds next.
+pub(super) enum Found {
+    Change(Change),
+    /// Damage has cost the changes of these entries.
+    Lost(RangeInclusive<u64>),
+}
+
+/// Visits the journal in order.
 pub(super) fn replay(
     rows: &Rows,
     meta: &Meta,
-    mut visit: impl FnMut(Change) -> Result<()>,
-) -> Result<bool> {
-    let (mut reached, mut is_whole) = (meta.indexed, true);
+    mut visit: impl FnMut(Found) -> Result<()>,
+) -> Result<()> {
+    let mut reached = meta.indexed;
     while reached < meta.last {
         let (table, key, end) = match reached < meta.sealed {
             true => (MARKS, SEALED_KEYS + reached + 1, meta.sealed),
@@ -65,14 +74,21 @@ pub(super) fn replay(
         let row = rows.first(table, key, |_, body| Row::decode(body))?;
         match row.filter(|row| reached <= row.after && row.through <= end) {
             Some(row) => {
-                is_whole &= row.after == reached;
+                if reached < row.after {
+                    visit(Found::Lost(reached + 1..=row.after))?;
+                }
+                for change in row.changes {
+                    visit(Found::Change(change))?;
+                }
                 reached = row.through;
-                row.changes.into_iter().try_for_each(&mut visit)?;
             }
-            None => (reached, is_whole) = (end, false),
+            None => {
+                visit(Found::Lost(reached + 1..=end))?;
+                reached = end;
+            }
         }
     }
-    Ok(is_whole)
+    Ok(())
 }
 
 fn encode(body: &mut Vec<u8>, meta: &Meta, changes: &[Change]) {

@@ -4,12 +4,14 @@
 //! bytes written for an entry do not depend on the number of topics. When the sweep has been round
 //! the table, the changes from before that round are needless.
 
+use std::ops::{ControlFlow, RangeInclusive};
+
 use rusqlite::Result;
 use tidings::store::{Commit, Entry, Rank};
 
 use super::buckets::{Buckets, Hasher, Record};
 use super::entries;
-use super::journal::{self, Change};
+use super::journal::{self, Change, Found};
 use super::marks::{BLOCK, Marks};
 use super::meta::Meta;
 use crate::store::sqlite::rows::{Rows, Write};
@@ -47,11 +49,42 @@ impl LastValues {
             round_start: meta.sealed,
         };
         let stored = *meta;
-        if !journal::replay(rows, &stored, |change| values.restore(rows, meta, change))? {
-            rows.warn(&"the journal of last values is incomplete");
-            meta.doubt_last_values();
-        }
+        journal::replay(rows, &stored, |found| match found {
+            Found::Change(change) => values.restore(rows, meta, change),
+            Found::Lost(numbers) => values.rebuild(rows, meta, numbers),
+        })?;
         Ok(values)
+    }
+
+    /// Derives lost changes from their entries. Those have no ranks, so the latest entry of each
+    /// topic becomes its last value, and readers get a notice.
+    fn rebuild(&mut self, rows: &Rows, meta: &mut Meta, lost: RangeInclusive<u64>) -> Result<()> {
+        rows.warn(&"the journal of last values is incomplete");
+        meta.doubt_last_values();
+        let kept = (meta.removed + 1).max(*lost.start())..=*lost.end();
+        let mut topics = Vec::new();
+        entries::walk(rows, kept, |number, entry| {
+            if let Some(entry) = entry.filter(|entry| !entry.topic.is_empty()) {
+                topics.push((number, self.hasher.hash(meta, entry.topic, None)));
+            }
+            ControlFlow::Continue(())
+        })?;
+        for (number, topic) in topics {
+            // The sweep may already have stored the record of this entry, or of a later one.
+            let replaced = match self.buckets.get(rows, meta, topic)? {
+                Some(stored) if stored.number > number => continue,
+                Some(stored) if stored.number < number => stored.number,
+                _ => 0,
+            };
+            let change = Change {
+                number,
+                replaced,
+                topic,
+                ranked: None,
+            };
+            self.restore(rows, meta, change)?;
+        }
+        Ok(())
     }
 
     fn restore(&mut self, rows: &Rows, meta: &mut Meta, change: Change) -> Result<()> {

@@ -95,6 +95,9 @@ fn a_lost_row_of_the_journal_is_reported_also_after_a_restart() {
             let read = whole(&store, None, true);
             let pages = pages(&mut store, read);
             assert!(pages.iter().any(|page| page.is_damaged), "{sql}");
+            let values = pages.iter().flat_map(|page| &page.entries);
+            let newest = values.map(|entry| entry.number).filter(|n| *n >= 406);
+            assert!(newest.eq(406..=1005), "{sql}");
             assert_eq!(numbers(&mut store, None, false).len(), 1005);
         }
     }
