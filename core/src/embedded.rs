@@ -36,8 +36,8 @@
 //!
 //! # Behaviour at the limits
 //!
-//! - The node grants no credit. It stops reading while a fact or notice waits for the application,
-//!   and the backlog then stays at the station.
+//! - The node withholds no credit. It stops reading while a fact or notice waits for the
+//!   application, and the backlog then stays at the station.
 //! - A publication that waits for its key delays the whole link, for up to 15 s per key request.
 //! - A call is refused beyond `SUBSCRIPTIONS`, `TOPICS` or four unsettled publications, and if its
 //!   topic or frame is too long.

@@ -8,12 +8,16 @@ use super::inbox::{Held, KeyedLane};
 use crate::crypto::Signer;
 use crate::inbound::lane::LaneConfig;
 use crate::link::LinkSettings;
-use crate::wire::capability::BATCH;
+use crate::wire::capability::{BATCH, CREDIT, HISTORY, RECORDS, RULES};
 use crate::wire::{MIN_MAX_FRAME, Role};
 use crate::{Duration, NodeId, WallMs};
 
 /// The longest topic or filter that a [`Node`](super::Node) handles, in bytes.
 pub const MAX_TOPIC: usize = 128;
+
+/// What a link needs for history. A kept log holds batch signatures, and only a paced subscription
+/// can ask for it.
+pub(super) const FOR_HISTORY: u64 = BATCH | CREDIT | HISTORY;
 
 /// The type of a node's key: any [`Signer`], or `dyn Signer`.
 pub trait AsSigner {
@@ -40,6 +44,8 @@ pub struct Config<'a, K: ?Sized = dyn Signer + 'a> {
     pub(super) link: LinkSettings,
     pub(super) station: Option<NodeId>,
     order_timeout: Duration,
+    accepts_batches: bool,
+    reads_history: bool,
     pub(super) stored_epoch: Option<u64>,
 }
 
@@ -71,6 +77,8 @@ impl<'a, K: AsSigner + ?Sized> Config<'a, K> {
             link: LinkSettings::new(signer.profile(), signer.public_key(), Role::Node),
             station: None,
             order_timeout: LaneConfig::default().order_timeout,
+            accepts_batches: false,
+            reads_history: false,
             stored_epoch: None,
         }
     }
@@ -91,7 +99,18 @@ impl<'a, K: AsSigner + ?Sized> Config<'a, K> {
     ///
     /// Add [`MAX_BATCH_OVERHEAD`](crate::wire::MAX_BATCH_OVERHEAD) to the frame size for a proof.
     pub fn accept_batches(mut self, accept: bool) -> Self {
-        self.link.capabilities = if accept { BATCH } else { 0 };
+        self.accepts_batches = accept;
+        self
+    }
+
+    /// Lets subscriptions resume from the log of a kept realm, even after a long sleep or a restart
+    /// of the station. Off by default. A new subscription still begins with the next publication.
+    ///
+    /// Publications that have expired meanwhile arrive as [`historic`](super::Fact::historic),
+    /// except for those with a time to live of their own. The node then also
+    /// [accepts batches](Self::accept_batches), so its frames need room for their proofs.
+    pub fn history(mut self, history: bool) -> Self {
+        self.reads_history = history;
         self
     }
 
@@ -114,6 +133,14 @@ impl<'a, K: AsSigner + ?Sized> Config<'a, K> {
     pub fn stored_epoch(mut self, epoch: u64) -> Self {
         self.stored_epoch = Some(epoch);
         self
+    }
+
+    /// The capabilities that the node announces.
+    pub(super) fn capabilities(&self) -> u64 {
+        let batches = if self.accepts_batches { BATCH } else { 0 };
+        let history = if self.reads_history { FOR_HISTORY } else { 0 };
+        // Without these two, a station disguises every refusal of access as `not_the_publisher`.
+        RECORDS | RULES | batches | history
     }
 
     /// The settings of a lane whose subscription was first accepted at `accepted_wall`.

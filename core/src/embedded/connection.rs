@@ -1,5 +1,6 @@
 //! The link to the station: dialling, the handshake, keepalive, pausing and closing.
 
+use super::config::FOR_HISTORY;
 use super::framing::FrameWriter;
 use super::{Config, Event};
 use crate::code::CloseReason;
@@ -9,6 +10,19 @@ use crate::link::backoff::Backoff;
 use crate::link::{Link, Peer};
 use crate::wire::{Frame, Goodbye};
 use crate::{Binding, Duration, Instant, LinkError, Now, Rng, soonest};
+
+/// The difference between two wall clocks that a node reports. It exceeds the time of a handshake,
+/// and is well below the five minutes at which publications fail.
+const REPORTED_SKEW_MS: u64 = 60_000;
+
+/// What a subscription needs to know about the established link.
+pub(super) struct Established<'a> {
+    pub(super) station: &'a Peer,
+    /// Whether both sides have announced what history needs.
+    pub(super) has_history: bool,
+    /// How far the node's wall clock was ahead of the station's in the handshake.
+    pub(super) ahead_ms: i64,
+}
 
 pub(super) struct Connection<'a> {
     link: Option<Link>,
@@ -22,6 +36,8 @@ pub(super) struct Connection<'a> {
     goodbye: Option<Goodbye<'static>>,
     /// When the handshake completed.
     since: Option<Now>,
+    /// Whether the driver has yet to poll a `ClocksDisagree`.
+    owes_skew: bool,
     /// The duration of the last established link.
     uptime: Duration,
     /// Request ids continue across links, so that tickets never repeat.
@@ -42,6 +58,7 @@ impl<'a> Connection<'a> {
             pong: None,
             goodbye: None,
             since: None,
+            owes_skew: false,
             uptime: Duration::ZERO,
             next_id: 1,
             first_id: 1,
@@ -82,7 +99,7 @@ impl<'a> Connection<'a> {
             self.goodbye = detail.map(|detail| Goodbye { detail, reason });
         }
         self.pause(now, false);
-        (self.link, self.pong) = (None, None);
+        (self.link, self.pong, self.owes_skew) = (None, None, false);
         self.close = Some((reason, error));
     }
 
@@ -109,6 +126,25 @@ impl<'a> Connection<'a> {
         self.link.as_ref()?.peer()
     }
 
+    pub(super) fn established(&self) -> Option<Established<'_>> {
+        let station = self.peer()?;
+        Some(Established {
+            station,
+            has_history: self.capabilities() & FOR_HISTORY == FOR_HISTORY,
+            ahead_ms: self.since?.wall.since(station.wall?),
+        })
+    }
+
+    /// The capabilities that both sides have announced.
+    pub(super) fn capabilities(&self) -> u64 {
+        self.link.as_ref().map_or(0, Link::capabilities)
+    }
+
+    /// The end of this link's handshake, by the station's wall clock.
+    pub(super) fn station_time(&self) -> Option<Now> {
+        Some(Now::new(self.since?.mono, self.peer()?.wall?))
+    }
+
     pub(super) fn handshake(
         &mut self,
         now: Now,
@@ -123,6 +159,12 @@ impl<'a> Connection<'a> {
 
     pub(super) fn handle_established(&mut self, now: Now) {
         self.since = Some(now);
+        let link = self.established();
+        self.owes_skew = link.is_some_and(|link| link.ahead_ms.unsigned_abs() > REPORTED_SKEW_MS);
+    }
+
+    pub(super) fn owes_skew(&self) -> bool {
+        self.owes_skew
     }
 
     pub(super) fn handle_partial(&mut self, now: Instant, present: bool) {
@@ -205,7 +247,9 @@ impl<'a> Connection<'a> {
 
     /// Queues a frame. The writer must be free.
     pub(super) fn send(&mut self, frame: &Frame<'_>) {
-        self.next_id += u64::from(matches!(frame, Frame::Publish(_) | Frame::Subscribe(_)));
+        if let Frame::Publish(_) | Frame::Subscribe(_) | Frame::SubscribePaced(_) = frame {
+            self.next_id += 1;
+        }
         let bytes = self.writer.fill(|sink| frame.encode_framed_to(sink));
         if let Some(link) = &mut self.link {
             link.handle_queued(bytes);
@@ -244,6 +288,10 @@ impl<'a> Connection<'a> {
     pub(super) fn poll_event(&mut self, now: Instant) -> Option<Event<'static>> {
         if let Some((reason, error)) = self.close.take() {
             return Some(Event::Close { reason, error });
+        }
+        if core::mem::take(&mut self.owes_skew) {
+            let ahead_ms = self.established()?.ahead_ms;
+            return Some(Event::ClocksDisagree { ahead_ms });
         }
         self.dial_at.take_if(|at| *at <= now).map(|_| Event::Dial)
     }

@@ -25,6 +25,15 @@ pub struct Ticket(pub(super) u64);
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum Event<'a> {
+    /// In the handshake, the station's wall clock was more than a minute from this node's. Beyond
+    /// five minutes, publications are refused or dropped.
+    ///
+    /// Check the device's clock. If it has none, call
+    /// [`Node::adopt_station_time`](super::Node::adopt_station_time).
+    ClocksDisagree {
+        /// How far this node is ahead, in milliseconds. It is negative if the node is behind.
+        ahead_ms: i64,
+    },
     /// Write the remaining output for up to a second and close the transport. Then call
     /// [`Node::handle_disconnected`](super::Node::handle_disconnected).
     Close {
@@ -74,6 +83,9 @@ pub struct Fact<'a> {
     pub late: bool,
     /// Whether the payload arrived encrypted.
     pub sealed: bool,
+    /// Whether the publication has expired, and comes from the [history](super::Config::history)
+    /// of a kept realm.
+    pub historic: bool,
     /// One CBOR value. [`Reader`](crate::wire::cbor::Reader) decodes it.
     pub payload: &'a [u8],
 }

@@ -10,6 +10,9 @@ use crate::inbound::lane::LaneItem;
 impl Format for Event<'_> {
     fn format(&self, f: Formatter<'_>) {
         match self {
+            Self::ClocksDisagree { ahead_ms } => {
+                write!(f, "clocks disagree: {=i64} ms ahead", ahead_ms);
+            }
             Self::Close { reason, error } => {
                 let error = error.map(|error| error.text());
                 write!(f, "close: {=str} {}", reason.text(), error);

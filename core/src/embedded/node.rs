@@ -50,7 +50,7 @@ pub struct Node<
     config: Config<'a, K>,
     entropy: Entropy,
     now: Now,
-    /// The station's wall time at the first handshake.
+    /// The station's wall time at the first handshake, or the one that was adopted later.
     station_time: Option<Now>,
     reader: FrameReader<'a>,
     connection: Connection<'a>,
@@ -77,6 +77,7 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
         mut entropy: Entropy,
     ) -> Self {
         config.link.max_frame = FRAME as u32;
+        config.link.capabilities = config.capabilities();
         let seed = Seed::new(entropy.draw());
         let buffers = storage.buffers.as_flattened_mut();
         Self {
@@ -116,6 +117,19 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
     /// The wall time at the last input, or 0 while it is unknown.
     pub fn wall(&self) -> WallMs {
         self.now.wall
+    }
+
+    /// Sets the time of a node without a wall clock again, from the current link's handshake. Call
+    /// this after [`Event::ClocksDisagree`]. It does nothing without a link, or with a wall time.
+    ///
+    /// The node then trusts the station as it does after a reboot: by turning the time back, a
+    /// station can make expired publications valid again.
+    pub fn adopt_station_time(&mut self, now: Now) {
+        if let (0, Some(time)) = (now.wall.as_millis(), self.connection.station_time()) {
+            self.station_time = Some(time);
+            self.connection.handle_established(time);
+            self.advance_clock(now);
+        }
     }
 
     /// Whether the link to the station is established.
@@ -409,7 +423,7 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
     /// Queues the next waiting frame if the output is free.
     fn flush(&mut self) {
         self.connection.flush();
-        if let (Some(station), []) = (self.connection.peer(), self.connection.output()) {
+        if let (Some(link), []) = (self.connection.established(), self.connection.output()) {
             let (clock, id) = (
                 self.connection.clock(self.now.mono),
                 self.connection.next_id(),
@@ -418,8 +432,10 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
                 subscription.import(self.now);
             }
             let mut subscriptions = self.subscriptions.iter_mut();
-            let max_len = station.max_frame as usize - MAX_HEAD;
-            if let Some(frame) = subscriptions.find_map(|s| s.poll_frame(clock, &station.id, id)) {
+            let max_len = link.station.max_frame as usize - MAX_HEAD;
+            if let Some(frame) =
+                subscriptions.find_map(|s| s.poll_frame(self.now, clock, &link, id))
+            {
                 self.connection.send(&frame);
             } else if let Some(publication) = self.window.poll_send(clock, id, max_len) {
                 self.connection.send(&publish_frame(id, publication));

@@ -3,26 +3,31 @@
 use heapless::Deque;
 
 use super::checkpoint::SavedStation;
-use super::connection::Deadline;
+use super::connection::{Deadline, Established};
 use super::{Notice, Sources, SubscriptionId};
-use crate::code::{CloseReason, DropReason, ObjectFault, SubscribeRefusal};
+use crate::code::{CloseReason, DropReason, GapReason, ObjectFault, SubscribeRefusal};
 use crate::collections::TableKey;
 use crate::inbound::continuity::{
     Accepted, Advance, CarrierSlot, Continuity, ContinuityEvent, Skip,
 };
 use crate::inbound::drop_report::{DropReports, Dropped, ReportSlot};
-use crate::link::Peer;
 use crate::link::answer_timer::ReadClock;
 use crate::link::backoff::Backoff;
-use crate::wire::{self, Frame, Publication};
+use crate::wire::{self, CreditLimits, Frame, History, NUMBER_LIMIT, Pace, Publication};
 use crate::{Duration, Instant, NodeId, Now, RealmId, Rng, WallMs, soonest, topic};
+
+/// The node holds a replay back by not reading, so it grants all its credit in the request.
+const UNLIMITED: CreditLimits = CreditLimits {
+    items: NUMBER_LIMIT - 1,
+    bytes: NUMBER_LIMIT - 1,
+};
 
 /// The circumstances in which a frame arrived.
 pub(super) struct Arrival<'a> {
     pub(super) now: Now,
     pub(super) sent_after: Now,
     pub(super) clock: ReadClock,
-    pub(super) station: &'a Peer,
+    pub(super) link: Established<'a>,
 }
 
 enum State {
@@ -42,6 +47,17 @@ enum State {
     Ended,
 }
 
+/// What the subscription has asked of the current link.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    /// Only publications that have not expired.
+    Unexpired,
+    /// The log of a kept realm (WIRE.md section 9.11).
+    History,
+    /// Like `Unexpired`, because the station has answered that it does not keep the realm.
+    NotKept,
+}
+
 pub(super) struct Subscription<'a> {
     pub(super) id: SubscriptionId,
     /// When a station first accepted the subscription, or the time of its checkpoint.
@@ -50,6 +66,9 @@ pub(super) struct Subscription<'a> {
     filter: &'a str,
     sources: Sources<'a>,
     state: State,
+    scope: Scope,
+    /// Whether a replay still owes its count. A loss of unknown size explains any shortfall.
+    is_counted: bool,
     backoff: Backoff,
     /// The station's previous answer, if that was a refusal.
     refusal: Option<SubscribeRefusal>,
@@ -86,6 +105,8 @@ impl<'a> Subscription<'a> {
             filter,
             sources,
             state: State::Unsent,
+            scope: Scope::Unexpired,
+            is_counted: true,
             backoff: Backoff::new(jitter),
             refusal: None,
             continuity: Continuity::new([None]),
@@ -152,23 +173,28 @@ impl<'a> Subscription<'a> {
         matches!(self.state, State::Sent { .. }) && self.continuity.carrier(()).is_some()
     }
 
+    /// With history, the subscription accepts what had not expired at this time.
+    pub(super) fn floor(&self, now: Now) -> Option<WallMs> {
+        let level = self.continuity.carrier(())?.level();
+        (self.scope == Scope::History).then(|| self.continuity.shown(level, now))
+    }
+
     /// Returns the frame that is due. A `subscribe` gets the id `request`.
     pub(super) fn poll_frame(
         &mut self,
+        now: Now,
         clock: ReadClock,
-        station: &NodeId,
+        link: &Established<'_>,
         request: u64,
     ) -> Option<Frame<'a>> {
         match self.state {
             State::Unsent => {
                 let deadline = Deadline::start(clock);
                 self.state = State::Sent { request, deadline };
-                Some(Frame::Subscribe(wire::Subscribe {
-                    id: request,
-                    realm: self.realm,
-                    filter: self.filter,
-                    resume: self.continuity.position_of(station),
-                }))
+                if link.has_history && self.scope != Scope::NotKept {
+                    self.scope = Scope::History;
+                }
+                Some(self.request(now, link, request))
             }
             State::Ending { request } => {
                 self.state = State::Ended;
@@ -176,6 +202,36 @@ impl<'a> Subscription<'a> {
             }
             _ => None,
         }
+    }
+
+    fn request(&self, now: Now, link: &Established<'_>, id: u64) -> Frame<'a> {
+        let subscribe = wire::Subscribe {
+            id,
+            realm: self.realm,
+            filter: self.filter,
+            resume: self.continuity.position_of(&link.station.id),
+        };
+        if self.scope != Scope::History {
+            return Frame::Subscribe(subscribe);
+        }
+        let (history, since) = match self.history_start(link) {
+            Some(level) => (History::Since, self.continuity.shown(level, now)),
+            None => (History::Now, now.wall),
+        };
+        Frame::SubscribePaced(wire::SubscribePaced {
+            subscribe,
+            limits: UNLIMITED,
+            paced: Pace::Replay,
+            // The station reads this time on its own clock.
+            since: since.saturating_sub(link.ahead_ms.max(0).unsigned_abs()),
+            history: Some(history),
+        })
+    }
+
+    /// The time from which a request for history continues, if the station has served it before.
+    fn history_start(&self, link: &Established<'_>) -> Option<Now> {
+        let saved = self.continuity.saved_carrier(&link.station.id)?;
+        (self.scope == Scope::History).then(|| saved.level())
     }
 
     /// Handles a frame with this subscription's request id. Returns `None` if it was not expected.
@@ -187,34 +243,43 @@ impl<'a> Subscription<'a> {
         let Arrival {
             now, sent_after, ..
         } = *arrival;
-        let owed = self.continuity.replay_owed(());
+        let owed = self.continuity.replay_owed(()).filter(|_| self.is_counted);
         let mut advance = Advance::Live;
         match frame {
             Frame::Subscribed(frame) if !self.is_carried() => {
                 self.accepted_at.get_or_insert(now.wall);
-                self.refusal = None;
-                let accepted = Accepted::from_frame((), arrival.station, sent_after, frame);
+                (self.refusal, self.is_counted) = (None, true);
+                // A log's backlog can go on after the counted replay, so only a `progress` may
+                // raise the level of history.
+                let since = self.history_start(&arrival.link).unwrap_or(sent_after);
+                let accepted = Accepted::from_frame((), arrival.link.station, since, frame);
                 let event = self.continuity.handle_accepted(now, accepted);
                 self.notify(event);
             }
             Frame::Refused(frame) => self.handle_refused(now, frame.reason),
             Frame::Skipped(frame) if self.is_carried() => {
-                self.skip(now, &Skip::from_frame(now, sent_after, frame));
+                let (link, reads_history) = (&arrival.link, self.scope == Scope::History);
+                self.is_counted &= !reads_history || frame.count > 0 || frame.peer.is_some();
+                let cause = Skip::cause(frame, link.station, reads_history);
+                let skip = Skip::from_frame(now, sent_after, frame);
+                self.skip(now, &skip, cause.filter(|_| link.has_history));
             }
+            Frame::Checkpoint(frame) => self.continuity.handle_checkpoint((), frame.position)?,
             Frame::Event(event) => advance = self.continuity.handle_event((), event.offset)?,
             Frame::Progress(frame) => {
                 let (continuity, sent) = (&mut self.continuity, Some(sent_after));
                 advance =
                     continuity.handle_progress(now, (), frame.offset, frame.behind_ms, sent)?;
-                // During a replay only events extend the deadline.
-                if advance == Advance::Replayed {
+                // During a replay only events extend the deadline, unless the station may be
+                // searching its log.
+                if advance == Advance::Replayed && self.scope != Scope::History {
                     return Some(advance);
                 }
             }
             _ => return None,
         }
         if let Some(skip) = owed.and_then(|owed| owed.shortfall(now, advance)) {
-            self.skip(now, &skip);
+            self.skip(now, &skip, None);
         }
         if let State::Sent { deadline, .. } = &mut self.state {
             *deadline = Deadline::start(arrival.clock);
@@ -223,7 +288,12 @@ impl<'a> Subscription<'a> {
     }
 
     fn handle_refused(&mut self, now: Now, reason: SubscribeRefusal) {
+        let falls_back = reason == SubscribeRefusal::NotKept && self.scope == Scope::History;
         self.interrupt(now, CloseReason::Refused);
+        if falls_back {
+            self.scope = Scope::NotKept;
+            return;
+        }
         if self.refusal.replace(reason) != Some(reason) {
             self.unread.refusal = Some(reason);
         }
@@ -239,13 +309,17 @@ impl<'a> Subscription<'a> {
             self.state = State::Ended;
             return;
         }
-        self.state = State::Unsent;
+        (self.state, self.scope) = (State::Unsent, Scope::Unexpired);
         let event = self.continuity.handle_ended(now, (), reason);
         self.notify(event);
     }
 
-    fn skip(&mut self, now: Now, skip: &Skip) {
-        let event = self.continuity.handle_skipped(now, (), skip);
+    /// Reports a gap. `cause` replaces the usual reason.
+    fn skip(&mut self, now: Now, skip: &Skip, cause: Option<GapReason>) {
+        let mut event = self.continuity.handle_skipped(now, (), skip);
+        if let (Some(ContinuityEvent::Gap { reason, .. }), Some(cause)) = (&mut event, cause) {
+            *reason = cause;
+        }
         self.notify(event);
     }
 

@@ -22,7 +22,6 @@ impl Freshness {
     }
 
     /// Also accepts the publications that had not expired at `floor`, if there is one.
-    #[cfg(feature = "alloc")]
     #[inline]
     pub(crate) fn back_to(self, floor: Option<WallMs>) -> Self {
         let floor = floor.map_or(self.floor, |floor| floor.min(self.floor));

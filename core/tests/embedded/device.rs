@@ -1,7 +1,7 @@
 //! An embedded node without a wall clock, a station and four clients, connected through memory.
 
 use bytes::BytesMut;
-use tidings::code::{CloseReason, OutcomeCode};
+use tidings::code::{CloseReason, OutcomeCode, PublishRefusal};
 use tidings::crypto::Signer;
 use tidings::embedded::{
     Config, Event, Node, Notice, Refusal, Sources, Storage, SubscriptionId, Ticket,
@@ -10,6 +10,7 @@ use tidings::inbound::continuity::ContinuityEvent;
 use tidings::inbound::lane::LaneItem;
 use tidings::pump::Machine;
 use tidings::sim::{ScriptedStation, entropy, fake_signer};
+use tidings::store::{MemoryStore, Retention};
 use tidings::wire::{self, Body, Draft, Frame, Via};
 use tidings::{
     Action, Batches, Binding, Client, ClientConfig, Instant, LinkEvent, LinkId, NodeId, Now,
@@ -30,6 +31,18 @@ pub(crate) fn config() -> Config<'static> {
     Config::new(Box::leak(Box::new(fake_signer(50))))
         .allow_local(true)
         .station(id_of(99))
+}
+
+pub(crate) fn station_config() -> StationConfig {
+    StationConfig::new(fake_signer(99))
+        .allow_local(true)
+        .batch_signatures(true)
+}
+
+/// The settings of a station that starts with the current contents of `store`.
+pub(crate) fn keeping(realm: RealmId, store: &MemoryStore) -> impl Fn() -> StationConfig + use<> {
+    let contents = store.contents();
+    move || station_config().keep(realm, Retention::default(), contents.clone())
 }
 
 pub(crate) fn draft(key: u64, seq: u64) -> Draft<'static> {
@@ -91,6 +104,9 @@ pub(crate) struct Device {
     pub(crate) writes: bool,
     pub(crate) facts: Vec<(NodeId, u64, Vec<u8>)>,
     pub(crate) settled: Vec<(Ticket, OutcomeCode)>,
+    pub(crate) refusals: Vec<PublishRefusal>,
+    /// The disk of a station that keeps a realm.
+    pub(crate) store: Option<MemoryStore>,
     line: Option<End>,
     log: Vec<String>,
 }
@@ -104,12 +120,23 @@ impl Device {
     }
 
     pub(crate) fn new(seed: u64, config: Config<'static>) -> Self {
+        Self::at_station(seed, config, station_config)
+    }
+
+    /// A device whose station keeps `realm`.
+    pub(crate) fn keeping(realm: RealmId, config: Config<'static>) -> Self {
+        let store = MemoryStore::new(1);
+        let mut device = Self::at_station(0, config, keeping(realm, &store));
+        device.store = Some(store);
+        device
+    }
+
+    pub(crate) fn at_station(
+        seed: u64,
+        config: Config<'static>,
+        station_config: impl Fn() -> StationConfig + Send + Sync + 'static,
+    ) -> Self {
         let now = Now::new(Instant::ORIGIN, START);
-        let station_config = || {
-            StationConfig::new(fake_signer(99))
-                .allow_local(true)
-                .batch_signatures(true)
-        };
         let mut station = ScriptedStation::new(station_config, now).unwrap();
         let client = |key| {
             let config = ClientConfig::new(fake_signer(key))
@@ -138,6 +165,8 @@ impl Device {
             writes: true,
             facts: Vec::new(),
             settled: Vec::new(),
+            refusals: Vec::new(),
+            store: None,
             line: None,
             log: Vec::new(),
         }
@@ -216,6 +245,12 @@ impl Device {
         self.now = now;
         while self.station.handle_timeout(now) == Turn::More {}
         while self.station.poll_action().is_some() {}
+        if let Some(store) = &mut self.store
+            && let Some(request) = self.station.station().poll_store(REALM)
+        {
+            let event = store.serve(request);
+            self.station.station().handle_store(now, REALM, event);
+        }
         for (client, here, there) in &mut self.clients {
             while client.handle_timeout(now) == Turn::More || client.poll_action().is_some() {}
             let request = here.exchange(client, now, &[]);
@@ -269,8 +304,13 @@ impl Device {
                     .push((fact.publisher, fact.seq, fact.payload.to_vec()))
             }
             Event::Settled {
-                ticket, outcome, ..
-            } => self.settled.push((ticket, outcome)),
+                ticket,
+                outcome,
+                refusal,
+            } => {
+                self.settled.push((ticket, outcome));
+                self.refusals.extend(refusal);
+            }
             _ => {}
         }
         true
@@ -279,12 +319,14 @@ impl Device {
 
 fn describe(event: &Event<'_>) -> Option<String> {
     Some(match event {
+        Event::ClocksDisagree { ahead_ms } => format!("{} s ahead", ahead_ms / 1000),
         Event::Close {
             error: Some(error), ..
         } => format!("close {error}"),
         Event::Close { reason, .. } => format!("close {reason}"),
         Event::Discarded(fault) => fault.to_string(),
         Event::Fact(_, fact) if fact.late => format!("{} late", fact.seq),
+        Event::Fact(_, fact) if fact.historic => format!("{} historic", fact.seq),
         Event::Fact(_, fact) if fact.sealed => format!("{} sealed", fact.seq),
         Event::Fact(_, fact) => fact.seq.to_string(),
         Event::KeysWanted(_) => "keys wanted".into(),

@@ -1,12 +1,12 @@
 //! The handshake, keepalive, deadlines and resuming.
 
-use tidings::code::{OutcomeCode, SubscribeRefusal};
+use tidings::code::{OutcomeCode, PublishRefusal, SubscribeRefusal};
 use tidings::embedded::Refusal;
 use tidings::sim::{FrameKind, Script};
 use tidings::wire::{Frame, Progress};
-use tidings::{Binding, LinkError, WallMs};
+use tidings::{AccessRules, Admission, Binding, LinkError, WallMs};
 
-use crate::device::{Device, NOTHING, config, id_of};
+use crate::device::{Device, NOTHING, REALM, config, id_of, station_config};
 
 const RECONNECTED: [&str; 3] = ["close liveness_lost", "interrupted", "resumed"];
 
@@ -22,6 +22,41 @@ fn the_wrong_station_sets_no_clock() {
     let mut device = Device::new(0, config().station(id_of(98)));
     assert_eq!(device.run(100), ["close wrong_station"]);
     assert_eq!(device.node.wall(), WallMs::new(0));
+}
+
+#[test]
+fn a_later_handshake_reports_another_time_and_only_the_driver_adopts_it() {
+    let mut device = Device::new(0, config());
+    device.clients.clear();
+    assert_eq!(device.run(500), NOTHING);
+    for (step_ms, expected) in [(60_000, &[][..]), (1000, &["-61 s ahead"])] {
+        device.cut();
+        device.now.wall = device.now.wall.saturating_add(step_ms);
+        assert_eq!(device.run(3000), expected);
+    }
+    assert_eq!(device.now.wall.since(device.node.wall()), 61_000);
+    device.node.adopt_station_time(device.uptime());
+    assert_eq!(device.node.wall(), device.now.wall);
+}
+
+#[test]
+fn a_refusal_of_access_has_its_real_reason() {
+    let (open, others) = (AccessRules::default, || Admission::Nodes([id_of(0)].into()));
+    for (rules, reason) in [
+        (open().sealed(REALM, "a"), PublishRefusal::NotSealed),
+        (
+            open().may_publish(REALM, "a", others()),
+            PublishRefusal::NotPermitted,
+        ),
+        (open().admit(REALM, others()), PublishRefusal::NotAllowed),
+    ] {
+        let station = move || station_config().rules(rules.clone());
+        let mut device = Device::at_station(0, config(), station);
+        device.run(500);
+        device.publish("a", &[0x01]).unwrap();
+        device.run(500);
+        assert_eq!(device.refusals, [reason]);
+    }
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The node without an allocator, against a real station and real clients.
 
 mod device;
+mod history;
 mod limits;
 mod link;
 mod receiving;

@@ -13,7 +13,7 @@ fn subscribed() -> (Device, SubscriptionId) {
     (device, id)
 }
 
-fn checkpoint(device: &Device, id: SubscriptionId) -> Result<Vec<u8>, Refusal> {
+pub(crate) fn checkpoint(device: &Device, id: SubscriptionId) -> Result<Vec<u8>, Refusal> {
     let mut buffer = [0; 2048];
     let len = device.node.checkpoint(id, &mut buffer)?;
     Ok(buffer[..len].to_vec())
@@ -26,7 +26,7 @@ fn reboot(device: &mut Device) {
     device.node = Node::new(config(), storage, entropy(77));
 }
 
-fn resume(device: &mut Device, saved: &[u8]) -> Result<SubscriptionId, Refusal> {
+pub(crate) fn resume(device: &mut Device, saved: &[u8]) -> Result<SubscriptionId, Refusal> {
     let now = device.uptime();
     device.node.resume(now, REALM, TOPIC, Sources::Open, saved)
 }

@@ -38,8 +38,8 @@ fn main() -> Result {
     let clock = Uptime(tidings_common::Clock::start());
     let realm = RealmId::of_topic(topic).ok_or("write the topic as REALM/…")?;
 
-    let (mut storage, mut unsettled) = (Storage::<512, 4, 2>::new(), [0; 2048]);
-    let config = Config::new(&key).allow_local(!station.secure);
+    let (mut storage, mut unsettled) = (Storage::<768, 4, 2>::new(), [0; 2048]);
+    let config = Config::new(&key).allow_local(!station.secure).history(true);
     let config = station.pin.into_iter().fold(config, Config::station);
     let mut node = Node::new(config, &mut storage, generate_seeds()?.1);
     node.resend_for(Duration::from_secs(300), &mut unsettled);

@@ -7,7 +7,8 @@ use core::ops::Range;
 
 use embassy_futures::select::{Either, Either3, select, select3};
 use embedded_io_async::{Error, ErrorKind, Read, Write};
-use tidings::embedded::{AsSigner, Event, Node};
+use tidings::code::{DropReason, PublishRefusal};
+use tidings::embedded::{AsSigner, Event, Node, Notice};
 use tidings::{Duration, Instant, Now};
 
 use crate::{Channel, Clock, Fault, Local, Transport};
@@ -15,8 +16,13 @@ use crate::{Channel, Clock, Fault, Local, Transport};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a closing link may take to write its last output.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
+/// The least time between two reconnections whose purpose is to read the station's clock.
+const CLOCK_CHECK_EVERY: Duration = Duration::from_secs(60);
 
 /// Dials, reads, writes and runs the timers for one node.
+///
+/// On a device without a wall clock, it also keeps the node on its station's time. Only a handshake
+/// shows that time, so the driver reconnects when a publication fails because of its date.
 pub struct Driver<'a, N, C, H = Local> {
     transport: N,
     clock: C,
@@ -27,6 +33,8 @@ pub struct Driver<'a, N, C, H = Local> {
     unread: Range<usize>,
     /// Whether the transport may still hold written bytes back.
     must_flush: bool,
+    /// From when a wrong date may end the connection.
+    next_clock_check: Instant,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,14 +69,16 @@ impl<'a, N: Transport, C: Clock, H: Channel> Driver<'a, N, C, H> {
             input,
             unread: 0..0,
             must_flush: false,
+            next_clock_check: Instant::ORIGIN,
         }
     }
 
     /// Does the work that is due, or else waits for the transport or a deadline. Call it in a loop,
     /// always with the same node.
     ///
-    /// `handle` gets the node's events. The driver takes care of `Dial` and `Close`.
-    /// Answer `KeysWanted` after the turn. A refused call of the node may succeed after any turn.
+    /// `handle` gets the node's events. The driver takes care of `Dial`, `Close` and
+    /// `ClocksDisagree`. Answer `KeysWanted` after the turn. A refused call of the node may succeed
+    /// after any turn.
     ///
     /// Dropping the future loses nothing, so it can be one branch of a `select`.
     ///
@@ -109,16 +119,30 @@ impl<'a, N: Transport, C: Clock, H: Channel> Driver<'a, N, C, H> {
             has_any = true;
             handle(event);
             match event {
+                Event::ClocksDisagree { .. } => node.adopt_station_time(now),
                 Event::Close { .. } => self.close(now, node),
                 Event::Dial => {
                     self.reset();
                     let until = now.mono.saturating_add(CONNECT_TIMEOUT);
                     self.phase = Phase::Connecting { until };
                 }
+                _ if blames_a_date(&event) => self.check_clock(now, node),
                 _ => {}
             }
         }
         has_any
+    }
+
+    /// Ends the connection of a device without a wall clock, so that a new handshake follows.
+    fn check_clock<const S: usize, const T: usize, K: AsSigner + ?Sized>(
+        &mut self,
+        now: Now,
+        node: &mut Node<'_, S, T, K>,
+    ) {
+        if now.wall.as_millis() == 0 && node.is_connected() && self.next_clock_check <= now.mono {
+            self.next_clock_check = now.mono.saturating_add(CLOCK_CHECK_EVERY);
+            self.close(now, node);
+        }
     }
 
     /// Does what needs no waiting. Returns whether there was anything.
@@ -224,6 +248,18 @@ impl<'a, N: Transport, C: Clock, H: Channel> Driver<'a, N, C, H> {
         }
         self.channel.reset();
         (self.unread, self.must_flush) = (0..0, false);
+    }
+}
+
+/// Whether the station or the node has rejected a publication as too old or too new.
+fn blames_a_date(event: &Event<'_>) -> bool {
+    match event {
+        Event::Notice(_, Notice::Dropped(dropped)) => dropped.reason == DropReason::OutOfDate,
+        Event::Settled { refusal, .. } => matches!(
+            refusal,
+            Some(PublishRefusal::Expired | PublishRefusal::NotYetValid)
+        ),
+        _ => false,
     }
 }
 

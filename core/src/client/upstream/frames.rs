@@ -3,11 +3,10 @@
 use super::{Sender, Timer, Upstream, UpstreamEvent, UpstreamRefusal, offset};
 use crate::base::time::{Duration, Now, WallMs};
 use crate::client::types::{Origin, UpstreamId};
-use crate::code::{CloseReason, GapReason, SkipReason, SubscribeRefusal};
+use crate::code::{CloseReason, GapReason, SubscribeRefusal};
 use crate::inbound::continuity::{Accepted, Advance, ContinuityEvent, Resume, Skip, read_by};
 use crate::link::backoff::Backoff;
 use crate::link::wait::{LinkClock, Wait};
-use crate::wire::capability::HISTORY;
 use crate::wire::{self, Frame, History};
 use crate::{LinkId, StationRef};
 
@@ -204,13 +203,7 @@ impl Upstream {
         request.wait = Wait::for_frame(&from.clock);
         // A loss of unknown size explains any shortfall of a paced replay.
         request.is_counted &= request.credit.is_none() || frame.count > 0 || frame.peer.is_some();
-        let may_keep = from.peer.capabilities & HISTORY != 0 && request.backbone.is_none();
-        let cause = match frame.reason {
-            SkipReason::Expired if request.history.is_some() => Some(GapReason::Expired),
-            // A ring counts what it overwrites.
-            SkipReason::Overrun if may_keep && frame.count == 0 => Some(GapReason::Damaged),
-            _ => None,
-        };
+        let cause = Skip::cause(frame, from.peer, request.history.is_some());
         let skip = Skip::from_frame(now, from.sent_after, frame);
         self.skip(now, id, from.link, &skip, cause);
         Some(())

@@ -12,8 +12,8 @@ use crate::embedded::inbox::{Item, Rejection};
 use crate::embedded::subscription::{Arrival, Subscription};
 use crate::embedded::{AsSigner, Event, Fact, Notice};
 use crate::inbound::continuity::Advance;
-use crate::wire::capability::BATCH;
-use crate::wire::{self, Body, Frame, Freshness, Phase, Publication};
+use crate::wire::capability::{BATCH, HISTORY};
+use crate::wire::{self, Body, Frame, Freshness, Publication};
 use crate::{LinkError, Now};
 
 // The `inline(never)` attributes keep the stack frames of separate steps from adding up.
@@ -44,9 +44,10 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
         Ok(())
     }
 
-    /// Whether the results of another frame might find no room.
+    /// Whether the results of another frame might find no room, or be judged by a wrong clock.
     fn must_pause(&self) -> bool {
         self.connection.owes_pong()
+            || self.connection.owes_skew()
             || self.discarded.is_some()
             || self.subscriptions.iter().any(Subscription::has_notice)
             || !self.inbox.has_room()
@@ -68,8 +69,10 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
 
     #[inline(never)]
     fn handle_frame(&mut self, body: &[u8]) -> Result<(), LinkError> {
-        match &Frame::decode(body, Phase::Established)? {
-            frame @ (Frame::Event(wire::Event { id, .. })
+        // The node needs no frame of its other capabilities, so their decoders stay out of flash.
+        match &Frame::decode_with(body, self.connection.capabilities() & HISTORY)? {
+            frame @ (Frame::Checkpoint(wire::Checkpoint { id, .. })
+            | Frame::Event(wire::Event { id, .. })
             | Frame::Progress(wire::Progress { id, .. })
             | Frame::Refused(wire::Refused { id, .. })
             | Frame::Skipped(wire::Skipped { id, .. })
@@ -111,7 +114,7 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
             now: self.now,
             sent_after: self.connection.sent_after()?,
             clock: self.connection.clock(self.now.mono),
-            station: self.connection.peer()?,
+            link: self.connection.established()?,
         };
         Some((
             index,
@@ -149,11 +152,19 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
                 id, accepted_at, ..
             },
         ) = (self.now, &self.subscriptions[index]);
-        if let Err(fault) = publication.check_dates(Freshness::at(now.wall)) {
+        let present = Freshness::at(now.wall);
+        let floor = self.subscriptions[index].floor(now);
+        let freshness = present.back_to(floor.filter(|_| !publication.one));
+        if let Err(fault) = publication.check_dates(freshness) {
             return Err(match self.inbox.pass_over(now, *id, publication) {
                 true => Rejection::Discarded(fault),
                 false => Rejection::Dropped(DropReason::OutOfDate),
             });
+        }
+        // A publisher that sets a time to live does not want its publication replayed after that.
+        if publication.ttl_ms.is_some() && present.is_expired(publication.expires_at()) {
+            self.inbox.pass_over(now, *id, publication);
+            return Err(Rejection::Discarded(ObjectFault::Expired));
         }
         if self.group.lacks_seal(publication) {
             self.inbox.pass_over(now, *id, publication);
@@ -192,6 +203,8 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
             ..
         } = publication;
         let sealed = matches!(publication.body, Body::Sealed(_));
+        let historic = self.config.link.capabilities & HISTORY != 0
+            && Freshness::at(self.now.wall).is_expired(publication.expires_at());
         Some(
             match self.group.open(self.now, &publication, self.scratch) {
                 Ok(payload) => Event::Fact(
@@ -204,6 +217,7 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
                         published_at,
                         late,
                         sealed,
+                        historic,
                         payload,
                     },
                 ),

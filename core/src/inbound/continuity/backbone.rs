@@ -5,7 +5,6 @@
 
 use super::{Accepted, Carrier, CarrierSlot, Continuity, ContinuityEvent};
 use crate::base::time::Now;
-use crate::wire::Position;
 
 impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continuity<L, S> {
     /// The carrier that a new link continues: the earliest with a gap, or else the furthest.
@@ -41,12 +40,6 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         for carrier in self.slots.as_mut().iter_mut().flatten() {
             carrier.lagging |= carrier.mesh == *mesh;
         }
-    }
-
-    /// Replaces a link's position. Returns `None` if the link does not carry.
-    pub(crate) fn handle_checkpoint(&mut self, link: L, position: Position) -> Option<()> {
-        self.carrier_mut(link)?.position = position;
-        Some(())
     }
 
     /// Forgets the ended carriers without a gap, whose positions would only go stale.

@@ -2,9 +2,10 @@
 
 use super::{Accepted, Advance, CarrierSlot, Continuity, Resume, Skip};
 use crate::base::time::Now;
-use crate::code::SkipReason;
+use crate::code::{GapReason, SkipReason};
 use crate::link::Peer;
-use crate::wire::{ResumeOutcome, Skipped, Subscribed};
+use crate::wire::capability::{CHECKED_POSITIONS, HISTORY};
+use crate::wire::{Position, ResumeOutcome, Skipped, Subscribed};
 
 impl<L> Accepted<L> {
     /// `since` is the earliest time at which the station can have sent the frame.
@@ -35,6 +36,17 @@ impl Skip {
             peer: frame.peer.filter(|_| at_peer),
         }
     }
+
+    /// The reason that replaces `station_skipped` in the gap, if the frame shows a more exact one.
+    pub(crate) fn cause(frame: &Skipped, station: &Peer, reads_history: bool) -> Option<GapReason> {
+        let may_keep_on_disk = station.capabilities & (HISTORY | CHECKED_POSITIONS) == HISTORY;
+        match frame.reason {
+            SkipReason::Expired if reads_history => Some(GapReason::Expired),
+            // A ring counts what it overwrites.
+            SkipReason::Overrun if may_keep_on_disk && frame.count == 0 => Some(GapReason::Damaged),
+            _ => None,
+        }
+    }
 }
 
 /// The publications that a running replay has yet to deliver.
@@ -62,6 +74,12 @@ impl ReplayOwed {
 }
 
 impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continuity<L, S> {
+    /// Replaces a link's position. Returns `None` if the link does not carry.
+    pub(crate) fn handle_checkpoint(&mut self, link: L, position: Position) -> Option<()> {
+        self.carrier_mut(link)?.position = position;
+        Some(())
+    }
+
     /// Returns `None` if the link is not replaying.
     #[inline]
     pub(crate) fn replay_owed(&self, link: L) -> Option<ReplayOwed> {

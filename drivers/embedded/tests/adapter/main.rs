@@ -11,7 +11,7 @@ use network::{Network, Port, station_key};
 use tidings::code::{CloseReason, OutcomeCode};
 use tidings::crypto::SecretKey;
 use tidings::embedded::{Config, Event, Node, Refusal, Sources, Storage, SubscriptionId};
-use tidings::{Duration, Entropy, LinkError, NodeId, RealmId};
+use tidings::{Duration, Entropy, LinkError, NodeId, Publish, RealmId};
 use tidings_embedded::{Channel, Clock, Driver, Fault, Local, Tls};
 use tidings_tls::embedded::Dialler;
 use tidings_tls::{NodeKey, TlsFault};
@@ -226,4 +226,47 @@ fn a_link_without_tls_needs_the_consent_of_the_node() {
         device.seen.faults,
         [Fault::Link(LinkError::LocalNotAllowed)]
     );
+}
+
+/// A device that has taken a wrong time from its station, whose clock is right again.
+fn misled_by(skew_ms: i64) -> Device<Local> {
+    let mut device = local(true, usize::MAX);
+    device.network().borrow_mut().skew_ms = skew_ms;
+    device.subscribe();
+    device.network().borrow_mut().skew_ms = 0;
+    device
+}
+
+#[test]
+fn a_refused_date_makes_a_clockless_device_take_the_corrected_time() {
+    for skew_ms in [-3_600_000, 3_600_000] {
+        let mut device = misled_by(skew_ms);
+        device.publish(1);
+        device.run_until(|device| device.network().borrow().dials == 2);
+        device.subscribe();
+        device.publish(2);
+        device.run_until(|device| device.seen.facts == [2] && device.seen.outcomes.len() == 2);
+        assert_eq!(
+            device.seen.outcomes,
+            [OutcomeCode::Refused, OutcomeCode::Routed]
+        );
+        assert_eq!(device.network().borrow().dials, 2);
+    }
+}
+
+#[test]
+fn a_dropped_date_makes_a_clockless_device_take_the_corrected_time() {
+    for skew_ms in [-3_600_000, 3_600_000] {
+        let mut device = misled_by(skew_ms);
+        let network = device.network();
+        let station_publishes = |number: u8| {
+            let now = network.borrow().now();
+            let request = Publish::raw(RealmId::of_name("plant"), TOPIC, vec![number]);
+            network.borrow_mut().station.publish(now, request).unwrap();
+        };
+        station_publishes(1);
+        device.run_until(|device| device.seen.notices.contains(&"dropped"));
+        station_publishes(2);
+        device.run_until(|device| device.seen.facts == [2]);
+    }
 }

@@ -25,6 +25,8 @@ pub(crate) fn station_key() -> SecretKey {
 
 pub(crate) struct Network {
     pub(crate) mono: Instant,
+    /// How far the station's wall clock is wrong.
+    pub(crate) skew_ms: i64,
     /// Whether a dial gets no answer.
     pub(crate) is_unreachable: bool,
     /// Whether the station takes no bytes.
@@ -57,10 +59,16 @@ impl Network {
         let (seed, entropy) = (Seed::new([3; 32]), Entropy::from_hardware([4; 32]));
         RefCell::new(Self {
             mono: Instant::ORIGIN,
+            skew_ms: 0,
             is_unreachable: false,
             is_deaf: false,
             dials: 0,
-            station: Station::new(config.build().unwrap(), seed, entropy, at(Instant::ORIGIN)),
+            station: Station::new(
+                config.build().unwrap(),
+                seed,
+                entropy,
+                at(Instant::ORIGIN, 0),
+            ),
             tls: is_tls.then(|| Tls::new(&NodeKey::new(station_key())).unwrap()),
             connection: None,
         })
@@ -79,6 +87,11 @@ impl Network {
         }
     }
 
+    /// The station's clocks.
+    pub(crate) fn now(&self) -> Now {
+        at(self.mono, self.skew_ms)
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
         self.connection.is_none()
     }
@@ -86,7 +99,7 @@ impl Network {
     /// Lets a millisecond pass.
     pub(crate) fn tick(&mut self) {
         self.mono = self.mono.saturating_add(Duration::from_millis(1));
-        let (now, station) = (at(self.mono), &mut self.station);
+        let (now, station) = (self.now(), &mut self.station);
         _ = station.handle_timeout(now);
         while station.poll_action().is_some() {}
         let Some(line) = self.connection.as_mut().filter(|_| !self.is_unreachable) else {
@@ -138,10 +151,10 @@ impl Connection {
     }
 }
 
-fn at(mono: Instant) -> Now {
+fn at(mono: Instant, skew_ms: i64) -> Now {
     Now::new(
         mono,
-        WallMs::new(1_790_000_000_000 + mono.as_micros() / 1000),
+        WallMs::new(1_790_000_000_000_u64.saturating_add_signed(skew_ms) + mono.as_micros() / 1000),
     )
 }
 
@@ -198,7 +211,7 @@ impl Transport for Port<'_> {
     fn close(&mut self) {
         let network = &mut *self.0.borrow_mut();
         let mut line = network.connection.take().unwrap();
-        let now = at(network.mono);
+        let now = network.now();
         if line.io.is_some() && !line.is_cut {
             line.serve(now, &mut network.station);
         }
