@@ -5,8 +5,7 @@ mod station;
 
 pub use self::client::ClientLimits;
 pub(crate) use self::client::{
-    BURST_ENTRIES, CLEAR_SPANS, DIGESTS, DISCARDED_SPANS, RECENT_DROPS, RECORD_REQUEST_BYTES,
-    RECORD_REQUESTS,
+    BURST_ENTRIES, CLEAR_SPANS, DISCARDED_SPANS, RECORD_REQUEST_BYTES, RECORD_REQUESTS,
 };
 pub use self::station::StationLimits;
 pub(crate) use super::fleet;

@@ -342,6 +342,7 @@ impl ClientConfig {
             ("limits.subscriptions", limits.subscriptions),
             ("limits.lanes", limits.lanes),
             ("limits.lane_epochs", limits.lane_epochs),
+            ("limits.recent_facts", limits.recent_facts),
             ("limits.queue_capacity", limits.queue_capacity),
             ("limits.order_max_buffer", limits.order_max_buffer),
             ("limits.publish_window", limits.publish_window),

@@ -27,7 +27,7 @@ pub struct ClientLimits {
     pub lane_epochs: usize,
     /// Sequences that are remembered while they are silent, over all subscriptions. Default
     /// 131,072, about 200 bytes each. A sequence is one epoch of a lane. A position holds as many,
-    /// and at least 8192. Readers get a `Warning` as for `lanes`.
+    /// and at least twice `recent_facts`. Readers get a `Warning` as for `lanes`.
     ///
     /// At the limit, the node evicts epochs that a later one has superseded, then runs that were
     /// brief, and then the quietest. If an evicted sequence continues, its reader gets `Resynced`.
@@ -42,6 +42,10 @@ pub struct ClientLimits {
     /// holds for all entries beyond an eighth of the limit. A conflict with an evicted entry counts
     /// as a duplicate.
     pub dedup_entries: usize,
+    /// Facts whose digests one subscription keeps, so that it can tell a conflict from a twin.
+    /// Default 4096, 40 bytes each. It also remembers as many dropped publications, so that it does
+    /// not count their copies. At the limit, it forgets the oldest. Only firmware needs fewer.
+    pub recent_facts: usize,
     /// Bytes of publications that wait for reordering, for a lookup or for the reader. Default 64
     /// MiB. One publisher may use a quarter. Notices count against the length of their stream
     /// instead. At the limit, the slowest reader gets `Lagged`. If that frees too little, the fact
@@ -99,6 +103,7 @@ impl Default for ClientLimits {
             lane_epochs: 64,
             resting_lanes: LANES,
             dedup_entries: 1 << 20,
+            recent_facts: 4096,
             held_bytes: 64 << 20,
             queue_capacity: 1024,
             order_max_buffer: 1024,
@@ -122,9 +127,6 @@ impl Default for ClientLimits {
 const PUBLISH_WINDOW: usize = 256;
 const LANES: usize = room_for(SEQUENCES);
 
-/// A position holds this many sequences however low `resting_lanes` is.
-const MIN_POSITION_SEQUENCES: usize = 8192;
-
 /// Requests for records that are open or uncollected.
 pub(crate) const RECORD_REQUESTS: usize = 4096;
 
@@ -138,14 +140,8 @@ pub(crate) const BURST_ENTRIES: usize = 1 << 14;
 /// Spans of refused unsealed facts that a status lists. A new span evicts the oldest.
 pub(crate) const CLEAR_SPANS: usize = 64;
 
-/// Dropped publications that one subscription remembers, so that it does not count their copies.
-pub(crate) const RECENT_DROPS: usize = 4096;
-
 /// Spans of discarded numbers that one subscription remembers for publishers without a lane.
 pub(crate) const DISCARDED_SPANS: usize = 1024;
-
-/// Facts whose digests one subscription keeps, so that it can tell a conflict from a twin.
-pub(crate) const DIGESTS: usize = 4096;
 
 /// The most memory for a cached term, which stands encoded, decoded and updated.
 const TERM_BYTES: usize = 512 + 3 * crate::record::MAX_RECORD;
@@ -166,7 +162,7 @@ impl ClientLimits {
 
     /// The most sequences in a position that follows its reader.
     pub(crate) fn position_sequences(&self) -> usize {
-        self.resting_lanes.max(MIN_POSITION_SEQUENCES)
+        self.resting_lanes.max(self.recent_facts.saturating_mul(2))
     }
 
     /// The most sequences whose entries deduplication can evict early.
@@ -208,8 +204,8 @@ impl ClientLimits {
             // Each subscription has its own table of lanes, which may keep empty slots.
             (self.lanes, 128),
             (self.resting_lanes, 144),
-            (DIGESTS, 40),
-            (RECENT_DROPS, 32),
+            // A digest and a drop.
+            (self.recent_facts, 40 + 32),
             (DISCARDED_SPANS, 80 + TOPIC),
             // A carrier, a position and a pending answer.
             (self.links, 1024),

@@ -6,7 +6,6 @@
 use alloc::vec::Vec;
 
 use crate::NodeId;
-use crate::api::limits::RECENT_DROPS;
 use crate::api::notice::Notice;
 use crate::base::rng::Rng;
 use crate::base::time::{Instant, Now};
@@ -48,16 +47,18 @@ pub(super) struct Drops {
     recent: Vec<Entry>,
     index: HashIndex,
     next_slot: usize,
+    capacity: usize,
 }
 
 impl Drops {
-    pub(super) fn new(rng: &mut Rng) -> Self {
+    pub(super) fn new(capacity: usize, rng: &mut Rng) -> Self {
         Self {
             reports: DropReports::new([None; REASONS]),
             tallies: [Tally::default(); REASONS],
             recent: Vec::new(),
-            index: HashIndex::new(RECENT_DROPS, rng),
+            index: HashIndex::new(capacity, rng),
             next_slot: 0,
+            capacity,
         }
     }
 
@@ -70,7 +71,7 @@ impl Drops {
     fn insert(&mut self, publication: u64) -> usize {
         let key = |recent: &[Entry], slot: u32| [recent[slot as usize].publication, 0];
         let (slot, recent) = (self.next_slot, &mut self.recent);
-        self.next_slot = (slot + 1) % RECENT_DROPS;
+        self.next_slot = (slot + 1) % self.capacity;
         let entry = Entry {
             publication,
             state: State::Withdrawn,

@@ -8,7 +8,6 @@ use core::num::NonZeroU64;
 
 use super::types::{Fact, LaneKey};
 use crate::api::delivery::Delivery;
-use crate::api::limits::DIGESTS;
 use crate::base::rng::Rng;
 use crate::base::time::WallMs;
 use crate::collections::TableKey;
@@ -39,15 +38,17 @@ pub(super) struct Repeats {
     digests: Vec<Digest>,
     /// The index of the oldest entry.
     oldest: usize,
+    capacity: usize,
 }
 
 impl Repeats {
-    pub(super) fn new(rng: &mut Rng) -> Self {
+    pub(super) fn new(capacity: usize, rng: &mut Rng) -> Self {
         Self {
             hash: KeyedHash::new(rng),
             numbers: Vec::new(),
             digests: Vec::new(),
             oldest: 0,
+            capacity,
         }
     }
 
@@ -64,16 +65,16 @@ impl Repeats {
             published_at: delivery.published_at(),
             expires_at: delivery.expires_at(),
         };
-        if self.numbers.len() < DIGESTS {
+        if self.numbers.len() < self.capacity {
             if self.numbers.len() == SMALL {
-                self.numbers.reserve_exact(DIGESTS - SMALL);
-                self.digests.reserve_exact(DIGESTS - SMALL);
+                self.numbers.reserve_exact(self.capacity - SMALL);
+                self.digests.reserve_exact(self.capacity - SMALL);
             }
             self.numbers.push(number);
             self.digests.push(digest);
         } else {
             (self.numbers[self.oldest], self.digests[self.oldest]) = (number, digest);
-            self.oldest = (self.oldest + 1) % DIGESTS;
+            self.oldest = (self.oldest + 1) % self.capacity;
         }
     }
 

@@ -58,7 +58,7 @@ impl Stream {
             on_full: request.on_full,
             paced: Paced::No,
             grace: Grace::Available,
-            drops: Drops::new(&mut shared.rng),
+            drops: Drops::new(shared.limits.recent_facts, &mut shared.rng),
             timer: None,
             gap: None,
             closed: false,

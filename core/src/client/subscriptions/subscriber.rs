@@ -89,7 +89,7 @@ impl Subscriber {
             lanes: Lanes::new(id, request, burst, shared),
             stream: Stream::new(id, request, shared),
             discarded: DiscardedNumbers::default(),
-            repeats: Repeats::new(&mut shared.rng),
+            repeats: Repeats::new(shared.limits.recent_facts, &mut shared.rng),
             blocked: VecDeque::new(),
             checkpoints: saved.map(|saved| Box::new(Checkpoints::new(now, saved))),
             marks: marked

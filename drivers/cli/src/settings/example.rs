@@ -114,6 +114,7 @@ open_publishers = 256
 counters = 131072                      # topics that this node publishes to
 pending_verifications = 1024           # signatures being checked on other threads
 publishers = 4096                      # cached public keys
+recent_facts = 4096                    # digests and drops remembered per subscription
 answers = 64                           # unread answers per station
 groups = 64                            # sealed groups joined, about 110 KB each
 group_periods = 96                     # key periods held per group

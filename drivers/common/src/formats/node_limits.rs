@@ -27,6 +27,7 @@ pub const NODE_LIMITS: &[Limit<ClientLimits>] = limits![
     publish_window,
     publishers,
     queue_capacity,
+    recent_facts,
     resting_lanes,
     subscriptions,
     tickets
