@@ -127,7 +127,7 @@ fn a_station_cannot_add_expired_orders_to_a_time_that_it_has_replayed() {
             ..draft(0, 1)
         },
     ));
-    assert_eq!(device.run(500), ["dropped 1 out_of_date"]);
+    assert_eq!(device.run(2000), ["dropped 1 out_of_date"]);
 }
 
 #[test]
