@@ -26,6 +26,7 @@ use tidings::record::{Record, RecordDraft};
 use tidings_common::files::load_key;
 use tidings_faults::pipeline::reserve_port;
 
+use crate::common::raw_publisher::wall;
 use crate::common::{numbers, wait_until};
 use crate::daily_use::monitoring::between;
 use crate::daily_use::site::{Process, Site, is_available};
@@ -58,6 +59,30 @@ fn publish(site: &Site, name: &str, flags: &str) -> Process {
     site.start(&format!(
         "pub demo/acme/news --config {name}/node.toml {flags}"
     ))
+}
+
+/// Sets the clock to this day, and waits until these folders have renewed their members.
+///
+/// A round serves the distributor first, so a sealed fact does not show that it has ended. If the
+/// test jumped on before that, a month would pass without a renewal, and the members would lapse.
+#[track_caller]
+fn live_until(site: &Site, day: u64, folders: &[&str]) {
+    site.shift(&format!("+{day}d"));
+    let yesterday = wall() + day * 86_400_000 - 86_400_000;
+    for folder in folders {
+        wait_until(|| {
+            let mut renewable = records(site, folder);
+            renewable.retain(|it| it["renewable"] == true && it["state"] != "revoked");
+            (renewable.iter()).all(|it| it["issued_at"].as_u64() > Some(yesterday))
+        });
+    }
+}
+
+/// The records that the realm's key has listed in this folder.
+fn records(site: &Site, folder: &str) -> Vec<Value> {
+    let list = site.start(&format!("record list {folder}/realm.key --json"));
+    let out = list.exits(0).out();
+    out.lines().map(|line| line.parse().unwrap()).collect()
 }
 
 #[test]

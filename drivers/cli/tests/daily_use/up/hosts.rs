@@ -15,7 +15,7 @@ use tidings_faults::pipeline::reserve_port;
 use tokio::net::TcpSocket;
 
 use super::invitations::state;
-use super::{mode, publish, realm};
+use super::{live_until, mode, publish, realm, records};
 use crate::backbone::nats::Nats;
 use crate::common::{TIMEOUT, numbers, setting, wait_until};
 use crate::daily_use::site::{Process, Site};
@@ -75,11 +75,7 @@ impl Hosts {
 
     /// A host's list: whether each node's record is revoked, and whether it is renewable.
     fn list(&self, folder: &str) -> BTreeMap<String, (bool, bool)> {
-        let list = self
-            .site
-            .start(&format!("record list {folder}/realm.key --json"));
-        let out = list.exits(0).out();
-        let rows = out.lines().map(|line| line.parse::<Value>().unwrap());
+        let rows = records(&self.site, folder).into_iter();
         let row = |row: Value| {
             let flags = (row["state"] == "revoked", row["renewable"] == true);
             Some((row["node"].as_str()?.to_owned(), flags))
@@ -178,7 +174,7 @@ fn two_hosts_serve_invite_and_revoke_60_days_after_the_first_is_lost_with_its_se
         }
     };
     for day in [0, 15, 30, 45, 60] {
-        hosts.site.shift(&format!("+{day}d"));
+        live_until(&hosts.site, day, &["b", "c"]);
         at_both("alice", 0);
     }
     for line in ["b dave", "c erin", "b --revoke eve", "c --revoke fay"] {

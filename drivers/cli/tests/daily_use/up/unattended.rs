@@ -7,7 +7,7 @@ use tidings::RealmId;
 use tidings::wire::cbor::Writer;
 
 use super::invitations::state;
-use super::{publish, sub, up};
+use super::{live_until, publish, sub, up};
 use crate::common::raw_publisher::{Keys, Publisher, wall};
 use crate::common::{Station, numbers, wait_until};
 use crate::daily_use::monitoring::{between, request};
@@ -47,7 +47,7 @@ fn members_stay_members_for_400_days_and_former_ones_stay_out() {
     invite(&site, &["--revoke eve"]);
 
     for day in (16..=400).step_by(16) {
-        site.shift(&format!("+{day}d"));
+        live_until(&site, day, &["team"]);
         let line = format!("day {day}\n");
         writer = writer.feed(&line);
         reader = reader.awaits(&line);
