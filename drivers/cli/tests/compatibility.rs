@@ -29,6 +29,9 @@
 //! `up-v1/` holds the first folder of `tidings up`, without the station's stores. Its member
 //! `alice` pulled one key of `demo/acme`, and six seconds later one of `demo/acme/pay`.
 //!
+//! `untrusted-v1/` holds the settings of a folder with a prepared `station.toml` and an untrusted
+//! station. Its last start had `--sealed demo/pay`.
+//!
 //! `invitation-v1/` holds the first output of `invite --json`, and the key store of its realm. That
 //! store keeps its one key for 30 days.
 //!
@@ -391,6 +394,17 @@ fn a_folder_of_up_keeps_its_station_and_its_members() {
     let revoked = run(&["invite", &files.path(""), "--revoke", "alice"]);
     let line = format!("member {ALICE}: revoked");
     assert!(stdout(&revoked).starts_with(&line), "{}", stderr(&revoked));
+}
+
+#[test]
+fn a_prepared_folder_keeps_its_untrusted_station_and_the_flags_of_its_last_start() {
+    let files = Files::of("untrusted-v1");
+    let read = |name| fs::read_to_string(files.path(name)).unwrap();
+    let given = read("untrusted/relay.toml");
+    let mut renew = tidings(&["invite", &files.path(""), "--renew", "relay"]);
+    let renewed = renew.current_dir(&files.0).output().unwrap();
+    assert!(renewed.status.success(), "{}", stderr(&renewed));
+    assert_eq!(read("relay/station.toml"), given);
 }
 
 #[test]

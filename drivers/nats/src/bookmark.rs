@@ -160,3 +160,26 @@ async fn append(stream: &Stream, entries: Vec<Entry>) -> Attempt<()> {
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{Bookmark, Lack};
+
+    #[test]
+    fn a_bookmark_of_the_first_format_keeps_its_meaning() {
+        for (text, lack) in [
+            ("local_log", Lack::LocalLog),
+            ("earlier_stream", Lack::EarlierStream),
+        ] {
+            let stored =
+                format!(r#"{{"sequence":7,"stored_at":9,"upload":"1f-3","lacks":"{text}"}}"#);
+            let expected = Bookmark {
+                sequence: 7,
+                stored_at: 9,
+                upload: Some("1f-3".into()),
+                lacks: Some(lack),
+            };
+            assert_eq!(serde_json::from_str::<Bookmark>(&stored).unwrap(), expected);
+        }
+    }
+}

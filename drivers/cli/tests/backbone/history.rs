@@ -11,6 +11,7 @@ use crate::backbone::nats::{Nats, log_stream};
 use crate::backbone::nodes::{realm, request, subscribe};
 use crate::backbone::settings::config;
 use crate::backbone::watched::Watched;
+use crate::common::raw_publisher::wall;
 use crate::common::{Station, publish_to, run, stderr, stdout};
 
 fn publish(station: &Station, topic: &str, lines: &str) {
@@ -104,8 +105,18 @@ async fn a_service_takes_the_last_value_back_from_a_later_run_of_its_key() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keep_opens_a_stream_of_layout_1_and_changes_only_its_age() {
+    open_documented_stream("tidings layout 1", &[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keep_opens_a_stream_of_layout_2_and_changes_only_its_age() {
+    let date = [&b"UPLOADED"[..], &wall().to_be_bytes()].concat();
+    open_documented_stream("tidings layout 2, upload 1f-3", &date).await;
+}
+
+/// Builds a stream from its documented layout, with `prefix` before each entry, and reads it.
+async fn open_documented_stream(description: &str, prefix: &[u8]) {
     let Some(nats) = Nats::start("") else { return };
-    // The stream and its entries are built from the documented layout, as 0.1.1 wrote them.
     let (jetstream, subject) = (
         nats.jetstream().await,
         format!("tidings.default.log.{}", realm()),
@@ -113,7 +124,7 @@ async fn keep_opens_a_stream_of_layout_1_and_changes_only_its_age() {
     let config = Config {
         name: log_stream(),
         subjects: vec![subject.clone()],
-        description: Some("tidings layout 1".into()),
+        description: Some(description.into()),
         max_age: Duration::from_mins(65),
         ..Config::default()
     };
@@ -122,7 +133,7 @@ async fn keep_opens_a_stream_of_layout_1_and_changes_only_its_age() {
     let mut reader = subscribe(&signer, request("demo/a")).await;
     let mut entries = Vec::new();
     for (number, lines) in (1_u64..).zip([&["1", "2"][..], &[], &["3"]]) {
-        let mut entry = [&b"TIDINGS\x01a writer"[..], &number.to_be_bytes()].concat();
+        let mut entry = [prefix, b"TIDINGS\x01a writer", &number.to_be_bytes()].concat();
         for line in lines {
             publish(&signer, "demo/a", line);
             let Some(Item::Fact(fact)) = reader.next().await else {
