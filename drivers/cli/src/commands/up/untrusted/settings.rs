@@ -23,6 +23,34 @@ const LOCAL_KEYS: [&str; 6] = [
     "peers",
 ];
 
+/// The keys that an untrusted station gets. None of them holds a secret.
+const SHARED_KEYS: &[&str] = &[
+    "admit",
+    "connection_limits",
+    "data",
+    "gateways",
+    "interest_interval",
+    "keep",
+    "keep_bytes",
+    "keep_full",
+    "keep_last",
+    "keep_quota",
+    "key",
+    "limits",
+    "listen",
+    "max_frame",
+    "may_publish",
+    "may_subscribe",
+    "pin",
+    "probe_every",
+    "sealed",
+    "slow_subscribers",
+    "trust",
+    "trusted_proxies",
+    "websocket",
+    "websocket_origins",
+];
+
 impl Untrusted {
     /// The text of its `station.toml`, with the folder's present retention, permissions and limits.
     pub(crate) fn settings(&self, folder: &Folder, realm: &Realm) -> Result<String, Failure> {
@@ -33,6 +61,13 @@ impl Untrusted {
 
         let mut station = own.get("station").map(bare_table).unwrap_or_default();
         station.retain(|key, _| !LOCAL_KEYS.contains(&key));
+        // A key in neither list might hold a secret, or might be a rule that must not get lost.
+        if let Some((key, _)) = station.iter().find(|(key, _)| !SHARED_KEYS.contains(key)) {
+            return Err(Failure::usage(format!(
+                "cannot give the setting {key} to an untrusted station. remove it from {}",
+                folder.station_file().display()
+            )));
+        }
         let (host, port) = self.endpoint();
         let listen = SocketAddr::new(listen_ip(host), port.parse().unwrap_or_default());
         station["listen"] = value(format!("tls://{listen}"));

@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tidings::{LinkState, NodeId};
 use tidings_tokio::{Node, StationHandle};
@@ -15,6 +15,8 @@ use crate::terminal::stderr::log;
 use crate::values::names::Names;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// The station's status is costly in a large realm, so its links are checked less often.
+const LINKS_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(crate) struct Watch<'a> {
     pub(crate) folder: &'a Folder,
@@ -35,7 +37,7 @@ impl Watch<'_> {
             return std::future::pending().await;
         };
         let (mut was_connected, mut warned) = (BTreeMap::new(), BTreeSet::new());
-        let mut compared = None;
+        let (mut compared, mut links_due) = (None, Instant::now());
         // A file that cannot be read may be in the middle of an edit.
         while !Untrusted::of(self.folder).is_ok_and(|now| now != *stations) {
             if !stations.is_empty() {
@@ -52,7 +54,10 @@ impl Watch<'_> {
                     first_problem = first_problem.or(problem);
                 }
                 self.problem.replace(first_problem);
-                self.warn_of_local_members(&mut warned);
+                if links_due <= Instant::now() {
+                    links_due = Instant::now() + LINKS_INTERVAL;
+                    self.warn_of_local_members(&mut warned);
+                }
                 let text = tomlfile::read_config(&self.folder.station_file()).ok();
                 if text != compared {
                     compared = text;
