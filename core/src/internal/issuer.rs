@@ -57,8 +57,13 @@ pub trait List {
     /// Why the list cannot be read or written, or why the issuer refuses an order.
     type Error: From<Refusal>;
 
+    /// Returns the entries that are `wanted`.
+    fn select(&self, wanted: impl Fn(&Issued) -> bool) -> Result<Listed, Self::Error>;
+
     /// Returns every entry.
-    fn all(&self) -> Result<Listed, Self::Error>;
+    fn all(&self) -> Result<Listed, Self::Error> {
+        self.select(|_| true)
+    }
 
     /// Returns the entries about these subjects.
     fn about(&self, subjects: &[Subject]) -> Result<Listed, Self::Error>;

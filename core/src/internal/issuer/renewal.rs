@@ -101,13 +101,14 @@ impl Renewal {
         issuer: Issuer<'a, L>,
         part: Part,
     ) -> Job<'a, Renewed, L> {
-        let listed = issuer.records.all()?.into_values();
-        let listed = Vec::from_iter(listed.filter(|it| self.part_of(&it.record) == part));
+        let listed = issuer
+            .records
+            .select(|it| self.part_of(&it.record) == part)?;
         let is_renewable = |issued: &Issued| issued.renew && !issued.is_too_old(now);
-        let renewable = listed.iter().filter(|it| is_renewable(it));
+        let renewable = listed.values().filter(|it| is_renewable(it));
         let margin = Margin::of(now, renewable.map(|it| &it.record));
         let (mut to_send, mut unchanged) = (Vec::new(), 0);
-        for mut issued in listed {
+        for mut issued in listed.into_values() {
             if is_renewable(&issued) && is_due(now, &issued.record, margin) {
                 issued.record = refresh(now, issuer, &issued.record)?;
                 issued.latest = issued.latest.max(now);

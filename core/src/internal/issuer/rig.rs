@@ -31,14 +31,14 @@ pub(crate) struct MemoryList {
 impl List for MemoryList {
     type Error = Failure;
 
-    fn all(&self) -> Result<Listed, Failure> {
-        Ok(self.entries.borrow().clone())
+    fn select(&self, wanted: impl Fn(&Issued) -> bool) -> Result<Listed, Failure> {
+        let mut all = self.entries.borrow().clone();
+        all.retain(|_, it| wanted(it));
+        Ok(all)
     }
 
     fn about(&self, subjects: &[Subject]) -> Result<Listed, Failure> {
-        let mut all = self.all()?;
-        all.retain(|_, it| subjects.contains(&it.record.statement().subject()));
-        Ok(all)
+        self.select(|it| subjects.contains(&it.record.statement().subject()))
     }
 
     fn save(&self, changes: &[Issued], has_ended: impl Fn(&Issued) -> bool) -> Result<(), Failure> {

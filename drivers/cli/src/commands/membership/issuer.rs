@@ -159,7 +159,7 @@ impl Issuer {
 
     /// Reads all records, apart from terms.
     pub(crate) fn issued(&self) -> Result<Listed, Failure> {
-        self.records.read(Contents::all)
+        self.records.read(|list| list.all().cloned())
     }
 
     /// A value that changes with the lists of the records and of the terms.

@@ -161,8 +161,11 @@ impl List {
 impl rules::List for List {
     type Error = Failure;
 
-    fn all(&self) -> Result<Listed, Failure> {
-        self.read(Contents::all)
+    fn select(&self, wanted: impl Fn(&Issued) -> bool) -> Result<Listed, Failure> {
+        self.read(|list| {
+            let selected = list.all()?.iter().filter(|(_, it)| wanted(it));
+            Ok(selected.map(|(key, it)| (*key, it.clone())).collect())
+        })
     }
 
     fn about(&self, subjects: &[Subject]) -> Result<Listed, Failure> {

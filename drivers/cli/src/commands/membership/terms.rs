@@ -7,7 +7,6 @@ use tidings::internal::issuer::{Issued, Listed};
 use tidings::record::{Inviter, Record, Term};
 
 use super::issuer::Issuer;
-use super::list::Contents;
 use super::now;
 use crate::terminal::exit::Failure;
 
@@ -34,7 +33,7 @@ impl<'a> Terms<'a> {
 
     /// Reads all terms.
     pub(crate) fn all(self) -> Result<Listed, Failure> {
-        self.0.terms.read(Contents::all)
+        self.0.terms.read(|list| list.all().cloned())
     }
 
     /// The nodes that have had this name, in the order of their last changes.

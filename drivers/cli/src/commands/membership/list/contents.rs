@@ -134,15 +134,15 @@ impl Contents {
     }
 
     /// Returns every record.
-    pub(crate) fn all(&self) -> Result<Listed, Failure> {
+    pub(crate) fn all(&self) -> Result<&Listed, Failure> {
         if let Some(all) = self.all.get() {
-            return Ok(all.clone());
+            return Ok(all);
         }
         let mut all = Listed::new();
         for index in 0..self.file.records.len() {
             merge(&mut all, self.issued(index)?);
         }
-        Ok(self.all.get_or_init(|| all).clone())
+        Ok(self.all.get_or_init(|| all))
     }
 
     /// Returns the records about these subjects.
