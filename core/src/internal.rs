@@ -4,8 +4,10 @@
 pub mod backbone;
 pub mod issuer;
 mod progress;
+mod requests;
 
 pub use self::progress::Progress;
+pub use self::requests::{Coverage, coverage, needs_resolver};
 use crate::rules::patience::{PATIENCE, PEER_PATIENCE};
 use crate::{Client, Duration, GroupId, Instant, NodeId, Now, Publish, Station, StationRef};
 

@@ -26,7 +26,7 @@ pub(crate) mod key;
 #[cfg(feature = "files")]
 mod key_store;
 #[cfg(feature = "files")]
-mod node;
+pub(crate) mod node;
 pub(crate) mod removed_file;
 #[cfg(feature = "files")]
 mod secret_file;

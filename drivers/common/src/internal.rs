@@ -1,11 +1,17 @@
 //! Plumbing for the command and the bindings. It is not part of the public interface.
 
 #[cfg(feature = "files")]
+pub use crate::files::node::settings::{Extras, check_granted_group, settings_without_files};
+#[cfg(feature = "files")]
 pub use crate::node::steps::distance::{
     first_link_while_advancing, is_advancing, plus_round_trips,
 };
 #[cfg(feature = "files")]
 pub use crate::node::steps::finishing::drain_while_advancing;
+#[cfg(feature = "files")]
+pub use crate::node::steps::grants::join_granted_group;
+#[cfg(feature = "files")]
+pub use crate::node::steps::target::{parse_target, target_with};
 #[cfg(feature = "data")]
 pub use crate::store::data::backup::backup_with;
 
@@ -22,5 +28,6 @@ pub fn has_nothing_to_send(config: &crate::files::NodeConfig) -> bool {
     let Some(owner) = folder.and_then(|it| crate::node::outbox::owner_if_idle(&it)) else {
         return false;
     };
-    config.for_open().is_ok_and(|it| it.node_id() == owner) && config.joined_group(owner).is_ok()
+    let settings = config.for_open(Extras::default());
+    settings.is_ok_and(|it| it.node_id() == owner) && config.joined_group(owner).is_ok()
 }

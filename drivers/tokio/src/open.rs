@@ -154,7 +154,7 @@ impl Node {
         self.flush().await
     }
 
-    /// Joins a group as [`open`](Self::open) does, for the command.
+    /// Joins a group as [`open`](Self::open) does.
     ///
     /// # Errors
     /// The source has no usable grant for the node, or the node refuses the group.

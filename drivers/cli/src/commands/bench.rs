@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidings::{Item, OnFull, Publish, Sources, Subscribe};
-use tidings_tokio::{Node, StaticResolver, StationServer, Subscription};
+use tidings_common::internal::Extras;
+use tidings_tokio::{Node, StationServer, Subscription};
 use tokio::time::{Instant, interval, timeout};
 
 use super::publish::{InFlight, Ledger, Unsent};
@@ -37,7 +38,7 @@ pub(crate) async fn run(command: BenchCommand) -> Result<Exit, Failure> {
     match command {
         BenchCommand::Pair { tls, load } => pair(&load, tls).await,
         BenchCommand::Pub { load, node: args } => {
-            let node = node::start(&args, true, StaticResolver::new())?;
+            let node = node::start_publisher(&args, args.merged(), Extras::default())?;
             if Shutdown::cancels(node::connected(&node, &args))
                 .await
                 .transpose()?
@@ -55,7 +56,7 @@ pub(crate) async fn run(command: BenchCommand) -> Result<Exit, Failure> {
             Ok(ledger.exit())
         }
         BenchCommand::Sub { json, node: args } => {
-            let node = node::start(&args, false, StaticResolver::new())?;
+            let node = node::start(&args)?;
             let mut facts = subscribe(&node, &args, Sources::Open)?;
             if Shutdown::cancels(node::connected(&node, &args))
                 .await
@@ -83,10 +84,7 @@ async fn pair(load: &LoadArgs, tls: bool) -> Result<Exit, Failure> {
         stations: stations.iter().map(StationServer::address).collect(),
         ..NodeArgs::default()
     };
-    let (publisher, reader) = (
-        node::start(&args, false, StaticResolver::new())?,
-        node::start(&args, false, StaticResolver::new())?,
-    );
+    let (publisher, reader) = (node::start(&args)?, node::start(&args)?);
     let sources = Sources::Nodes(vec![publisher.id()]);
     let mut facts = subscribe(&reader, &args, sources)?;
     node::connected(&publisher, &args).await?;

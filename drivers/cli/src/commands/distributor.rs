@@ -16,7 +16,7 @@ use tidings::wire::SKEW_MS;
 use tidings::{NodeId, RealmId};
 use tidings_common::files::{KeyStore, SecretFile};
 use tidings_common::requests::NodeHandle;
-use tidings_tokio::{Distributor, DistributorError, Node, RemovedFile, StaticResolver};
+use tidings_tokio::{Distributor, DistributorError, Node, RemovedFile};
 use tokio::time::Instant;
 
 use self::secret::RekeyArgs;
@@ -201,7 +201,7 @@ impl<'a> Service<'a> {
         let expects_removed = Folder::new(key.with_file_name("")).operator_file().exists()
             || data.is_some_and(|data| KeyStore::path_in(data).exists());
         let store = data.map(KeyStore::open).transpose()?;
-        let node = node::start(args, false, StaticResolver::new())?;
+        let node = node::start(args)?;
         let file = RemovedFile::new(&removed);
         if file.create().map_err(|error| failure(&removed, &error))? {
             log(format_args!(

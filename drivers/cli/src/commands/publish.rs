@@ -39,24 +39,20 @@ const MAX_CATCH_UP: Duration = Duration::from_secs(1);
 pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
     check(&args)?;
     let realm = realm::select(args.node.realm.as_deref(), &args.topic)?;
-    let sealing = sealing::choose(&args.seal, &args.node, realm, &args.topic)?;
+    let mut sealing = sealing::choose(&args.seal, &args.node, realm, &args.topic)?;
     let outbox = args.outbox.as_ref().or(args.node.file.outbox.as_ref());
     let outbox = outbox.filter(|_| !args.one);
-    let tally = args.tally.or(args.node.file.tally).filter(|_| !args.one);
-    if tally.is_some() && outbox.is_none() {
-        return Err(Failure::usage(
-            "cannot make tallies without an outbox. add --outbox DIR",
-        ));
-    }
+    sealing.config.outbox = outbox.cloned();
+    sealing.config.tally = args.tally.or(args.node.file.tally).filter(|_| !args.one);
     let start = async {
         let source = Source::open(&args).await?;
-        if let Some(folder) = outbox {
-            let node = node::start_storing(&args.node, (folder, tally), sealing.resolver())?;
-            sealing.begin_join(&node, realm)?;
+        let (config, extras) = (sealing.config.clone(), sealing.extras.clone());
+        let node = node::start_publisher(&args.node, config, extras)?;
+        if outbox.is_some() {
+            sealing.begin_join(&node)?;
             return Ok((source, node));
         }
-        let node = node::start(&args.node, true, sealing.resolver())?;
-        sealing.join(&node, &args.node, realm).await?;
+        sealing.join(&node, &args.node).await?;
         node::connected(&node, &args.node).await?;
         Ok::<_, Failure>((source, node))
     };
@@ -64,8 +60,8 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
         log(Ledger::new().line());
         return Ok(Exit::NoStation);
     };
-    keyfile::log_identity(node.id(), args.node.merged().has_key());
-    if let Some(prefix) = &sealing.prefix {
+    keyfile::log_identity(node.id(), sealing.config.has_key());
+    if let Some(prefix) = &sealing.required {
         log(format_args!("sealed for group {prefix}"));
     } else if let Some(group) = &args.node.file.group {
         log(format_args!(

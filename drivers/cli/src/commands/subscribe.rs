@@ -15,6 +15,7 @@ mod template;
 use tidings::{RealmId, Sources, Subscribe, topic};
 use tidings_common::CheckpointFile;
 use tidings_common::files::SourcesFile;
+use tidings_tokio::NodeError;
 
 use crate::files::keyfile;
 use crate::startup::{node, sealing};
@@ -55,9 +56,9 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
         .transpose()?;
     // This precedes the log, which may go to the same file.
     let output = Prepared::new(args.resume.as_deref(), !args.raw)?;
-    let sealing = sealing::choose(&args.seal, &args.node, realm, filter)?;
-    let resolver = allowed_publishers(&args, &sources)?.add_to(sealing.resolver());
-    let node = node::start(&args.node, false, resolver)?;
+    let mut sealing = sealing::choose(&args.seal, &args.node, realm, filter)?;
+    sealing.extras.sources = allowed_publishers(&args, &sources)?;
+    let node = node::start_reader(sealing.config.clone(), sealing.extras.clone())?;
 
     let summary = format!("hears {filter} from {sources}");
     let mut request = Subscribe::new(realm, filter, sources).mode(args.mode.into());
@@ -71,20 +72,24 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
     if let Some(file) = &position_file {
         request = file.resume(request)?;
     }
-    let Some(joined) = Shutdown::cancels(sealing.join(&node, &args.node, realm)).await else {
+    let Some(joined) = Shutdown::cancels(sealing.join(&node, &args.node)).await else {
         return Ok(stopped_early(&args));
     };
     joined?;
     // Subscribing before the first link is up sends the request with the least delay.
     let subscription = args.history.apply(node.read_with(request)).subscribe();
-    let subscription = subscription
-        .map(tidings_tokio::Reader::from)
-        .map_err(|refused| refuse(&format!("{refused}. correct the filter or the sources")))?;
+    let subscription =
+        subscription
+            .map(tidings_tokio::Reader::from)
+            .map_err(|error| match error {
+                NodeError::UnknownMembers => refuse(&format!("{error}. {MEMBER_FLAGS}")),
+                _ => refuse(&format!("{error}. correct the filter or the sources")),
+            })?;
     let connected = Shutdown::cancels(node::connected(&node, &args.node)).await;
     if connected.transpose()?.is_none() && !node::has_connected(&node) {
         return Ok(stopped_early(&args));
     }
-    keyfile::log_identity(node.id(), args.node.merged().has_key());
+    keyfile::log_identity(node.id(), sealing.config.has_key());
     log(summary);
     Reader::new(
         &args,
@@ -103,28 +108,27 @@ fn stopped_early(args: &SubArgs) -> Exit {
     Exit::NoStation
 }
 
+const MEMBER_FLAGS: &str = "on the command line, pass --trust REALM=KEYID, or --sources FILE with [[realm]], name = \"REALM\" and members = [\"NODEID\"]";
 const WILDCARDS: &str = "* matches one whole segment, and a final ** matches one or more";
 
-/// Loads the sources file, if `sources` needs one.
-fn allowed_publishers(args: &SubArgs, sources: &Sources) -> Result<SourcesFile, Failure> {
+/// Loads the sources file, if `sources` needs one and the run has one.
+fn allowed_publishers(args: &SubArgs, sources: &Sources) -> Result<Option<SourcesFile>, Failure> {
     if !sources.needs_lookups() {
-        return Ok(SourcesFile::default());
+        return Ok(None);
     }
     let realm = realm::name(args.node.realm.as_deref(), &args.filter);
     if args.node.trusts(RealmId::of_name(realm)) {
         return match args.sources {
-            None => Ok(SourcesFile::default()),
+            None => Ok(None),
             Some(_) => Err(Failure::usage(format!(
                 "cannot subscribe: both --sources and a trusted key define the members of {realm:?}. keep one of the two"
             ))),
         };
     }
     let Some(file) = args.sources.as_ref().or(args.node.file.sources.as_ref()) else {
-        return Err(Failure::usage(format!(
-            "cannot subscribe: the members are unknown. pass --trust {realm}=KEYID, or --sources FILE with [[realm]], name = {realm:?} and members = [\"NODEID\"], or set node.trust or node.sources in the configuration"
-        )));
+        return Ok(None);
     };
     let publishers = SourcesFile::load(file)?;
     publishers.check(file, realm, sources)?;
-    Ok(publishers)
+    Ok(Some(publishers))
 }

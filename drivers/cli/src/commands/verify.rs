@@ -15,7 +15,7 @@ use tidings_common::formats::parse::counted;
 use tidings_common::json::VerifyError;
 use tidings_common::json::internal::{Fault, Remark};
 use tidings_common::node::audit::{Audit, AuditError, Files, Names, Options, Passed};
-use tidings_tokio::{Node, NodeError, StaticResolver};
+use tidings_tokio::{Node, NodeError};
 
 use self::input::{Input, Progress};
 use self::report::Style;
@@ -164,7 +164,7 @@ fn with_node<T>(
 ) -> Result<T, Failure> {
     let runtime = runtime::start()?;
     let result = runtime.block_on(async {
-        let node = node::start_with(settings, StaticResolver::new())?;
+        let node = node::start_with(settings)?;
         node::connected(&node, args).await?;
         let result = check(Some(&node));
         node.close().await;

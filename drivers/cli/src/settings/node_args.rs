@@ -47,9 +47,6 @@ pub(crate) struct NodeArgs {
     /// Keepalive interval, 1s to 1h; two missed answers close the link [default: 30s]
     #[arg(long, value_name = "TIME", value_parser = parse::probe)]
     pub(crate) probe: Option<Duration>,
-    /// Whether members depend on this node, so that it must return to a station promptly.
-    #[arg(skip)]
-    pub(crate) is_service: bool,
 }
 
 impl NodeArgs {

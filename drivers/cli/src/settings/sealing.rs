@@ -34,7 +34,7 @@ pub(crate) struct SealArgs {
     /// Group keys from tidings group keygen; topics that they cover are always sealed
     #[arg(long, value_name = "FILE", value_parser = parse::path_flag())]
     pub(crate) keys: Option<PathBuf>,
-    /// The group to use [default: the longest prefix that covers the topic or filter]
+    /// The only group to use [default: for each topic, the longest prefix that covers it]
     #[arg(long, value_name = "PREFIX")]
     pub(crate) group: Option<String>,
     #[command(flatten)]

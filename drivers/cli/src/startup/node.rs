@@ -1,6 +1,5 @@
 //! Starts and connects the node of a subcommand.
 
-use std::path::Path;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -8,9 +7,9 @@ use tidings::code::{DiagnosticCode, HandshakeRefusal};
 use tidings::{LinkError, LinkState};
 use tidings_common::NodeSettings;
 use tidings_common::files::NodeConfig;
-use tidings_common::internal::{first_link_while_advancing, plus_round_trips};
+use tidings_common::internal::{Extras, first_link_while_advancing, plus_round_trips, target_with};
 use tidings_common::node::{Log, Subject};
-use tidings_tokio::{Node, NodeBuilder, StaticResolver, TlsFault, WaitError};
+use tidings_tokio::{Node, NodeBuilder, TlsFault, WaitError};
 
 use super::failure::start_failure;
 use crate::settings::node_args::NodeArgs;
@@ -29,34 +28,38 @@ pub(crate) const CLOSE_AFTER_SIGNAL: Duration = Duration::from_millis(300);
 pub(crate) const SYSTEM_TOPIC: &str =
     "topics that begin with _ belong to the system. choose another";
 
-/// Starts a node that connects to the configured stations. A node that `publishes` resends, and
-/// with a key file it also records its epochs.
-pub(crate) fn start(
+/// Starts a node that publishes. It resends for the time of `--wait`, and with a key file it fails
+/// at once if it cannot record its epochs.
+pub(crate) fn start_publisher(
     args: &NodeArgs,
-    publishes: bool,
-    resolver: StaticResolver,
+    config: NodeConfig,
+    mut extras: Extras,
 ) -> Result<Node, Failure> {
-    let settings = match publishes {
-        true => publisher_settings(args, None)?.resend_for(outage_timeout(args)),
-        false => args.merged().subscriber()?,
-    };
-    let settings = match args.is_service {
-        true => settings.configure(tidings::ClientConfig::retry_promptly),
-        false => settings,
-    };
-    start_with(settings, resolver)
+    let missing = args.epoch_file().filter(|file| !file.exists());
+    // With an outbox, `--wait` only limits the drain at the end.
+    let resend_for = args.wait.filter(|_| config.outbox.is_none());
+    extras.claims_epochs = true;
+    let settings = settings(config, extras)?;
+    if let Some(file) = missing {
+        log(format_args!("created epoch file {}", file.display()));
+    }
+    start_with(settings.resend_for(resend_for.unwrap_or(OUTAGE_TIMEOUT)))
 }
 
-/// The folder of an outbox, and the interval of its tallies.
-type Outbox<'a> = (&'a Path, Option<Duration>);
+/// Starts a node that only reads, so that `--epochs` does not concern it.
+pub(crate) fn start_reader(mut config: NodeConfig, extras: Extras) -> Result<Node, Failure> {
+    config.epochs = None;
+    start_with(settings(config, extras)?)
+}
 
-/// Starts a publisher with an outbox.
-pub(crate) fn start_storing(
-    args: &NodeArgs,
-    outbox: Outbox<'_>,
-    resolver: StaticResolver,
-) -> Result<Node, Failure> {
-    start_with(publisher_settings(args, Some(outbox))?, resolver)
+fn settings(config: NodeConfig, extras: Extras) -> Result<NodeSettings, Failure> {
+    let settings = target_with(config, extras).settings();
+    settings.map_err(|error| Failure::usage(error.to_string()))
+}
+
+/// Starts a node at the lower level, which joins no group, does not resend and writes no file.
+pub(crate) fn start(args: &NodeArgs) -> Result<Node, Failure> {
+    start_with(args.merged().subscriber()?)
 }
 
 /// The subcommands report outages and outcomes in their own words.
@@ -68,11 +71,8 @@ pub(crate) fn log_sink() -> Log {
     })
 }
 
-pub(crate) fn start_with(
-    settings: NodeSettings,
-    resolver: StaticResolver,
-) -> Result<Node, Failure> {
-    let builder = NodeBuilder::from(settings.log_with(log_sink())).resolver(resolver);
+pub(crate) fn start_with(settings: NodeSettings) -> Result<Node, Failure> {
+    let builder = NodeBuilder::from(settings.log_with(log_sink()));
     // Only a distributor gives that diagnostic a reason.
     let builder = builder.on_report(|report| {
         if report.code == DiagnosticCode::ClockJumped && !report.reason.is_empty() {
@@ -86,22 +86,6 @@ pub(crate) fn start_with(
         }
     });
     builder.start().map_err(|error| start_failure(&error))
-}
-
-fn publisher_settings(
-    args: &NodeArgs,
-    outbox: Option<Outbox<'_>>,
-) -> Result<NodeSettings, Failure> {
-    let missing = args.epoch_file().filter(|file| !file.exists());
-    let mut config = args.merged();
-    if let Some((folder, tally)) = outbox {
-        (config.outbox, config.tally) = (Some(folder.to_owned()), tally);
-    }
-    let settings = config.publisher()?;
-    if let Some(file) = missing {
-        log(format_args!("created epoch file {}", file.display()));
-    }
-    Ok(settings)
 }
 
 /// Closes the node. A signal shortens the wait for its links.

@@ -1,41 +1,41 @@
-//! Selects the sealed group of a `pub` or `sub` run.
+//! Selects the sealed groups of a `pub` or `sub` run, and waits for their keys.
+//!
+//! A library's node joins every group of its configuration. A run has only one topic or filter, so
+//! it leaves out the groups that cannot concern it, and does not depend on their distributor.
+
+use std::path::Path;
 
 use tidings::code::UnopenedReason;
-use tidings::{Group, GroupId, NodeId, RealmId, Refusal, WallMs};
-use tidings_common::files::{GrantSource, load_group_keys};
-use tidings_tokio::{Node, NodeError, SharedKeys, StaticResolver};
+use tidings::internal::{Coverage, coverage, expect_waiting_calls};
+use tidings::{GroupId, RealmId, Refusal, WallMs};
+use tidings_common::files::{GrantSource, NodeConfig, load_group_keys};
+use tidings_common::internal::{Extras, check_granted_group, join_granted_group};
+use tidings_common::node::Driver;
+use tidings_tokio::{Node, NodeError, SharedKeys};
 
 use super::node;
 use crate::settings::node_args::NodeArgs;
 use crate::settings::sealing::SealArgs;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
+use crate::terminal::stderr::log;
 
-/// The secrets of a run and the group that it uses.
-#[derive(Debug, Default)]
+/// The target of a run, with only the groups that the run uses.
+#[derive(Debug)]
 pub(crate) struct Sealing {
-    pub(crate) keys: Vec<SharedKeys>,
-    /// The group's prefix. `None` means that nothing is sealed.
-    pub(crate) prefix: Option<String>,
-    /// The group and its grants, if the keys come from a distributor.
-    pulled: Option<(Group, GrantSource)>,
+    /// Its `group` is set only if that group's keys come from a distributor.
+    pub(crate) config: NodeConfig,
+    pub(crate) extras: Extras,
+    /// The group that the run cannot do without: that of `--group`, or else the narrowest one that
+    /// covers the whole topic or filter.
+    pub(crate) required: Option<String>,
 }
 
 impl Sealing {
-    /// A resolver that provides these keys.
-    pub(crate) fn resolver(&self) -> StaticResolver {
-        let keys = self.keys.iter().cloned();
-        keys.fold(StaticResolver::new(), StaticResolver::group)
-    }
-
-    /// Joins the group, if there is one. With a distributor, this waits for the first keys.
-    pub(crate) async fn join(
-        &self,
-        node: &Node,
-        args: &NodeArgs,
-        realm: RealmId,
-    ) -> Result<(), Failure> {
-        let (Some(group), Some((_, grants))) = (self.begin_join(node, realm)?, &self.pulled) else {
+    /// Joins the group that has a distributor. If the run requires it, this waits for its keys.
+    pub(crate) async fn join(&self, node: &Node, args: &NodeArgs) -> Result<(), Failure> {
+        let joined = self.begin_join(node)?.filter(|_| self.requires_grant());
+        let Some((group, grants)) = joined.zip(self.config.grants()) else {
             return Ok(());
         };
         node::wait_for_station(node, args, args.wait).await?;
@@ -55,27 +55,36 @@ impl Sealing {
     }
 
     /// Like [`join`](Self::join), but it does not wait.
-    pub(crate) fn begin_join(
-        &self,
-        node: &Node,
-        realm: RealmId,
-    ) -> Result<Option<GroupId>, Failure> {
-        let Some(prefix) = &self.prefix else {
+    pub(crate) fn begin_join(&self, node: &Node) -> Result<Option<GroupId>, Failure> {
+        let Some(prefix) = &self.config.group else {
             return Ok(None);
         };
-        let joined = match self.pulled.clone() {
-            Some((group, grants)) => node.join_with_grants(group, grants),
-            None => node
-                .join_group(Group::new(realm, prefix))
-                .map_err(Into::into),
-        };
-        joined.map(Some).map_err(|error| match error {
-            NodeError::Refused(reason) => Failure::usage(format!(
+        match join_granted_group(node) {
+            Ok(group) => {
+                node.lock_client(expect_waiting_calls);
+                Ok(group)
+            }
+            Err(error) if !self.requires_grant() => {
+                warn_of_unusable_group(&error);
+                Ok(None)
+            }
+            Err(NodeError::Refused(reason)) => Err(Failure::usage(format!(
                 "cannot join group {prefix:?}: {reason}. choose another"
-            )),
-            other => Failure::usage(other.to_string()),
-        })
+            ))),
+            Err(other) => Err(Failure::usage(other.to_string())),
+        }
     }
+
+    fn requires_grant(&self) -> bool {
+        self.required.is_some() && self.required == self.config.group
+    }
+}
+
+/// The run continues for its other topics, and reports each fact that it cannot open.
+fn warn_of_unusable_group(error: &NodeError) {
+    log(format_args!(
+        "warning: continuing without the group: {error}"
+    ));
 }
 
 /// Ends a run whose wait for keys has failed.
@@ -96,105 +105,143 @@ pub(crate) fn no_keys(error: &NodeError) -> Failure {
     Failure::new(Exit::Refused, line)
 }
 
-/// Selects the group for a topic or filter: the one in `--group`, or else the longest matching
-/// prefix among `node.group` and the keys file. A keys file that the command line names must
-/// contain a match. A configured file need not.
+/// Selects the groups for the topic or filter `name`: the one in `--group`, or else those among
+/// `node.group` and the keys file that have some of its topics. A keys file that the command line
+/// names must contain such a group. A configured file need not.
 pub(crate) fn choose(
     args: &SealArgs,
     node: &NodeArgs,
     realm: RealmId,
     name: &str,
 ) -> Result<Sealing, Failure> {
-    let (named, mut grants) = (
-        args.keys.as_deref(),
-        args.pull.grant.clone().map(GrantSource::File),
-    );
-    let file = named.or(node.file.keys.as_deref());
-    let keys = file.map(load_group_keys).transpose()?.unwrap_or_default();
-    let has_narrower = |prefix: &str| {
-        let mut covering = keys
-            .iter()
-            .filter(|keys| keys.realm() == realm && keys.covers(name));
-        covering.any(|keys| keys.prefix().len() > prefix.len())
-    };
-    let configured = node.file.group.as_deref();
-    let fitting = configured.filter(|prefix| covers(prefix, name) && !has_narrower(prefix));
-    let wanted = args.group.as_deref().or(fitting);
-    // With both a grant and a keys file, the grant is only for the configured group.
-    if named.is_none() && (wanted == configured || node.file.keys.is_none()) {
-        grants = grants.or_else(|| node.file.grants());
+    let file = args.keys.as_deref().or(node.file.keys.as_deref());
+    let mut keys = file.map(load_group_keys).transpose()?.unwrap_or_default();
+    keys.retain(|keys| keys.realm() == realm);
+    let in_file = Vec::from_iter(keys.iter().map(SharedKeys::prefix));
+
+    let selection = Selection::new(args, &node.file, &in_file, name);
+    let granted = selection.granted(args, &node.file, &in_file);
+    let is_shared = |prefix: &str| selection.includes(prefix) && Some(prefix) != granted;
+    let group_keys = Vec::from_iter(keys.iter().filter(|it| is_shared(it.prefix())).cloned());
+    match selection.required {
+        Some(prefix) if granted == Some(prefix) && !selection.includes(prefix) => {
+            return Err(Failure::usage(format!(
+                "cannot use group {prefix:?}: it does not cover {name:?}. choose a prefix of that"
+            )));
+        }
+        Some(prefix)
+            if granted != Some(prefix) && !(is_shared(prefix) && in_file.contains(&prefix)) =>
+        {
+            return Err(selection.missing_keys(file, &in_file));
+        }
+        None if args.keys.is_some() && group_keys.is_empty() => {
+            return Err(selection.missing_keys(file, &in_file));
+        }
+        _ => {}
     }
-    if let Some((prefix, grants)) = wanted.zip(grants) {
-        let group = pulled_group(args.pull.distributor, node, realm, prefix, name)?;
-        return Ok(Sealing {
-            keys: Vec::new(),
-            prefix: Some(prefix.to_owned()),
-            pulled: Some((group, grants)),
-        });
-    }
-    let Some(file) = file else {
-        return match wanted {
-            Some(prefix) => Err(Failure::usage(format!(
-                "cannot use group {prefix:?}: its keys are missing. give --keys FILE; tidings group keygen makes one. with a distributor, give --grant FILE"
-            ))),
-            None => Ok(Sealing::default()),
-        };
-    };
-    let here = keys.iter().filter(|keys| keys.realm() == realm);
-    let fitting = here.filter(|keys| wanted.is_none_or(|prefix| keys.prefix() == prefix));
-    let covering = fitting.filter(|keys| keys.covers(name));
-    let prefix = covering
-        .max_by_key(|keys| keys.prefix().len())
-        .map(|keys| keys.prefix().to_owned());
-    if prefix.is_none() && (named.is_some() || wanted.is_some()) {
-        let here = keys.iter().filter(|keys| keys.realm() == realm);
-        let here: Vec<&str> = here.map(SharedKeys::prefix).collect();
-        let which = match (&here[..], wanted) {
-            ([], _) => "no group of this realm. name theirs with --realm".to_owned(),
-            (all, Some(prefix)) if !all.contains(&prefix) => {
-                format!("no group {prefix:?} but {}. omit --group", all.join(", "))
-            }
-            (all, _) => format!(
-                "keys for topics at or below {}. choose a topic or filter there, or another file",
-                all.join(", ")
-            ),
-        };
-        return Err(Failure::usage(format!(
-            "cannot seal or open {name:?}: {} holds {which}",
-            file.display()
-        )));
+
+    let mut config = node.merged();
+    config.realm.clone_from(&node.realm);
+    config.group = granted.map(str::to_owned);
+    config.grant = args.pull.grant.clone().or_else(|| node.file.grant.clone());
+    if granted != selection.required
+        && let Err(error) = check_granted_group(&config)
+    {
+        warn_of_unusable_group(&error.into());
+        config.group = None;
     }
     Ok(Sealing {
-        keys,
-        prefix,
-        pulled: None,
+        config,
+        extras: Extras {
+            group_keys,
+            distributor: args.pull.distributor,
+            ..Extras::default()
+        },
+        required: selection.required.map(str::to_owned),
     })
 }
 
-/// The group to pull keys for.
-fn pulled_group(
-    distributor: Option<NodeId>,
-    node: &NodeArgs,
-    realm: RealmId,
-    prefix: &str,
-    name: &str,
-) -> Result<Group, Failure> {
-    let group = Group::new(realm, prefix);
-    let why = match distributor {
-        _ if !covers(prefix, name) => {
-            &format!("it does not cover {name:?}. choose a prefix of that")
-        }
-        _ if !node.merged().has_key() => "a grant belongs to one node. add that node's --key FILE",
-        Some(distributor) => return Ok(group.pin_distributor(distributor)),
-        None if node.trusts(realm) => return Ok(group.pull_keys()),
-        None => "its distributor is unknown. add --trust REALM=KEYID, or --distributor NODEID",
-    };
-    Err(Failure::usage(format!(
-        "cannot use group {prefix:?}: {why}"
-    )))
+/// Which groups concern a topic or filter.
+struct Selection<'a> {
+    name: &'a str,
+    /// See [`Sealing::required`].
+    required: Option<&'a str>,
+    /// Whether `--group` excludes all other groups.
+    is_exclusive: bool,
 }
 
-/// Whether a topic or filter lies at or below `prefix`.
-fn covers(prefix: &str, name: &str) -> bool {
-    format!("{name}/").starts_with(&format!("{prefix}/"))
+impl<'a> Selection<'a> {
+    fn new(args: &'a SealArgs, config: &'a NodeConfig, in_file: &[&'a str], name: &'a str) -> Self {
+        let known = in_file.iter().copied().chain(config.group.as_deref());
+        let narrowest = known
+            .filter(|prefix| coverage(prefix, name) == Coverage::Whole)
+            .max_by_key(|prefix| prefix.len());
+        Self {
+            name,
+            required: args.group.as_deref().or(narrowest),
+            is_exclusive: args.group.is_some(),
+        }
+    }
+
+    fn includes(&self, prefix: &str) -> bool {
+        let is_required = self.required == Some(prefix);
+        match coverage(prefix, self.name) {
+            Coverage::Whole => is_required,
+            Coverage::Partial => is_required || !self.is_exclusive,
+            _ => false,
+        }
+    }
+
+    /// The group whose keys the run fetches from a distributor.
+    fn granted(
+        &self,
+        args: &SealArgs,
+        config: &'a NodeConfig,
+        in_file: &[&str],
+    ) -> Option<&'a str> {
+        if args.pull.grant.is_some() {
+            return self.required;
+        }
+        let (grants, configured) = (config.grants()?, config.group.as_deref()?);
+        if self.is_exclusive {
+            // With both a grant and a keys file, the grant is only for the configured group.
+            let applies = self.required == Some(configured) || config.keys.is_none();
+            return self.required.filter(|_| applies && args.keys.is_none());
+        }
+        // Like every flag, `--keys` takes precedence over the configuration.
+        if args.keys.is_some()
+            && (self.required == Some(configured) || in_file.contains(&configured))
+        {
+            return None;
+        }
+        // A node shows its pass to the stations when it joins, and needs it for every topic.
+        let has_pass = matches!(grants, GrantSource::Pass(..));
+        (has_pass || self.includes(configured)).then_some(configured)
+    }
+
+    fn missing_keys(&self, file: Option<&Path>, in_file: &[&str]) -> Failure {
+        let Some(file) = file else {
+            return Failure::usage(format!(
+                "cannot use group {:?}: its keys are missing. give --keys FILE; tidings group keygen makes one. with a distributor, give --grant FILE",
+                self.required.unwrap_or(self.name)
+            ));
+        };
+        let all = in_file.join(", ");
+        let which = match self.required {
+            _ if in_file.is_empty() => {
+                "no group of this realm. name theirs with --realm".to_owned()
+            }
+            Some(prefix) if !in_file.contains(&prefix) => {
+                format!("no group {prefix:?} but {all}. omit --group")
+            }
+            _ => format!(
+                "keys for topics at or below {all}. choose a topic or filter there, or another file"
+            ),
+        };
+        Failure::usage(format!(
+            "cannot seal or open {:?}: {} holds {which}",
+            self.name,
+            file.display()
+        ))
+    }
 }

@@ -1,25 +1,26 @@
 //! The `[node]` table of a configuration file.
 
+pub(crate) mod settings;
+
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use tidings::crypto::SecretKey;
-use tidings::{Client, ClientConfig, ClientLimits, Group, KeyId, NodeId, RealmId, Token, topic};
+use tidings::{ClientConfig, ClientLimits, Group, KeyId, NodeId, RealmId, topic};
 use tidings_json::Invitation;
+use tidings_tls::NodeKey;
 
 use super::grants::GrantSource;
 use super::group_keys::load_group_keys;
-use super::key::{epoch_file, load_key, prepare_epochs};
+use super::key::load_key;
 use super::sources::SourcesFile;
-use crate::files::epoch::LateClaim;
+use crate::Clock;
 use crate::formats::node_limits::{self, SOURCE_LIMITS};
 use crate::formats::readers::{
-    DEFAULT_ADDRESS, addresses, file_path, frame, path, placeholder_key, report_setting, trust,
+    addresses, file_path, frame, path, placeholder_key, report_setting, trust,
 };
 use crate::formats::tomlfile::{self, Context, Section};
 use crate::formats::{FileError, parse, realm, signedfile};
-use crate::node::Outbox;
-use crate::{Clock, NodeError, NodeSettings, StaticResolver, generate_key};
 
 /// How long to wait for a missing sequence number. A busy machine may need this for half a ring.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
@@ -71,6 +72,8 @@ pub struct NodeConfig {
     pub probe_every: Option<Duration>,
     /// Supplies the key and the grants, unless `key` and `grant` name files.
     invitation: Option<Invitation>,
+    /// Replaces the key of the invitation, or a temporary one.
+    own_key: Option<NodeKey>,
     replication_factor: Option<usize>,
     order_timeout: Option<Duration>,
     max_frame: Option<u32>,
@@ -97,6 +100,7 @@ impl Default for NodeConfig {
             tally: None,
             probe_every: None,
             invitation: None,
+            own_key: None,
             replication_factor: None,
             order_timeout: None,
             max_frame: None,
@@ -133,7 +137,8 @@ impl NodeConfig {
         config.map_err(refuse)
     }
 
-    /// Reads the output of `tidings invite --json`. Set `key` if the invitation has none.
+    /// Reads the output of `tidings invite --json`. If the invitation has no key, set `key` or call
+    /// [`with_key`](Self::with_key).
     ///
     /// The invitation's key has no epoch file, so the node takes its epochs from the clock alone.
     ///
@@ -163,10 +168,21 @@ impl NodeConfig {
         }
     }
 
+    /// Uses a key from memory in place of the configured one. A pass has no key of its own, and
+    /// neither has an invitation that was made with `--id`.
+    ///
+    /// Such a key has no epoch file, so `epochs` must not be set.
+    #[must_use]
+    pub fn with_key(mut self, key: SecretKey) -> Self {
+        self.key = None;
+        self.own_key = Some(NodeKey::new(key));
+        self
+    }
+
     /// Whether the node keeps its id from run to run.
     #[doc(hidden)]
     pub fn has_key(&self) -> bool {
-        self.key.is_some() || self.invited_key().is_some()
+        self.key.is_some() || self.own_key.is_some() || self.invited_key().is_some()
     }
 
     fn invited_key(&self) -> Option<SecretKey> {
@@ -186,153 +202,10 @@ impl NodeConfig {
         self.grant.clone().map(GrantSource::File).or_else(invited)
     }
 
-    /// The settings of a node like that of `tidings pub`. Beyond those of a
-    /// [`subscriber`](Self::subscriber), it resends, records the epochs of its key, and opens
-    /// the outbox.
-    ///
-    /// # Errors
-    /// The errors of `subscriber`, or the epoch file or the outbox cannot be used.
-    pub fn publisher(&self) -> Result<NodeSettings, FileError> {
-        let mut settings = self.subscriber()?.resend_for(Self::RESEND_FOR);
-        settings.context.outbox = self.open_outbox(&settings)?;
-        let Some((key, epochs)) = self.epoch_file()? else {
-            return Ok(settings);
-        };
-        prepare_epochs(key, &epochs)?;
-        Ok(settings.epoch_file(epochs))
-    }
-
-    fn open_outbox(&self, settings: &NodeSettings) -> Result<Option<Outbox>, FileError> {
-        self.tally
-            .map(check_tally)
-            .transpose()
-            .map_err(|why| FileError::new(format!("cannot use this interval of tallies: {why}")))?;
-        let Some(folder) = &self.outbox else {
-            if self.tally.is_some() {
-                return Err(FileError::new(
-                    "cannot make tallies without an outbox. add --outbox DIR or node.outbox",
-                ));
-            }
-            return Ok(None);
-        };
-        if !self.has_key() {
-            return Err(FileError::new(
-                "cannot use an outbox with a temporary key, because no later run could send its facts. add --key FILE or node.key",
-            ));
-        }
-        crate::secrets::check(&folder.to_string_lossy()).map_err(FileError::new)?;
-        Outbox::open(folder, settings.node_id(), self.outbox_bytes, self.tally).map(Some)
-    }
-
-    /// The key file and its epoch file. A temporary key has neither.
-    fn epoch_file(&self) -> Result<Option<(&Path, PathBuf)>, FileError> {
-        match (&self.key, self.epochs.clone()) {
-            (Some(key), epochs) => Ok(Some((key, epochs.unwrap_or_else(|| epoch_file(key))))),
-            (None, Some(_)) => Err(FileError::new(
-                "cannot record epochs: a temporary key has none. add --key FILE or node.key, or omit --epochs and node.epochs",
-            )),
-            (None, None) => Ok(None),
-        }
-    }
-
-    /// The settings of `Node::open`. The node writes no file but its outbox before its first
-    /// publication, and joins a group with a grant once it runs.
-    pub(crate) fn for_open(&self) -> Result<NodeSettings, FileError> {
-        let (grant, mut rest) = (self.granted_group()?, self.clone());
-        rest.group.take_if(|_| grant.is_some());
-        let mut settings = rest.subscriber()?;
-        settings.context.grant = grant;
-        settings.context.lacks_keys = rest.group.is_some() && self.keys.is_none();
-        settings.context.outbox = self.open_outbox(&settings)?;
-        let Some((key, epochs)) = self.epoch_file()? else {
-            return Ok(settings);
-        };
-        settings.late_claim = Some(LateClaim {
-            key: key.to_owned(),
-            prepare: |key, epochs| prepare_epochs(key, epochs).map_err(|error| error.to_string()),
-            is_done: false.into(),
-        });
-        Ok(settings.epoch_file(epochs))
-    }
-
-    /// The group whose keys come from a distributor, and its grants.
-    pub(crate) fn granted_group(&self) -> Result<Option<(Group, GrantSource)>, FileError> {
-        let Some(((realm, prefix), grants)) = self.named_group().zip(self.grants()) else {
-            return Ok(None);
-        };
-        let why = match self.has_key() {
-            false if self.invitation.is_some() => {
-                "this invitation has no key. open it with the key whose id was invited"
-            }
-            false => "a grant belongs to one node. add that node's key as node.key",
-            true if self.trust.iter().all(|(trusted, _)| *trusted != realm) => {
-                "its distributor is unknown. add the realm's key as node.trust"
-            }
-            true => return Ok(Some((Group::new(realm, prefix).pull_keys(), grants))),
-        };
-        Err(FileError::new(format!(
-            "cannot use group {prefix:?}: {why}"
-        )))
-    }
-
     pub(crate) fn named_group(&self) -> Option<(RealmId, &str)> {
         let prefix = self.group.as_deref()?;
         let realm = RealmId::of_name(realm::name(self.realm.as_deref(), prefix));
         Some((realm, prefix))
-    }
-
-    /// The settings of a node like that of `tidings sub`. It writes no file.
-    ///
-    /// Its resolver holds the group keys and the sources. The node joins `group` and every group of
-    /// the keys file, so it refuses to publish there unsealed. `join_group` returns such a group's
-    /// id. For a group with a grant, pass it the result of [`joined_group`](Self::joined_group).
-    ///
-    /// # Errors
-    /// A file or an address cannot be used.
-    pub fn subscriber(&self) -> Result<NodeSettings, FileError> {
-        let key = match (&self.key, self.invited_key()) {
-            (Some(file), _) => load_key(file)?,
-            (None, Some(key)) => key,
-            (None, None) => generate_key().map_err(|error| FileError::new(error.to_string()))?,
-        };
-        let group = self.joined_group(key.node_id())?;
-        let mut settings = NodeSettings::new(key).configure(|config| self.core(config));
-        let default = self.stations.is_empty().then_some(DEFAULT_ADDRESS);
-        for address in self.stations.iter().map(String::as_str).chain(default) {
-            settings = settings
-                .station(address)
-                .map_err(|error| FileError::new(format!("cannot use station {error}")))?;
-        }
-        let mut resolver = StaticResolver::new();
-        if let Some(file) = &self.keys {
-            for keys in load_group_keys(file)? {
-                settings
-                    .groups
-                    .push(Group::new(keys.realm(), keys.prefix()));
-                resolver = resolver.group(keys);
-            }
-        }
-        settings.groups.extend(group);
-        if let Some(file) = &self.sources {
-            resolver = SourcesFile::load(file)?.add_to(resolver);
-        }
-        settings = settings.resolver(resolver);
-        settings.context.knows_members = self.sources.is_some();
-        settings.context.realm = self.realm.as_deref().map(RealmId::of_name);
-        Ok(settings)
-    }
-
-    /// A client for a driver of your own, and the clock for its calls. It has the settings of a
-    /// [`subscriber`](Self::subscriber), and resends.
-    ///
-    /// The driver dials `stations` by their index. It answers the questions about the files `keys`
-    /// and `sources`, and stores the epochs if it needs to. It has no outbox.
-    ///
-    /// # Errors
-    /// A file, an address or a setting cannot be used.
-    pub fn client(&self) -> Result<(Client, Clock), NodeError> {
-        let parts = self.subscriber()?.resend_for(Self::RESEND_FOR).build()?;
-        Ok((parts.client, parts.clock))
     }
 
     /// The request that joins `group`, with the grants that `node` can use now.
@@ -344,12 +217,8 @@ impl NodeConfig {
         let Some((realm, prefix)) = self.named_group() else {
             return Ok(None);
         };
-        let group = Group::new(realm, prefix);
-        let Some(source) = self.grants() else {
-            return Ok(Some(group));
-        };
-        let grants = source.usable(node, Clock::start().now().wall)?;
-        Ok(Some(group.pull_keys().token(Token::new(grants.concat()))))
+        let granted = self.joined_group_at(node, Clock::start().now().wall)?;
+        Ok(granted.or_else(|| Some(Group::new(realm, prefix))))
     }
 
     /// Reads and validates the table.
@@ -484,7 +353,7 @@ mod tests {
     use tidings::{Publish, Refusal};
 
     use super::*;
-    use crate::files::{create_group_keys, create_key};
+    use crate::files::{create_group_keys, create_key, epoch_file};
 
     fn load(folder: &Path, text: &str) -> Result<NodeConfig, FileError> {
         std::fs::write(folder.join("node.toml"), text).unwrap();

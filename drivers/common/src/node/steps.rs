@@ -7,7 +7,7 @@ mod bindings;
 pub(crate) mod distance;
 mod failures;
 pub(crate) mod finishing;
-mod grants;
+pub(crate) mod grants;
 mod log;
 #[cfg(feature = "outbox")]
 pub mod outbox;
@@ -18,7 +18,7 @@ mod position;
 mod read;
 mod reading;
 mod sending;
-mod target;
+pub(crate) mod target;
 mod wait;
 
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};

@@ -6,7 +6,7 @@ use futures_util::{StreamExt, stream};
 use tidings::LinkState;
 use tidings::internal::issuer::{Answers, Job, SentTerms, Step};
 use tidings::record::{Query, Record, RecordError};
-use tidings_tokio::{Node, StaticResolver};
+use tidings_tokio::Node;
 
 use super::issuer::Issuer;
 use super::list::List;
@@ -41,7 +41,7 @@ impl Stations {
 
     pub(super) fn start(args: NodeArgs) -> Result<Self, Failure> {
         Ok(Self {
-            node: node::start(&args, false, StaticResolver::new())?,
+            node: node::start(&args)?,
             args,
             awaited: Vec::new(),
         })

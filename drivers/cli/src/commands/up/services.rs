@@ -102,7 +102,6 @@ impl Services<'_> {
             config: Some(self.folder.operator_file()),
             stations: Vec::from_iter(self.only_station.clone()),
             key,
-            is_service: true,
             ..NodeArgs::default()
         };
         args.apply_config().map(|()| args)

@@ -17,6 +17,17 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
 type Grants = Vec<Vec<u8>>;
 
+/// Joins the group of the node's target, if its keys come from a distributor.
+///
+/// # Errors
+/// As for [`join_with_grants`].
+pub fn join_granted_group(node: &impl Driver) -> Result<Option<GroupId>, NodeError> {
+    let Some((group, grants)) = node.context().grant.clone() else {
+        return Ok(None);
+    };
+    join_with_grants(node, group, grants).map(Some)
+}
+
 /// Joins `group` with the grants of `source`. A thread loads a file again when it changes, and
 /// warns when a grant ends soon.
 ///
@@ -82,6 +93,22 @@ impl NodeConfig {
         };
         let token = Token::new(source.usable(node, at)?.concat());
         Ok(Some(Group::new(realm, prefix).pull_keys().token(token)))
+    }
+}
+
+impl Context {
+    /// The request that joins the target's group, with the grants that `node` can use at `now`.
+    #[allow(dead_code, reason = "the endpoint calls it")]
+    pub(crate) fn granted_group(
+        &self,
+        node: NodeId,
+        now: WallMs,
+    ) -> Result<Option<Group>, FileError> {
+        let Some((group, source)) = &self.grant else {
+            return Ok(None);
+        };
+        let token = Token::new(source.usable(node, now)?.concat());
+        Ok(Some(group.clone().token(token)))
     }
 }
 

@@ -35,7 +35,7 @@ impl Log {
         }
     }
 
-    pub(super) fn warn(self, subject: Subject, text: fmt::Arguments<'_>) {
+    pub(crate) fn warn(self, subject: Subject, text: fmt::Arguments<'_>) {
         match self.0 {
             Some(sink) => sink(subject, text),
             None if tracing::dispatcher::get_default(|to| to.is::<NoSubscriber>()) => {

@@ -6,8 +6,10 @@ use tidings::LinkError;
 use tidings_json::Invitation;
 use tidings_tls::TlsFault;
 
+use super::grants::join_granted_group;
 use super::wait::{self, Wait};
-use super::{Driver, Subject, join_with_grants};
+use super::{Driver, Subject};
+use crate::files::node::settings::Extras;
 use crate::files::{FileError, NodeConfig};
 use crate::node::error::link_failure;
 use crate::{NodeError, NodeSettings, StationAddress, WaitError};
@@ -31,16 +33,29 @@ pub struct Target(Kind);
 enum Kind {
     Address(String),
     Config(Box<Result<NodeConfig, FileError>>),
+    /// A configuration, and what the command's flags add to it.
+    Flags(Box<(NodeConfig, Extras)>),
     File(PathBuf),
     Settings(Box<NodeSettings>),
 }
 
 impl Target {
-    /// Reads the target's files.
+    /// Turns the target into the settings of its node, as `Node::open` does. It reads the files
+    /// that the target names, and opens its outbox.
+    ///
+    /// Change the settings if you need to, and pass them to `Node::open` or `endpoint::open`.
+    /// Only those two join a group whose keys come from a distributor.
     ///
     /// # Errors
     /// A file or an address cannot be used.
-    #[doc(hidden)]
+    ///
+    /// # Examples
+    /// ```
+    /// # use std::time::Duration;
+    /// let settings = tidings_common::Target::from("tcp://127.0.0.1:7400").settings()?;
+    /// let impatient = settings.resend_for(Duration::from_secs(10));
+    /// # Ok::<(), tidings_common::NodeError>(())
+    /// ```
     pub fn settings(self) -> Result<NodeSettings, NodeError> {
         self.settings_with(|_| {})
     }
@@ -52,24 +67,48 @@ impl Target {
         self,
         change: impl FnOnce(&mut NodeConfig),
     ) -> Result<NodeSettings, NodeError> {
-        let open = |mut config: NodeConfig| {
-            change(&mut config);
-            config.for_open()
-        };
-        let settings = match self.0 {
+        let (mut config, extras) = match self.0 {
             Kind::Address(address) => {
                 StationAddress::parse(&address)?;
-                let mut config = NodeConfig::default();
-                config.stations.push(address);
-                open(config)?
+                (with_station(address), Extras::default())
             }
-            Kind::Config(config) => open((*config)?)?,
-            Kind::File(file) => open(NodeConfig::load(file)?)?,
-            Kind::Settings(settings) => *settings,
+            Kind::Config(config) => ((*config)?, Extras::default()),
+            Kind::File(file) => (NodeConfig::load(file)?, Extras::default()),
+            Kind::Flags(flags) => *flags,
+            Kind::Settings(settings) => {
+                return Ok(settings.configure(|config| {
+                    let config = config.retry_promptly();
+                    config.resend_by_default(NodeConfig::RESEND_FOR)
+                }));
+            }
         };
-        let settings = settings.configure(tidings::ClientConfig::retry_promptly);
-        Ok(settings.configure(|config| config.resend_by_default(NodeConfig::RESEND_FOR)))
+        change(&mut config);
+        Ok(config.for_open(extras)?)
     }
+}
+
+/// The target of `tidings pub` or `tidings sub`.
+pub fn target_with(config: NodeConfig, extras: Extras) -> Target {
+    Target(Kind::Flags(Box::new((config, extras))))
+}
+
+/// Reads an invitation or an address, for a binding that takes no paths. It does not check the
+/// address.
+///
+/// Returns `None` for any other text. That may be a damaged invitation with a key, so the caller's
+/// error must not quote it.
+pub fn parse_target(text: &str) -> Option<Result<NodeConfig, FileError>> {
+    if Invitation::is_json(text) {
+        return Some(NodeConfig::from_invitation(text));
+    }
+    let is_address = text.contains(':') && !text.trim().contains(['"', '\n']);
+    is_address.then(|| Ok(with_station(text.to_owned())))
+}
+
+fn with_station(address: String) -> NodeConfig {
+    let mut config = NodeConfig::default();
+    config.stations.push(address);
+    config
 }
 
 impl From<&str> for Target {
@@ -135,9 +174,7 @@ impl From<NodeSettings> for Target {
 pub fn connect(
     node: &impl Driver,
 ) -> Result<impl FnMut() -> Option<Result<(), NodeError>>, NodeError> {
-    if let Some((group, grants)) = node.context().grant.clone() {
-        join_with_grants(node, group, grants)?;
-    }
+    join_granted_group(node)?;
     if node.context().outbox.is_some() {
         node.lock_client(tidings::internal::expect_waiting_calls);
     }
