@@ -1,5 +1,6 @@
 //! `tidings sub`: prints facts to standard output, and notices and a ledger to standard error.
 
+mod advice;
 pub(super) mod args;
 mod audit;
 mod checkpoints;
@@ -8,6 +9,7 @@ mod journal;
 mod missing;
 mod output;
 mod patience;
+mod position;
 mod print;
 mod reader;
 mod template;

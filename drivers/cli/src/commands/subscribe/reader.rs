@@ -6,20 +6,21 @@ use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::time::Duration;
 
-use tidings::code::{DiagnosticCode, DropReason, SubscribeRefusal};
-use tidings::reader::{PATIENCE, SavePace};
+use tidings::code::{DiagnosticCode, SubscribeRefusal};
+use tidings::reader::PATIENCE;
 use tidings::{Delivery, Item, Notice, StationRef};
 use tidings_common::CheckpointFile;
 use tidings_common::node::Driver;
 use tidings_tokio::Node;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::args::{Source, SubArgs};
+use super::advice::Advice;
+use super::args::SubArgs;
 use super::audit::Audit;
-use super::checkpoints::Checkpoints;
 use super::history::Progress;
 use super::output::Output;
 use super::patience::{Patience, is_locked_out};
+use super::position::Position;
 use super::print::Printer;
 use crate::startup::node::{self, ready};
 use crate::terminal::exit::{Exit, Failure, output_failed};
@@ -30,8 +31,6 @@ use crate::values::realm;
 
 /// How often the status of the subscription and of the output is checked.
 const TICK: Duration = Duration::from_millis(100);
-/// The least time between two saves. Each also syncs the output, and no fact is read meanwhile.
-const SAVE_INTERVAL: Duration = SavePace::INTERVAL.saturating_mul(2);
 /// How often the output is checked while the run ends.
 const DRAIN_TICK: Duration = Duration::from_millis(5);
 /// After a signal, how long to wait for a reader that takes nothing.
@@ -48,22 +47,9 @@ pub(super) struct Reader<'a> {
     printer: Printer,
     output: Output,
     audit: Audit,
-    position_file: Option<CheckpointFile>,
-    checkpoints: Checkpoints,
+    position: Position,
     /// The output offset after the last fact that no later run repeats.
     unrepeatable_until: u64,
-    next_save: Instant,
-    pace: SavePace,
-    /// When the pace last asked for a save.
-    paced_at: Instant,
-    /// Whether an item was handled since then.
-    has_news: bool,
-    /// The output offset at that time, until a save has covered it.
-    unsaved: Option<u64>,
-    /// Whether the position before the first fact still has to be saved.
-    needs_start: bool,
-    /// The number of carriers that was logged last.
-    carriers: usize,
     refused_by_station: bool,
     /// The stations that have refused the history or the tallies.
     not_kept: BTreeSet<StationRef>,
@@ -72,17 +58,7 @@ pub(super) struct Reader<'a> {
     delayed_for: Option<Duration>,
     patience: Patience,
     progress: Progress,
-    logged: LoggedOnce,
-    /// Prepared before the node closes, because closed links report no clock offset.
-    clock_advice: Option<String>,
-}
-
-/// Which of the once-per-run messages have been logged.
-#[derive(Default)]
-struct LoggedOnce {
-    source_refused: bool,
-    unsealed_refused: bool,
-    clock: bool,
+    advice: Advice,
 }
 
 impl<'a> Reader<'a> {
@@ -100,24 +76,15 @@ impl<'a> Reader<'a> {
             printer: Printer::new(args, std::io::stdout().is_terminal()),
             output,
             audit: Audit::new(args.complete.demand()),
-            needs_start: position_file.is_some(),
-            position_file,
-            checkpoints: Checkpoints::default(),
+            position: Position::new(position_file),
             unrepeatable_until: 0,
-            next_save: Instant::now(),
-            pace: SavePace::default(),
-            paced_at: Instant::now(),
-            has_news: false,
-            unsaved: None,
-            carriers: 0,
             refused_by_station: false,
             not_kept: BTreeSet::new(),
             is_caught_up: false,
             delayed_for: None,
             patience: Patience::default(),
             progress: Progress::new(args.history.is_given() || args.resume.is_some()),
-            logged: LoggedOnce::default(),
-            clock_advice: None,
+            advice: Advice::default(),
         }
     }
 
@@ -129,7 +96,7 @@ impl<'a> Reader<'a> {
         self.delayed_for
             .take_if(|_| status.as_ref().is_some_and(|status| status.waiting == 0));
         let node = self.node.clone();
-        self.clock_advice = Some(node::clock_advice(&node, &self.args.node));
+        self.advice.handle_closing(&node, self.args);
         // Closing makes the core report the losses that it was still counting. The wait for the
         // node's links and threads comes after the position is saved.
         ready(node.close());
@@ -166,7 +133,8 @@ impl<'a> Reader<'a> {
         let mut tick = std::pin::pin!(sleep_until(Instant::now()));
         while !self.is_complete() {
             self.check_kept()?;
-            let may_read = self.save_start()? && !self.output.is_full();
+            let may_read = self.position.save_start(&self.subscription, &self.output)?
+                && !self.output.is_full();
             tokio::select! {
                 biased;
                 () = &mut tick => {
@@ -176,7 +144,7 @@ impl<'a> Reader<'a> {
                     self.audit_unsealed();
                     self.log_status();
                     self.progress.show_if_due(self.audit.delivered);
-                    self.save_at_pace()?;
+                    self.position.save_at_pace(&self.subscription, &self.output)?;
                     self.check_served()?;
                     tick.as_mut().reset(Instant::now() + TICK);
                 }
@@ -204,10 +172,8 @@ impl<'a> Reader<'a> {
                 self.log_status();
             }
             self.handle(item);
-            if !self.output.is_file() && self.checkpoints.is_due(self.output.produced()) {
-                self.checkpoint();
-            }
-            if !(self.needs_start || self.is_complete() || self.output.is_full()) {
+            self.position.handle_item(&self.subscription, &self.output);
+            if !(self.position.needs_start() || self.is_complete() || self.output.is_full()) {
                 next = self.queued_item();
             }
         }
@@ -216,23 +182,6 @@ impl<'a> Reader<'a> {
     /// The next item, if it is there without a wait.
     fn queued_item(&mut self) -> Option<Item> {
         ready(self.subscription.next())?.ok()?
-    }
-
-    /// Saves the position at which a station accepts the subscription. Without it, the next run
-    /// could not recover an unread first fact. Returns whether the next item may be read.
-    fn save_start(&mut self) -> Result<bool, Failure> {
-        if !self.needs_start {
-            return Ok(true);
-        }
-        let Some(status) = self.subscription.status() else {
-            return Ok(true);
-        };
-        let has_begun = status.carriers > 0 || status.queued > 0;
-        if has_begun && self.checkpoint() && status.carriers > 0 {
-            self.needs_start = false;
-            self.save()?;
-        }
-        Ok(!self.needs_start || status.queued > 0)
     }
 
     /// Whether `--count` or `--until-now` ends the run.
@@ -275,7 +224,6 @@ impl<'a> Reader<'a> {
     }
 
     fn handle(&mut self, item: Item) {
-        self.has_news = true;
         match item {
             // Both are only evidence. A `Conflict` notice counts the first.
             Item::Fact(fact) if fact.is_conflicting() || fact.is_tally() => {
@@ -317,17 +265,7 @@ impl<'a> Reader<'a> {
                 }
                 self.audit.notice(&notice);
                 self.printer.notice(self.output.buffer(), &notice);
-                if matches!(
-                    *notice,
-                    Notice::Dropped {
-                        reason: DropReason::OutOfDate,
-                        ..
-                    }
-                ) && first_time(&mut self.logged.clock)
-                {
-                    let advice = self.clock_advice.take();
-                    log(advice.unwrap_or_else(|| node::clock_advice(&self.node, &self.args.node)));
-                }
+                self.advice.handle_notice(&notice, &self.node, self.args);
             }
             _ => {}
         }
@@ -353,23 +291,9 @@ impl<'a> Reader<'a> {
         self.args.resume.is_some() && !fact.anycast()
     }
 
-    /// Records the positions after the items handled so far. Returns false if the core requires
-    /// that more items are read first.
-    fn checkpoint(&mut self) -> bool {
-        if self.position_file.is_none() {
-            return true;
-        }
-        let Ok(positions) = self.subscription.position() else {
-            return false;
-        };
-        self.pace = SavePace::after(&positions);
-        self.checkpoints.push(self.output.produced(), positions);
-        true
-    }
-
     fn final_checkpoint(&mut self) {
         for _ in 0..MAX_FINAL_ITEMS {
-            if self.checkpoint() {
+            if self.position.checkpoint(&self.subscription, &self.output) {
                 return;
             }
             match self.queued_item() {
@@ -379,50 +303,6 @@ impl<'a> Reader<'a> {
                 None => return,
             }
         }
-    }
-
-    /// Records the positions when a save is due, and saves until the output has reached them.
-    fn save_at_pace(&mut self) -> Result<(), Failure> {
-        let waited = self.paced_at.elapsed();
-        if waited >= SavePace::INTERVAL
-            && self.pace.is_due(waited, self.has_news)
-            && self.checkpoint()
-        {
-            (self.paced_at, self.has_news) = (Instant::now(), false);
-            self.unsaved = Some(self.output.produced());
-        }
-        match self.unsaved {
-            Some(_) => self.save_if_due(),
-            None => Ok(()),
-        }
-    }
-
-    fn save_if_due(&mut self) -> Result<(), Failure> {
-        if Instant::now() >= self.next_save {
-            self.save()?;
-        }
-        Ok(())
-    }
-
-    /// Saves the newest positions whose output has been consumed and is durable.
-    fn save(&mut self) -> Result<(), Failure> {
-        let Some(file) = &mut self.position_file else {
-            return Ok(());
-        };
-        let consumed = self.output.consumed();
-        self.unsaved.take_if(|offset| *offset <= consumed);
-        let reached = self.checkpoints.advance(consumed);
-        let Some(positions) = reached.filter(|new| Some(&new[..]) != file.checkpoint()) else {
-            return Ok(());
-        };
-        if let Err(error) = Shutdown::saving(|| self.output.sync()) {
-            // A second sync can succeed although the data is gone, so nothing more is saved.
-            self.position_file = None;
-            return output_failed(&error).map(drop);
-        }
-        Shutdown::saving(|| file.save(&positions))?;
-        self.next_save = Instant::now() + SAVE_INTERVAL;
-        Ok(())
     }
 
     /// Handles the items that were queued when the node closed.
@@ -469,7 +349,7 @@ impl<'a> Reader<'a> {
             }
             // A file is complete in a moment, and each save waits for the disk three times.
             if !self.output.is_file() {
-                self.save_if_due()?;
+                self.position.save_if_due(&self.output)?;
             }
             sleep(DRAIN_TICK).await;
             if self.completed() > completed {
@@ -493,7 +373,7 @@ impl<'a> Reader<'a> {
                 break;
             }
         }
-        self.save()
+        self.position.save(&self.output)
     }
 
     fn log_unread(&self) {
@@ -524,12 +404,8 @@ impl<'a> Reader<'a> {
             return;
         }
         for run in self.node.status().refused_in_clear {
-            if first_time(&mut self.logged.unsealed_refused) {
-                log(format_args!(
-                    "refused: fact {} on {} from {} is in the clear. its publisher lacks --keys FILE; further ones are only counted",
-                    run.first, run.topic, run.publisher
-                ));
-            }
+            self.advice
+                .handle_unsealed(run.publisher, &run.topic, run.first);
             if let Some(epoch) = run.epoch {
                 self.audit
                     .refused(run.publisher, epoch, &run.topic, (run.first, run.last));
@@ -538,30 +414,8 @@ impl<'a> Reader<'a> {
     }
 
     fn log_status(&mut self) {
-        let Some(status) = self.subscription.status() else {
-            return;
-        };
-        if status.source_refused > 0 && first_time(&mut self.logged.source_refused) {
-            log(
-                "refused: a fact whose publisher --from does not admit. tidings id KEYFILE prints the id to add, or to pass to tidings realm admit; the ledger counts such facts",
-            );
-            if matches!(self.args.from[..], [Source::Org(_)]) {
-                log(
-                    "hint: org:NAME admits only delegates, and tidings invite makes none. in a realm of tidings up, use --from members",
-                );
-            }
-        }
-        if std::mem::replace(&mut self.carriers, status.carriers) != status.carriers {
-            log(format_args!(
-                "carried by {} of {} stations",
-                status.carriers,
-                self.args.node.stations.len()
-            ));
+        if let Some(status) = self.subscription.status() {
+            self.advice.handle_status(&status, self.args);
         }
     }
-}
-
-/// Sets `flag`, and returns whether it was unset.
-fn first_time(flag: &mut bool) -> bool {
-    !std::mem::replace(flag, true)
 }
