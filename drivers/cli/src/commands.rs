@@ -10,6 +10,7 @@ pub(crate) mod demo;
 pub(crate) mod distributor;
 pub(crate) mod explain;
 pub(crate) mod group;
+mod help;
 pub(crate) mod invite;
 pub(crate) mod manual;
 pub(crate) mod membership;

@@ -12,6 +12,7 @@ mod explain;
 mod files;
 mod first_steps;
 mod guide;
+mod help;
 mod input;
 mod long_lived;
 mod many_members;

@@ -13,6 +13,7 @@ use super::data::DataCommand;
 use super::demo::args::DemoArgs;
 use super::distributor::DistributorCommand;
 use super::group::GroupCommand;
+use super::help;
 use super::invite::InviteArgs;
 use super::membership::{OrgCommand, RealmCommand, RecordCommand};
 use super::outbox::OutboxCommand;
@@ -33,7 +34,7 @@ use crate::values::parse;
 #[derive(Debug, Parser)]
 #[command(name = "tidings", version, arg_required_else_help = true)]
 #[command(
-    after_help = "Exit codes: 0 done, 1 a fact was lost or the ledger does not balance, 2 usage, 3 no station, 4 refused.\n\
+    after_help = "Exit codes: 0 done, 1 a fact may have been lost or a check failed, 2 usage, 3 no station, 4 refused.\n\
     Facts go to standard output, everything else to standard error."
 )]
 pub(crate) struct Cli {
@@ -116,7 +117,9 @@ pub(crate) enum Command {
     /// Show the links, peers, topics, rates and lag of a station, live
     #[cfg(feature = "top")]
     Top(TopArgs),
-    /// Run a private realm from one folder until Ctrl-C: a station, the renewal and a distributor
+    /// Run a private realm from one folder until Ctrl-C
+    ///
+    /// It runs a station, the renewal of memberships and a distributor.
     Up(UpArgs),
     /// Check the signatures and the completeness of a file from sub --json --signed
     Verify(VerifyArgs),
@@ -150,9 +153,10 @@ pub(crate) fn parse() -> Result<Cli, Result<Exit, Failure>> {
     let arguments = Vec::from_iter(arguments.map(|word| word.to_string_lossy().into_owned()));
     refuse_secrets(&arguments).map_err(|why| Err(usage(&why)))?;
     let mut cli = Cli::try_parse().map_err(|error| match error.kind() {
-        ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => print(&error.to_string()),
+        ErrorKind::DisplayHelp => print(&arranged_help(error)),
+        ErrorKind::DisplayVersion => print(&error.to_string()),
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            error.to_string().lines().for_each(stderr::log);
+            arranged_help(error).lines().for_each(stderr::log);
             Ok(Exit::Usage)
         }
         _ => Err(usage(&one_line(&error.to_string()))),
@@ -162,6 +166,12 @@ pub(crate) fn parse() -> Result<Cli, Result<Exit, Failure>> {
         node.apply_config().map_err(Err)?;
     }
     Ok(cli)
+}
+
+/// Parses the command line again, to get the help that it asks for in its arranged form.
+fn arranged_help(plain: clap::Error) -> String {
+    let arranged = help::arrange(Cli::command()).try_get_matches().err();
+    arranged.unwrap_or(plain).to_string()
 }
 
 /// Refuses the contents of a secret file anywhere but in a message. A parser might quote a part of

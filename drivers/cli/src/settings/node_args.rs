@@ -39,8 +39,9 @@ pub(crate) struct NodeArgs {
     /// distributors at its stations; repeatable
     #[arg(long, value_name = "REALM=KEYID", value_parser = realm::parse_trust)]
     pub(crate) trust: Vec<(RealmId, KeyId)>,
-    /// How long to wait for a station, and how long a publisher resends [default: 5s for each
-    /// stage of connecting, 5m later]; with an outbox, how long to wait at the end while nothing
+    /// How long to wait for a station or for a group's keys, and how long a publisher resends
+    /// [default: 5s for each stage of connecting, 20s for the first keys unless their request is
+    /// advancing or queued, 5m later]; with an outbox, how long to wait at the end while nothing
     /// advances [default: 2s; 5s for outbox send; more on a distant link]
     #[arg(long, value_name = "TIME", value_parser = parse::duration)]
     pub(crate) wait: Option<Duration>,
