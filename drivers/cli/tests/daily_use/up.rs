@@ -16,6 +16,7 @@ mod terms;
 mod unattended;
 mod untrusted;
 mod websocket;
+mod wide_filters;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
