@@ -38,7 +38,7 @@ pub use self::statement::{Statement, Subject};
 pub use self::term::Term;
 pub use self::term_draft::TermDraft;
 use crate::code::{ObjectFault, RecordRefusal};
-use crate::crypto::{Profile, Signer};
+use crate::crypto::{Profile, PublicKey, Signer};
 use crate::wire::object::{RECORD_LABEL, sign_tbs, write_object};
 use crate::wire::{Object, SKEW_MS};
 use crate::{KeyId, NodeId, RealmId, WallMs};
@@ -176,14 +176,25 @@ impl Record {
     /// # Errors
     /// The first check that fails, in the order of WIRE.md.
     pub fn verify(profile: Profile, bytes: &[u8]) -> Result<Self, RecordRefusal> {
+        Self::verify_next(profile, bytes, &mut None)
+    }
+
+    /// Like [`verify`](Self::verify), for a series of records of one profile. Most have the same
+    /// signer, so `last_signer` keeps its decoded key.
+    pub(crate) fn verify_next(
+        profile: Profile,
+        bytes: &[u8],
+        last_signer: &mut Option<PublicKey>,
+    ) -> Result<Self, RecordRefusal> {
         // A carried record cannot carry others, which limits the signature checks to three.
-        let carried = |bytes: &[u8]| Self::open(profile, bytes, &|_| None).ok();
-        Self::open(profile, bytes, &carried)
+        let carried = |bytes: &[u8]| Self::open(profile, bytes, &mut None, &|_| None).ok();
+        Self::open(profile, bytes, last_signer, &carried)
     }
 
     fn open(
         profile: Profile,
         bytes: &[u8],
+        last_signer: &mut Option<PublicKey>,
         open_carried: &dyn Fn(&[u8]) -> Option<Self>,
     ) -> Result<Self, RecordRefusal> {
         if bytes.len() > MAX_RECORD {
@@ -194,7 +205,12 @@ impl Record {
             _ => RecordRefusal::Malformed,
         };
         let object = Object::parse(bytes).map_err(refusal)?;
-        let public = object.open(profile, RECORD_LABEL).map_err(refusal)?;
+        let public = match last_signer {
+            Some(known) if known.as_bytes() == object.key => known,
+            _ => last_signer.insert(object.decode_key(profile).map_err(refusal)?),
+        };
+        object.verify_with(public, RECORD_LABEL).map_err(refusal)?;
+        object.check_alg(profile).map_err(refusal)?;
         Self::decode(profile, bytes, &object, public.node_id(), open_carried)
     }
 

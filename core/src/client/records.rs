@@ -16,7 +16,7 @@ use crate::base::deadlines::Deadlines;
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::RecordRefusal;
 use crate::collections::btree::BTreeMap;
-use crate::crypto::Profile;
+use crate::crypto::{Profile, PublicKey};
 use crate::link::wait::{LinkClock, Wait};
 use crate::record::{Found, Query, Record, RecordError, RecordKey, RecordRequest, Stored};
 use crate::{KeyId, LinkId, RealmId, StationRef, wire};
@@ -110,6 +110,7 @@ enum Request<P> {
 #[derive(Debug)]
 pub(super) struct Records<P> {
     profile: Profile,
+    last_signer: Option<PublicKey>,
     realm_keys: BTreeMap<RealmId, KeyId>,
     lookup_timeout: Duration,
     /// Lookups use the first links. A link that fails one moves to the end.
@@ -127,6 +128,7 @@ impl<P> Records<P> {
     pub(super) fn new(config: &ClientConfig) -> Self {
         Self {
             profile: config.signer.0.profile(),
+            last_signer: None,
             realm_keys: config.realm_keys.clone(),
             lookup_timeout: Duration::from_millis(config.limits.sources.lookup_timeout_ms),
             links: Vec::new(),
@@ -325,7 +327,9 @@ impl<P> Records<P> {
             && let Some(station) = exchange.take_link(link)
         {
             if let (Answers::Find(key, evidence), None) = (&mut exchange.answers, frame.reason)
-                && evidence.merge(self.profile, key, frame.records).is_some()
+                && evidence
+                    .merge(self.profile, &mut self.last_signer, key, frame.records)
+                    .is_some()
             {
                 for asked in &mut exchange.unanswered {
                     asked.wait = None;

@@ -145,6 +145,12 @@ impl<'a> Object<'a> {
     /// Returns the first check that fails.
     pub fn open(&self, profile: Profile, label: &str) -> Result<PublicKey, ObjectFault> {
         let key = self.verify(profile, label)?;
+        self.check_alg(profile)?;
+        Ok(key)
+    }
+
+    /// Checks that `tbs` is a canonical map whose `alg` matches the profile.
+    pub(crate) fn check_alg(&self, profile: Profile) -> Result<(), ObjectFault> {
         if super::cbor::check(self.tbs, false).is_err() {
             return Err(ObjectFault::Malformed);
         }
@@ -160,7 +166,7 @@ impl<'a> Object<'a> {
         if alg.ok_or(ObjectFault::Malformed)? != profile.alg() {
             return Err(ObjectFault::AlgMismatch);
         }
-        Ok(key)
+        Ok(())
     }
 }
 

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use crate::code::{RecordRefusal, SourceRefusal};
 use crate::collections::btree::BTreeMap;
-use crate::crypto::Profile;
+use crate::crypto::{Profile, PublicKey};
 use crate::record::{MAX_PER_KEY, Query, Record, RecordError, RecordKey, Statement, Subject};
 use crate::wire::cbor::Reader;
 use crate::{KeyId, NodeId, RealmId, WallMs};
@@ -21,14 +21,20 @@ pub(super) struct Evidence {
 
 impl Evidence {
     /// Adds one station's answer. Returns `None` and adds nothing if any record in it is invalid.
-    pub(super) fn merge(&mut self, profile: Profile, key: &RecordKey, answer: &[u8]) -> Option<()> {
+    pub(super) fn merge(
+        &mut self,
+        profile: Profile,
+        last_signer: &mut Option<PublicKey>,
+        key: &RecordKey,
+        answer: &[u8],
+    ) -> Option<()> {
         let (mut reader, mut records) = (Reader::new(answer), Vec::new());
         while !reader.is_done() {
             let bytes = reader.skip().filter(|_| records.len() < MAX_PER_KEY)?;
             let copy = self.records.values().find(|held| held.as_bytes() == bytes);
             let record = copy
                 .cloned()
-                .or_else(|| Record::verify(profile, bytes).ok());
+                .or_else(|| Record::verify_next(profile, bytes, last_signer).ok());
             // The key covers the authority, the realm and the subject.
             records.push(record.filter(|record| record.key() == *key)?);
         }
