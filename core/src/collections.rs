@@ -4,6 +4,8 @@
 pub(crate) mod arena;
 #[cfg(feature = "alloc")]
 pub(crate) mod btree;
+#[cfg(feature = "alloc")]
+pub(crate) mod bulk;
 pub(crate) mod cache;
 pub(crate) mod growth;
 pub(crate) mod hash_index;
@@ -16,6 +18,8 @@ mod range_set;
 pub mod ring;
 #[cfg(feature = "alloc")]
 pub(crate) mod sorted_list;
+#[cfg(feature = "alloc")]
+pub(crate) mod templates;
 
 #[cfg(feature = "alloc")]
 pub use hash_index::HashIndex;

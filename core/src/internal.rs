@@ -8,6 +8,7 @@ mod requests;
 
 pub use self::progress::Progress;
 pub use self::requests::{Coverage, coverage, needs_resolver};
+pub use crate::collections::bulk::Bulk;
 use crate::rules::patience::{PATIENCE, PEER_PATIENCE};
 use crate::{Client, Duration, GroupId, Instant, NodeId, Now, Publish, Station, StationRef};
 

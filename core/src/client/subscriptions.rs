@@ -20,6 +20,7 @@ mod marks;
 mod proofs;
 mod repeats;
 mod resting;
+mod restored;
 mod shared;
 mod start;
 mod status;
@@ -33,6 +34,7 @@ use alloc::vec::Vec;
 
 use self::eviction::Evicted;
 use self::lane_positions::saved_sequences;
+use self::restored::Restored;
 use self::shared::{Context, Shared, Timer};
 pub use self::status::SubscriptionStatus;
 use self::subscriber::Subscriber;
@@ -46,7 +48,6 @@ use crate::base::rng::Rng;
 use crate::base::time::{Duration, Instant, Now};
 use crate::code::{DropReason, EndReason, SubscribeRefusal};
 use crate::collections::arena::Arena;
-use crate::inbound::lane::RestingEpoch;
 use crate::rules::patience::Delay;
 use crate::wire::Positions;
 use crate::{NodeId, RealmId, StationRef, SubscriptionId};
@@ -106,19 +107,11 @@ impl Subscriptions {
 
     /// Lets the sequences of an earlier run rest until they continue.
     fn restore(&mut self, now: Now, id: SubscriptionId, realm: RealmId, saved: &Positions) {
-        (self.shared.resting).set_evicted(id, Evicted(saved.evicted()));
-        for (lane, until) in saved_sequences(now.wall, saved) {
+        let sequences = Restored::new(saved_sequences(now.wall, saved).map(|(lane, until)| {
             let (publisher, topic) = (lane.publisher, self.intern(realm, &lane.topic));
-            let epoch = (
-                lane.epoch,
-                RestingEpoch::saved(lane.seq, &lane.untold, until),
-            );
-            let Shared {
-                resting, topics, ..
-            } = &mut self.shared;
-            resting.insert(topics, (id, LaneKey { publisher, topic }), epoch, true);
-            topics.release(topic);
-        }
+            (LaneKey { publisher, topic }, lane, until)
+        }));
+        (self.shared.resting).restore(id, sequences, Evicted(saved.evicted()));
     }
 
     /// Runs `change` on one subscriber.

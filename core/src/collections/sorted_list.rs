@@ -45,7 +45,7 @@ impl<T> SortedList<T> {
         let chunk = &mut self.chunks[index];
         let at = chunk.binary_search_by(compare).unwrap_or_else(|at| {
             if chunk.len() == chunk.capacity() {
-                // Most lists have one or two items.
+                // Doubling would leave a quarter of a large list unused.
                 chunk.reserve_exact(chunk.len() / 4 + 1);
             }
             chunk.insert(at, new());
@@ -77,11 +77,7 @@ impl<T> SortedList<T> {
         self.chunks.shrink_to(2 * self.chunks.len());
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
-        self.chunks.is_empty()
-    }
-
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &T> + Clone {
         self.chunks.iter().flatten()
     }
 

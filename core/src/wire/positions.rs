@@ -11,6 +11,7 @@ use super::fields::{self, MAX_UNREPORTED};
 use super::frames::{Position, write_position};
 use crate::NodeId;
 use crate::base::time::WallMs;
+use crate::collections::bulk::Bulk;
 use crate::topic::check_topic;
 
 /// The delivery position in one publisher's sequence on one topic.
@@ -115,7 +116,7 @@ impl core::error::Error for PositionsFault {}
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Positions {
     layout: PositionsLayout,
-    lanes: Vec<LanePosition>,
+    lanes: Bulk<LanePosition>,
     stations: Vec<StationPosition>,
     /// The lowest and the greatest epoch of the sequences for which there was no room.
     evicted: Option<(u64, u64)>,
@@ -185,7 +186,7 @@ impl Positions {
         stations.dedup_by_key(|station| station.station);
         Self {
             layout: PositionsLayout::fitting(lanes.iter().map(LanePosition::view), &stations),
-            lanes,
+            lanes: Bulk(lanes),
             stations,
             ..Self::default()
         }
@@ -297,7 +298,7 @@ impl Positions {
         }
         Ok(Self {
             layout,
-            lanes,
+            lanes: Bulk(lanes),
             stations,
             evicted,
             expiries,
@@ -309,23 +310,24 @@ impl Positions {
 /// Encodes positions whose lists are sorted and without duplicates.
 pub(crate) fn encode_positions<'a>(
     layout: PositionsLayout,
-    lanes: impl ExactSizeIterator<Item = LaneView<'a>> + Clone,
+    lanes: impl Iterator<Item = LaneView<'a>> + Clone,
     stations: &[StationPosition],
     evicted: Option<(u64, u64)>,
     expiries: Option<&[WallMs]>,
     proofs: &[u8],
 ) -> Vec<u8> {
+    let count = lanes.clone().count();
     let lane_bytes = match layout {
-        PositionsLayout::Listed => 152 * lanes.len(),
+        PositionsLayout::Listed => 152 * count,
         PositionsLayout::Packed => packed::len(lanes.clone()),
     };
-    let other_bytes = 128 + 8 * lanes.len() + 160 * stations.len() + proofs.len();
+    let other_bytes = 128 + 8 * count + 160 * stations.len() + proofs.len();
     let mut out = Vec::with_capacity(lane_bytes + other_bytes);
     let w = &mut Writer::new(&mut out);
     let optional = [!proofs.is_empty(), evicted.is_some(), expiries.is_some()];
     w.map(3 + optional.into_iter().filter(|is_set| *is_set).count());
     match layout {
-        PositionsLayout::Listed => write_listed(w.text("lanes").array(lanes.len()), lanes),
+        PositionsLayout::Listed => write_listed(w.text("lanes").array(count), lanes),
         PositionsLayout::Packed => packed::write(w.text("packed").bytes_head(lane_bytes), lanes),
     }
     if !proofs.is_empty() {
@@ -335,9 +337,10 @@ pub(crate) fn encode_positions<'a>(
         write_ranges(w.text("evicted"), &[epochs]);
     }
     if let Some(expiries) = expiries {
-        let bytes = expiries.iter().map(|time| time.as_millis().to_be_bytes());
-        w.text("expires")
-            .bytes(bytes.collect::<Vec<_>>().as_flattened());
+        w.text("expires").bytes_head(8 * expiries.len());
+        for time in expiries {
+            w.raw(&time.as_millis().to_be_bytes());
+        }
     }
     w.text("version").unsigned(layout as u64);
     w.text("stations").array(stations.len());

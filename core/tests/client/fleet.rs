@@ -215,6 +215,32 @@ fn the_position_advances_although_some_fact_always_waits_for_a_verdict() {
     }
 }
 
+#[test]
+fn a_resumed_sequence_is_remembered_while_the_others_continue() {
+    let mut site = Site::new(40);
+    site.start(ClientLimits::default(), invited());
+    (0..40).for_each(|member| site.send(member, 0..2, Fact::numbered(5)));
+    site.settle();
+    let position = site.position();
+    site.start(
+        ClientLimits::default(),
+        invited().resume_from(&position).unwrap(),
+    );
+    (1..40).for_each(|member| site.send(member, 0..2, Fact::numbered(6)));
+    site.settle();
+    site.send(0, 1..2, Fact::numbered(7));
+    site.settle();
+    assert_eq!(site.seen.losses, [format!("skipped 6..6 {}", topic(0, 1))]);
+    assert_eq!(site.seen.topics_with(&[6]), 78);
+    let saved = Positions::decode(&site.position()).unwrap();
+    let silent = saved
+        .lanes()
+        .iter()
+        .find(|lane| *lane.topic == topic(0, 0))
+        .unwrap();
+    assert_eq!((silent.seq, &silent.untold[..]), (5, &[(1, 4)][..]));
+}
+
 fn position_of(lanes: u64) -> Positions {
     let lane = |number| LanePosition {
         publisher: NodeId::new([(number / 100) as u8; 32]),

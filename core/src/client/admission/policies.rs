@@ -17,7 +17,7 @@ use crate::{LinkId, NodeId, Notice, RealmId, SubscriptionId};
 const MAX_NAMED: usize = 64;
 
 /// Half of the hash of a realm and a source. Only local subscriptions determine its input.
-pub(super) type SourceId = u128;
+pub(super) type SourceId = [u64; 2];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct VerdictKey {
@@ -28,7 +28,7 @@ pub(super) struct VerdictKey {
 impl TableKey for VerdictKey {
     fn prefix(&self) -> [u64; 2] {
         let [low, high] = self.publisher.prefix();
-        [low, high ^ self.source as u64]
+        [low, high ^ self.source[0]]
     }
 }
 
@@ -203,5 +203,6 @@ impl Policies {
 fn source_id(realm: &RealmId, name: &str) -> Option<SourceId> {
     let hash = Sha256::new_with_prefix(realm.as_bytes()).chain_update(name);
     let hash: [u8; 32] = hash.finalize().into();
-    hash.first_chunk().map(|half| u128::from_le_bytes(*half))
+    let words = hash.as_chunks().0.first_chunk();
+    words.map(|half| half.map(u64::from_le_bytes))
 }

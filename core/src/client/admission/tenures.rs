@@ -9,11 +9,12 @@ use super::policies::VerdictKey;
 use crate::base::time::{Instant, Now, WallMs};
 use crate::code::SourceRefusal;
 use crate::collections::btree::BTreeMap;
+use crate::collections::templates::{Difference, Templates};
 use crate::crypto::Profile;
 use crate::inbound::verdicts::SourceAnswer;
 use crate::record::{Record, Term, TermDraft};
 
-/// The most terms that stay decoded. The others take half the memory, and are decoded for use.
+/// The most terms that stay decoded. The others are compressed, and decoded again for use.
 const MAX_DECODED: usize = 4096;
 
 /// A publisher's term, brought up to date with its member record.
@@ -70,10 +71,10 @@ impl Tenure {
     }
 }
 
-/// A [`Tenure`] with only the bytes of its record.
+/// A [`Tenure`] with only the compressed bytes of its record.
 #[derive(Debug)]
 struct Encoded {
-    signed: Box<[u8]>,
+    signed: Difference,
     updated: Option<Box<Term>>,
     found_at: Instant,
 }
@@ -83,7 +84,9 @@ struct Encoded {
 pub(super) struct Tenures {
     profile: Profile,
     decoded: BTreeMap<VerdictKey, Arc<Tenure>>,
+    /// An entry stays while it is also decoded, so that a term is compressed only once.
     encoded: BTreeMap<VerdictKey, Encoded>,
+    templates: Templates,
 }
 
 impl Tenures {
@@ -92,26 +95,21 @@ impl Tenures {
             profile,
             decoded: BTreeMap::new(),
             encoded: BTreeMap::new(),
+            templates: Templates::default(),
         }
     }
 
     #[inline]
     pub(super) fn get(&mut self, key: &VerdictKey) -> Option<&Arc<Tenure>> {
         if !self.encoded.is_empty() && !self.decoded.contains_key(key) {
-            let Encoded {
-                signed,
-                updated,
-                found_at,
-            } = self.encoded.remove(key)?;
-            let signed = Record::reopen(self.profile, &signed).expect("it was decoded before");
-            self.insert(
-                *key,
-                Arc::new(Tenure {
-                    signed,
-                    updated,
-                    found_at,
-                }),
-            );
+            let encoded = self.encoded.get(key)?;
+            let signed = self.templates.expand(&encoded.signed);
+            let tenure = Tenure {
+                signed: Record::reopen(self.profile, &signed).expect("it was decoded before"),
+                updated: encoded.updated.clone(),
+                found_at: encoded.found_at,
+            };
+            self.insert(*key, Arc::new(tenure));
         }
         self.decoded.get(key)
     }
@@ -130,12 +128,12 @@ impl Tenures {
         if self.decoded.len() >= MAX_DECODED {
             let next = self.decoded.extract_if(key.., |_, _| true).next();
             if let Some((other, old)) = next.or_else(|| self.decoded.pop_first()) {
-                let encoded = Encoded {
-                    signed: old.signed.as_bytes().into(),
+                let encoded = || Encoded {
+                    signed: self.templates.compress(old.signed.as_bytes()),
                     updated: old.updated.clone(),
                     found_at: old.found_at,
                 };
-                self.encoded.insert(other, encoded);
+                self.encoded.entry(other).or_insert_with(encoded);
             }
         }
         self.decoded.insert(key, tenure);
@@ -166,7 +164,7 @@ impl Tenures {
     pub(super) fn memory(&self) -> usize {
         // A term stands encoded, decoded and updated.
         let one = |tenure: &Arc<Tenure>| 512 + 3 * tenure.signed.as_bytes().len();
-        let encoded = self.encoded.values().map(|it| 128 + it.signed.len());
-        self.decoded.values().map(one).chain(encoded).sum()
+        let encoded = self.encoded.values().map(|it| 128 + it.signed.memory());
+        self.decoded.values().map(one).chain(encoded).sum::<usize>() + self.templates.memory()
     }
 }

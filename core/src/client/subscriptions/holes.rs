@@ -7,6 +7,7 @@
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::Range;
 
 use super::types::Sequence;
 use crate::NodeId;
@@ -22,11 +23,31 @@ const MAX_SEQUENCES: usize = 8192;
 
 /// Ascending inclusive ranges that do not touch. A clone shares them until either changes.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Ranges(Option<Arc<Vec<(u64, u64)>>>);
+pub(super) enum Ranges {
+    #[default]
+    Empty,
+    /// Most sets have one range: the numbers before the reader joined.
+    One((u64, u64)),
+    Many(Arc<Vec<(u64, u64)>>),
+}
 
 impl Ranges {
+    /// Copies ranges that ascend and do not touch.
+    pub(super) fn of(ranges: &[(u64, u64)]) -> Self {
+        match ranges {
+            [] => Self::Empty,
+            [range] => Self::One(*range),
+            _ => Self::Many(Arc::new(ranges.to_vec())),
+        }
+    }
+
+    #[inline]
     pub(super) fn as_slice(&self) -> &[(u64, u64)] {
-        self.0.as_ref().map_or(&[], |ranges| ranges)
+        match self {
+            Self::Empty => &[],
+            Self::One(range) => core::slice::from_ref(range),
+            Self::Many(ranges) => ranges,
+        }
     }
 
     #[inline]
@@ -35,41 +56,49 @@ impl Ranges {
     }
 
     pub(super) fn insert(&mut self, first: u64, last: u64) {
-        let ranges = Arc::make_mut(self.0.get_or_insert_default());
+        let ranges = self.as_slice();
         let from = ranges.partition_point(|range| range.1 < first.saturating_sub(1));
         let to = ranges.partition_point(|range| range.0 <= last.saturating_add(1));
         let touched = ranges[from..to].iter();
         let merged = touched.fold((first, last), |all, one| {
             (all.0.min(one.0), all.1.max(one.1))
         });
-        // Most sets have one range: the numbers before the reader joined.
-        ranges.reserve_exact(usize::from(ranges.is_empty()));
-        ranges.splice(from..to, [merged]);
+        self.replace(from..to, &[merged]);
     }
 
     pub(super) fn remove(&mut self, number: u64) {
         if let Some(at) = find(self.as_slice(), number) {
-            let ranges = Arc::make_mut(self.0.get_or_insert_default());
-            let (first, last) = ranges[at];
+            let (first, last) = self.as_slice()[at];
             let below = (first < number).then(|| (first, number - 1));
             let above = (number < last).then(|| (number + 1, last));
-            ranges.splice(at..=at, below.into_iter().chain(above));
-            self.0.take_if(|ranges| ranges.is_empty());
+            self.replace(at..at + 1, &[below.as_slice(), above.as_slice()].concat());
         }
     }
 
     /// Removes and returns the first range, if it starts at or below `number`.
-    #[inline]
     pub(super) fn take_first_up_to(&mut self, number: u64) -> Option<(u64, u64)> {
-        let ranges = self.0.as_mut().filter(|ranges| ranges[0].0 <= number)?;
-        let first = Arc::make_mut(ranges).remove(0);
-        self.0.take_if(|ranges| ranges.is_empty());
+        let first = *self.as_slice().first().filter(|first| first.0 <= number)?;
+        self.replace(0..1, &[]);
         Some(first)
     }
 
+    fn replace(&mut self, old: Range<usize>, new: &[(u64, u64)]) {
+        match self {
+            Self::Many(ranges) if ranges.len() - old.len() > 1 => {
+                Arc::make_mut(ranges).splice(old, new.iter().copied());
+            }
+            _ => {
+                let ranges = self.as_slice();
+                *self = Self::of(&[&ranges[..old.start], new, &ranges[old.end..]].concat());
+            }
+        }
+    }
+
     pub(super) fn memory(&self) -> usize {
-        let capacity = self.0.as_ref().map_or(0, |ranges| ranges.capacity() + 3);
-        capacity * size_of::<(u64, u64)>()
+        match self {
+            Self::Empty | Self::One(_) => 0,
+            Self::Many(ranges) => (ranges.capacity() + 3) * size_of::<(u64, u64)>(),
+        }
     }
 }
 

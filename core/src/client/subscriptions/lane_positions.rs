@@ -1,6 +1,5 @@
 //! The sequences of a position: collecting them for a commit, and reading them for the next run.
 
-use alloc::borrow::Cow;
 use alloc::vec::Vec;
 
 use super::eviction::{self, Candidate, Evicted, LIFETIME_MS};
@@ -36,13 +35,38 @@ pub(super) fn saved_sequences(
     })
 }
 
+/// Whether the publisher has stated this epoch. A guessed one means nothing to the next run.
+pub(super) fn is_stated(epoch: u64) -> bool {
+    epoch != 0 && !EpochGuess::made_up(epoch)
+}
+
+/// Encodes sorted sequences, each with the time at which its last publication expires.
+pub(super) fn encode<'a>(
+    sequences: impl Iterator<Item = (LaneView<'a>, WallMs)> + Clone,
+    evicted: Evicted,
+    stations: Vec<StationPosition>,
+    proofs: &[u8],
+) -> Vec<u8> {
+    let expiries = Vec::from_iter(sequences.clone().map(|(_, until)| until));
+    let lanes = sequences.map(|(lane, _)| lane);
+    let stations = Positions::new(Vec::new(), stations);
+    encode_positions(
+        PositionsLayout::fitting(lanes.clone(), stations.stations()),
+        lanes,
+        stations.stations(),
+        evicted.0,
+        (expiries.len() > MAX_UNDATED).then_some(&expiries),
+        proofs,
+    )
+}
+
 /// How far one sequence has been read.
 #[derive(Debug)]
 pub(super) struct Progress<'a> {
     pub(super) sequence: Sequence<'a>,
     pub(super) seq: u64,
     /// The numbers up to `seq` that the next run still delivers.
-    pub(super) open: Cow<'a, [(u64, u64)]>,
+    pub(super) open: Vec<(u64, u64)>,
     /// When its last publication expires.
     pub(super) until: WallMs,
 }
@@ -55,9 +79,8 @@ pub(super) struct LanePositions<'a> {
 }
 
 impl<'a> LanePositions<'a> {
-    /// A guessed epoch means nothing to the next run, and is left out.
     pub(super) fn new(mut lanes: Vec<Progress<'a>>, evicted: Evicted) -> Self {
-        lanes.retain(|lane| lane.sequence.2 != 0 && !EpochGuess::made_up(lane.sequence.2));
+        lanes.retain(|lane| is_stated(lane.sequence.2));
         // Of two entries for one sequence, the earlier one wins.
         lanes.sort_by(|one, other| one.sequence.cmp(&other.sequence));
         lanes.dedup_by(|later, earlier| later.sequence == earlier.sequence);
@@ -94,7 +117,7 @@ impl<'a> LanePositions<'a> {
         };
         lane.seq = lane.seq.min(seq.saturating_sub(1));
         if lane.open.last().is_some_and(|(_, last)| *last > lane.seq) {
-            lane.open.to_mut().retain_mut(|(first, last)| {
+            lane.open.retain_mut(|(first, last)| {
                 *last = (*last).min(lane.seq);
                 first <= last
             });
@@ -102,24 +125,17 @@ impl<'a> LanePositions<'a> {
     }
 
     pub(super) fn encode(self, stations: Vec<StationPosition>, proofs: &[u8]) -> Vec<u8> {
-        let expiries: Option<Vec<_>> = (self.lanes.len() > MAX_UNDATED)
-            .then(|| self.lanes.iter().map(|lane| lane.until).collect());
-        let lanes = self.lanes.iter().map(|lane| LaneView {
-            publisher: &lane.sequence.0,
-            topic: lane.sequence.1,
-            epoch: lane.sequence.2,
-            seq: lane.seq,
-            untold: &lane.open,
+        let lanes = self.lanes.iter().map(|lane| {
+            let view = LaneView {
+                publisher: &lane.sequence.0,
+                topic: lane.sequence.1,
+                epoch: lane.sequence.2,
+                seq: lane.seq,
+                untold: &lane.open,
+            };
+            (view, lane.until)
         });
-        let stations = Positions::new(Vec::new(), stations);
-        encode_positions(
-            PositionsLayout::fitting(lanes.clone(), stations.stations()),
-            lanes,
-            stations.stations(),
-            self.evicted.0,
-            expiries.as_deref(),
-            proofs,
-        )
+        encode(lanes, self.evicted, stations, proofs)
     }
 
     /// Evicts the sequences beyond `limit`.

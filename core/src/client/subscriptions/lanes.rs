@@ -8,7 +8,6 @@
 //! also rest when their limit is reached, oldest first. Among many active lanes, one that has
 //! nothing pending but cannot become compact rests at once.
 
-use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::mem;
@@ -156,7 +155,7 @@ impl Lanes {
 
     /// Whether the lane exists, at rest or not.
     pub(super) fn contains(&self, resting: &Resting, key: &LaneKey) -> bool {
-        self.live.find(key).is_some() || resting.of_lane(self.owner(key)).next().is_some()
+        self.live.find(key).is_some() || resting.ranks(self.owner(key)).next().is_some()
     }
 
     pub(super) fn holds_facts(&self) -> bool {
@@ -245,17 +244,13 @@ impl Lanes {
             );
         }
         let resting = shared.resting.of_subscription(self.subscription);
-        all.extend(resting.map(|(key, epoch, known)| progress(key, epoch, known)));
+        all.extend(resting.map(|(key, epoch, known)| progress(key, epoch, &known)));
         LanePositions::new(all, shared.resting.evicted(self.subscription))
     }
 
     /// The numbers of an epoch that the next run still delivers. History leaves its holes open,
     /// because a peer's backlog can fill them after a restart.
-    fn open_numbers(
-        &self,
-        known: &RestingEpoch,
-        holes: Option<&Ranges>,
-    ) -> Cow<'static, [(u64, u64)]> {
+    fn open_numbers(&self, known: &RestingEpoch, holes: Option<&Ranges>) -> Vec<(u64, u64)> {
         let room = match self.reads_history() {
             true => MAX_UNREPORTED - known.unreported().len(),
             false => 0,
@@ -265,7 +260,7 @@ impl Lanes {
         for (first, last) in known.unreported().iter().chain(missing) {
             open.insert(*first, *last);
         }
-        open.as_slice().to_vec().into()
+        open.as_slice().to_vec()
     }
 
     /// The lanes that have anything pending, or whose gap timers are paused.
@@ -341,8 +336,7 @@ impl Lanes {
             resting, topics, ..
         } = cx.shared;
         let mut take_leading = || {
-            let ranks = resting.of_lane(owner);
-            let (_, epoch) = ranks.map(|(epoch, of)| (of.was_leading, epoch)).max()?;
+            let (_, epoch) = resting.ranks(owner).max()?;
             Some((epoch, resting.remove(topics, owner, epoch)?))
         };
         let leading = take_leading();
@@ -401,7 +395,8 @@ impl Lanes {
             limits,
             ..
         } = cx.shared;
-        let past = match resting.get(owner, epoch) {
+        let known = resting.get(owner, epoch);
+        let past = match known.as_deref() {
             Some(known) => Past::Known(known),
             None if self.may_be_evicted(resting, fact) => Past::Evicted,
             None => Past::New {

@@ -10,15 +10,14 @@ use core::cmp::Ordering;
 
 use super::eviction::{self, Candidate, Evicted, LIFETIME_MS};
 use super::holes::{MAX_HOLES, Ranges, merge};
-use super::lane_positions::{LanePositions, Progress, saved_sequences};
+use super::lane_positions::{self, saved_sequences};
 use super::withheld::Withheld;
 use crate::NodeId;
 use crate::api::delivery::Delivery;
 use crate::api::notice::{Item, Notice, SequenceId};
 use crate::base::time::{Now, WallMs};
-use crate::collections::btree::BTreeMap;
 use crate::collections::sorted_list::SortedList;
-use crate::wire::Positions;
+use crate::wire::{LaneView, Positions, StationPosition};
 
 /// The most ranges of passed numbers per sequence. Further numbers stay open as holes.
 const MAX_PASSED: usize = 16;
@@ -55,6 +54,7 @@ impl Mark {
 
 #[derive(Debug)]
 struct Sequence {
+    publisher: NodeId,
     topic: Box<str>,
     epoch: u64,
     read: Mark,
@@ -62,21 +62,28 @@ struct Sequence {
     committed: Mark,
     generation: u64,
     /// Numbers without an item, which `read` passes once the reader has taken the earlier ones.
-    passed: Ranges,
+    passed: Option<Box<Ranges>>,
     /// When its last fact expires.
     until: WallMs,
 }
 
 impl Sequence {
     #[inline]
-    fn compare(&self, topic: &[u8], epoch: u64) -> Ordering {
-        (self.topic.as_bytes(), self.epoch).cmp(&(topic, epoch))
+    fn compare(&self, (publisher, topic, epoch): &Key<'_>) -> Ordering {
+        if self.publisher == *publisher {
+            return (self.topic.as_bytes(), self.epoch).cmp(&(topic, *epoch));
+        }
+        // The start of an id is faster to compare as a number, and sorts alike.
+        let start = |id: &NodeId| id.as_bytes().first_chunk().copied().map(u64::from_be_bytes);
+        (start(&self.publisher), &self.publisher).cmp(&(start(publisher), publisher))
     }
 
     /// Moves the edge over the passed numbers that directly follow it.
     #[inline]
     fn absorb_passed(&mut self) {
-        while let Some((_, last)) = self.passed.take_first_up_to(self.read.edge + 1) {
+        while let Some(passed) = &mut self.passed
+            && let Some((_, last)) = passed.take_first_up_to(self.read.edge + 1)
+        {
             self.read.edge = self.read.edge.max(last);
         }
     }
@@ -84,18 +91,22 @@ impl Sequence {
     fn holes(&self) -> usize {
         self.read.holes.len()
     }
-}
 
-/// A publisher, with the start of its id as a number. That is faster to compare, and sorts alike.
-type Publisher = (u64, NodeId);
+    /// Includes the spare capacity of the list.
+    fn memory(&self) -> usize {
+        let passed = (self.passed.as_ref()).map_or(0, |it| size_of::<Ranges>() + it.memory());
+        let holes = self.read.holes.memory() + self.committed.holes.memory();
+        size_of::<Self>() * 5 / 4 + self.topic.len() + holes + passed
+    }
+}
 
 /// A publisher, the bytes of a topic, and an epoch.
 type Key<'a> = (NodeId, &'a [u8], u64);
 
 #[derive(Debug, Default)]
 pub(super) struct Marks {
-    /// The sequences of each publisher, sorted by topic and epoch.
-    sequences: BTreeMap<Publisher, SortedList<Sequence>>,
+    /// The sequences in the order of a position.
+    sequences: SortedList<Sequence>,
     len: usize,
     limit: usize,
     evicted: Evicted,
@@ -120,9 +131,7 @@ impl Marks {
             let key = (lane.publisher, lane.topic.as_bytes(), lane.epoch);
             marks.change(key, until, |mark| {
                 mark.edge = lane.seq;
-                for (first, last) in &lane.untold {
-                    mark.holes.insert(*first, *last);
-                }
+                mark.holes = Ranges::of(&lane.untold);
             });
         }
         marks.commit();
@@ -164,9 +173,7 @@ impl Marks {
 
     /// The lowest run of the numbers from `first` to `last` that the reader has not had.
     pub(super) fn lacking(&self, key: Key<'_>, first: u64, last: u64) -> Option<(u64, u64)> {
-        let (publisher, topic, epoch) = key;
-        let all = self.sequences.get(&sortable(publisher));
-        let Some(sequence) = all.and_then(|all| all.get(|of| of.compare(topic, epoch))) else {
+        let Some(sequence) = self.sequences.get(|of| of.compare(&key)) else {
             return Some((first, last));
         };
         let Mark { edge, holes } = &sequence.read;
@@ -188,7 +195,9 @@ impl Marks {
     }
 
     pub(super) fn publishers(&self) -> impl Iterator<Item = NodeId> {
-        self.sequences.keys().map(|(_, publisher)| *publisher)
+        let mut previous = None;
+        let all = self.sequences.iter().map(|sequence| sequence.publisher);
+        all.filter(move |publisher| previous.replace(*publisher) != Some(*publisher))
     }
 
     fn handle_notice(&mut self, now: Now, notice: &Notice, withheld: &Withheld) {
@@ -220,8 +229,11 @@ impl Marks {
             self.update(key, fact.expires_at(), |sequence, _| {
                 if !has_lane || seq <= sequence.read.edge {
                     sequence.read.pass(seq);
-                } else if sequence.passed.len() < MAX_PASSED {
-                    sequence.passed.insert(seq, seq);
+                } else {
+                    let passed = sequence.passed.get_or_insert_default();
+                    if passed.len() < MAX_PASSED {
+                        passed.insert(seq, seq);
+                    }
                 }
             });
         }
@@ -240,26 +252,24 @@ impl Marks {
 
     /// Finds or adds a sequence, and calls `change` with it and the current generation.
     #[inline]
-    fn update(
-        &mut self,
-        (publisher, topic, epoch): Key<'_>,
-        until: WallMs,
-        change: impl FnOnce(&mut Sequence, u64),
-    ) {
-        let all = self.sequences.entry(sortable(publisher)).or_default();
+    fn update(&mut self, key: Key<'_>, until: WallMs, change: impl FnOnce(&mut Sequence, u64)) {
+        let (publisher, topic, epoch) = key;
         let new = || {
             self.len += 1;
             Sequence {
+                publisher,
                 topic: str::from_utf8(topic).unwrap_or_default().into(),
                 epoch,
                 read: Mark::default(),
                 committed: Mark::default(),
                 generation: self.generation.wrapping_sub(1),
-                passed: Ranges::default(),
+                passed: None,
                 until,
             }
         };
-        let sequence = all.get_or_insert_with(|of| of.compare(topic, epoch), new);
+        let sequence = self
+            .sequences
+            .get_or_insert_with(|of| of.compare(&key), new);
         sequence.until = sequence.until.max(until);
         self.holes -= sequence.holes();
         change(sequence, self.generation);
@@ -270,7 +280,7 @@ impl Marks {
         }
         let max_holes = MAX_HOLES + HOLES_PER_SEQUENCE * self.len;
         if self.holes > max_holes {
-            let all = self.sequences.values_mut().flat_map(SortedList::iter_mut);
+            let all = self.sequences.iter_mut();
             self.holes = merge(
                 all.map(|sequence| &mut sequence.read.holes),
                 self.holes,
@@ -281,30 +291,22 @@ impl Marks {
 
     #[cold]
     fn evict(&mut self) {
-        let candidates = self.iter().map(|(publisher, of)| {
+        let candidates = self.sequences.iter().map(|of| {
             (
-                (publisher, &of.topic),
+                (&of.publisher, &of.topic),
                 Candidate::new(of.epoch, of.read.edge, of.until),
             )
         });
         let count = eviction::excess(self.len, self.limit);
         let mut chosen = eviction::choose(candidates, count).into_iter();
-        self.sequences.retain(|_, all| {
-            all.retain(|sequence| {
-                let is_chosen = chosen.next() == Some(true);
-                if is_chosen {
-                    (self.len, self.holes) = (self.len - 1, self.holes - sequence.holes());
-                    self.evicted.add(sequence.epoch);
-                }
-                !is_chosen
-            });
-            !all.is_empty()
+        self.sequences.retain(|sequence| {
+            let is_chosen = chosen.next() == Some(true);
+            if is_chosen {
+                (self.len, self.holes) = (self.len - 1, self.holes - sequence.holes());
+                self.evicted.add(sequence.epoch);
+            }
+            !is_chosen
         });
-    }
-
-    fn iter(&self) -> impl Iterator<Item = (&NodeId, &Sequence)> {
-        let all = self.sequences.iter();
-        all.flat_map(|((_, publisher), all)| all.iter().map(move |of| (publisher, of)))
     }
 
     #[inline]
@@ -318,38 +320,29 @@ impl Marks {
         self.committed
     }
 
-    /// The lane positions at the last commit.
-    pub(super) fn positions(&self) -> LanePositions<'_> {
-        let mut lanes = Vec::with_capacity(self.len);
-        lanes.extend(self.iter().filter_map(|(publisher, sequence)| {
+    /// Encodes the position of the last commit.
+    pub(super) fn encode(&self, stations: Vec<StationPosition>, proofs: &[u8]) -> Vec<u8> {
+        let lanes = self.sequences.iter().filter_map(|sequence| {
             let mark = match sequence.generation == self.generation {
                 true => &sequence.committed,
                 false => &sequence.read,
             };
-            (mark.edge > 0).then(|| Progress {
-                sequence: (*publisher, &sequence.topic, sequence.epoch),
+            let lane = LaneView {
+                publisher: &sequence.publisher,
+                topic: &sequence.topic,
+                epoch: sequence.epoch,
                 seq: mark.edge,
-                open: mark.holes.as_slice().into(),
-                until: sequence.until,
-            })
-        }));
-        LanePositions::new(lanes, self.evicted)
+                untold: mark.holes.as_slice(),
+            };
+            let is_saved = lane.seq > 0 && lane_positions::is_stated(lane.epoch);
+            is_saved.then_some((lane, sequence.until))
+        });
+        lane_positions::encode(lanes, self.evicted, stations, proofs)
     }
 
     pub(super) fn memory(&self) -> usize {
-        let holes =
-            |s: &Sequence| s.read.holes.memory() + s.committed.holes.memory() + s.passed.memory();
-        let each = self
-            .iter()
-            .map(|(_, s)| 2 * size_of_val(s) + s.topic.len() + holes(s));
-        each.sum()
+        self.sequences.iter().map(Sequence::memory).sum()
     }
-}
-
-#[inline]
-fn sortable(publisher: NodeId) -> Publisher {
-    let start = publisher.as_bytes().first_chunk().copied();
-    (u64::from_be_bytes(start.unwrap_or_default()), publisher)
 }
 
 #[inline]

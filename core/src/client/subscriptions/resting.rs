@@ -4,9 +4,12 @@
 //! A sequence stays until it continues or the table is full, so a hole shows after any silence. All
 //! subscriptions share the table, so that one with many brief runs cannot crowd out the others.
 
+use alloc::borrow::Cow;
+use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
 use super::eviction::{self, Candidate, Evicted};
+use super::restored::Restored;
 use super::topics::Topics;
 use super::types::{LaneKey, TopicId};
 use crate::collections::btree::BTreeMap;
@@ -21,7 +24,7 @@ type Key = (Owner, u64);
 #[derive(Debug)]
 struct Entry {
     epoch: RestingEpoch,
-    /// The entry is part of a position, which has its own limit. It is never evicted.
+    /// The entry is part of the position of a subscription that has ended. It is never evicted.
     is_saved: bool,
     /// A greater epoch has superseded it, and has since returned to its lane.
     is_superseded: bool,
@@ -43,6 +46,8 @@ pub(super) struct Resting {
     len: usize,
     limit: usize,
     evicted: BTreeMap<SubscriptionId, Evicted>,
+    /// A position has its own limit, so these are never evicted. None is also in `entries`.
+    restored: BTreeMap<SubscriptionId, Restored>,
 }
 
 impl Resting {
@@ -52,6 +57,7 @@ impl Resting {
             len: 0,
             limit,
             evicted: BTreeMap::new(),
+            restored: BTreeMap::new(),
         }
     }
 
@@ -61,30 +67,43 @@ impl Resting {
 
     /// The number of entries that belong to positions.
     pub(super) fn saved(&self) -> usize {
-        self.entries.len() - self.len
+        let restored: usize = self.restored.values().map(Restored::len).sum();
+        self.entries.len() - self.len + restored
     }
 
-    pub(super) fn get(&self, lane: Owner, epoch: u64) -> Option<&RestingEpoch> {
-        self.entries.get(&(lane, epoch)).map(|entry| &entry.epoch)
+    pub(super) fn get(&self, lane: Owner, epoch: u64) -> Option<Cow<'_, RestingEpoch>> {
+        match self.entries.get(&(lane, epoch)) {
+            Some(entry) => Some(Cow::Borrowed(&entry.epoch)),
+            None => self
+                .restored
+                .get(&lane.0)?
+                .get(&lane.1, epoch)
+                .map(Cow::Owned),
+        }
     }
 
-    /// The epochs of a lane, lowest first.
-    pub(super) fn of_lane(&self, lane: Owner) -> impl Iterator<Item = (u64, &RestingEpoch)> {
+    /// For each epoch of a lane, whether it was the leading one, and its number.
+    pub(super) fn ranks(&self, lane: Owner) -> impl Iterator<Item = (bool, u64)> {
         let entries = self.entries.range(span(lane, lane));
-        entries.map(|((_, epoch), entry)| (*epoch, &entry.epoch))
+        let ranks = entries.map(|((_, epoch), entry)| (entry.epoch.was_leading, *epoch));
+        let restored = self.restored.get(&lane.0).into_iter();
+        let restored = restored.flat_map(move |all| all.epochs_of(lane.1));
+        ranks.chain(restored.map(|epoch| (false, epoch)))
     }
 
     pub(super) fn has_publisher(&self, id: SubscriptionId, publisher: NodeId) -> bool {
         let [first, last] = TopicId::BOUNDS.map(|topic| (id, LaneKey { publisher, topic }));
         self.entries.range(span(first, last)).next().is_some()
+            || (self.restored.get(&id)).is_some_and(|all| all.has_publisher(&publisher))
     }
 
     pub(super) fn of_subscription(
         &self,
         id: SubscriptionId,
-    ) -> impl Iterator<Item = (&LaneKey, u64, &RestingEpoch)> {
+    ) -> impl Iterator<Item = (&LaneKey, u64, RestingEpoch)> {
         let entries = self.entries.range(all_of(id));
-        entries.map(|(((_, key), epoch), entry)| (key, *epoch, &entry.epoch))
+        let entries = entries.map(|(((_, key), epoch), entry)| (key, *epoch, entry.epoch.clone()));
+        entries.chain(self.restored.get(&id).into_iter().flat_map(Restored::iter))
     }
 
     /// The epochs that a subscription has forgotten, in this run or an earlier one.
@@ -92,7 +111,9 @@ impl Resting {
         self.evicted.get(&id).copied().unwrap_or_default()
     }
 
-    pub(super) fn set_evicted(&mut self, id: SubscriptionId, evicted: Evicted) {
+    /// Takes over the sequences of an earlier run, each with a reference to its topic.
+    pub(super) fn restore(&mut self, id: SubscriptionId, sequences: Restored, evicted: Evicted) {
+        self.restored.insert(id, sequences);
         self.evicted.insert(id, evicted);
     }
 
@@ -124,10 +145,15 @@ impl Resting {
         lane: Owner,
         epoch: u64,
     ) -> Option<RestingEpoch> {
-        let entry = self.entries.remove(&(lane, epoch))?;
-        self.len -= usize::from(!entry.is_saved);
+        let removed = match self.entries.remove(&(lane, epoch)) {
+            Some(entry) => {
+                self.len -= usize::from(!entry.is_saved);
+                entry.epoch
+            }
+            None => self.restored.get_mut(&lane.0)?.remove(&lane.1, epoch)?,
+        };
         topics.release(lane.1.topic);
-        Some(entry.epoch)
+        Some(removed)
     }
 
     /// Notes that the epoch `leading` has left the table, where it ranked the lane's other epochs.
@@ -143,11 +169,16 @@ impl Resting {
     }
 
     pub(super) fn remove_lane(&mut self, topics: &mut Topics, lane: Owner) {
-        self.remove_where(topics, span(lane, lane), |_, _| true);
+        for (_, epoch) in Vec::from_iter(self.ranks(lane)) {
+            self.remove(topics, lane, epoch);
+        }
     }
 
     pub(super) fn remove_subscription(&mut self, topics: &mut Topics, id: SubscriptionId) {
         self.remove_where(topics, all_of(id), |_, _| true);
+        for (key, ..) in self.restored.remove(&id).iter().flat_map(Restored::iter) {
+            topics.release(key.topic);
+        }
         self.evicted.remove(&id);
     }
 
@@ -186,7 +217,9 @@ impl Resting {
     pub(super) fn memory(&self, is_saved: bool) -> usize {
         let entries = self.entries.values().filter(|of| of.is_saved == is_saved);
         let each = size_of::<(Key, Entry)>() * 3 / 2;
-        entries.map(|entry| each + entry.epoch.memory()).sum()
+        let restored = self.restored.values().filter(|_| is_saved);
+        let entries = entries.map(|entry| each + entry.epoch.memory());
+        entries.chain(restored.map(Restored::memory)).sum()
     }
 }
 

@@ -743,9 +743,7 @@ impl Subscriber {
         let (marks, checkpoints) = parts.ok_or(Misuse::NotCommitting)?;
         let stations = checkpoints.stations_before(marks.committed(), wall_time(cx, self.id));
         let proofs = self.proofs.as_ref().map(|it| it.checker.encode_committed());
-        Ok(marks
-            .positions()
-            .encode(stations, &proofs.unwrap_or_default()))
+        Ok(marks.encode(stations, &proofs.unwrap_or_default()))
     }
 
     /// Whether `Ended` is the only item left.
