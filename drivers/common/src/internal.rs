@@ -1,5 +1,7 @@
 //! Plumbing for the command and the bindings. It is not part of the public interface.
 
+#[cfg(feature = "checkpoint-file")]
+pub use crate::files::checkpoint_file::cache_only_small_checkpoints;
 #[cfg(feature = "files")]
 pub use crate::files::node::settings::{Extras, check_granted_group, settings_without_files};
 #[cfg(feature = "files")]

@@ -1,12 +1,14 @@
 //! A subscription's checkpoint on disk: one JSON object with the realm, the filter and the core's
 //! positions in hex.
 
+use std::borrow::Cow;
 use std::fmt;
 use std::fs::File;
 use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use tidings::internal::Bulk;
 use tidings::{RealmId, Subscribe};
 
 use crate::files::state_file::{StateFile, StateFileError, StateFileLock};
@@ -27,15 +29,18 @@ pub struct CheckpointFile {
     _lock: StateFileLock,
     realm: RealmId,
     filter: String,
-    checkpoint: Option<Vec<u8>>,
+    checkpoint: Option<Bulk<u8>>,
+    /// The longest checkpoint that stays in memory after a save.
+    max_cached: usize,
 }
 
 #[derive(Deserialize, Serialize)]
-struct Content {
+struct Content<'a> {
     form: String,
     realm: String,
     filter: String,
-    positions: String,
+    #[serde(borrow)]
+    positions: Cow<'a, str>,
 }
 
 impl CheckpointFile {
@@ -60,13 +65,14 @@ impl CheckpointFile {
             _lock: lock,
             realm,
             filter: filter.to_owned(),
-            checkpoint,
+            checkpoint: checkpoint.map(Bulk),
+            max_cached: usize::MAX,
         })
     }
 
     /// The stored checkpoint, or `None` if the file does not exist yet.
     pub fn checkpoint(&self) -> Option<&[u8]> {
-        self.checkpoint.as_deref()
+        self.checkpoint.as_ref().map(|bytes| &bytes[..])
     }
 
     /// Makes a request continue from the stored checkpoint, if there is one, and enables commits.
@@ -104,9 +110,16 @@ impl CheckpointFile {
         replaced.map_err(|error| cannot_save(&self.path, error))?;
         // The old copy goes first, because a large one would add to the peak of memory.
         drop(self.checkpoint.take());
-        self.checkpoint = Some(checkpoint.to_vec());
+        self.checkpoint = (checkpoint.len() <= self.max_cached).then(|| Bulk(checkpoint.to_vec()));
         Ok(())
     }
+}
+
+/// Stops a file from holding a fleet's checkpoint in memory, for an owner that has already resumed.
+/// [`CheckpointFile::checkpoint`] then returns `None` for a large one, and every save writes it.
+pub fn cache_only_small_checkpoints(file: &mut CheckpointFile) {
+    file.max_cached = 2 << 20;
+    file.checkpoint.take_if(|it| it.len() > file.max_cached);
 }
 
 /// The content of a checkpoint file.
@@ -120,7 +133,7 @@ fn text_parts(realm: RealmId, filter: &str, checkpoint: &[u8]) -> impl Iterator<
         form: FORM.into(),
         realm: realm.to_string(),
         filter: filter.to_owned(),
-        positions: String::new(),
+        positions: Cow::default(),
     };
     let mut start = serde_json::to_string(&content).expect("strings can be encoded");
     let end = start.split_off(start.len() - r#""}"#.len()) + "\n";
@@ -131,7 +144,7 @@ fn text_parts(realm: RealmId, filter: &str, checkpoint: &[u8]) -> impl Iterator<
 }
 
 fn read(path: &Path, realm: RealmId, filter: &str) -> Result<Option<Vec<u8>>, String> {
-    let mut bytes = Vec::new();
+    let mut bytes = Bulk::default();
     match File::open(path).and_then(|file| file.take(MAX_BYTES + 1).read_to_end(&mut bytes)) {
         Ok(length) if length as u64 > MAX_BYTES => return Err(malformed()),
         Ok(_) => {}
@@ -154,7 +167,7 @@ pub fn parse_checkpoint(bytes: &[u8], realm: RealmId, filter: &str) -> Result<Ve
             "it is not UTF-8 text. convert it if it was saved as UTF-16. otherwise {START_OVER}"
         )
     })?;
-    let saved: Content = match serde_json::from_str(text.trim_start_matches('\u{feff}')) {
+    let saved: Content<'_> = match serde_json::from_str(text.trim_start_matches('\u{feff}')) {
         Ok(saved) => saved,
         Err(error) if error.is_data() => return Err(malformed()),
         Err(error) => return Err(format!("it is not JSON ({error}). {START_OVER}")),
@@ -168,7 +181,7 @@ pub fn parse_checkpoint(bytes: &[u8], realm: RealmId, filter: &str) -> Result<Ve
             "it was saved for {filter:?} in realm {realm}. {START_OVER}"
         ));
     }
-    match base16ct::mixed::decode_vec(saved.positions) {
+    match base16ct::mixed::decode_vec(&*saved.positions) {
         Ok(positions) if !positions.is_empty() => Ok(positions),
         _ => Err(malformed()),
     }
@@ -243,6 +256,19 @@ mod tests {
             std::fs::write(&file, text).unwrap();
             let again = CheckpointFile::open(&file, realm(), "demo/**").unwrap();
             assert_eq!(again.checkpoint(), Some(&[1, 0xfe, 3][..]));
+        }
+    }
+
+    #[test]
+    fn a_checkpoint_that_is_not_cached_is_still_saved_and_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("positions");
+        let mut opened = CheckpointFile::open(&file, realm(), "demo/**").unwrap();
+        opened.max_cached = 1;
+        for checkpoint in [&[1][..], &[2, 3], &[1]] {
+            opened.save(checkpoint).unwrap();
+            assert_eq!(opened.checkpoint().is_some(), checkpoint.len() == 1);
+            assert_eq!(read(&file, realm(), "demo/**"), Ok(Some(checkpoint.into())));
         }
     }
 

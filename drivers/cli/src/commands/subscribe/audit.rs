@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::hash::{BuildHasher, RandomState};
+use std::hash::{BuildHasher, Hash, Hasher, RandomState};
 
 use tidings::tally::{Demand, Verdict};
 use tidings::{Delivery, Mode, NodeId, Notice, SubscriptionStatus};
@@ -25,18 +25,45 @@ struct Lane {
     start: u64,
     /// The highest number seen or reported.
     edge: u64,
-    /// Numbers below it that were neither seen nor reported.
-    holes: MissingNumbers,
-    /// How many numbers were reported as skipped and have not arrived since.
-    missing: u64,
+    /// Absent until a number is left out, which most lanes never see.
+    losses: Option<Box<Losses>>,
     /// The value of `Audit::uses` at its last number or notice.
     used: u64,
 }
 
+#[derive(Debug, Default)]
+struct Losses {
+    /// Numbers below the edge that were neither seen nor reported.
+    holes: MissingNumbers,
+    /// How many numbers were reported as skipped and have not arrived since.
+    missing: u64,
+}
+
 impl Lane {
+    fn losses(&mut self) -> &mut Losses {
+        self.losses.get_or_insert_default()
+    }
+
+    fn holes(&self) -> u64 {
+        self.losses.as_ref().map_or(0, |it| it.holes.count())
+    }
+
+    fn missing(&self) -> u64 {
+        self.losses.as_ref().map_or(0, |it| it.missing)
+    }
+
+    /// Moves the edge to `last`. The numbers between the old edge and `first` become holes.
+    fn advance(&mut self, first: u64, last: u64) {
+        let next = self.edge + 1;
+        if next < first {
+            self.losses().holes.insert(next, first - 1);
+        }
+        self.edge = last;
+    }
+
     /// Sorts the lanes that need no late fact first, and then by their last use.
     fn rank(&self) -> (bool, u64) {
-        (self.missing > 0 || self.holes.count() > 0, self.used)
+        (self.missing() > 0 || self.holes() > 0, self.used)
     }
 }
 
@@ -105,16 +132,18 @@ impl Audit {
         }
         let lane = self.lane(publisher, epoch, topic, seq.saturating_sub(1));
         if seq > lane.edge {
-            lane.holes.insert(lane.edge + 1, seq - 1);
-            lane.edge = seq;
-        } else if late && lane.holes.contains(seq) {
+            return lane.advance(seq, seq);
+        }
+        let is_watched = seq > lane.start;
+        let Losses { holes, missing } = lane.losses();
+        if late && holes.contains(seq) {
             // Every fact of an older epoch is late, also one that was never skipped.
-            lane.holes.remove(seq, seq);
+            holes.remove(seq, seq);
         } else if late {
-            lane.missing = lane.missing.saturating_sub(u64::from(seq > lane.start));
+            *missing = missing.saturating_sub(u64::from(is_watched));
         } else {
             // This is normal in `as_arrives` and an error in `ordered`.
-            lane.holes.remove(seq, seq);
+            holes.remove(seq, seq);
             self.out_of_order += 1;
         }
     }
@@ -129,12 +158,11 @@ impl Audit {
                 let total = last.saturating_sub(*first).saturating_add(1);
                 let edge = first.saturating_sub(1);
                 let lane = self.lane(of.publisher, of.epoch, &of.topic, edge);
-                lane.missing = lane.missing.saturating_add(total);
+                lane.losses().missing = lane.missing().saturating_add(total);
                 if *last > lane.edge {
-                    lane.holes.insert(lane.edge + 1, edge);
-                    lane.edge = *last;
+                    lane.advance(*first, *last);
                 } else {
-                    lane.holes.remove(*first, *last);
+                    lane.losses().holes.remove(*first, *last);
                 }
             }
             Notice::Conflict { count, .. } => {
@@ -171,13 +199,18 @@ impl Audit {
     ) {
         let key = self.key(publisher, epoch, topic);
         if let Some(lane) = self.lanes.get_mut(&key) {
-            lane.holes.remove(first, last);
+            lane.losses().holes.remove(first, last);
         }
     }
 
     /// A keyed hash of 128 bits stands for a lane, so that the ledger stores no topics.
     fn key(&self, publisher: NodeId, epoch: u64, topic: &str) -> [u64; 2] {
-        [0_u8, 1].map(|half| self.hasher.hash_one((half, publisher, epoch, topic)))
+        let mut hasher = self.hasher.build_hasher();
+        (publisher, epoch, topic).hash(&mut hasher);
+        [0, 1].map(|half| {
+            hasher.write_u8(half);
+            hasher.finish()
+        })
     }
 
     fn lane(&mut self, publisher: NodeId, epoch: u64, topic: &str, edge: u64) -> &mut Lane {
@@ -188,8 +221,7 @@ impl Audit {
         let lane = self.lanes.entry(key).or_insert_with(|| Lane {
             start: edge,
             edge,
-            holes: MissingNumbers::default(),
-            missing: 0,
+            losses: None,
             used: 0,
         });
         self.uses += 1;
@@ -209,13 +241,13 @@ impl Audit {
     }
 
     fn close_lane(&mut self, lane: &Lane) {
-        self.closed_missing = self.closed_missing.saturating_add(lane.missing);
-        self.closed_holes = self.closed_holes.saturating_add(lane.holes.count());
+        self.closed_missing = self.closed_missing.saturating_add(lane.missing());
+        self.closed_holes = self.closed_holes.saturating_add(lane.holes());
     }
 
     /// How many numbers neither arrived nor were covered by a notice.
     fn silently_lost(&self) -> u64 {
-        let holes = self.lanes.values().map(|lane| lane.holes.count());
+        let holes = self.lanes.values().map(Lane::holes);
         let holes = holes.fold(self.closed_holes, u64::saturating_add);
         // Conflicts are not subtracted, because their numbers did arrive.
         holes.saturating_sub(self.dropped.saturating_add(self.lagged))
@@ -244,7 +276,7 @@ impl Audit {
     ) -> (String, bool) {
         let mut text = format!("delivered {}", count(self.delivered));
         let missing = self.lanes.values().fold(self.closed_missing, |sum, lane| {
-            sum.saturating_add(lane.missing)
+            sum.saturating_add(lane.missing())
         });
         let refused = status.map_or(0, |status| status.source_refused);
         let expired = status.map_or(0, |status| status.expired);

@@ -2,16 +2,20 @@
 
 use std::collections::VecDeque;
 
+use tidings::internal::Bulk;
+
 /// The least output between two checkpoints of a busy stream, in bytes. If a pipe's reader dies,
 /// the next run repeats about this much.
 const MIN_SPACING: usize = 1 << 10;
 /// The most memory that waiting positions take. Beyond it, checkpoints become sparser.
 const MAX_BYTES: usize = 16 << 20;
+/// Below this, it is not worth a system call to learn which positions are obsolete.
+const FEW_BYTES: usize = 1 << 20;
 
 /// A queue of positions, each with the output offset at which it was taken.
 #[derive(Debug, Default)]
 pub(super) struct Checkpoints {
-    waiting: VecDeque<(u64, Vec<u8>)>,
+    waiting: VecDeque<(u64, Bulk<u8>)>,
     bytes: usize,
     next_offset: u64,
 }
@@ -20,6 +24,21 @@ impl Checkpoints {
     /// Whether enough output has been produced for another checkpoint.
     pub(super) fn is_due(&self, produced: u64) -> bool {
         produced >= self.next_offset
+    }
+
+    /// Drops all but the newest of the positions that the `consumed` output has reached. A fleet's
+    /// take megabytes each, and the next save may be a minute away.
+    pub(super) fn make_room(&mut self, consumed: impl FnOnce() -> u64) {
+        if self.bytes < FEW_BYTES {
+            return;
+        }
+        let consumed = consumed();
+        let reached = self
+            .waiting
+            .partition_point(|(offset, _)| *offset <= consumed);
+        for (_, positions) in self.waiting.drain(..reached.saturating_sub(1)) {
+            self.bytes -= positions.len();
+        }
     }
 
     pub(super) fn push(&mut self, produced: u64, positions: Vec<u8>) {
@@ -31,12 +50,12 @@ impl Checkpoints {
             self.bytes -= replaced.len();
         }
         self.bytes += positions.len();
-        self.waiting.push_back((produced, positions));
+        self.waiting.push_back((produced, Bulk(positions)));
     }
 
     /// Removes the positions that cover no more than `consumed` bytes of output, and returns the
     /// newest of them.
-    pub(super) fn advance(&mut self, consumed: u64) -> Option<Vec<u8>> {
+    pub(super) fn advance(&mut self, consumed: u64) -> Option<Bulk<u8>> {
         let mut reached = None;
         while let Some((_, positions)) =
             self.waiting.pop_front_if(|(offset, _)| *offset <= consumed)
@@ -51,6 +70,17 @@ impl Checkpoints {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn making_room_keeps_the_newest_position_that_can_be_saved() {
+        let mut checkpoints = Checkpoints::default();
+        for n in 1..=3u8 {
+            checkpoints.push(u64::from(n) * 10, vec![n; FEW_BYTES]);
+        }
+        checkpoints.make_room(|| 29);
+        assert_eq!(checkpoints.bytes, 2 * FEW_BYTES);
+        assert_eq!(checkpoints.advance(29).map(|bytes| bytes[0]), Some(2));
+    }
 
     #[test]
     fn positions_never_pass_the_reader_even_when_memory_runs_out() {

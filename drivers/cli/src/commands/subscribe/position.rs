@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tidings::reader::SavePace;
 use tidings_common::CheckpointFile;
+use tidings_common::internal::cache_only_small_checkpoints;
 use tidings_tokio::Reader;
 use tokio::time::Instant;
 
@@ -36,7 +37,8 @@ pub(super) struct Position {
 }
 
 impl Position {
-    pub(super) fn new(file: Option<CheckpointFile>) -> Self {
+    pub(super) fn new(mut file: Option<CheckpointFile>) -> Self {
+        file.iter_mut().for_each(cache_only_small_checkpoints);
         Self {
             needs_start: file.is_some(),
             file,
@@ -86,6 +88,7 @@ impl Position {
         if self.file.is_none() {
             return true;
         }
+        self.checkpoints.make_room(|| output.consumed());
         let Ok(positions) = reader.position() else {
             return false;
         };
