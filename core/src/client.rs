@@ -20,6 +20,7 @@ mod status;
 mod subscriptions;
 mod types;
 mod upstream;
+mod views;
 
 pub use self::config::{Batches, ClientConfig, ValidClientConfig, Verification};
 pub use self::coordinator::Client;

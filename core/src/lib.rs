@@ -235,6 +235,8 @@ pub mod inbound;
 #[doc(hidden)]
 pub mod internal;
 pub mod keyring;
+#[cfg(feature = "alloc")]
+pub mod latest;
 pub mod link;
 #[cfg(all(doc, feature = "alloc"))]
 pub mod manual;

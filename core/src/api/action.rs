@@ -75,7 +75,7 @@ pub enum Action {
     },
 }
 
-/// A link, subscription, call or service that has output.
+/// A link, subscription, call, service or view that has output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Ready {
@@ -87,6 +87,8 @@ pub enum Ready {
     Call(CallId),
     /// Call `poll_request` until it returns `None`.
     Service(ServiceId),
+    /// Call `poll_change` until it returns `None`, if the application wants the changes.
+    View(crate::latest::ViewId),
 }
 
 /// A lookup or computation that the client delegates to its driver.

@@ -36,13 +36,22 @@ pub struct Delivery {
     pub(crate) late: bool,
     /// Set if its lane has taken another publication with this number.
     pub(crate) repeat: Option<Repeat>,
-    /// The position in the subscription's queue.
+    /// The position in the subscription's queue. For a view, it is the offset in the station's log.
     pub(crate) place: u64,
+    /// Set if the subscription belongs to a view.
+    pub(crate) view_part: Option<ViewPart>,
     /// Boxed to keep the common unsealed delivery cheap to move.
     seal: Option<Box<Sealed>>,
     /// Set if the publication arrived unsealed while its group's policy was unknown.
     pub(crate) policy_check: Option<PolicyCheck>,
     pub(crate) term: Option<Record>,
+}
+
+/// How a station has sent a publication to a view.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ViewPart {
+    LastValue,
+    Stream,
 }
 
 /// Whether a group's seal policy allows an unsealed publication.
@@ -118,6 +127,7 @@ impl Delivery {
             late: false,
             repeat: None,
             place: 0,
+            view_part: None,
             seal,
             policy_check: None,
             term: None,
@@ -199,7 +209,12 @@ impl Delivery {
 
     /// Computes the publication's identity. Every call hashes the signed bytes.
     pub fn hash(&self) -> PublicationHash {
-        PublicationHash::of_tbs(self.view(&self.tbs))
+        PublicationHash::of_tbs(self.tbs())
+    }
+
+    /// Returns the signed bytes, which all copies share.
+    pub(crate) fn tbs(&self) -> &[u8] {
+        self.view(&self.tbs)
     }
 
     /// Returns how this copy reached the station that forwarded it.

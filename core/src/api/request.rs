@@ -15,7 +15,10 @@ use crate::inbound::lane::Mode;
 use crate::inbound::queue::OnFull;
 use crate::rules::patience::Patience;
 use crate::wire::{self, MAX_TTL_MS, PayloadError, Positions, PositionsFault};
-use crate::{GroupId, NodeId, PublisherId, RealmId, WallMs, topic};
+use crate::{GroupId, LinkId, NodeId, PublisherId, RealmId, WallMs, topic};
+
+/// The payload `null`, which clears a topic.
+pub(crate) const NULL: &[u8] = &[0xf6];
 
 /// The publishers that a subscription accepts. There is deliberately no default.
 ///
@@ -169,7 +172,11 @@ pub struct Subscribe {
     pub(crate) is_reading: bool,
     pub(crate) wants_conflicts: bool,
     pub(crate) wants_tallies: bool,
-    pub(crate) demand: Option<Demand>,
+    /// Boxed, because a refusal returns the whole request.
+    pub(crate) demand: Option<Box<Demand>>,
+    pub(crate) until: Option<WallMs>,
+    /// Set if a view makes the request. It reads on this link alone.
+    pub(crate) view_link: Option<LinkId>,
 }
 
 impl Subscribe {
@@ -193,6 +200,8 @@ impl Subscribe {
             wants_conflicts: false,
             wants_tallies: false,
             demand: None,
+            until: None,
+            view_link: None,
         }
     }
 
@@ -234,7 +243,7 @@ impl Subscribe {
     #[doc(hidden)]
     #[must_use]
     pub fn demanding(mut self, demand: Demand, ends: bool) -> Self {
-        self.demand = (ends || demand != Demand::default()).then_some(demand);
+        self.demand = (ends || demand != Demand::default()).then(|| Box::new(demand));
         self.complete()
     }
 
@@ -354,6 +363,22 @@ impl Subscribe {
         self
     }
 
+    /// Delivers only the facts that were [published](crate::Delivery::published_at) before `end`.
+    /// Without a start in the [history](Self::history), it begins with the oldest publication.
+    ///
+    /// Stop reading at [`Notice::CaughtUp`](crate::Notice::CaughtUp). That notice comes early if
+    /// the replay gets 70 minutes past `end`, because no station accepts a fact so late.
+    ///
+    /// Such a subscription has no position. See [`Refusal::BadUntil`].
+    #[must_use]
+    pub fn until(mut self, end: WallMs) -> Self {
+        self.until = Some(end);
+        match self.history {
+            None | Some(Start::Now) => self.history(Start::Oldest),
+            Some(_) => self,
+        }
+    }
+
     /// Whether the subscription takes events only from a wire subscription of its own, and judges
     /// their copies itself. Other events would bypass its credit, and its replays would reach
     /// others.
@@ -374,10 +399,16 @@ impl Subscribe {
         self
     }
 
-    /// Checks the filter and the sources.
+    /// Checks the filter, the sources and the end.
     pub(crate) fn check(&self) -> Result<(), Refusal> {
         topic::check_filter(&self.filter).map_err(Refusal::BadFilter)?;
+        let can_end_at = |end| match self.history {
+            _ if self.resume.is_some() => false,
+            Some(Start::Time(start)) => start <= end,
+            start => start == Some(Start::Oldest),
+        };
         match &self.sources {
+            _ if !self.until.is_none_or(can_end_at) => Err(Refusal::BadUntil),
             _ if topic::is_system(&self.filter) => Err(Refusal::SystemTopic),
             Sources::Nodes(nodes) if nodes.is_empty() => Err(Refusal::NoSources),
             Sources::Org(name) if !topic::is_topic_segment(name) => Err(Refusal::BadOrg),
@@ -422,6 +453,20 @@ impl Publish {
         value: &T,
     ) -> Result<Self, PayloadError> {
         Ok(Self::raw(realm, topic, wire::to_payload(value)?))
+    }
+
+    /// Removes a topic's value from every [view](crate::latest) that accepts this publisher.
+    ///
+    /// It publishes `null` with a time to live of an hour, after which stations no longer send a
+    /// last value. Through an outbox, publish a plain `null`, because this one may expire there.
+    pub fn clear(realm: RealmId, topic: impl Into<String>) -> Self {
+        Self::raw(realm, topic, NULL).ttl(Duration::from_millis(MAX_TTL_MS.into()))
+    }
+
+    /// The plain `null` that replaces [`clear`](Self::clear) in an outbox.
+    #[doc(hidden)]
+    pub fn clear_for_outbox(realm: RealmId, topic: impl Into<String>) -> Self {
+        Self::raw(realm, topic, NULL)
     }
 
     /// Publishes one encoded CBOR value. `publish` checks it against WIRE.md section 2.

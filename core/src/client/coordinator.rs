@@ -4,7 +4,8 @@
 //! incoming publication, and `dispatch` routes frames and timers. `credit` paces the stations by
 //! the readers, `reading` serves the drivers' `read` and `submit`, and `stored` serves the outbox.
 //! `network` serves a driver whose network, clock or membership changes.
-//! `calls`, `distribution`, `pulls`, `records` and `subscriptions` connect the part of that name.
+//! `calls`, `distribution`, `pulls`, `records`, `subscriptions` and `views` connect the part of
+//! that name.
 
 mod calls;
 mod credit;
@@ -21,6 +22,7 @@ mod records;
 mod status;
 mod stored;
 mod subscriptions;
+mod views;
 
 use alloc::vec::Vec;
 
@@ -39,6 +41,7 @@ use super::reports::Reports;
 use super::signature_checks::SignatureChecks;
 use super::types::Actions;
 use super::upstream::Upstream;
+use super::views::Views;
 use crate::api::action::{Action, Answer, Intake, LinkEvent, Transmit, Turn};
 use crate::api::delivery::Delivery;
 use crate::api::error::{LinkError, Misuse, Refusal, Refused};
@@ -87,6 +90,7 @@ pub struct Client {
     checks: SignatureChecks,
     admission: Admission,
     subscriptions: Subscriptions,
+    views: Views,
     publishing: Publishing,
     groups: Groups,
     records: Records<purpose::Purpose>,
@@ -117,6 +121,7 @@ impl Client {
             publishing: Publishing::new(id, &config),
             groups: Groups::new(id, signer.profile(), seed),
             records: Records::new(&config),
+            views: Views::default(),
             calls: Calls::default(),
             distribution: Distribution::default(),
             reports: Reports::default(),
@@ -148,6 +153,7 @@ impl Client {
             self.groups.leave(group);
         }
         self.close_calls();
+        self.update_views();
     }
 
     fn check_open(&self) -> Result<(), Refusal> {
@@ -159,7 +165,7 @@ impl Client {
     ///
     /// # Errors
     /// Returns the request with `Closed`, `BadFilter`, `SystemTopic`, `NoSources`, `BadOrg`,
-    /// `TooManySubscriptions`, `BadGroup` or `Group`.
+    /// `BadUntil`, `TooManySubscriptions`, `BadGroup` or `Group`.
     pub fn subscribe(
         &mut self,
         now: Now,
@@ -172,8 +178,15 @@ impl Client {
         if let Some(saved) = &mut request.resume {
             saved.read_at(now.wall);
         }
-        let burst = self.fit_to_bursts(&mut request);
+        Ok(self.add_subscription(request))
+    }
+
+    fn add_subscription(&mut self, mut request: Subscribe) -> SubscriptionId {
+        let (now, burst) = (self.now, self.fit_to_bursts(&mut request));
         let id = self.subscriptions.add(now, &request, burst);
+        if request.view_link.is_some() {
+            self.views.subscriptions.push(id);
+        }
         let upstream = self.upstream.attach(now, id, &request);
         self.groups.attach(now, id, &mut self.actions);
         let has_realm_key = self.realm_key(request.realm).is_some();
@@ -184,13 +197,18 @@ impl Client {
         if self.upstream.carriers(id) > 0 {
             self.subscriptions.handle_accepted(now, id, None);
         }
-        Ok(id)
+        id
     }
 
     fn check_subscribe(&mut self, request: &Subscribe) -> Result<(), Refusal> {
         self.check_open()?;
         request.check()?;
-        if self.subscriptions.len() >= self.config.limits.subscriptions {
+        // A view counts once, also while it has no link.
+        let visible = self
+            .subscriptions
+            .len()
+            .saturating_sub(self.views.subscriptions.len());
+        if visible + self.views.open.len() >= self.config.limits.subscriptions {
             return Err(Refusal::TooManySubscriptions);
         }
         self.groups.check_subscribe(request)
@@ -363,6 +381,7 @@ impl Client {
             .and_then(|()| self.groups.join(now, &request, &self.config.limits))
             .inspect(|_| self.take_pass(&request))
             .inspect(|id| self.groups.refresh(now, *id, &mut self.actions))
+            .inspect(|_| self.show_token_to_views())
             .map_err(|reason| Refused { reason, request })
     }
 
@@ -497,6 +516,9 @@ impl Client {
             input.clear();
         }
         self.renew_all_credit();
+        if self.views.handle_input(self.now, link) {
+            self.update_views();
+        }
         self.links.connections.refresh(link, &mut self.actions);
         result
     }

@@ -45,6 +45,8 @@ pub(super) struct Origin {
     pub(super) floor: Option<WallMs>,
     /// Whether the publication is the last value of its topic.
     pub(super) is_last: bool,
+    /// Its offset at the station. A last value has the one at which the stream begins.
+    pub(super) offset: u64,
 }
 
 /// Gives each scope its own keys in the table of accepted publications.

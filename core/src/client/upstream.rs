@@ -30,7 +30,7 @@ use crate::api::notice::Notice;
 use crate::api::request::{Start, Subscribe};
 use crate::base::deadlines::Deadlines;
 use crate::base::rng::Rng;
-use crate::base::time::{Duration, Instant, Now};
+use crate::base::time::{Duration, Instant, Now, WallMs};
 use crate::code::{CloseReason, SubscribeRefusal};
 use crate::collections::arena::Arena;
 use crate::collections::btree::{BTreeMap, BTreeSet};
@@ -87,6 +87,9 @@ struct UpstreamSubscription {
     realm: RealmId,
     filter: String,
     wants_tallies: bool,
+    until: Option<WallMs>,
+    /// The only link of a view's subscription.
+    view_link: Option<LinkId>,
     readers: Vec<SubscriptionId>,
     scope: Scope,
     pacing: Pacing,
@@ -176,6 +179,25 @@ impl Upstream {
         Some(self.subscriptions.get(id)?.scope)
     }
 
+    /// The date from which the readers want no facts.
+    #[inline]
+    pub(super) fn until(&self, id: UpstreamId) -> Option<WallMs> {
+        self.subscriptions.get(id)?.until
+    }
+
+    #[inline]
+    pub(super) fn is_for_view(&self, id: UpstreamId) -> bool {
+        self.subscriptions
+            .get(id)
+            .is_some_and(|s| s.view_link.is_some())
+    }
+
+    /// The offset at which the station of a view has accepted one of its subscriptions.
+    pub(super) fn start_offset(&self, reader: SubscriptionId) -> Option<u64> {
+        let request = self.of_reader(reader)?.requests.values().next()?;
+        request.pending.is_none().then_some(request.start_offset)
+    }
+
     pub(super) fn readers(&self, id: UpstreamId) -> &[SubscriptionId] {
         self.subscriptions.get(id).map_or(&[], |s| &s.readers)
     }
@@ -251,6 +273,8 @@ impl Upstream {
             realm: request.realm,
             filter: request.filter.clone(),
             wants_tallies: request.wants_tallies,
+            until: request.until,
+            view_link: request.view_link,
             readers: vec![reader],
             scope,
             pacing: Pacing::new(request),
@@ -357,6 +381,10 @@ impl Upstream {
             let deadline = subscription.continuity.poll_timeout();
             self.timers
                 .set(Timer::Continuity(id), &mut subscription.timer, deadline);
+            if matches!(event, Some(ContinuityEvent::Gap { from, .. }) if subscription.is_over_at(from))
+            {
+                return;
+            }
         }
         self.events
             .extend(event.map(|event| (id, UpstreamEvent::Notice(notice(event)))));

@@ -586,7 +586,7 @@ impl Net {
                 }
             }
             Action::Report(report) => self.tap.reports.push((index, report.reason)),
-            Action::Ready(Ready::Call(_) | Ready::Service(_))
+            Action::Ready(Ready::Call(_) | Ready::Service(_) | Ready::View(_))
             | Action::Keys { .. }
             | Action::Progress { .. } => {}
         }

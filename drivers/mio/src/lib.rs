@@ -48,6 +48,9 @@ mod open;
 #[cfg(feature = "files")]
 mod reader;
 
+#[cfg(feature = "files")]
+mod latest;
+
 mod deprecated;
 mod node;
 mod poll_driver;
@@ -62,6 +65,8 @@ mod records;
 
 pub use calls::Service;
 pub use deprecated::*;
+#[cfg(feature = "files")]
+pub use latest::Latest;
 pub use node::{Node, Pending};
 pub use poll_driver::PollDriver;
 #[cfg(feature = "files")]

@@ -67,7 +67,10 @@ impl Node {
         topic: &str,
         value: &T,
     ) -> Result<Accepted, NodeError> {
-        let request = steps::publication(self, topic, value)?;
+        self.send_request(steps::publication(self, topic, value)?)
+    }
+
+    pub(crate) fn send_request(&self, request: Publish) -> Result<Accepted, NodeError> {
         if steps::uses_outbox(self, &request) {
             return self.until(steps::store(self, request));
         }
@@ -163,7 +166,28 @@ impl Node {
     }
 
     /// Repeats a step until it has a result.
-    pub(crate) fn until<T>(&self, mut step: impl FnMut() -> Option<T>) -> T {
+    pub(crate) fn until<T>(&self, step: impl FnMut() -> Option<T>) -> T {
+        self.repeat(step, || TICK)
+    }
+
+    /// Like `until`, but returns `None` after `timeout`.
+    pub(crate) fn until_timeout<T>(
+        &self,
+        timeout: Duration,
+        mut step: impl FnMut() -> Option<T>,
+    ) -> Option<T> {
+        let start = std::time::Instant::now();
+        let left = || timeout.saturating_sub(start.elapsed());
+        let limited = || {
+            step()
+                .map(Some)
+                .or_else(|| left().is_zero().then_some(None))
+        };
+        self.repeat(limited, || left().min(TICK))
+    }
+
+    /// Repeats a step after each turn of the thread, and at least after each `pause`.
+    fn repeat<T>(&self, mut step: impl FnMut() -> Option<T>, pause: impl Fn() -> Duration) -> T {
         let (shared, mut turns) = (self.shared(), None);
         loop {
             if let Some(done) = step() {
@@ -173,7 +197,7 @@ impl Node {
             let has_turned = |state: &mut State<Client>| {
                 (turns.replace(state.turns) != Some(state.turns)).then_some(())
             };
-            shared.wait(&shared.changed, TICK, has_turned);
+            shared.wait(&shared.changed, pause(), has_turned);
         }
     }
 }

@@ -44,6 +44,9 @@ mod open;
 #[cfg(feature = "files")]
 mod reader;
 
+#[cfg(feature = "files")]
+mod latest;
+
 mod deprecated;
 mod dial;
 mod engine;
@@ -68,6 +71,8 @@ mod records;
 
 pub use calls::Service;
 pub use deprecated::*;
+#[cfg(feature = "files")]
+pub use latest::Latest;
 pub use node::{Node, NodeBuilder};
 pub use publish::{PUBLISH_TIMEOUT, Pending};
 pub use publisher::Publisher;

@@ -69,7 +69,11 @@ impl Node {
         topic: &str,
         value: &T,
     ) -> Result<Accepted, NodeError> {
-        let request = steps::publication(self, topic, value)?;
+        self.send_request(steps::publication(self, topic, value)?)
+            .await
+    }
+
+    pub(crate) async fn send_request(&self, request: Publish) -> Result<Accepted, NodeError> {
         if steps::uses_outbox(self, &request) {
             return self.in_turn(steps::store(self, request)).await;
         }
@@ -182,8 +186,8 @@ impl Node {
         self.until(steps::keys(self, group, within.into())).await
     }
 
-    /// Like `until`, for a publication. Other tasks get a turn first.
-    async fn in_turn<T>(&self, mut step: impl FnMut() -> Option<T>) -> T {
+    /// Like `until`, for a step that a loop may repeat. Other tasks get a turn first.
+    pub(crate) async fn in_turn<T>(&self, mut step: impl FnMut() -> Option<T>) -> T {
         tokio::task::consume_budget().await;
         match step() {
             Some(done) => done,

@@ -107,6 +107,9 @@ pub enum Refusal {
     UnsetClock,
     /// Too few links have room in their publish window. Retry after the next `Action::Settle`.
     WouldBlock,
+    /// A subscription with [`until`](crate::Subscribe::until) starts after that time or with the
+    /// last values, keeps a position, or asks for tallies.
+    BadUntil,
 }
 
 impl Refusal {
@@ -127,6 +130,7 @@ impl fmt::Display for Refusal {
             Self::BadGroup => f.write_str("bad group: use a prefix of two or more segments that covers the topic, in the same realm"),
             Self::BadPayload(fault) => write!(f, "bad payload: {fault}"),
             Self::BadTopic(fault) => write!(f, "bad topic: {fault}"),
+            Self::BadUntil => f.write_str("until needs an earlier start: use it with since, and without last, resume or complete"),
             Self::Closed => f.write_str("already closed: create a new client or station"),
             Self::EpochNotKept { epoch } => {
                 write!(f, "epoch {epoch} is not persisted: save it and call epochs_kept")

@@ -10,7 +10,7 @@ use crate::client::upstream::{Renewal, Room};
 use crate::wire::Frame;
 
 /// The most events that one station may have in flight for one subscription.
-const MAX_WINDOW: usize = 4096;
+pub(super) const MAX_WINDOW: usize = 4096;
 /// The readers renew their credit after this many items. A timer serves those that take longer.
 const RENEW_EVERY: usize = 32;
 

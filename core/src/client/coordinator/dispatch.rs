@@ -41,6 +41,7 @@ pub(super) enum Timer {
     Upstream,
     Calls,
     Dials,
+    Views,
 }
 
 impl Client {
@@ -55,6 +56,7 @@ impl Client {
             checks: &self.checks,
             admission: &self.admission,
             groups: &mut self.groups,
+            views: &mut self.views,
             reports: &mut self.reports,
             actions: &mut self.actions,
             is_within_event: self.is_within_event,
@@ -212,6 +214,7 @@ impl Client {
             self.records_link_up(link);
             self.admission.handle_links(self.now, true);
             self.add_call_link(link);
+            self.views.wake(self.now);
         }
         Ok(())
     }
@@ -459,6 +462,7 @@ impl Client {
             self.admission.handle_links(self.now, false);
         }
         self.remove_call_link(link);
+        self.views.wake(self.now);
         true
     }
 
@@ -467,6 +471,7 @@ impl Client {
             self.report(DiagnosticCode::KeysFailed, None, reason);
         }
         self.with_subscriptions(|all, host| all.wake(host, update.lanes));
+        self.views.wake(self.now);
         self.groups
             .refresh(self.now, update.group, &mut self.actions);
     }
@@ -480,6 +485,7 @@ impl Client {
             self.report(DiagnosticCode::ClockJumped, None, "");
             self.links.connections.probe_all(now, &mut self.actions);
             self.distribution.renew_soon(now.mono);
+            self.views.wake(now);
             for id in self.groups.ids() {
                 if let Some(update) = self.groups.handle_clock_jump(now, id) {
                     self.apply_key_update(update);
@@ -499,6 +505,7 @@ impl Client {
             (self.links.poll_timeout(), Timer::Links),
             (self.reports.poll_timeout(), Timer::Reports),
             (self.sweep_at, Timer::Sweep),
+            (self.views.due, Timer::Views),
             (self.records.poll_timeout(), Timer::Records),
             (self.admission.poll_timeout(), Timer::Admission),
             (self.publishing.poll_timeout(), Timer::Publishing),
@@ -539,6 +546,7 @@ impl Client {
             Timer::Reports => self.actions.extend(self.reports.handle_timeout(now)),
             Timer::Calls => self.calls_timeout(),
             Timer::Sweep => self.sweep(),
+            Timer::Views => self.update_views(),
             Timer::Records => self.records_timeout(now),
             Timer::Admission => {
                 if let Some(released) = self.admission.handle_timeout(now) {

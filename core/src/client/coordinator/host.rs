@@ -13,6 +13,7 @@ use crate::client::signature_checks::SignatureChecks;
 use crate::client::subscriptions::types::{Host, KeyAccess, Opening};
 use crate::client::types::{Actions, LaneRef, StationOffset};
 use crate::client::upstream::Upstream;
+use crate::client::views::Views;
 use crate::code::{DiagnosticCode, DropReason, ObjectFault};
 use crate::rules::patience::Delay;
 use crate::{GroupId, SubscriptionId};
@@ -23,6 +24,7 @@ pub(super) struct ClientHost<'a> {
     pub(super) checks: &'a SignatureChecks,
     pub(super) admission: &'a Admission,
     pub(super) groups: &'a mut Groups,
+    pub(super) views: &'a mut Views,
     pub(super) reports: &'a mut Reports,
     pub(super) actions: &'a mut Actions,
     /// Whether a station's position covers an event that has not reached the lanes yet.
@@ -52,8 +54,10 @@ impl Host for ClientHost<'_> {
     }
 
     fn wake_reader(&mut self, id: SubscriptionId) {
-        self.actions
-            .push_back(Action::Ready(Ready::Subscription(id)));
+        if !self.views.handle_items(self.now, id) {
+            self.actions
+                .push_back(Action::Ready(Ready::Subscription(id)));
+        }
     }
 
     fn count_drop(&mut self, reason: DropReason) {

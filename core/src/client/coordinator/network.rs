@@ -24,6 +24,7 @@ impl Client {
         for link in self.links.ids() {
             self.end_link(link, Ending::Local(CloseReason::Normal));
         }
+        self.update_views();
     }
 
     /// While a new token is on its way, facts wait out a distributor's refusal of the present one.

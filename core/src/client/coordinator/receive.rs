@@ -13,7 +13,7 @@ use core::mem;
 
 use super::Client;
 use crate::api::action::{Action, Question};
-use crate::api::delivery::{Delivery, PolicyCheck};
+use crate::api::delivery::{Delivery, PolicyCheck, ViewPart};
 use crate::client::admission::{Fate, NewLookup, Rejection, Released, Waiting, Withheld};
 use crate::client::duplicates::Probe;
 use crate::client::types::{
@@ -276,14 +276,22 @@ impl Client {
             origin.replayed,
         );
         (fact.scope, fact.is_last) = (origin.scope, origin.is_last);
-        if is_history && !fact.delivery.has_ttl {
+        // An expired fact still ends its topic's value, so a view gets it too.
+        let is_for_view = is_history && self.upstream.is_for_view(origin.upstream);
+        if is_for_view || is_history && !fact.delivery.has_ttl {
             fact.deadline = WallMs::new(u64::MAX);
         }
         let (key, offer) = (fact.key, fact.offer);
         if offer.anycast {
             self.pick_anycast_reader(key.publisher, origin, readers);
         }
-        if let Err(fault) = dates {
+        if is_for_view {
+            mark_for_view(&mut fact, origin);
+        }
+        let until = self.upstream.until(origin.upstream);
+        if until.is_some_and(|end| fact.delivery.published_at() >= end) {
+            self.discard(&fact, readers, None);
+        } else if let Err(fault) = dates {
             self.reports.faults.add(fault);
             let reported = |id| {
                 self.subscriptions
@@ -292,7 +300,7 @@ impl Client {
             readers.retain(|id| offer.anycast || !reported(*id));
             readers.retain(|id| !self.admission.is_refused(now, *id, key.publisher));
             self.discard(&fact, readers, Some(DropReason::OutOfDate));
-        } else if fact.delivery.historic && fact.delivery.has_ttl {
+        } else if fact.delivery.historic && fact.delivery.has_ttl && !is_for_view {
             self.reports.faults.add(ObjectFault::Expired);
             for id in readers {
                 self.with_subscriptions(|all, host| all.expire(host, *id, &fact));
@@ -318,13 +326,15 @@ impl Client {
             return self.conclude(&fact, fate);
         }
 
-        // 5. Remember. Only the lanes recognise a copy of an expired publication.
+        // 5. Remember. Only the lanes recognise a copy of an expired publication, and a view
+        // recognises copies itself.
         let covered = |(scope, key): (Scope, &LaneKey), epoch, seq| {
             let wants = |id| self.admission.policies.passes_list(id, &key.publisher);
             self.subscriptions
                 .all_cover((scope, key), epoch, seq, wants)
         };
         let recognises_copies = fact.delivery.historic
+            || fact.delivery.view_part.is_some()
             || (self.duplicates).remember(self.now, &mut fact, fingerprint, covered)
             || origin.floor.is_some() && self.duplicates.leave_to_lanes(&fact);
         if !recognises_copies {
@@ -561,4 +571,14 @@ impl Client {
             })
         })
     }
+}
+
+/// A view orders facts by their offsets, so its lanes only wait for keys, as for an anycast.
+fn mark_for_view(fact: &mut Fact, origin: Origin) {
+    fact.offer.anycast = true;
+    fact.delivery.place = origin.offset;
+    fact.delivery.view_part = Some(match origin.is_last {
+        true => ViewPart::LastValue,
+        false => ViewPart::Stream,
+    });
 }

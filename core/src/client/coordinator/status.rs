@@ -102,6 +102,10 @@ impl Client {
         self.groups.report_memory(&mut report, limits);
         self.records.report_memory(&mut report);
         self.calls.report_memory(&mut report);
+        if let views @ [_, ..] = &self.views.open[..] {
+            let bytes = views.iter().map(|view| view.memory()).sum();
+            report.add("views", views.len(), limits.subscriptions, bytes);
+        }
         report
     }
 }

@@ -248,7 +248,9 @@ fn stream_item(key: &LaneKey, topics: &Topics, item: LaneItem<Delivery>) -> Item
             late,
             mut item,
         } => {
-            let Some((reason, seal_key_id)) = item.unopened() else {
+            // A view needs the offset of an unreadable fact too, and makes the notice itself.
+            let unopened = item.unopened().filter(|_| item.view_part.is_none());
+            let Some((reason, seal_key_id)) = unopened else {
                 item.late = late;
                 return Item::Fact(item);
             };

@@ -65,7 +65,7 @@ impl Proofs {
         Self {
             id,
             checker,
-            demand: request.demand,
+            demand: request.demand.as_deref().copied(),
             listed: match &request.sources {
                 Sources::Nodes(nodes) => nodes.clone(),
                 _ => Vec::new(),

@@ -196,7 +196,9 @@ impl Stream {
         }
         let notice = match next {
             Queued::Item(mut item) => {
-                if let Item::Fact(delivery) = &mut item {
+                if let Item::Fact(delivery) = &mut item
+                    && delivery.view_part.is_none()
+                {
                     delivery.place = position;
                     self.last_read = Some(position);
                 }

@@ -58,6 +58,7 @@ impl Upstream {
         // A second acceptance must not move the position.
         let (requested_at, predecessor) = (request.pending.take()?, request.predecessor.take());
         request.wait = Wait::for_frame(&from.clock);
+        request.start_offset = frame.position.offset;
         subscription.refusals.remove(&from.link);
         // The level of history starts where it was requested, and rises with each `progress`.
         let replays_since = request.history.filter(|terms| terms.is_replay);
@@ -183,10 +184,15 @@ impl Upstream {
                 .floor
                 .max(continuity.shown(carrier.level(), now).min(proven));
         }
+        let replay = request.history.filter(|_| !request.is_replayed);
+        let is_over = replay.is_some_and(|terms| subscription.is_over_at(terms.floor));
         if let Some(skip) = owed.and_then(|owed| owed.shortfall(now, advance)) {
             self.skip(now, id, link, &skip, None);
         }
         self.advanced(now, id, link, advance);
+        if is_over {
+            self.handle_replayed(now, id, link, false);
+        }
         Some(())
     }
 
@@ -237,6 +243,11 @@ impl Upstream {
             scope: subscription.scope,
             floor: history.map(|terms| if is_last { WallMs::new(0) } else { terms.floor }),
             is_last,
+            offset: if is_last {
+                request.start_offset
+            } else {
+                event.offset
+            },
         };
         let owed = owed.filter(|_| request.is_counted);
         if let Some(skip) = owed.and_then(|owed| owed.shortfall(now, advance)) {

@@ -9,10 +9,13 @@ use crate::api::request::Start;
 use crate::base::time::{Now, WallMs};
 use crate::client::types::UpstreamId;
 use crate::collections::btree::{BTreeMap, BTreeSet};
-use crate::wire::{History, SKEW_MS};
+use crate::wire::{History, MAX_TTL_MS, SKEW_MS};
 use crate::{LinkId, SubscriptionId};
 
 type MeshId = [u8; 32];
+
+/// A station stores a publication at most this long after its date, even if its clock is behind.
+const MAX_STORED_LATE_MS: u64 = MAX_TTL_MS as u64 + 2 * SKEW_MS;
 
 /// The history that one station is asked for.
 #[derive(Clone, Copy, Debug)]
@@ -98,6 +101,12 @@ impl HistoryPlan {
 }
 
 impl UpstreamSubscription {
+    /// Whether `until` excludes everything that a station has stored since `time`.
+    pub(super) fn is_over_at(&self, time: WallMs) -> bool {
+        self.until
+            .is_some_and(|end| end.saturating_add(MAX_STORED_LATE_MS) <= time)
+    }
+
     pub(super) fn decide(&mut self, now: Now, to: &Target) -> Decision {
         let Some(plan) = &mut self.history else {
             return Decision::Plain;

@@ -166,13 +166,16 @@ impl Upstream {
             return;
         };
         let is_finishing = subscription.is_finishing();
+        // Facts after `until` take no room, so credit would bring the whole rest of the log.
+        let plan = subscription.history.as_ref();
+        let is_over = subscription.until.is_some() && plan.is_some_and(|plan| !plan.is_reading());
         let (mut is_watched, mut needs_tick) = (is_finishing, is_finishing);
         for (link, request) in &mut subscription.requests {
             let Some(credit) = &mut request.credit else {
                 continue;
             };
             is_watched = true;
-            if request.pending.is_some() || is_finishing {
+            if request.pending.is_some() || is_finishing || is_over {
                 continue;
             }
             let has_room = room.free.items > 0 && room.free.bytes > 0;

@@ -59,6 +59,10 @@ impl UpstreamSubscription {
 
     /// Whether the subscription has had all the history that a request asks for.
     pub(super) fn has_served(&self, request: &Request) -> bool {
+        // A view shows one station, and must become live there while a peer is down.
+        if self.view_link.is_some() {
+            return request.is_replayed;
+        }
         let is_empty = request.history.is_some_and(|of| of.start == History::Now);
         let mut lacking = self.lacks(request, |other| other.is_replayed);
         let mut accepted = self.requests.values().filter(|of| of.pending.is_none());

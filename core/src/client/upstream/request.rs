@@ -35,6 +35,8 @@ pub(super) struct Request {
     /// Whether the station has sent an event without credit.
     pub(super) is_overdrawn: bool,
     pub(super) history: Option<Terms>,
+    /// The offset of the station's acceptance.
+    pub(super) start_offset: u64,
     /// Whether a replay that ends short of its count has lost something.
     pub(super) is_counted: bool,
     /// Whether the station has sent what it had when it was asked.
@@ -72,7 +74,8 @@ impl Upstream {
     ) -> Option<Frame<'_>> {
         let (link, backbone) = (to.link, to.backbone());
         let subscription = self.subscriptions.get_mut(id)?;
-        if subscription.requests.contains_key(&link) {
+        let is_elsewhere = subscription.view_link.is_some_and(|only| only != link);
+        if is_elsewhere || subscription.requests.contains_key(&link) {
             return None;
         }
         let wants_tallies = subscription.wants_tallies;
@@ -113,6 +116,7 @@ impl Upstream {
             credit,
             is_overdrawn: false,
             history,
+            start_offset: 0,
             is_counted: history.is_none(),
             is_replayed: false,
             has_skipped: false,

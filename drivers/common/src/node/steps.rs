@@ -19,6 +19,7 @@ mod read;
 mod reading;
 mod sending;
 pub(crate) mod target;
+mod viewing;
 mod wait;
 
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -36,8 +37,11 @@ pub use self::log::{Log, Subject};
 pub(crate) use self::outbox::Outbox;
 pub use self::read::{AsyncNode, BlockingNode, Read, Since, Starting};
 pub use self::reading::Reading;
-pub use self::sending::{enqueue, flush, keys, outcome, publication, store, submit, uses_outbox};
+pub use self::sending::{
+    clearing, clearing_in, enqueue, flush, keys, outcome, publication, store, submit, uses_outbox,
+};
 pub use self::target::{Target, connect, first_link};
+pub use self::viewing::Viewing;
 pub use self::wait::{DrainLimit, LASTING, log_unanswered, unreachable};
 use crate::files::{FileError, GrantSource};
 use crate::requests::NodeHandle;

@@ -36,6 +36,7 @@ impl ErrorKind {
                 Refusal::BadFilter(_)
                 | Refusal::BadOrg
                 | Refusal::BadTopic(_)
+                | Refusal::BadUntil
                 | Refusal::NoSources
                 | Refusal::SystemTopic
                 | Refusal::TtlTooLong

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tidings::reader::{Acceptance, Reader};
 use tidings::tally::Demand;
-use tidings::{Sources, Start, Subscribe, WallMs, topic};
+use tidings::{Sources, Start, Subscribe, WallMs, internal, topic};
 
 use super::position::{PositionSaver, file_error};
 use super::wait::{self, Wait};
@@ -111,6 +111,17 @@ impl<N: Driver> Read<N> {
         self
     }
 
+    /// Like [`until_now`](Self::until_now), but returns only the facts that were published before
+    /// `end`, and does not replay the history far beyond it.
+    ///
+    /// Without [`since`](Self::since), the reader begins with the oldest fact. It cannot have a
+    /// position, begin with the last values or check tallies.
+    pub fn until(mut self, end: impl Into<Since>) -> Self {
+        let end = end.into().time().unwrap_or(WallMs::new(0));
+        self.request = self.request.map(|request| request.until(end));
+        self.until_now()
+    }
+
     /// Checks the stream against its publishers' [tallies](tidings::tally), so that a station
     /// cannot hide a fact. The realm must be kept.
     ///
@@ -160,14 +171,9 @@ impl<N: Driver> Read<N> {
     #[doc(hidden)]
     pub fn subscribe(self) -> Result<Starting<N>, NodeError> {
         let (node, mut request) = (self.node, self.request?);
-        let (realm, filter, sources) = request.parts();
+        let (realm, filter, _) = request.parts();
         let (filter, context) = (filter.to_owned(), node.context());
-        let has_realm_key = node
-            .poll_client(|client, _| client.realm_key(realm))
-            .is_some();
-        if sources.needs_lookups() && !(has_realm_key || context.knows_members) {
-            return Err(NodeError::UnknownMembers);
-        }
+        check_sources(&node, &request)?;
         if let Some(file) = &self.file {
             secrets::check(&file.to_string_lossy()).map_err(FileError::new)?;
         }
@@ -183,13 +189,7 @@ impl<N: Driver> Read<N> {
         }
         log_subscription(&request);
         let id = node.with_client(|client, now| client.subscribe(now, request))?;
-        if context.grant.is_some() {
-            node.lock_client(tidings::internal::expect_waiting_calls);
-        }
-        if let Some(hint) = topic::wildcard_hint(&filter) {
-            let text = format_args!("reading {filter:?}: {hint}");
-            context.log.warn(Subject::Reader, text);
-        }
+        handle_subscribed(&node, &filter);
         let reading = Reading {
             rules: Reader::new(id, self.until_now),
             saver: None,
@@ -202,6 +202,27 @@ impl<N: Driver> Read<N> {
             reading,
             file,
         })
+    }
+}
+
+/// Fails if the node has no way to look up the sources of a request.
+pub(super) fn check_sources(node: &impl Driver, request: &Subscribe) -> Result<(), NodeError> {
+    let needs_resolver = node.lock_client(|client| internal::needs_resolver(client, request));
+    match needs_resolver && !node.context().knows_members {
+        true => Err(NodeError::UnknownMembers),
+        false => Ok(()),
+    }
+}
+
+/// Follows the start of a reader or a view.
+pub(super) fn handle_subscribed(node: &impl Driver, filter: &str) {
+    let context = node.context();
+    if context.grant.is_some() {
+        node.lock_client(internal::expect_waiting_calls);
+    }
+    if let Some(hint) = topic::wildcard_hint(filter) {
+        let text = format_args!("reading {filter:?}: {hint}");
+        context.log.warn(Subject::Reader, text);
     }
 }
 
@@ -232,9 +253,7 @@ impl Reading {
                 }
                 _ if node.is_closed() => NodeError::Wait(WaitError::Ended),
                 _ if wait.is_over(limit, || wait::log_stations(node, limit)) => {
-                    let (reached, wanted) = (0, 1);
-                    let silent = NodeError::Wait(WaitError::TimedOut { reached, wanted });
-                    wait::unreachable(node).unwrap_or(silent)
+                    wait::unanswered(node)
                 }
                 _ => return None,
             };

@@ -6,7 +6,9 @@ use std::time::Duration;
 use serde::Serialize;
 use tidings::code::UnopenedReason;
 use tidings::reader::PATIENCE;
-use tidings::{Accepted, GroupId, GroupStatus, Outcome, Publish, Refusal, Refused, internal};
+use tidings::{
+    Accepted, GroupId, GroupStatus, Outcome, Publish, RealmId, Refusal, Refused, internal,
+};
 
 use super::wait::{self, Wait};
 use super::{Context, Driver, Outbox, Subject};
@@ -27,6 +29,22 @@ pub fn publication<T: Serialize + ?Sized>(
     value: &T,
 ) -> Result<Publish, NodeError> {
     Publish::new(node.context().realm_of(topic)?, topic, value).map_err(NodeError::Payload)
+}
+
+/// The publication that clears a topic, in the realm of that topic.
+///
+/// # Errors
+/// [`NodeError::NoRealm`].
+pub fn clearing(node: &impl Driver, topic: &str) -> Result<Publish, NodeError> {
+    Ok(clearing_in(node, node.context().realm_of(topic)?, topic))
+}
+
+/// Like [`clearing`], in any realm.
+pub fn clearing_in(node: &impl Driver, realm: RealmId, topic: &str) -> Publish {
+    match node.context().outbox {
+        Some(_) => Publish::clear_for_outbox(realm, topic),
+        None => Publish::clear(realm, topic),
+    }
 }
 
 /// The step that waits for room and keys, and then returns the handle to the outcome.

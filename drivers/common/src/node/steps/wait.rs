@@ -7,7 +7,7 @@ use web_time::Instant;
 
 use super::{Driver, Subject};
 use crate::formats::times;
-use crate::{NodeError, links_up};
+use crate::{NodeError, WaitError, links_up};
 
 /// A wait is logged after this time.
 pub const LASTING: Duration = Duration::from_secs(1);
@@ -77,6 +77,12 @@ pub(super) fn patience(node: &impl Driver) -> Duration {
 pub fn unreachable(node: &impl Driver) -> Option<NodeError> {
     let status = node.poll_client(|client, _| (links_up(client) == 0).then(|| client.status()))?;
     Some(NodeError::unreachable(&status, node.tls_faults()))
+}
+
+/// The error of a reader that no station has answered in time.
+pub(super) fn unanswered(node: &impl Driver) -> NodeError {
+    let (reached, wanted) = (0, 1);
+    unreachable(node).unwrap_or(NodeError::Wait(WaitError::TimedOut { reached, wanted }))
 }
 
 /// Logs that a call has waited for the stations for [`LASTING`].

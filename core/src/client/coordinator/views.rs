@@ -1,0 +1,121 @@
+//! Opens views, and lends them the client's links, subscriptions and groups.
+
+use alloc::vec::Vec;
+use core::mem;
+
+use super::Client;
+use super::credit::MAX_WINDOW;
+use crate::code::{EndReason, UnopenedReason};
+use crate::latest::{Change, Reading, Surroundings, View, ViewId};
+use crate::{
+    Action, Delivery, GroupId, Item, LinkId, Now, Ready, RealmId, Refusal, Sources, Start,
+    Subscribe, SubscriptionId, soonest,
+};
+
+impl Client {
+    /// Opens a [view](crate::latest) of the newest fact of each topic that matches `filter`.
+    ///
+    /// The realm must be kept, and the client must accept
+    /// [batch signatures](crate::ClientConfig::batches). The view uses up to two subscriptions.
+    /// Stations may choose those for an anycast, which the view discards.
+    ///
+    /// # Errors
+    /// The same reasons as for [`subscribe`](Self::subscribe).
+    pub fn open_view(
+        &mut self,
+        now: Now,
+        realm: RealmId,
+        filter: &str,
+        sources: Sources,
+    ) -> Result<ViewId, Refusal> {
+        self.advance_clock(now);
+        // Each window of credit costs the round trips of its lookups and keys.
+        let request = Subscribe::new(realm, filter, sources).queue_capacity(MAX_WINDOW);
+        let request = request.history(Start::Last).reading();
+        self.check_subscribe(&request)?;
+        self.views.opened += 1;
+        let id = ViewId(self.views.opened);
+        let view = View::new(id, request, &self.config.limits, self.config.probe_every);
+        self.views.open.push(view);
+        self.update_views();
+        Ok(id)
+    }
+
+    /// The values and the status of a view. `None` after [`close_view`](Self::close_view).
+    pub fn view(&self, id: ViewId) -> Option<&View> {
+        self.views.open.iter().find(|view| view.id == id)
+    }
+
+    /// Returns the next change of a view. [`Ready::View`] announces that there are some.
+    pub fn poll_change(&mut self, id: ViewId) -> Option<Change> {
+        let view = self.views.open.iter_mut().find(|view| view.id == id)?;
+        view.poll_change()
+    }
+
+    /// Ends a view and frees its values, unless it is already closed.
+    pub fn close_view(&mut self, now: Now, id: ViewId) {
+        self.advance_clock(now);
+        if let Some(index) = self.views.open.iter().position(|view| view.id == id) {
+            self.views.open.remove(index).stop(self);
+        }
+    }
+
+    pub(super) fn update_views(&mut self) {
+        (self.views.due, self.views.has_items) = (None, false);
+        let mut views = mem::take(&mut self.views.open);
+        for view in &mut views {
+            let due = view.update(self.now, self);
+            self.views.due = soonest(self.views.due, due);
+            if view.take_ready() {
+                self.actions.push_back(Action::Ready(Ready::View(view.id)));
+            }
+        }
+        self.views.open = views;
+    }
+
+    pub(super) fn show_token_to_views(&mut self) {
+        for view in &mut self.views.open {
+            view.handle_token(self.now);
+        }
+        self.update_views();
+    }
+}
+
+impl Surroundings for Client {
+    fn live_links(&self) -> Vec<LinkId> {
+        let live = self.links.connections.iter().filter(|(_, it)| it.is_live());
+        live.map(|(link, _)| link).collect()
+    }
+
+    fn start(&mut self, request: Subscribe) -> SubscriptionId {
+        self.add_subscription(request)
+    }
+
+    fn stop(&mut self, id: SubscriptionId) {
+        self.with_subscriptions(|all, host| all.end(host, id, EndReason::Unsubscribed));
+        while self.poll_item(id).is_some() {}
+        self.views.subscriptions.retain(|other| *other != id);
+    }
+
+    fn take(&mut self, id: SubscriptionId) -> Option<Item> {
+        self.poll_item(id)
+    }
+
+    fn reading(&self, id: SubscriptionId) -> Reading {
+        let backlog = self.subscriptions.backlog(self.now.mono, id);
+        let for_keys = backlog.map_or(0, |backlog| backlog.waiting.items);
+        Reading {
+            start: self.upstream.start_offset(id),
+            is_waiting: for_keys + self.admission.deferred.load_of(id).items > 0,
+        }
+    }
+
+    fn group_of(&self, fact: &Delivery) -> Option<GroupId> {
+        self.groups.covering(&fact.realm(), fact.topic())
+    }
+
+    fn key_refusal(&self, group: GroupId) -> Option<UnopenedReason> {
+        let failed = self.groups.status(group)?.failed;
+        failed.filter(|reason| reason.refuses_token())
+    }
+}

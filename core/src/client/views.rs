@@ -1,0 +1,49 @@
+//! The views of a client, and the subscriptions through which they read.
+
+use alloc::vec::Vec;
+
+use crate::latest::View;
+use crate::{Duration, Instant, LinkId, Now, SubscriptionId, soonest};
+
+#[derive(Debug, Default)]
+pub(super) struct Views {
+    pub(super) open: Vec<View>,
+    /// The number of views so far.
+    pub(super) opened: u64,
+    /// The client takes the items of these itself, so its driver must not hear of them.
+    pub(super) subscriptions: Vec<SubscriptionId>,
+    /// When the views need their next update.
+    pub(super) due: Option<Instant>,
+    /// Whether an item has arrived since their last one.
+    pub(super) has_items: bool,
+}
+
+impl Views {
+    /// Asks for an update, because a link, a key or the clock has changed.
+    pub(super) fn wake(&mut self, now: Now) {
+        // `open` is empty during an update.
+        if !self.open.is_empty() || !self.subscriptions.is_empty() {
+            // `poll_item` can lead here, and must not make a timer due.
+            let soon = now.mono.saturating_add(Duration::from_micros(1));
+            self.due = soonest(self.due, Some(soon));
+        }
+    }
+
+    /// Learns that bytes have arrived on a link, and returns whether the views need an update.
+    pub(super) fn handle_input(&mut self, now: Now, link: LinkId) -> bool {
+        let views = self.open.iter_mut();
+        views.fold(self.has_items, |is_due, view| {
+            view.handle_input(now, link) || is_due
+        })
+    }
+
+    /// Learns that a subscription has items, and returns whether it belongs to a view.
+    pub(super) fn handle_items(&mut self, now: Now, id: SubscriptionId) -> bool {
+        let is_own = self.subscriptions.contains(&id);
+        if is_own {
+            self.has_items = true;
+            self.wake(now);
+        }
+        is_own
+    }
+}

@@ -1,0 +1,451 @@
+//! Decides what a view reads, from which station, and when it is live.
+//!
+//! The stations of a mesh can store concurrent facts in different orders, so a view reads on one
+//! link. Its *feed* is a subscription to the last values and everything after them. If the feed
+//! brings a fact that the station may have passed over, a short second subscription, the *question*,
+//! reads that topic's last value again.
+//!
+//! A view never resumes a feed. After a lost link or a gap it loads everything again, which also
+//! covers a restored log and costs the same after any outage. The old values stay until the load
+//! replaces them, or ends without them. A load that itself has a loss reports it, becomes live, and
+//! is repeated at growing intervals, because the cause may be permanent.
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+use core::mem;
+
+use super::values::{Values, has_expired};
+use super::{Change, Obstacle, Status, ViewId};
+use crate::api::delivery::ViewPart;
+use crate::code::{DropReason, SubscribeRefusal, UnopenedReason};
+use crate::link::PROBE_EVERY;
+use crate::{
+    ClientLimits, Delivery, Duration, GroupId, Instant, Item, LinkId, Notice, Now, SequenceId,
+    Subscribe, SubscriptionId, soonest,
+};
+
+/// The pause before a load is repeated. It doubles until a load has no loss.
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+/// A live view that only lacks some values pauses this many times as long.
+const LIVE_FACTOR: u32 = 60;
+/// The pause between two questions, which bounds the work that writers can cause.
+const QUESTION_PAUSE: Duration = Duration::from_millis(100);
+/// A station sends `progress` every 10 s, unless the node has asked for rarer probes.
+const LONGEST_SILENCE: Duration = Duration::from_secs(14);
+const MAX_LOSSES: usize = 64;
+
+/// What a view needs from its client.
+pub(crate) trait Surroundings {
+    /// The established links.
+    fn live_links(&self) -> Vec<LinkId>;
+
+    /// Starts a subscription that the application does not see.
+    fn start(&mut self, request: Subscribe) -> SubscriptionId;
+
+    fn stop(&mut self, id: SubscriptionId);
+
+    fn take(&mut self, id: SubscriptionId) -> Option<Item>;
+
+    fn reading(&self, id: SubscriptionId) -> Reading;
+
+    /// The joined group that covers a fact.
+    fn group_of(&self, fact: &Delivery) -> Option<GroupId>;
+
+    /// Why the distributor refuses this node the current key, if it does.
+    fn key_refusal(&self, group: GroupId) -> Option<UnopenedReason>;
+}
+
+/// The state of a feed or a question.
+pub(crate) struct Reading {
+    /// The offset at which the station has accepted it, unless the request has ended.
+    pub(crate) start: Option<u64>,
+    /// Whether facts wait for a key or a lookup.
+    pub(crate) is_waiting: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Loading,
+    Following,
+    /// The feed may have missed a fact, so only another load makes the view live.
+    Behind,
+}
+
+/// The newest fact of each topic that matches a filter. See [the module](crate::latest).
+///
+/// A topic has no value if its newest fact is `null`, has outlived an explicit time to live, or
+/// cannot be decrypted. A view has up to [`lanes`](ClientLimits::lanes) topics, whose facts take up
+/// to [`held_bytes`](ClientLimits::held_bytes). It reports a [loss](Change::Loss) beyond that.
+#[derive(Debug)]
+pub struct View {
+    pub(crate) id: ViewId,
+    /// The request of the feed, which also names its link.
+    request: Subscribe,
+    values: Values,
+    feed: Option<SubscriptionId>,
+    question: Option<SubscriptionId>,
+    phase: Phase,
+    reload_at: Option<Instant>,
+    pause: Duration,
+    ask_at: Instant,
+    longest_silence: Duration,
+    /// When the feed's station counts as silent. Its link lasts longer than that.
+    silent_at: Instant,
+    /// The links that have refused the feed since the last pause, and the latest reason.
+    refusing: Vec<LinkId>,
+    refusal: Option<SubscribeRefusal>,
+    delay: Option<&'static str>,
+    /// Whether a value since the last load could not be decrypted, and the group of one that
+    /// another token may open.
+    has_unopened: bool,
+    locked_group: Option<GroupId>,
+    status: Status,
+    obstacle: Option<Obstacle>,
+    losses: VecDeque<Box<Notice>>,
+    shown_status: Status,
+    /// The changes that precede the new status. Later ones must not hold it back for ever.
+    before_status: usize,
+    /// Whether the application knows that there are changes.
+    is_announced: bool,
+}
+
+impl View {
+    /// The value of a topic.
+    pub fn get(&self, topic: &str) -> Option<&Delivery> {
+        self.values.get(topic)
+    }
+
+    /// All values, in the order of their topics.
+    pub fn values(&self) -> impl Iterator<Item = &Delivery> {
+        self.values.iter()
+    }
+
+    /// Whether the values are up to date.
+    pub fn status(&self) -> Status {
+        self.status
+    }
+
+    /// Why the view is refused, or why its loading is delayed.
+    pub fn obstacle(&self) -> Option<Obstacle> {
+        self.obstacle
+    }
+
+    pub(crate) fn new(
+        id: ViewId,
+        request: Subscribe,
+        limits: &ClientLimits,
+        probe_every: Duration,
+    ) -> Self {
+        Self {
+            id,
+            request,
+            values: Values::new(limits),
+            feed: None,
+            question: None,
+            phase: Phase::Loading,
+            reload_at: None,
+            pause: FIRST_PAUSE,
+            ask_at: Instant::ORIGIN,
+            longest_silence: match probe_every > PROBE_EVERY {
+                true => probe_every,
+                false => LONGEST_SILENCE,
+            },
+            silent_at: Instant::ORIGIN,
+            refusing: Vec::new(),
+            refusal: None,
+            delay: None,
+            has_unopened: false,
+            locked_group: None,
+            status: Status::Loading,
+            obstacle: None,
+            losses: VecDeque::new(),
+            shown_status: Status::Loading,
+            before_status: 0,
+            is_announced: false,
+        }
+    }
+
+    /// Takes what has arrived and starts what is due. Returns when to call it again at the latest.
+    pub(crate) fn update(&mut self, now: Now, client: &mut impl Surroundings) -> Option<Instant> {
+        for id in self.subscriptions() {
+            while let Some(item) = client.take(id) {
+                match item {
+                    Item::Fact(fact) => self.handle_fact(now, client, id, &fact),
+                    Item::Notice(notice) => self.handle_notice(now, client, id, notice),
+                }
+            }
+        }
+        let links = client.live_links();
+        self.update_feed(now, client, &links);
+        let ask_at = self.update_question(now, client);
+        let expiry = self.values.expire(now.wall).map(|at| {
+            let left = at.since(now.wall).unsigned_abs();
+            now.mono.saturating_add_millis(left)
+        });
+        self.update_status(now, client, !links.is_empty());
+        let review = match self.status {
+            Status::Live => Some(self.silent_at),
+            // A delay can end without an item, if the lookup refuses the publisher.
+            _ => self.delay.map(|_| now.mono.saturating_add(FIRST_PAUSE)),
+        };
+        soonest(soonest(self.reload_at, ask_at), soonest(expiry, review))
+    }
+
+    fn subscriptions(&self) -> impl Iterator<Item = SubscriptionId> + use<> {
+        self.feed.into_iter().chain(self.question)
+    }
+
+    fn handle_fact(
+        &mut self,
+        now: Now,
+        client: &impl Surroundings,
+        from: SubscriptionId,
+        fact: &Delivery,
+    ) {
+        if fact.anycast() {
+            return;
+        }
+        // A station omits a last value that a newer fact has replaced since the request.
+        if self.question == Some(from) && fact.view_part == Some(ViewPart::Stream) {
+            return self.values.ask_again(fact.topic());
+        }
+        if let Err(reason) = self.values.apply(now.wall, fact) {
+            self.report(Box::new(Notice::Dropped {
+                reason,
+                count: 1,
+                publishers: 1,
+                from: now.wall,
+                to: now.wall,
+            }));
+            self.retry_later(now);
+        }
+        if let Some((reason, seal_key_id)) = fact.unopened()
+            && !has_expired(now.wall, fact)
+        {
+            self.has_unopened = true;
+            if reason.refuses_token() {
+                self.locked_group = client.group_of(fact);
+            }
+            use UnopenedReason::{NoGroup, NotAuthorized, PeriodExpired, TagInvalid};
+            if !matches!(reason, NoGroup | NotAuthorized | PeriodExpired | TagInvalid) {
+                self.retry_later(now);
+            }
+            self.report(Box::new(Notice::Unopened {
+                of: SequenceId {
+                    publisher: fact.publisher(),
+                    topic: fact.topic().into(),
+                    epoch: fact.epoch().unwrap_or(0),
+                },
+                seq: fact.seq(),
+                seal_key_id,
+                reason,
+            }));
+        }
+    }
+
+    fn handle_notice(
+        &mut self,
+        now: Now,
+        client: &mut impl Surroundings,
+        from: SubscriptionId,
+        notice: Box<Notice>,
+    ) {
+        let is_feed = self.feed == Some(from);
+        match *notice {
+            Notice::CaughtUp => self.handle_caught_up(now, client, from),
+            Notice::Delayed { reason, .. } => self.delay = Some(reason),
+            Notice::SubscriptionRefused { reason, .. } if is_feed => {
+                self.refusing.extend(self.request.view_link);
+                self.refusal = Some(reason).filter(|it| *it != SubscribeRefusal::Draining);
+                self.stop(client);
+                self.fall_behind(now);
+            }
+            // A load answers a refused question too, and needs only one subscription.
+            Notice::SubscriptionRefused { .. } | Notice::Ended { .. } => self.fall_behind(now),
+            Notice::Dropped {
+                reason: DropReason::LastRefused,
+                ..
+            } => self.report(notice),
+            Notice::Dropped { reason, .. } if reason.is_passing() => {
+                self.report(notice);
+                self.fall_behind(now);
+            }
+            _ if !notice.is_loss() => {}
+            _ if is_feed && self.phase != Phase::Loading => self.fall_behind(now),
+            _ => {
+                self.report(notice);
+                self.retry_later(now);
+            }
+        }
+    }
+
+    fn handle_caught_up(&mut self, now: Now, client: &mut impl Surroundings, from: SubscriptionId) {
+        if let Some(offset) = client.reading(from).start
+            && self.phase != Phase::Behind
+        {
+            self.values.remove_unanswered(offset);
+            self.phase = Phase::Following;
+        }
+        if self.question == Some(from) {
+            client.stop(from);
+            (self.question, self.ask_at) = (None, now.mono.saturating_add(QUESTION_PAUSE));
+        } else if self.reload_at.is_none() {
+            self.pause = FIRST_PAUSE;
+        }
+    }
+
+    /// Learns that bytes have arrived on a link. Returns whether that ends a silence.
+    pub(crate) fn handle_input(&mut self, now: Now, link: LinkId) -> bool {
+        let is_own = self.request.view_link == Some(link);
+        if is_own {
+            self.silent_at = now.mono.saturating_add(self.longest_silence);
+        }
+        is_own && self.status == Status::Offline
+    }
+
+    /// Learns that the node has a new token, which may open what the last one did not.
+    pub(crate) fn handle_token(&mut self, now: Now) {
+        if self.has_unopened || self.status == Status::Refused {
+            (self.refusal, self.locked_group, self.phase) = (None, None, Phase::Behind);
+            self.reload_by(now.mono);
+        }
+    }
+
+    fn fall_behind(&mut self, now: Now) {
+        self.phase = Phase::Behind;
+        self.retry_soon(now);
+    }
+
+    fn retry_soon(&mut self, now: Now) {
+        self.reload_by(now.mono.saturating_add(self.pause));
+    }
+
+    fn retry_later(&mut self, now: Now) {
+        self.reload_by(now.mono.saturating_add(LIVE_FACTOR * self.pause));
+    }
+
+    fn reload_by(&mut self, at: Instant) {
+        self.reload_at = soonest(self.reload_at, Some(at));
+    }
+
+    fn report(&mut self, loss: Box<Notice>) {
+        if self.losses.len() == MAX_LOSSES {
+            self.losses.pop_front();
+        }
+        self.losses.push_back(loss);
+    }
+
+    /// Starts a load if one is due, or if the feed has lost its link.
+    fn update_feed(&mut self, now: Now, client: &mut impl Surroundings, links: &[LinkId]) {
+        if let Some(Obstacle::Keys(group, _)) = self.obstacle
+            && client.key_refusal(group).is_none()
+        {
+            self.handle_token(now);
+        }
+        let last_link = self.request.view_link.filter(|link| links.contains(link));
+        if last_link.is_none() {
+            self.stop(client);
+        }
+        if self.reload_at.take_if(|at| *at <= now.mono).is_some() {
+            if self.feed.is_some() && self.phase == Phase::Loading {
+                // On a slow link, a load that is always cut short would never end.
+                return self.retry_soon(now);
+            }
+            self.pause = LONGEST_PAUSE.min(2 * self.pause);
+            self.refusing.clear();
+            self.stop(client);
+        }
+        self.refusing.retain(|link| links.contains(link));
+        let mut candidates = last_link.iter().chain(links);
+        if self.feed.is_none()
+            && let Some(&link) = candidates.find(|link| !self.refusing.contains(link))
+        {
+            // The view counts as refused only once it has tried every link.
+            if last_link != Some(link) && self.status != Status::Refused {
+                self.refusal = None;
+            }
+            (self.phase, self.reload_at) = (Phase::Loading, None);
+            self.has_unopened = false;
+            self.values.begin_load(now.wall);
+            self.request.view_link = Some(link);
+            self.feed = Some(client.start(self.request.clone()));
+        }
+    }
+
+    /// Starts the next question, or returns when it is due.
+    fn update_question(&mut self, now: Now, client: &mut impl Surroundings) -> Option<Instant> {
+        if self.phase != Phase::Following || self.question.is_some() || !self.values.has_doubts() {
+            return None;
+        }
+        if now.mono < self.ask_at {
+            return Some(self.ask_at);
+        }
+        let mut request = self.request.clone();
+        request.filter = self.values.ask(&request.filter);
+        self.question = Some(client.start(request));
+        None
+    }
+
+    fn update_status(&mut self, now: Now, client: &impl Surroundings, has_link: bool) {
+        if !has_link
+            || self
+                .feed
+                .is_some_and(|id| client.reading(id).start.is_some())
+        {
+            self.refusal = None;
+        }
+        if !self.subscriptions().any(|id| client.reading(id).is_waiting) {
+            self.delay = None;
+        }
+        let keys = self.locked_group.filter(|_| has_link);
+        let keys = keys.and_then(|group| Some(Obstacle::Keys(group, client.key_refusal(group)?)));
+        let refusal = self.refusal.map(Obstacle::Station).or(keys);
+        self.obstacle = refusal.or_else(|| self.delay.map(Obstacle::Delayed));
+        let status = match self.phase {
+            _ if refusal.is_some() => Status::Refused,
+            _ if self.feed.is_none() => Status::Offline,
+            Phase::Following if self.silent_at <= now.mono => Status::Offline,
+            Phase::Following if self.delay.is_none() => Status::Live,
+            _ => Status::Loading,
+        };
+        if mem::replace(&mut self.status, status) != status {
+            self.before_status = self.values.changes();
+        }
+    }
+
+    /// Ends the feed and the question.
+    pub(crate) fn stop(&mut self, client: &mut impl Surroundings) {
+        self.subscriptions().for_each(|id| client.stop(id));
+        (self.feed, self.question, self.phase) = (None, None, Phase::Behind);
+    }
+
+    /// Returns true once, when there are changes that the application does not know of.
+    pub(crate) fn take_ready(&mut self) -> bool {
+        let has_changes = self.values.changes() > 0
+            || !self.losses.is_empty()
+            || self.status != self.shown_status;
+        has_changes && !mem::replace(&mut self.is_announced, true)
+    }
+
+    pub(crate) fn poll_change(&mut self) -> Option<Change> {
+        if let Some(loss) = self.losses.pop_front() {
+            return Some(Change::Loss(loss));
+        }
+        let has_new_status = self.status != self.shown_status;
+        while self.values.changes() > 0 && (!has_new_status || self.before_status > 0) {
+            self.before_status = self.before_status.saturating_sub(1);
+            if let Some(change) = self.values.take_change() {
+                return Some(change);
+            }
+        }
+        self.is_announced &= has_new_status;
+        self.shown_status = self.status;
+        has_new_status.then_some(Change::Status(self.status))
+    }
+
+    pub(crate) fn memory(&self) -> usize {
+        size_of::<Self>() + self.values.memory()
+    }
+}
