@@ -14,6 +14,7 @@
 //! | `--capacity` | Simulate slow and distant links, and crowds at a slow distributor. |
 //! | `--issuers` | Simulate a year of three hosts that issue with one key. |
 //! | `--kept` | Simulate kept realms, power cuts and readers of history. |
+//! | `--latest` | Simulate views of current values, with shared keys, restores and clears. |
 //! | `--mesh` | Simulate meshes of stations. |
 //! | `--membership` | Simulate revocations, lying stations and distributor restarts. |
 //! | `--resending` | Simulate short link faults that must lose nothing. |
@@ -44,6 +45,7 @@ struct Args {
     accidents: bool,
     capacity: bool,
     issuers: bool,
+    latest: bool,
     weeks: bool,
     outbox: bool,
     tallies: bool,
@@ -69,6 +71,7 @@ impl Args {
         options.accidents = self.accidents;
         options.capacity = self.capacity;
         options.issuers = self.issuers;
+        options.latest = self.latest;
         options.weeks = self.weeks;
         options.outbox = self.outbox;
         options.tallies = self.tallies;
@@ -91,6 +94,7 @@ fn parse() -> Result<Args, String> {
         accidents: false,
         capacity: false,
         issuers: false,
+        latest: false,
         weeks: false,
         outbox: false,
         tallies: false,
@@ -136,6 +140,7 @@ fn parse() -> Result<Args, String> {
             "--batches" => args.batches = true,
             "--capacity" => (args.capacity, args.allow_absent) = (true, true),
             "--issuers" => (args.issuers, args.allow_absent) = (true, true),
+            "--latest" => (args.latest, args.allow_absent) = (true, true),
             "--kept" => args.kept = true,
             "--resending" => args.resending = true,
             "--weeks" => args.weeks = true,
@@ -228,7 +233,7 @@ fn one(args: &Args) -> (Tally, u64) {
     let seed = args.seeds.start;
     let is_other = args.mesh || args.backbone || args.membership || args.kept || args.resending;
     let is_other = is_other || args.accidents || args.weeks || args.outbox || args.tallies;
-    if !args.json && !is_other && !args.capacity && !args.issuers {
+    if !args.json && !is_other && !args.capacity && !args.issuers && !args.latest {
         println!("seed {seed}, drawn {:#018x}", drawn(seed));
     }
     let outcome = check_seed(seed, args);

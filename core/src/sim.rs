@@ -32,6 +32,7 @@ mod hash;
 mod held_subscription;
 mod issuers;
 mod keys;
+mod latest;
 mod link_progress;
 mod lookups;
 mod lossless;
@@ -130,8 +131,11 @@ pub struct Options {
     /// does not describe it.
     pub capacity: bool,
     /// Whether the seed generates a year in which three hosts admit, renew and revoke with one key.
-    /// This wins over every other kind of run, and [`drawn`] does not describe it.
+    /// Only `latest` wins over it, and [`drawn`] does not describe it.
     pub issuers: bool,
+    /// Whether the seed generates [views](crate::latest) of topics that several writers set and
+    /// clear. This wins over every other kind of run, and [`drawn`] does not describe it.
+    pub latest: bool,
 }
 
 impl Options {
@@ -158,6 +162,9 @@ pub enum Habit {
 
 /// Runs one seed.
 pub fn run(seed: u64, options: &Options) -> Outcomes {
+    if options.latest {
+        return latest::run(seed, options);
+    }
     if options.issuers {
         return issuers::run(seed, options);
     }

@@ -93,6 +93,21 @@ impl Lookups {
         all
     }
 
+    /// A resolver that admits everybody, but may be slow and lose questions.
+    pub(super) fn slow(seed: u64) -> Self {
+        let mut draw = rng(seed, "lookups");
+        let mut one_of = |choices: [u64; 3]| choices[draw.below(3) as usize];
+        Self {
+            on: true,
+            slow: one_of([20, 300, 1500]),
+            loses: one_of([0, 0, 5]),
+            doubts: one_of([0, 0, 7]),
+            records: 1 << 40,
+            draws: Some(draw),
+            ..Self::default()
+        }
+    }
+
     /// Records the node id of each key.
     pub(super) fn name(&mut self, keys: &Keys, nodes: usize) {
         self.names = (0..nodes).map(|key| keys.node_id(key)).collect();

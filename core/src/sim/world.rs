@@ -18,7 +18,7 @@ pub(super) mod outstanding;
 pub(super) mod publishers;
 mod readers;
 pub(super) mod scenario;
-mod stores;
+pub(super) mod stores;
 
 use alloc::collections::BTreeSet;
 use alloc::format;

@@ -26,7 +26,7 @@ struct Path {
 
 /// The entries that a rollback has removed.
 #[derive(Debug)]
-pub(super) struct Rollback {
+pub(in crate::sim) struct Rollback {
     /// The last number that remains.
     pub(super) last: u64,
     /// For each station, the number after the entries that it had read.

@@ -17,7 +17,7 @@ const MAX_ENTRY: usize = 1500;
 
 /// A change of the stored entries.
 #[derive(Debug)]
-pub(super) enum Change {
+pub(in crate::sim) enum Change {
     /// A station's disk has ended a commit. It has no entry up to the number `removed`.
     Committed {
         station: usize,
@@ -40,14 +40,14 @@ pub(super) enum Change {
 }
 
 #[derive(Debug)]
-pub(super) struct Stores {
+pub(in crate::sim) struct Stores {
     storage: Storage,
     disks: Vec<Disk>,
     backbone: Option<Backbone>,
 }
 
 impl Stores {
-    pub(super) fn new(scenario: &Scenario) -> Self {
+    pub(in crate::sim) fn new(scenario: &Scenario) -> Self {
         let kept = scenario.stations.iter().filter(|_| scenario.is_kept());
         let disk = |(station, plan)| Disk::new(scenario.seed, station, plan);
         Self {
@@ -58,7 +58,7 @@ impl Stores {
     }
 
     /// Tells a starting station where it holds the realm.
-    pub(super) fn configure(&self, station: usize, config: StationConfig) -> StationConfig {
+    pub(in crate::sim) fn configure(&self, station: usize, config: StationConfig) -> StationConfig {
         let (realm, day) = (Keys::realm(), Duration::from_secs(24 * 3600));
         match self.storage {
             Storage::Memory => config,
@@ -75,7 +75,11 @@ impl Stores {
     }
 
     /// Polls the stations, as a driver does after every other call. Returns when `step` is due.
-    pub(super) fn schedule(&mut self, net: &mut Net, found: &mut Findings) -> Option<Instant> {
+    pub(in crate::sim) fn schedule(
+        &mut self,
+        net: &mut Net,
+        found: &mut Findings,
+    ) -> Option<Instant> {
         // A station may request a read when it writes to a link.
         net.flush_all();
         let now = net.true_time();
@@ -93,7 +97,7 @@ impl Stores {
     }
 
     /// Completes the requests that are due.
-    pub(super) fn step(&mut self, net: &mut Net) -> Vec<Change> {
+    pub(in crate::sim) fn step(&mut self, net: &mut Net) -> Vec<Change> {
         let appended = self.backbone.iter_mut().flat_map(|log| log.step(net));
         let mut changes: Vec<_> = appended.map(|(by, of)| Change::Appended(by, of)).collect();
         for (station, disk) in self.disks.iter_mut().enumerate() {
@@ -111,7 +115,7 @@ impl Stores {
     }
 
     /// Ends the requests of a host that stops. With `is_synced`, its disk completes them first.
-    pub(super) fn stop(&mut self, host: usize, is_synced: bool) -> Option<Change> {
+    pub(in crate::sim) fn stop(&mut self, host: usize, is_synced: bool) -> Option<Change> {
         if let Some(backbone) = &mut self.backbone {
             backbone.stop(host);
         }
@@ -123,7 +127,7 @@ impl Stores {
         committed(host, &event, entries)
     }
 
-    pub(super) fn apply_to_disk(&mut self, station: usize, op: DiskOp) -> Option<Change> {
+    pub(in crate::sim) fn apply_to_disk(&mut self, station: usize, op: DiskOp) -> Option<Change> {
         let disk = &mut self.disks[station];
         match op {
             DiskOp::Full(is_full) => disk.store.is_full = is_full,
@@ -139,7 +143,7 @@ impl Stores {
         None
     }
 
-    pub(super) fn apply_to_log(&mut self, op: LogOp) -> Option<Change> {
+    pub(in crate::sim) fn apply_to_log(&mut self, op: LogOp) -> Option<Change> {
         let log = self.backbone.as_mut()?;
         Some(match log.apply(op) {
             Some(rollback) => Change::RolledBack(rollback),
