@@ -3,6 +3,7 @@
 
 pub mod backbone;
 pub mod issuer;
+pub mod kept_values;
 mod progress;
 mod requests;
 

@@ -10,6 +10,7 @@
 //! A store must detect damage. It never returns a changed entry, and it never omits one silently.
 //! A disk that fails is no damage: the store then removes nothing, and answers that it has failed.
 
+pub(crate) mod kept_values;
 mod memory;
 
 use alloc::sync::Arc;
@@ -17,6 +18,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+pub use self::kept_values::KeptValues;
 pub use self::memory::MemoryStore;
 use crate::wire::Publication;
 use crate::{Duration, NodeId, RealmId, RunId, WallMs};
@@ -216,7 +218,7 @@ pub struct Located {
 /// Reads the matching entries above `after` and up to `until`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Read {
-    /// At least [`Extent::removed`].
+    /// At least [`Extent::removed`], except for the last values of a store with [`KeptValues`].
     pub after: u64,
     /// Above `after`, and at most [`Extent::last`].
     pub until: u64,
@@ -260,6 +262,14 @@ pub enum Event {
     /// The disk has failed a [`Locate`] or a [`Read`]. The station repeats the request each second.
     /// After a minute it ends the subscription, which the subscriber can resume.
     ReadFailed,
+    /// A store with [`KeptValues`] has stored a [`Commit`] with late entries on their topics.
+    #[doc(hidden)]
+    CommittedWithLate {
+        /// The entries that the store has now.
+        extent: Extent,
+        /// The ascending numbers of those that have not become last values.
+        late: Vec<u64>,
+    },
 }
 
 /// The state of a kept realm, for operators.
@@ -290,4 +300,10 @@ pub struct KeptRealm {
     /// The number of entries that went in commits which removed some before their age, because of
     /// the size limit.
     pub evicted: u64,
+    /// The number of [`KeptValues`], including those that are still in the log.
+    pub values: u64,
+    /// The room that those values take, in bytes.
+    pub value_bytes: u64,
+    /// The room beyond which the station refuses such values on new topics, in bytes.
+    pub value_capacity: u64,
 }

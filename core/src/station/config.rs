@@ -17,7 +17,7 @@ use crate::crypto::Signer;
 use crate::crypto::SignerBox;
 use crate::link::{PROBE_EVERY, PROBE_EVERY_MAX, PROBE_EVERY_MIN};
 use crate::record::Record;
-use crate::store::{Contents, Retention};
+use crate::store::{Contents, KeptValues, Retention};
 use crate::wire::{DEFAULT_MAX_FRAME, MAX_HEAD, MAX_MAX_FRAME, MIN_MAX_FRAME, capability};
 use crate::{KeyId, NodeId, RealmId};
 
@@ -74,6 +74,7 @@ pub struct StationConfig {
     /// The realms of the backbone that have history, and its age.
     history: BTreeMap<RealmId, Duration>,
     kept: BTreeMap<RealmId, Stored>,
+    kept_values: BTreeMap<RealmId, KeptValues>,
     keep_quota: Option<u64>,
     pub(crate) interest_interval: Duration,
     pub(crate) batch_signatures: bool,
@@ -99,6 +100,7 @@ impl StationConfig {
             backbone: None,
             history: BTreeMap::new(),
             kept: BTreeMap::new(),
+            kept_values: BTreeMap::new(),
             keep_quota: None,
             interest_interval: Duration::from_millis(50),
             batch_signatures: false,
@@ -212,6 +214,16 @@ impl StationConfig {
                 contents,
             },
         );
+        self
+    }
+
+    /// Serves the last values that the store of a [kept](Self::keep) realm keeps beyond its log.
+    ///
+    /// They may fill a quarter of the log's size. Beyond that, the station refuses its nodes' new
+    /// topics as `not_stored`, and beyond a third also values that grow.
+    #[must_use]
+    pub fn keep_last(mut self, realm: RealmId, values: KeptValues) -> Self {
+        self.kept_values.insert(realm, values);
         self
     }
 
@@ -331,6 +343,7 @@ impl StationConfig {
             external: self.backbone_realms(),
             history: self.history.clone(),
             kept: self.kept.clone(),
+            kept_values: self.kept_values.clone(),
             max_entry: self
                 .backbone
                 .as_ref()
@@ -464,6 +477,9 @@ impl StationConfig {
         }
         if !self.kept.is_empty() && self.backbone.is_some() {
             return refuse("keep", "empty on a backbone");
+        }
+        if !self.kept_values.keys().all(|it| self.kept.contains_key(it)) {
+            return refuse("keep_last", "a realm that is kept in a store");
         }
         if self.keep_quota == Some(0) {
             return refuse("keep_quota", "at least 1 byte");

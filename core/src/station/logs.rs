@@ -34,6 +34,7 @@ use crate::base::rng::Entropy;
 use crate::base::settled_clock::EXPIRY_HELD;
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::store::KeptRealm;
+use crate::store::KeptValues;
 
 /// Which realm has which log.
 #[derive(Debug)]
@@ -44,6 +45,7 @@ pub(super) struct LogChoice {
     pub(super) history: BTreeMap<RealmId, Duration>,
     /// The realms on the station's own disk.
     pub(super) kept: BTreeMap<RealmId, Stored>,
+    pub(super) kept_values: BTreeMap<RealmId, KeptValues>,
     /// The longest entry that an external log accepts, in bytes.
     pub(super) max_entry: usize,
     /// The bytes that each of these may use over all external or kept logs: unconfirmed entries,
@@ -107,12 +109,14 @@ impl Logs {
             ExternalLog::new(now.mono, realm, scan, max_entry, budget, usage, entropy)
         };
         let external = choice.external.iter().map(open).collect();
+        let no_values = KeptValues::default();
         let kept = choice.kept.iter().map(|(&realm, stored)| {
             let budget = choice.budget / choice.kept.len();
             KeptLog::new(
                 now,
                 realm,
                 stored,
+                choice.kept_values.get(&realm).unwrap_or(&no_values),
                 budget,
                 Usage::new(choice.quota),
                 entropy,

@@ -56,8 +56,8 @@ fn run(command: Command) -> Result<Exit, Failure> {
         Command::Data(DataCommand::Upload {
             dir,
             backbone,
-            keep_bytes,
-        }) => block_on(data::upload(&dir, &backbone, keep_bytes)),
+            flags,
+        }) => block_on(data::upload(&dir, &backbone, flags)),
         Command::Demo(args) => block_on(demo::run(args)),
         Command::Distributor(command) => block_on(distributor::run(command)),
         Command::Explain { code } => explain::run(code.as_deref()),

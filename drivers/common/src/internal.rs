@@ -1,5 +1,8 @@
 //! Plumbing for the command and the bindings. It is not part of the public interface.
 
+#[cfg(feature = "log-store")]
+pub mod logs;
+
 #[cfg(feature = "checkpoint-file")]
 pub use crate::files::checkpoint_file::cache_only_small_checkpoints;
 #[cfg(feature = "files")]
@@ -16,6 +19,10 @@ pub use crate::node::steps::grants::join_granted_group;
 pub use crate::node::steps::target::{parse_target, target_with};
 #[cfg(feature = "data")]
 pub use crate::store::data::backup::backup_with;
+#[cfg(feature = "data")]
+pub use crate::store::data::destination::MARKER as INCOMPLETE_BACKUP_FILE;
+#[cfg(feature = "store")]
+pub use crate::store::record_store::FILE_NAME as RECORDS_FILE;
 
 /// The most bytes of an outgoing WebSocket message, which are those of one TLS record. Browsers and
 /// stations read only whole messages, so a longer one would make a slow link look silent.

@@ -301,10 +301,16 @@ impl StationSettings {
     ///
     /// The station answers a publication of that realm once it is on disk, and serves the realm's
     /// history. The store runs on a thread of its own, and closes with the station. Subscribers
-    /// resume after a restart only if the station has the same key.
+    /// resume after a restart only if the station has the same key. For settings that outlast the
+    /// retention, first call [`LogStore::keep_last`](crate::LogStore::keep_last).
     #[cfg(feature = "log-store")]
-    pub fn keep(mut self, store: crate::LogStore, retention: tidings::store::Retention) -> Self {
+    pub fn keep(
+        mut self,
+        mut store: crate::LogStore,
+        retention: tidings::store::Retention,
+    ) -> Self {
         self.config = self.config.keep(store.realm(), retention, store.contents());
+        self.config = self.config.keep_last(store.realm(), store.kept_values());
         self.stores.insert(store);
         self
     }

@@ -47,7 +47,7 @@ impl Station {
         Ok(Destination::NewRing(readers))
     }
 
-    /// Checks a new publication against the size of its durable log, and its publisher's quota.
+    /// Checks a new publication against the size of its durable log, and against its quotas.
     fn check_room(&mut self, now: Now, input: &Submission<'_>) -> Checked<()> {
         let log = self.logs.durable_mut(input.log);
         let Some(log) = log.filter(|_| input.via == Via::Direct) else {
@@ -56,27 +56,29 @@ impl Station {
         if !log.has_room() {
             return Err(PublishRefusal::NotStored.into());
         }
-        let Publication {
-            publisher, topic, ..
-        } = &input.publication;
+        if !log.has_room_for_value(&input.publication) {
+            self.report_quota(now, input, "kept_values_full");
+            return Err(PublishRefusal::NotStored.into());
+        }
         // The station's own publications have no quota.
-        if let Some((link, _)) = input.origin
-            && let Err(exceeded) = log.usage().check(now.wall, publisher)
+        if input.origin.is_some()
+            && let Err(exceeded) = log.usage().check(now.wall, &input.publication.publisher)
         {
             if exceeded.is_first {
-                let sender = (Some(*publisher), self.link_address(link));
-                self.reports.name_topic(Some(topic));
-                self.reports.record_refusal(
-                    now,
-                    DiagnosticCode::NearLimit,
-                    "quota_used",
-                    sender,
-                    None,
-                );
+                self.report_quota(now, input, "quota_used");
             }
             return Err(PublishRefusal::NotStored.into());
         }
         Ok(())
+    }
+
+    /// Reports that a quota refuses a publication, and names its publisher and its topic.
+    fn report_quota(&mut self, now: Now, input: &Submission<'_>, reason: &'static str) {
+        let address = input.origin.and_then(|(link, _)| self.link_address(link));
+        let sender = (Some(input.publication.publisher), address);
+        self.reports.name_topic(Some(input.publication.topic));
+        self.reports
+            .record_refusal(now, DiagnosticCode::NearLimit, reason, sender, None);
     }
 
     pub(super) fn open_ring(

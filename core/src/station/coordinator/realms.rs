@@ -1,5 +1,6 @@
 //! Calls that inspect and pin the realms of a station.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use super::Station;
@@ -32,6 +33,11 @@ impl Station {
     pub fn needed_bytes(&self, realm: RealmId) -> Option<u64> {
         let log = self.logs.kept.iter().find(|log| log.realm() == realm);
         log?.needed_bytes()
+    }
+
+    pub(crate) fn kept_filters(&self, realm: RealmId) -> &[Arc<str>] {
+        let log = self.logs.kept.iter().find(|log| log.realm() == realm);
+        log.map_or(&[], |log| log.kept_filters())
     }
 
     /// Lists the topics and filters of a realm at this station, sorted by name.

@@ -64,6 +64,11 @@ pub(in crate::station) trait DurableLog {
         true
     }
 
+    /// Whether it also has room to keep such a publication beyond the log, if it must.
+    fn has_room_for_value(&self, _: &Publication<'_>) -> bool {
+        true
+    }
+
     /// What each publisher has appended.
     fn usage(&mut self) -> &mut Usage;
 

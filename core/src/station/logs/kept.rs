@@ -20,7 +20,9 @@ mod tail;
 mod tallies;
 mod timeline;
 mod transfer;
+mod value_quota;
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use self::appends::Appends;
@@ -35,6 +37,7 @@ use self::sources::Sources;
 use self::tail::Tail;
 use self::timeline::Timeline;
 pub use self::transfer::{LogReader, LogWriter};
+use self::value_quota::ValueQuota;
 use super::effect::Effect;
 use super::usage::Usage;
 use crate::api::error::ConfigError;
@@ -43,7 +46,7 @@ use crate::base::settled_clock::EXPIRY_HELD;
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::DiagnosticCode::{ClockJumped, DeliveryGap, DeliveryInterrupted};
 use crate::station::types::{CursorId, new_run_id};
-use crate::store::{Contents, Event, Extent, KeptRealm, Read, Request, Retention};
+use crate::store::{Contents, Event, Extent, KeptRealm, KeptValues, Read, Request, Retention};
 use crate::wire::NUMBER_LIMIT;
 use crate::{RealmId, WallMs};
 
@@ -101,6 +104,7 @@ pub(in crate::station) struct KeptLog {
     timeline: Timeline,
     pruning: Pruning,
     usage: Usage,
+    values: ValueQuota,
     run_ids: RunIds,
     appends: Appends,
     tail: Tail,
@@ -126,6 +130,7 @@ impl KeptLog {
         now: Now,
         realm: RealmId,
         stored: &Stored,
+        values: &KeptValues,
         budget: usize,
         usage: Usage,
         entropy: &mut Entropy,
@@ -135,6 +140,7 @@ impl KeptLog {
         let is_commit_due = state.notes.retention.unwrap_or_default() != stored.retention;
         let mut sources = Sources::new(now.mono, state.sources, extent.last, stored.retention.age);
         let pruning = Pruning::new(stored.retention);
+        let values = ValueQuota::new(values, stored.retention.bytes);
         let newest = state.notes.times.wall_of(extent.last_at);
         sources
             .holes
@@ -152,12 +158,16 @@ impl KeptLog {
                 damaged_reads: 0,
                 failed_reads: 0,
                 evicted: 0,
+                values: values.count(),
+                value_bytes: values.bytes(),
+                value_capacity: values.limit(),
             },
             extent: *extent,
             timeline: Timeline::new(now, state.notes.times.clone(), extent),
             notes: state.notes,
             pruning,
             usage,
+            values,
             run_ids: RunIds::new(&state.run_ids, *id, extent.last, new_run_id(entropy)),
             appends: Appends::new(extent.last, extent.last_at),
             tail: Tail::new(budget),
@@ -179,6 +189,11 @@ impl KeptLog {
 
     pub(in crate::station) fn status(&self) -> KeptRealm {
         self.status
+    }
+
+    /// The filters whose last values the store keeps beyond the log.
+    pub(in crate::station) fn kept_filters(&self) -> &[Arc<str>] {
+        self.values.filters()
     }
 
     pub(in crate::station) fn is_writable(&self) -> bool {
@@ -210,6 +225,8 @@ impl KeptLog {
             run_ids: &self.run_ids,
             tail: &self.tail,
             times: &self.timeline.times,
+            clock: &self.timeline.clock,
+            keeps_values: !self.values.filters().is_empty(),
             horizon: self
                 .sources
                 .horizon()
@@ -297,7 +314,22 @@ impl KeptLog {
         let mut effects = Vec::new();
         match (self.outstanding.take(), event) {
             (Some(Outstanding::Commit(commit)), Event::Committed { is_stored, extent }) => {
-                self.end_commit(now, commit, (is_stored, extent), subscribers, &mut effects);
+                self.end_commit(
+                    now,
+                    commit,
+                    (is_stored, extent, &[]),
+                    subscribers,
+                    &mut effects,
+                );
+            }
+            (Some(Outstanding::Commit(commit)), Event::CommittedWithLate { extent, late }) => {
+                self.end_commit(
+                    now,
+                    commit,
+                    (true, extent, &late),
+                    subscribers,
+                    &mut effects,
+                );
             }
             (Some(Outstanding::Locate(id)), Event::Located(located)) => {
                 let (readers, log) = self.readers();
@@ -361,6 +393,7 @@ impl KeptLog {
     pub(super) fn memory(&self) -> usize {
         self.appends.memory()
             + self.usage.memory()
+            + self.values.memory()
             + self.tail.memory()
             + self.readers.memory()
             + self.run_ids.memory()

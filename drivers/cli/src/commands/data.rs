@@ -14,15 +14,16 @@ mod upload;
 use std::path::{Path, PathBuf};
 
 use bytesize::ByteSize;
-use clap::Subcommand;
+use clap::{Args, Subcommand};
 use tidings_common::data::{self, StoreReport};
-use tidings_common::internal::backup_with;
+use tidings_common::internal::{RECORDS_FILE, backup_with};
 
 #[cfg(not(feature = "backbone"))]
 use self::no_backbone::{self as download, self as upload};
 use self::progress::show_progress;
 use self::source::BackboneArgs;
 pub(crate) use self::upload::run as upload;
+use crate::settings::backbone::BOOKMARKS_FILE;
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format::{count, program};
 use crate::terminal::stderr::log;
@@ -58,10 +59,19 @@ pub(crate) enum DataCommand {
         dir: PathBuf,
         #[command(flatten)]
         backbone: BackboneArgs,
-        /// The size limit of each stream [default: that of its log]
-        #[arg(long, value_name = "SIZE", value_parser = parse::size)]
-        keep_bytes: Option<u64>,
+        #[command(flatten)]
+        flags: UploadFlags,
     },
+}
+
+#[derive(Clone, Copy, Debug, Args)]
+pub(crate) struct UploadFlags {
+    /// The size limit of each stream [default: that of its log]
+    #[arg(long, value_name = "SIZE", value_parser = parse::size)]
+    keep_bytes: Option<u64>,
+    /// Upload a realm with --keep-last, although a backbone has no values beyond its log
+    #[arg(long)]
+    drop_kept_values: bool,
 }
 
 /// Runs `tidings data backup`. The runtime only listens for signals, so that a backup that is
@@ -105,7 +115,7 @@ pub(crate) async fn backup(dir: &Path, dest: &Path, args: &BackboneArgs) -> Resu
     ));
     let hosts = copied
         .iter()
-        .filter(|(name, _)| name.ends_with("streams.json"));
+        .filter(|(name, _)| name.ends_with(BOOKMARKS_FILE));
     for inner in hosts.filter_map(|(name, _)| name.parent().filter(|it| *it != Path::new(""))) {
         lacks.push(format!(
             "the backbone of {}. back up that folder itself",
@@ -126,7 +136,9 @@ pub(crate) fn check(dir: &Path, json: bool) -> Result<Exit, Failure> {
     // This also replaces the progress row.
     log(format_args!("checked {}", dir.display()));
     if stores.is_empty() {
-        log("it has only keys and lists, and neither records.redb nor a log");
+        log(format_args!(
+            "it has only keys and lists, and neither {RECORDS_FILE} nor a log"
+        ));
     }
     let describe = if json { report::json } else { report::text };
     let damaged = keys.iter().map(|damage| report::damaged_keys(damage, json));

@@ -19,17 +19,19 @@ use std::time::Duration;
 
 use clap::Args;
 use tidings::distributor::DistributorConfig;
+use tidings::internal::kept_values;
 use tidings::record::Record;
 use tidings::store::Retention;
 use tidings::topic;
 use tidings_common::files::KeyStore;
+use tidings_common::internal::RECORDS_FILE;
 use tidings_common::{RecordStore, StateFile};
 use tidings_tokio::StationServer;
 
 use self::folder::{Folder, Realm};
 use self::member_log::MemberLog;
 use self::own_station::OwnStation;
-use self::services::Services;
+use self::services::{FactAges, Services};
 use self::untrusted::{Untrusted, Watch};
 use super::membership::{Grants, Lapses};
 use super::monitor::RenewalMetrics;
@@ -121,8 +123,10 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     settings.listen = Some(listen_text(server));
     settings.websocket.address = server.websocket_addr();
     settings.keep_keys = args.keep_keys.or(settings.keep_keys);
+    add_remembered_filters(server, &mut settings.keep.keep_last);
     let (local, has_backbone) = (local_address(server), settings.backbone.is_requested());
     let log_age = log_age(&realm, server, &settings);
+    let ages = fact_ages(&realm, &settings, log_age);
     let greeting = match flags.alone {
         true => drill_greeting(&realm, &local, log_age.is_some()),
         false => {
@@ -156,8 +160,8 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
                     names: names.clone(),
                     problem: None.into(),
                 },
-                log_age,
-                distributor: distributor_config(&realm, &settings, log_age),
+                ages,
+                distributor: distributor_config(&realm, &settings, ages.sealed),
                 lapses: Lapses::new(Some(RENEW_EVERY), grants, names, metrics.clone()),
                 metrics: metrics.clone(),
                 greeting: &mut greeting,
@@ -207,6 +211,7 @@ fn save_settings(
             station_file::save_websocket(folder, &settings.websocket).unwrap_or_else(warn);
         }
         station_file::save_flags(folder, flags, saved).unwrap_or_else(warn);
+        station_file::save_keep_last(folder, flags, saved).unwrap_or_else(warn);
         station_file::save_keep_keys(folder, settings.keep_keys, saved).unwrap_or_else(warn);
     }
     last_start::note(folder, settings, retention(realm, server)).unwrap_or_else(warn);
@@ -234,14 +239,44 @@ fn log_age(realm: &Realm, server: &StationServer, settings: &StationPart) -> Opt
         .or_else(|| settings.keep.realms().get(name).copied().flatten())
 }
 
+/// Adds the filters of kept values that only the logs remember.
+fn add_remembered_filters(server: &StationServer, filters: &mut Vec<String>) {
+    for log in server.status().kept {
+        let remembered = server
+            .handle()
+            .with(|station, _| kept_values::filters(station, log.realm));
+        for filter in remembered.iter().map(ToString::to_string) {
+            if !filters.contains(&filter) {
+                filters.push(filter);
+            }
+        }
+    }
+}
+
+/// A kept value can have any age. The oldest one of this station is no bound, because an untrusted
+/// station or a peer may have older ones.
+fn fact_ages(realm: &Realm, settings: &StationPart, log_age: Option<Duration>) -> FactAges {
+    let age_under = |prefix| {
+        let mut filters = settings.keep.keep_last.iter();
+        match filters.any(|filter| kept_values::reaches(filter, prefix)) {
+            true => Some(Duration::MAX),
+            false => log_age,
+        }
+    };
+    FactAges {
+        any: age_under(realm::name(None, &realm.group)),
+        sealed: age_under(&realm.group),
+    }
+}
+
 fn distributor_config(
     realm: &Realm,
     settings: &StationPart,
-    log_age: Option<Duration>,
+    sealed_age: Option<Duration>,
 ) -> DistributorConfig {
     let config = DistributorConfig::new(realm.issuer.realm(), realm.org())
         .extend_grants(settings.extend_grants);
-    match (settings.keep_keys, log_age) {
+    match (settings.keep_keys, sealed_age) {
         (Some(KeepKeys::For(time)), _) | (Some(KeepKeys::Log), Some(time)) => {
             config.keep_keys(time)
         }
@@ -292,7 +327,7 @@ fn keep_ports(flags: &mut StationArgs, saved: &StationPart) {
 /// A folder with members and without records comes from a copy that left the data folder out.
 fn warn_if_records_are_lost(folder: &Folder, data: &Path) {
     let mut members = fs::read_dir(folder.members()).into_iter().flatten();
-    if members.next().is_some() && !data.join("records.redb").exists() {
+    if members.next().is_some() && !data.join(RECORDS_FILE).exists() {
         log(format_args!(
             "warning: {folder} has members, but {} has no records. if this is a restored copy, later revocations are lost. revoke those members again",
             data.display(),

@@ -20,6 +20,9 @@ use {
 
 use crate::values::realm;
 
+/// The file in which the folder of a [`Host`] remembers its streams.
+pub(crate) const BOOKMARKS_FILE: &str = "streams.json";
+
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct BackboneSettings {
     // These are validated later, because clap would print an address that contains a password.

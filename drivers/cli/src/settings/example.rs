@@ -25,6 +25,7 @@ keep = []                              # realms to store in that folder, as "REA
 #keep_bytes = "4GiB"                   # the size at which a kept realm or a backbone's stream is full
 #keep_full = "refuse"                  # a full realm refuses publications; "evict" removes its oldest entries, as by default
 #keep_quota = "100MiB"                 # what one publisher may add to such a realm in a day of UTC; no limit by default
+keep_last = []                         # filters whose last values outlast the log, as "REALM/settings/**"; the log remembers them
 #keep_keys = "30d"                     # tidings up: how long sealed history stays readable; "log" follows keep
 extend_grants = false                  # tidings up: a member needs no new grant while it is a member
 slow_subscribers = "wait"              # in other realms, publishers wait for them; "skip" gives them a gap

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use tidings::store::Retention;
 
+use super::permissions::parse_filter;
 use super::readers::report_error;
 use super::station::parsed;
 use crate::files::tomlfile::{Context, Section};
@@ -16,6 +17,10 @@ use crate::values::{parse, realm};
 type Kept = (String, Option<Duration>);
 
 const MIN_BYTES: u64 = 1 << 20;
+/// In place of a filter, this makes `--forget-last` accept the loss of values of unknown topics.
+const DAMAGED: &str = "damaged";
+
+pub(super) const NOT_ON_BACKBONE: &str = "a backbone cannot keep last values beyond its log. leave out --keep-last and keep_last, or the backbone";
 
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct KeepSettings {
@@ -35,6 +40,14 @@ pub(crate) struct KeepSettings {
     /// not_stored [default: no limit]
     #[arg(long, value_name = "SIZE", value_parser = |text: &str| check_quota(parse::size(text)?))]
     keep_quota: Option<u64>,
+    /// Keep the last value of each matching topic beyond the log's age and size, in this run and
+    /// later ones, such as 'demo/settings/**'; repeatable
+    #[arg(long, value_name = "FILTER", value_parser = parse_filter)]
+    pub(crate) keep_last: Vec<String>,
+    /// Remove a filter of --keep-last, and delete its values that are older than the log;
+    /// repeatable
+    #[arg(long, value_name = "FILTER", value_parser = parse_filter)]
+    forget_last: Vec<String>,
 }
 
 impl KeepSettings {
@@ -46,6 +59,8 @@ impl KeepSettings {
             keep_bytes: read_size(section, "keep_bytes", context, check_bytes),
             refuses_when_full: parsed(section, "keep_full", context, parse_full),
             keep_quota: read_size(section, "keep_quota", context, check_quota),
+            keep_last: section.list("keep_last", context, parse_filter),
+            forget_last: Vec::new(),
         }
     }
 
@@ -53,6 +68,7 @@ impl KeepSettings {
     pub(crate) fn override_with(&mut self, flags: Self, has_backbone: bool) -> Result<(), Failure> {
         check_ages(&flags.keep)
             .map_err(|why| Failure::usage(format!("cannot use --keep: {why}")))?;
+        let filters = flags.filters_after(self);
         self.keep.extend(flags.keep);
         for (flag, is_given) in [
             ("--keep-bytes", flags.keep_bytes.is_some()),
@@ -68,7 +84,60 @@ impl KeepSettings {
         self.refuses_when_full = flags.refuses_when_full.or(self.refuses_when_full);
         self.keep_quota = flags.keep_quota.or(self.keep_quota);
         self.keep_bytes = flags.keep_bytes.or(self.keep_bytes);
+        if let Some(filter) = flags
+            .keep_last
+            .iter()
+            .find(|it| flags.forget_last.contains(it))
+        {
+            return Err(Failure::usage(format!(
+                "cannot use --keep-last and --forget-last for {filter:?}. give only one"
+            )));
+        }
+        (self.keep_last, self.forget_last) = (filters, flags.forget_last);
+        self.check_filters(has_backbone)
+    }
+
+    /// The filters of `file`, with those that these flags add and without those that they forget.
+    pub(crate) fn filters_after(&self, file: &Self) -> Vec<String> {
+        let mut filters = Vec::new();
+        for filter in file.keep_last.iter().chain(&self.keep_last) {
+            if !filters.contains(filter) && !self.forget_last.contains(filter) {
+                filters.push(filter.clone());
+            }
+        }
+        filters
+    }
+
+    fn check_filters(&self, has_backbone: bool) -> Result<(), Failure> {
+        let kept = self
+            .keep_last
+            .iter()
+            .map(|filter| ("keep", filter.as_str()));
+        for (verb, filter) in kept.chain(self.forgotten().map(|filter| ("forget", filter))) {
+            let name = realm::name(None, filter);
+            let why = if has_backbone {
+                NOT_ON_BACKBONE.to_owned()
+            } else if !self.realms().contains_key(name) {
+                format!("their realm is not kept. add --keep {name}")
+            } else {
+                continue;
+            };
+            return Err(Failure::usage(format!(
+                "cannot {verb} the last values of {filter:?}: {why}"
+            )));
+        }
         Ok(())
+    }
+
+    /// The filters that the logs are to forget.
+    pub(crate) fn forgotten(&self) -> impl Iterator<Item = &str> {
+        let all = self.forget_last.iter().map(String::as_str);
+        all.filter(|filter| *filter != DAMAGED)
+    }
+
+    /// Whether the operator accepts that damage has cost kept values of unknown topics.
+    pub(crate) fn forgets_damaged(&self) -> bool {
+        self.forget_last.iter().any(|filter| filter == DAMAGED)
     }
 
     pub(crate) fn is_empty(&self) -> bool {

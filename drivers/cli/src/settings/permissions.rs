@@ -175,7 +175,7 @@ fn parse_permission(text: &str) -> Result<Permission, String> {
 }
 
 /// Spaces around the filter are dropped, because they would select other topics.
-fn parse_filter(text: &str) -> Result<String, String> {
+pub(super) fn parse_filter(text: &str) -> Result<String, String> {
     let filter = text.trim();
     topic::check_filter(filter).map_err(|fault| {
         format!(

@@ -36,6 +36,7 @@ pub(crate) fn changed_keys(old: &StationPart, new: &StationPart) -> Vec<String> 
             old.keep.refuses_when_full() != new.keep.refuses_when_full(),
         ),
         ("keep_quota", old.keep.quota() != new.keep.quota()),
+        ("keep_last", old.keep.keep_last != new.keep.keep_last),
         ("keep_keys", old.keep_keys != new.keep_keys),
         ("extend_grants", old.extend_grants != new.extend_grants),
         ("backbone", backbone(old) != backbone(new)),

@@ -11,7 +11,7 @@ use super::admission::AdmissionSettings;
 use super::backbone::{BackboneSettings, Host};
 use super::changes::Changes;
 use super::defaults;
-use super::keep::{KeepKeys, KeepSettings};
+use super::keep::{KeepKeys, KeepSettings, NOT_ON_BACKBONE};
 use super::readers::{
     Limit, addresses, bounds, file_path, frame, limits, placeholder_key, report_error,
     report_setting,
@@ -206,6 +206,8 @@ impl StationPart {
             None
         } else if !self.peers.is_empty() || self.mesh_name.is_some() {
             Some("a backbone replaces the mesh. remove the peers and the mesh name")
+        } else if !self.keep.keep_last.is_empty() {
+            Some(NOT_ON_BACKBONE)
         } else {
             let data = self.admission.data.as_ref();
             data.map(|_| "a backbone stores the records itself. remove the data folder setting")

@@ -8,6 +8,7 @@ use tidings::store::{Event, Locate, Request};
 use tidings::{RealmId, WallMs};
 use tidings_tokio::{LogStore, Retention};
 
+use super::kept_values;
 use crate::settings::keep::{KeepSettings, age_text};
 use crate::terminal::exit::Failure;
 use crate::terminal::format::{self, count};
@@ -32,8 +33,8 @@ fn open_one(
     age: Option<Duration>,
     keep: &KeepSettings,
 ) -> Result<(LogStore, Retention), Failure> {
-    let mut store = LogStore::open(folder, RealmId::of_name(name))
-        .map_err(|error| Failure::usage(format!("cannot keep realm {name:?}: {error}")))?;
+    let refuse = |error| Failure::usage(format!("cannot keep realm {name:?}: {error}"));
+    let mut store = LogStore::open(folder, RealmId::of_name(name)).map_err(refuse)?;
     let contents = store.contents();
     let mut retention = contents.default_retention();
     retention.age = age.unwrap_or(retention.age);
@@ -74,6 +75,7 @@ fn open_one(
             ByteSize(extent.bytes.saturating_sub(retention.bytes)),
         ));
     }
+    kept_values::apply(&mut store, name, keep).map_err(refuse)?;
     Ok((store, retention))
 }
 

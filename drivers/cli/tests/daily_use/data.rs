@@ -3,6 +3,7 @@
 mod backup;
 mod check;
 mod full_log;
+mod kept_values;
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -15,7 +15,7 @@
 
 pub(crate) mod backup;
 mod check;
-mod destination;
+pub(crate) mod destination;
 mod disk;
 mod error;
 mod listing;

@@ -58,6 +58,21 @@
 //! A *change* moves the mark from the replaced entry to the new one, and sets both records. Its
 //! last three fields are zero if the entry has no rank.
 //!
+//! # Format version 4
+//!
+//! A log has this version only while it keeps last values beyond its entries, and then also when it
+//! is closed. It adds the summary under key 4 of `meta`, and two tables that are keyed by the number
+//! that a value had in the log: `listings` (tag 6), and `kept` (tag 7) with the values.
+//!
+//! ```text
+//! summary = count of listings ‖ sum of their numbers, modulo 2^64 ‖ lost (1) ‖ { filter }
+//! listing = topic ‖ size for the quota (4) ‖ hash with publisher (16) ‖ epoch ‖ seq
+//! value   = listing ‖ stored time ‖ contents
+//! ```
+//!
+//! A filter is written like a topic. `lost` is 1 if damage has cost values of unknown topics. The
+//! last three fields of a listing are as in a change. A listing without a value marks a damaged one.
+//!
 //! # Earlier versions
 //!
 //! Version 2 has no journal, and version 1 has no packs either. The first commit that appends to
@@ -80,6 +95,7 @@ mod entries;
 mod error;
 mod file;
 mod journal;
+mod kept;
 mod last_values;
 mod locate;
 mod marks;
@@ -94,7 +110,8 @@ mod tables;
 mod tests;
 mod unkept;
 
-use std::path::Path;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use tidings::RealmId;
@@ -102,6 +119,7 @@ use tidings::store::{Commit, Contents, Event, Extent, Page, Read, Request};
 
 use self::commit::{OnDisk, Plan};
 pub use self::error::LogStoreError;
+use self::kept::{Changes, Kept};
 use self::last_values::LastValues;
 use super::sqlite::failure;
 use super::sqlite::locks::ExclusiveLock;
@@ -136,6 +154,7 @@ struct Log {
     state: Bytes,
     /// `None` until a request needs them, and again after a commit has failed.
     last_values: Option<LastValues>,
+    kept: Kept,
     /// The most buckets to keep in memory.
     max_buckets: usize,
     spare: Spare,
@@ -148,7 +167,8 @@ struct Log {
 impl LogStore {
     /// Opens the store of `realm`. Creates the folder and the file if necessary.
     ///
-    /// The time does not depend on the size of the log. An existing store opens on a full disk.
+    /// The time depends on the number of [kept values](Self::keep_last), but not on the size of the
+    /// log. An existing store opens on a full disk.
     ///
     /// # Errors
     /// [`LogStoreError`]. A file that cannot be opened is never changed or replaced.
@@ -157,7 +177,7 @@ impl LogStore {
     }
 
     fn open_with_spare(folder: &Path, realm: RealmId, spare: u64) -> Result<Self, LogStoreError> {
-        let path = folder.join(format!("{realm}.sqlite"));
+        let path = log_file(folder, realm);
         let opened = file::open(&path, realm).map_err(|cause| LogStoreError::new(&path, cause))?;
         let mut spare = Spare::find(opened.rows.path().with_extension("spare"), spare);
         if opened.is_new {
@@ -175,6 +195,7 @@ impl LogStore {
                 },
                 state: opened.state,
                 last_values: None,
+                kept: opened.kept,
                 max_buckets: buckets::MAX_CACHED,
                 spare,
                 is_broken: false,
@@ -217,6 +238,19 @@ impl Drop for LogStore {
     }
 }
 
+/// Returns the path of a realm's log in a data folder.
+pub fn log_file(folder: &Path, realm: RealmId) -> PathBuf {
+    folder.join(format!("{realm}.sqlite"))
+}
+
+/// Returns the realms that have a log in a folder.
+pub fn realms_in(folder: &Path) -> BTreeSet<RealmId> {
+    let files = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    files
+        .filter_map(|file| realm_of(file.file_name().to_str()?.strip_suffix(".sqlite")?))
+        .collect()
+}
+
 /// Returns the realm whose files have this name before their extension.
 pub(super) fn realm_of(stem: &str) -> Option<RealmId> {
     stem.parse()
@@ -232,9 +266,14 @@ impl Log {
                 .map_or_else(|error| self.read_failed(rows, &error), Event::Read),
             Request::Locate(locate) => locate::start(rows, &self.disk.meta, &locate)
                 .map_or_else(|error| self.read_failed(rows, &error), Event::Located),
-            Request::Commit(commit) => Event::Committed {
-                is_stored: self.commit(rows, &commit),
-                extent: self.extent(),
+            Request::Commit(commit) => match (self.commit(rows, &commit), self.extent()) {
+                (Some(Changes { late, .. }), extent) if !late.is_empty() => {
+                    Event::CommittedWithLate { extent, late }
+                }
+                (changes, extent) => Event::Committed {
+                    is_stored: changes.is_some(),
+                    extent,
+                },
             },
             // A request of a newer core.
             _ => Event::Committed {
@@ -245,6 +284,9 @@ impl Log {
     }
 
     fn read(&mut self, rows: &Rows, read: &Read) -> rusqlite::Result<Page> {
+        if read.last_values && read.after < self.disk.meta.removed {
+            return self.kept.page(rows, &self.disk.meta, read);
+        }
         let mut marks = None;
         if read.last_values {
             let last_values = self.take_last_values(rows)?;
@@ -273,27 +315,29 @@ impl Log {
         self.disk.meta.extent(self.disk.bytes)
     }
 
-    fn commit(&mut self, rows: &Rows, commit: &Commit) -> bool {
+    /// Returns `None` if the commit is not stored.
+    fn commit(&mut self, rows: &Rows, commit: &Commit) -> Option<Changes> {
         if !commit::is_valid(commit, self.disk.meta.last) {
             self.warn(
                 rows,
                 "its entries do not continue the log. report this as a bug",
             );
-            return false;
+            return None;
         }
         if self.is_broken || !self.spare.is_present() {
             self.make_room(rows, commit);
             if self.is_broken {
                 self.warn(rows, error::DAMAGE_REMEDY);
-                return false;
+                return None;
             }
             if let Err(error) = self.spare.restore() {
                 self.warn(rows, &format!("{error}. free some space, or keep less"));
-                return false;
+                return None;
             }
         }
-        let Err(error) = self.apply(rows, commit) else {
-            return true;
+        let error = match self.apply(rows, commit) {
+            Ok(changes) => return Some(changes),
+            Err(error) => error,
         };
         self.disk.may_have_strays = true;
         if failure::is_damage(&error) {
@@ -304,7 +348,7 @@ impl Log {
             self.warn(rows, &format!("{error}. {CHECK_DISK}"));
         }
         self.make_room(rows, commit);
-        false
+        None
     }
 
     /// Applies only the retention of a commit that cannot be stored.
@@ -320,14 +364,17 @@ impl Log {
         self.apply(rows, &retention).ok();
     }
 
-    fn apply(&mut self, rows: &Rows, commit: &Commit) -> rusqlite::Result<()> {
+    fn apply(&mut self, rows: &Rows, commit: &Commit) -> rusqlite::Result<Changes> {
         let state = commit.state.as_ref().filter(|state| **state != self.state);
         let mut last_values = self.take_last_values(rows)?;
-        let Some(plan) = Plan::new(rows, self.disk, &mut last_values, commit, state)? else {
+        let mut changes = Changes::default();
+        let kept = (&self.kept, &mut changes);
+        let Some(plan) = Plan::new(rows, self.disk, &mut last_values, kept, commit, state)? else {
             self.last_values = Some(last_values);
-            return Ok(());
+            return Ok(changes);
         };
         self.disk = plan.write(rows)?;
+        changes.apply(&mut self.kept);
         self.last_values = Some(last_values);
         if let Some(state) = state {
             self.state = state.clone();
@@ -335,7 +382,7 @@ impl Log {
             // The file shrinks only at a checkpoint, and an idle realm would never reach one.
             rows.checkpoint();
         }
-        Ok(())
+        Ok(changes)
     }
 
     /// Empties the journal, so that the next start has nothing to apply, and earlier releases can
@@ -346,7 +393,7 @@ impl Log {
         }
         let mut last_values = self.take_last_values(rows)?;
         // Each step leaves fewer changed buckets in memory, even if damage stops their writes.
-        while self.disk.meta.has_journal() || self.disk.format > file::CLOSED_FORMAT {
+        while self.disk.meta.has_journal() || self.disk.format == file::OPEN_FORMAT {
             self.disk = Plan::closing(self.disk, &mut last_values).write(rows)?;
         }
         Ok(())

@@ -21,7 +21,8 @@ use tidings::{RecordWrites, StationConfig};
 use super::handover::Responder;
 use crate::{StateFile, StateFileError, StateFileLock};
 
-pub(super) const FILE_NAME: &str = "records.redb";
+/// The name of the record store in a data folder.
+pub const FILE_NAME: &str = "records.redb";
 const FORMAT: u64 = 1;
 const FORMAT_KEY: &str = "format";
 const META: TableDefinition<&str, u64> = TableDefinition::new("meta");

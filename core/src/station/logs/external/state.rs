@@ -40,6 +40,9 @@ impl LogState {
             damaged_reads: 0,
             failed_reads: 0,
             evicted: self.evicted,
+            values: 0,
+            value_bytes: 0,
+            value_capacity: 0,
         }
     }
 }

@@ -72,7 +72,7 @@ impl KeptLog {
         &mut self,
         now: Now,
         commit: Committing,
-        (is_stored, extent): (bool, Extent),
+        (is_stored, extent, late): (bool, Extent, &[u64]),
         subscribers: impl Fn(&str) -> Vec<CursorId>,
         effects: &mut Vec<Effect>,
     ) {
@@ -95,10 +95,16 @@ impl KeptLog {
             _ => {}
         }
         if is_stored {
+            self.values.finish(extent.last, late);
             let staged = self.finish_commit(now.mono, commit, effects);
             self.announce(staged, subscribers, effects);
         } else {
+            self.values.abandon();
             self.abandon(now.mono, effects);
+        }
+        (self.status.values, self.status.value_bytes) = (self.values.count(), self.values.bytes());
+        if self.values.warns() {
+            effects.push(Effect::Report(NearLimit, "kept_values"));
         }
         if self.is_ending {
             effects.extend(self.readers.peers().map(Effect::Wake));

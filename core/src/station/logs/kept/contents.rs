@@ -66,8 +66,12 @@ impl Entry {
     }
 
     fn dated_rank(&self) -> Option<DatedRank> {
+        DatedRank::of(&self.publication()?)
+    }
+
+    pub(crate) fn publication(&self) -> Option<Publication<'_>> {
         let object = self.signed_object()?;
         let parse = |profile: &Profile| Publication::parse(object, *profile).ok();
-        DatedRank::of(&Profile::ALL.iter().find_map(parse)?)
+        Profile::ALL.iter().find_map(parse)
     }
 }

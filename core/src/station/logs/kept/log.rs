@@ -45,6 +45,10 @@ impl DurableLog for KeptLog {
         !self.status.is_full
     }
 
+    fn has_room_for_value(&self, publication: &Publication<'_>) -> bool {
+        self.values.admits(publication)
+    }
+
     fn usage(&mut self) -> &mut Usage {
         &mut self.usage
     }
@@ -67,6 +71,7 @@ impl DurableLog for KeptLog {
         let stamp = self.timeline.stamp(now.wall);
         self.appends
             .push(stamp, horizon, (publication, via), origin);
+        self.values.reserve(self.appends.last(), publication);
         let entry = (self.appends.last(), self.appends.last_at());
         self.timeline
             .record(now.wall, entry, self.status.extent.removed);

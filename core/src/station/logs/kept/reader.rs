@@ -7,6 +7,7 @@ use super::sources::{Sources, Watch};
 use super::tail::Tail;
 use super::tallies::Tallies;
 use super::timeline::Times;
+use crate::base::settled_clock::SettledClock;
 use crate::base::time::Duration;
 use crate::code::SkipReason;
 use crate::station::cursor::{Cursor, Selection};
@@ -24,6 +25,9 @@ pub(super) struct View<'a> {
     /// With wall times. The entries have stored times.
     pub(super) extent: &'a Extent,
     pub(super) times: &'a Times,
+    pub(super) clock: &'a SettledClock,
+    /// Whether the store has last values among the numbers that it has removed.
+    pub(super) keeps_values: bool,
     pub(super) run_ids: &'a RunIds,
     pub(super) tail: &'a Tail,
     /// The time up to which the log has the publications of all peers. `None` without peers.
@@ -172,15 +176,16 @@ impl Reader {
     }
 
     /// The next read. `None` if the retention has left nothing to read.
-    pub(super) fn poll_read(&mut self, extent: &Extent, max_bytes: usize) -> Option<Read> {
-        let (after, until) = self.unfetched();
-        if after < extent.removed {
+    pub(super) fn poll_read(&mut self, log: View<'_>, max_bytes: usize) -> Option<Read> {
+        let ((mut after, until), extent) = (self.unfetched(), log.extent);
+        let reads_kept_values = log.keeps_values && self.last_values.is_some();
+        if after < extent.removed && !reads_kept_values {
             match self.last_values {
                 Some(_) => self.after = extent.removed.min(until).max(self.after),
                 None => self.pages.add_removed(extent.removed, extent.removed_at),
             }
+            after = extent.removed;
         }
-        let after = after.max(extent.removed);
         let read = (after < until).then(|| Read {
             after,
             until,
@@ -343,6 +348,8 @@ impl Reader {
                     || log.times.wall_of(entry.stored_at),
                     publication.expires_at,
                 ) => {}
+            Kind::Publication(publication)
+                if self.last_values.is_some() && has_outlived_ttl(entry, &publication, log) => {}
             Kind::Publication(publication) if self.wants(to, entry, &publication) => {
                 match self.floor_above(to, &publication, out.now.wall) {
                     None => self.write_publication(to, entry, &publication, log, out),
@@ -524,6 +531,13 @@ impl Reader {
             out.checkpoint(to, Position { run, offset });
         }
     }
+}
+
+/// Whether a publisher gave this entry a time to live that has ended, as it does to clear a topic.
+/// A clock that has jumped must hide nothing, and subscribers drop such a value themselves.
+fn has_outlived_ttl(entry: &Entry, stored: &StoredPublication<'_>, log: View<'_>) -> bool {
+    Freshness::at(log.clock.passed()).is_expired(stored.expires_at)
+        && entry.publication().is_some_and(|it| it.ttl_ms.is_some())
 }
 
 /// The loss of the entries that the retention has removed, up to the stored time `until`.

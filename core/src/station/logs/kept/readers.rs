@@ -171,7 +171,7 @@ impl Readers {
         let reader = self.reading.get_mut(&id)?;
         let read = reader
             .needs_page(log.tail, page_bytes)
-            .then(|| reader.poll_read(log.extent, page_bytes));
+            .then(|| reader.poll_read(log, page_bytes));
         Some(match read.flatten() {
             Some(read) => Turn::Request(id, Request::Read(read)),
             None => {

@@ -10,6 +10,8 @@ use tidings::internal::backbone::{LogWriter, Piece, StreamReader};
 use tidings::record::Record;
 use tidings::store::{Commit, Event, Request};
 use tidings::{RealmId, RecordWrites};
+use tidings_common::internal::RECORDS_FILE;
+use tidings_common::internal::logs::log_file;
 use tidings_common::{LogStore, RecordStore, generate_seeds};
 use tidings_nats::Backbone;
 use tidings_nats::internal::{Bookmark, Streams, TransferError};
@@ -17,12 +19,11 @@ use tokio::runtime::Handle;
 
 use super::progress::show_progress;
 use crate::settings::station::StationPart;
-use crate::startup::backbone::past::{Bookmarks, log_file, upload_name};
+use crate::startup::backbone::past::{Bookmarks, upload_name};
 use crate::terminal::format::count;
 use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
 
-const RECORDS: &str = "records.redb";
 const INTERRUPTED: &str = "it was interrupted. run it again";
 
 /// Why a part of the backbone is not in the backup.
@@ -176,7 +177,7 @@ async fn download_records(streams: &Streams, copy: &Path) -> Result<(), Stop> {
             {
                 newest.insert(record.slot(), record);
             }
-            check(progress(Path::new(RECORDS), stream.progress()))?;
+            check(progress(Path::new(RECORDS_FILE), stream.progress()))?;
         }
     }
     let (draft, mut writes) = (tempfile::tempdir_in(copy)?, RecordWrites::default());
@@ -184,7 +185,7 @@ async fn download_records(streams: &Streams, copy: &Path) -> Result<(), Stop> {
     let written = RecordStore::open(draft.path()).and_then(|mut store| store.write(&writes));
     written.map_err(Stop::local)?;
     Ok(move_files(
-        &store_files(draft.path(), RECORDS)?,
+        &store_files(draft.path(), RECORDS_FILE)?,
         &copy.join("data"),
     )?)
 }

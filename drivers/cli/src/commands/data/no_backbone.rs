@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use super::UploadFlags;
 use super::source::BackboneArgs;
 use crate::settings::station::StationPart;
 use crate::terminal::exit::{Exit, Failure, missing_feature};
@@ -10,6 +11,6 @@ pub(super) fn add_to(_: &Path, _: &Path, _: &StationPart) -> Result<Vec<String>,
     Err(missing_feature("backbone"))
 }
 
-pub(crate) async fn run(_: &Path, _: &BackboneArgs, _: Option<u64>) -> Result<Exit, Failure> {
+pub(crate) async fn run(_: &Path, _: &BackboneArgs, _: UploadFlags) -> Result<Exit, Failure> {
     Err(Failure::usage(missing_feature("backbone")))
 }

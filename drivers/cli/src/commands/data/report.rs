@@ -13,6 +13,7 @@
 //! | `from`, `to` | When the first and the last entry were stored |
 //! | `bytes` | The log's size |
 //! | `keep_ms`, `keep_bytes` | The retention of its last run, where `forever` is 2^64 - 1 |
+//! | `keep_last`, `kept_values` | The filters that it keeps, and the values beyond its entries |
 //! | `records` | The number of records in a record store |
 
 use bytesize::ByteSize;
@@ -70,6 +71,16 @@ fn describe_log(log: &LogReport) -> Vec<String> {
             None => "retention: not recorded".into(),
         });
     }
+    if !log.kept_filters.is_empty() {
+        lines.push(format!(
+            "keeps the last values of: {}",
+            log.kept_filters.join(", ")
+        ));
+        lines.push(format!(
+            "values older than the log: {}",
+            count(log.kept_values)
+        ));
+    }
     lines.extend(log.ranges.iter().map(|range| {
         format!(
             "damaged: entries {} to {}, stored within {}: {}",
@@ -114,6 +125,8 @@ fn log_json(log: &LogReport) -> Value {
         "bytes": log.extent.map(|extent| extent.bytes),
         "keep_ms": log.retention.map(|kept| u64::try_from(kept.age.as_millis()).unwrap_or(u64::MAX)),
         "keep_bytes": log.retention.map(|kept| kept.bytes),
+        "keep_last": log.kept_filters,
+        "kept_values": log.extent.map(|_| log.kept_values),
     })
 }
 

@@ -1,18 +1,19 @@
 //! `tidings data upload`: writes a stopped folder's logs and records to a backbone.
 
-use std::collections::BTreeSet;
 use std::error::Error;
-use std::fs;
 use std::path::Path;
 
 use tidings::internal::backbone::{LogReader, Piece};
 use tidings::record::Record;
 use tidings::store::{Event, Request, Retention};
 use tidings::{RealmId, WallMs};
+use tidings_common::internal::logs::{realms_in, values_beyond_log};
+use tidings_common::internal::{INCOMPLETE_BACKUP_FILE, RECORDS_FILE};
 use tidings_common::{LogStore, RecordStore, StateFile, StateFileError, StateFileLock};
 use tidings_nats::Backbone;
 use tidings_nats::internal::{Streams, Target, Upload};
 
+use super::UploadFlags;
 use super::progress::show_progress;
 use super::source::BackboneArgs;
 use crate::commands::up::folder::Folder;
@@ -38,15 +39,15 @@ struct Source {
     is_restore: bool,
 }
 
-/// Runs `tidings data upload`. `size` replaces the size limit of the logs.
+/// Runs `tidings data upload`.
 pub(crate) async fn run(
     dir: &Path,
     args: &BackboneArgs,
-    size: Option<u64>,
+    flags: UploadFlags,
 ) -> Result<Exit, Failure> {
     let (folder, settings) = (Folder::new(dir.to_owned()), args.settings(dir)?);
     let bookmarks = Bookmarks::load(dir)?;
-    let done = Shutdown::cancels(upload(&folder, &settings, &bookmarks, size)).await;
+    let done = Shutdown::cancels(upload(&folder, &settings, &bookmarks, flags)).await;
     done.unwrap_or_else(|| Err(INTERRUPTED.into()))
         .map_err(|why| Failure::usage(format!("cannot upload {folder}: {why}")))?;
     if !folder.operator_file().exists() || args.config.is_some() {
@@ -67,13 +68,14 @@ async fn upload(
     folder: &Folder,
     settings: &StationPart,
     bookmarks: &Bookmarks,
-    size: Option<u64>,
+    flags: UploadFlags,
 ) -> Fallible<()> {
     if settings.backbone.servers.is_empty() {
         return Err("no server is named. add --backbone nats://HOST:PORT".into());
     }
     let _lock = lock(folder)?;
     let (stores, records) = open_stores(folder.path(), settings)?;
+    check_kept_values(&stores, settings, flags.drop_kept_values)?;
     if stores.is_empty() {
         log("warning: the folder has no log of a kept realm, so only its records are uploaded");
     }
@@ -82,6 +84,7 @@ async fn upload(
         .map(LogStore::realm)
         .chain(records.iter().map(Record::realm));
     let mut backbone = realms.fold(settings.backbone.build()?, Backbone::realm);
+    let size = flags.keep_bytes;
     if let Some(bytes) = size.or_else(|| settings.keep.bytes()) {
         backbone = backbone.keep_bytes(bytes);
     }
@@ -163,7 +166,7 @@ fn lock(folder: &Folder) -> Fallible<Option<StateFileLock>> {
 
 /// Opens the logs of the data folder, and reads its records.
 fn open_stores(dir: &Path, settings: &StationPart) -> Fallible<(Vec<LogStore>, Vec<Record>)> {
-    if dir.join("BACKUP-INCOMPLETE").exists() {
+    if dir.join(INCOMPLETE_BACKUP_FILE).exists() {
         return Err("it is a backup that did not finish. name another".into());
     }
     let named = settings
@@ -172,16 +175,18 @@ fn open_stores(dir: &Path, settings: &StationPart) -> Fallible<(Vec<LogStore>, V
         .clone()
         .filter(|data| data.starts_with(dir));
     let mut places = named.into_iter().chain([dir.join("data"), dir.to_owned()]);
-    let has_records = |data: &Path| data.join("records.redb").exists();
+    let has_records = |data: &Path| data.join(RECORDS_FILE).exists();
     let data = places.find(|data| has_records(data) || !realms_in(data).is_empty());
-    let data = data.ok_or(
-        "it has neither records.redb nor a log. name a data folder, the folder of up, or a complete backup",
-    )?;
+    let data = data.ok_or_else(|| format!(
+        "it has neither {RECORDS_FILE} nor a log. name a data folder, the folder of up, or a complete backup"
+    ))?;
     let mut records = Vec::new();
     if has_records(&data) {
         records.extend_from_slice(RecordStore::open(&data)?.loaded());
     } else {
-        log("warning: the folder has no records.redb, so no members or revocations are uploaded");
+        log(format_args!(
+            "warning: the folder has no {RECORDS_FILE}, so no members or revocations are uploaded"
+        ));
     }
     let mut stores = Vec::new();
     for realm in realms_in(&data) {
@@ -192,14 +197,21 @@ fn open_stores(dir: &Path, settings: &StationPart) -> Fallible<(Vec<LogStore>, V
     Ok((stores, records))
 }
 
-/// The realms that have a log in a folder.
-fn realms_in(data: &Path) -> BTreeSet<RealmId> {
-    let files = fs::read_dir(data).into_iter().flatten().flatten();
-    let realm_of = |file: fs::DirEntry| -> Option<RealmId> {
-        let name = file.file_name();
-        name.to_str()?.strip_suffix(".sqlite")?.parse().ok()
-    };
-    files.filter_map(realm_of).collect()
+/// Refuses to leave the values of `--keep-last` behind, unless the operator has asked for that.
+fn check_kept_values(stores: &[LogStore], settings: &StationPart, may_drop: bool) -> Fallible<()> {
+    let is_keeping = |store: &LogStore| store.kept_filters().len() > 0;
+    if settings.keep.keep_last.is_empty() && !stores.iter().any(is_keeping) {
+        return Ok(());
+    }
+    let loss = format!(
+        "a backbone has no --keep-last, so it will lack the {} values that are older than the log, and all others will expire",
+        count(stores.iter().map(values_beyond_log).sum())
+    );
+    if !may_drop {
+        return Err(format!("{loss}. to accept that, add --drop-kept-values").into());
+    }
+    log(format_args!("warning: {loss}"));
+    Ok(())
 }
 
 /// Settings that name no realm stand for all logs of the folder.

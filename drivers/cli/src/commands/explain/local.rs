@@ -196,6 +196,16 @@ const STATION: &[Row] = &[
         "raise --keep-bytes, or lower the age",
     ],
     [
+        "kept_values",
+        "the values of --keep-last near their limit: a quarter of --keep-bytes, or 500,000 topics",
+        "clear unused topics with pub --clear, or raise --keep-bytes",
+    ],
+    [
+        "kept_values_full",
+        "the values of --keep-last have no room for a new or larger one, which gets not_stored",
+        "clear unused topics with pub --clear, or raise --keep-bytes",
+    ],
+    [
         "backbone_full",
         "a NATS stream has no room, so its publications are refused as not_stored",
         "raise --keep-bytes, or give JetStream more storage",

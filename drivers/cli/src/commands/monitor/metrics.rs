@@ -117,6 +117,10 @@ impl Metrics {
         self.gauges("kept_bytes", "realm", each(|kept| kept.bytes));
         self.gauges("kept_full", "realm", each(|kept| kept.full.into()));
         self.gauges("kept_writable", "realm", each(|kept| kept.writable.into()));
+        self.gauges("kept_values", "realm", each(|kept| kept.values));
+        self.gauges("kept_value_bytes", "realm", each(|kept| kept.value_bytes));
+        let capacity = each(|kept| kept.value_capacity);
+        self.gauges("kept_value_capacity_bytes", "realm", capacity);
         let oldest = each(|kept| kept.oldest_ms.unwrap_or(0) / 1000);
         self.gauges("kept_oldest_seconds", "realm", oldest);
 

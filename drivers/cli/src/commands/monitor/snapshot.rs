@@ -117,6 +117,13 @@ pub(crate) struct Kept {
     /// The entries that the size limit removed before their age.
     #[serde(default)]
     pub(crate) evicted: u64,
+    /// The values of `keep_last`, their bytes, and the bytes that they may use.
+    #[serde(default)]
+    pub(crate) values: u64,
+    #[serde(default)]
+    pub(crate) value_bytes: u64,
+    #[serde(default)]
+    pub(crate) value_capacity: u64,
     /// The size that the age needs at the present rate, once the station knows that.
     pub(crate) needed_bytes: Option<u64>,
 }
@@ -295,6 +302,9 @@ impl Kept {
             damaged_reads: kept.damaged_reads,
             failed_reads: kept.failed_reads,
             evicted: kept.evicted,
+            values: kept.values,
+            value_bytes: kept.value_bytes,
+            value_capacity: kept.value_capacity,
             needed_bytes: station
                 .handle()
                 .with(|station, _| station.needed_bytes(kept.realm)),

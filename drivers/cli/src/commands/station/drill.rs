@@ -4,6 +4,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
 use tidings::RealmId;
+use tidings_common::internal::logs::log_file;
 
 use crate::settings::backbone::BackboneSettings;
 use crate::settings::keep::KeepSettings;
@@ -27,10 +28,7 @@ pub(super) fn use_download(settings: &mut StationPart, config: Option<&Path>) {
         return;
     };
     let names = Vec::from_iter(settings.keep.realms().into_keys().map(String::from));
-    let has_log = |name: &String| {
-        data.join(format!("{}.sqlite", RealmId::of_name(name)))
-            .exists()
-    };
+    let has_log = |name: &String| log_file(&data, RealmId::of_name(name)).exists();
     if settings.backbone.is_requested() && names.iter().any(has_log) {
         settings.backbone = BackboneSettings::default();
         settings.admission.data = Some(data);

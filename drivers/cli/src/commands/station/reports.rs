@@ -98,6 +98,12 @@ impl ReportLog {
             DiagnosticCode::NearLimit if report.reason == "many_subscriptions" => {
                 "one user has 1,000 or more subscriptions to one topic"
             }
+            DiagnosticCode::NearLimit if report.reason == "kept_values" => {
+                "the values of --keep-last have nearly filled their share of --keep-bytes"
+            }
+            DiagnosticCode::NearLimit if report.reason == "kept_values_full" => {
+                "a value of --keep-last is refused until you clear others or raise --keep-bytes"
+            }
             DiagnosticCode::NearLimit if report.reason == "many_calls" => {
                 "one node has over 900 calls open"
             }

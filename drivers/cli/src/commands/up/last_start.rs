@@ -108,6 +108,8 @@ fn is_retained(key: &str, used: &StationPart, next: &StationPart) -> bool {
             next.keep.bytes().is_none() && (is_large || has_backbone)
         }
         "keep_full" => next.keep.refuses_when_full().is_none(),
+        // The log remembers its filters.
+        "keep_last" => true,
         "keep_keys" => station_file::keeps_keys(next, used.keep_keys),
         "listen" => {
             used.listen_address() == next.listen_address()
@@ -135,6 +137,7 @@ fn for_invitations(of: &StationPart, log: Option<Retention>) -> Vec<(&'static st
             value(size(of.keep.bytes().unwrap_or(log.bytes))),
         ),
         ("keep_full", value(policy)),
+        ("keep_last", list(&of.keep.keep_last)),
         ("keep_quota", optional(of.keep.quota().map(size))),
         ("websocket", optional(listener)),
         ("websocket_origins", list(&of.websocket.origins)),

@@ -15,9 +15,19 @@ use crate::commands::monitor::RenewalMetrics;
 use crate::files::keyfile;
 use crate::settings::keep::age_text;
 use crate::settings::node_args::NodeArgs;
+use crate::startup::logs::how_long;
 use crate::terminal::exit::{Failure, print};
 use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
+
+/// How old the realm's facts can get, if the station keeps them.
+#[derive(Clone, Copy)]
+pub(super) struct FactAges {
+    /// Readers need the terms of former members for this long.
+    pub(super) any: Option<Duration>,
+    /// They need the group's keys for this long.
+    pub(super) sealed: Option<Duration>,
+}
 
 pub(super) struct Services<'a> {
     pub(super) folder: &'a Folder,
@@ -25,8 +35,7 @@ pub(super) struct Services<'a> {
     /// The only station to use. `None` stands for those in the operator's file.
     pub(super) only_station: Option<String>,
     pub(super) untrusted: Watch<'a>,
-    /// How long the station keeps the realm's publications.
-    pub(super) log_age: Option<Duration>,
+    pub(super) ages: FactAges,
     pub(super) distributor: DistributorConfig,
     pub(super) lapses: Lapses,
     pub(super) metrics: RenewalMetrics,
@@ -47,7 +56,7 @@ impl Services<'_> {
             let adopted = station.adopt(true);
             let endorsed = setup::endorse_services(folder, realm);
             adopted.and(endorsed).unwrap_or_else(log);
-            station.surroundings(self.log_age)
+            station.surroundings(self.ages.any)
         };
         // The distributor needs its delegation at the station.
         Shutdown::cancels(renewal.round(prepare())).await;
@@ -58,12 +67,12 @@ impl Services<'_> {
             Some(&folder.data()),
             Some(&realm.issuer),
         )?;
-        if let Some((facts, keys)) = self.log_age.zip(distributor.keeps_keys_for())
+        if let Some((facts, keys)) = self.ages.sealed.zip(distributor.keeps_keys_for())
             && facts > keys
         {
             log(format_args!(
-                "warning: sealed facts are kept for {}, but their keys only for {}. set keep_keys = \"log\" in {}",
-                age_text(facts),
+                "warning: sealed facts are kept {}, but their keys only for {}. set keep_keys = \"log\" in {}",
+                how_long(facts),
                 age_text(keys),
                 folder.station_file().display(),
             ));

@@ -46,7 +46,8 @@ pub(crate) fn save_listen(folder: &Folder, listen: &str) -> Result<(), Failure> 
     edit(folder, |station| station["listen"] = value(listen))
 }
 
-/// Saves the backbone, which takes the place of the data folder. Its files stay.
+/// Saves the backbone, which takes the place of the data folder and its kept values. Its files
+/// stay.
 pub(crate) fn save_backbone(
     folder: &Folder,
     used: &BackboneSettings,
@@ -56,9 +57,8 @@ pub(crate) fn save_backbone(
         return Ok(());
     }
     edit(folder, |station| {
-        station
-            .as_table_like_mut()
-            .and_then(|table| table.remove("data"));
+        remove(station, "data");
+        remove(station, "keep_last");
         let table = station["backbone"].or_insert(toml_edit::table());
         for (key, setting) in used.lasting_keys() {
             table[key] = value(setting);
@@ -130,6 +130,29 @@ pub(super) fn save_flags(
     Ok(())
 }
 
+/// Saves `--keep-last` for a log that has to begin again, and `--forget-last` so that the file does
+/// not bring its filter back.
+pub(super) fn save_keep_last(
+    folder: &Folder,
+    flags: &StationArgs,
+    saved: &StationPart,
+) -> Result<(), Failure> {
+    let filters = flags.keep.filters_after(&saved.keep);
+    if filters == saved.keep.keep_last {
+        return Ok(());
+    }
+    edit(folder, |station| match filters.is_empty() {
+        // Release 0.1.4 would refuse even an empty list.
+        true => remove(station, "keep_last"),
+        false => station["keep_last"] = value(Array::from_iter(&filters)),
+    })?;
+    log(format_args!(
+        "saved keep_last = {filters:?} in {} for later runs",
+        folder.station_file().display()
+    ));
+    Ok(())
+}
+
 /// Saves `--keep-keys`, without which a later run would hand out older keys again, or erase some.
 pub(super) fn save_keep_keys(
     folder: &Folder,
@@ -179,6 +202,12 @@ pub(crate) fn read(folder: &Folder) -> Result<DocumentMut, Failure> {
         let (file, why) = (file.display(), error.message());
         Failure::usage(format!("cannot use {file}: {why}. correct it"))
     })
+}
+
+fn remove(station: &mut Item, key: &str) {
+    if let Some(table) = station.as_table_like_mut() {
+        table.remove(key);
+    }
 }
 
 /// Changes the table `[station]`. Writes nothing if the file would then prevent a start.

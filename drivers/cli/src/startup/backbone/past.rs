@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use tidings::store::Contents;
 use tidings::{RealmId, WallMs};
+use tidings_common::internal::logs::{log_file, values_beyond_log};
 use tidings_common::{LogStore, StateFile};
 use tidings_nats::internal::{Bookmark, Lack, LocalLog, Past, RealmPast};
 
 use crate::files::textfile;
-use crate::settings::backbone::Host;
+use crate::settings::backbone::{BOOKMARKS_FILE, Host};
 use crate::settings::keep::KeepSettings;
 use crate::terminal::exit::Failure;
 use crate::terminal::format::{self, program};
@@ -23,10 +24,8 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 pub(crate) struct Bookmarks(BTreeMap<String, Bookmark>);
 
 impl Bookmarks {
-    pub(crate) const FILE: &str = "streams.json";
-
     pub(crate) fn load(folder: &Path) -> Result<Self, Failure> {
-        let file = folder.join(Self::FILE);
+        let file = folder.join(BOOKMARKS_FILE);
         let loaded = match textfile::read(&file, MAX_FILE_BYTES) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(BTreeMap::new()),
             Err(error) => Err(textfile::describe(&error)),
@@ -47,15 +46,11 @@ impl Bookmarks {
     }
 
     pub(crate) fn save(&self, folder: &Path) -> Result<(), Failure> {
-        let (file, text) = (folder.join(Self::FILE), serde_json::json!(self.0));
+        let (file, text) = (folder.join(BOOKMARKS_FILE), serde_json::json!(self.0));
         StateFile::new(&file)
             .and_then(|state| state.replace(format!("{text:#}\n").as_bytes()))
             .map_err(|error| Failure::usage(format!("cannot write {}: {error}", file.display())))
     }
-}
-
-pub(crate) fn log_file(data: &Path, realm: RealmId) -> PathBuf {
-    data.join(format!("{realm}.sqlite"))
 }
 
 /// The name of a log's upload. It changes when the log grows.
@@ -83,7 +78,7 @@ pub(super) fn recall(host: &Host, keep: &KeepSettings) -> Result<Past, Failure> 
     })
 }
 
-/// The folder's log, unless it has none or all of it has passed its age.
+/// The folder's log, unless it has none or all of it has expired.
 fn local_log(data: &Path, realm: RealmId) -> Option<LocalLog> {
     let now = WallMs::new(format::now());
     if !log_file(data, realm).exists() {
@@ -102,7 +97,8 @@ fn local_log(data: &Path, realm: RealmId) -> Option<LocalLog> {
     let is_wanted = contents
         .retention()
         .is_none_or(|kept| age <= kept.age.as_millis());
-    (contents.extent.oldest_at.is_some() && is_wanted).then(|| LocalLog {
+    let has_entries = contents.extent.oldest_at.is_some() && is_wanted;
+    (has_entries || values_beyond_log(&store) > 0).then(|| LocalLog {
         name: upload_name(&contents),
         last_at,
     })

@@ -9,7 +9,7 @@ use crate::StateFile;
 use crate::store::handover::{create_private_file, create_private_folder, open_held};
 
 /// A file that marks an unfinished backup. The running backup holds a lock on it.
-pub(super) const MARKER: &str = "BACKUP-INCOMPLETE";
+pub const MARKER: &str = "BACKUP-INCOMPLETE";
 /// Each piece is synced, because one large sync would delay a station on the same disk.
 const PIECE_BYTES: u64 = 8 << 20;
 

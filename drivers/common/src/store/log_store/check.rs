@@ -12,6 +12,7 @@ use tidings_json::Signatures;
 
 use super::entries::break_if;
 use super::error::LogStoreError;
+use super::kept::Kept;
 use super::last_values::LastValues;
 use super::marks::Marks;
 use super::meta::Meta;
@@ -47,6 +48,10 @@ pub struct LogReport {
     pub retention: Option<Retention>,
     /// The damaged entries, in order. At most 1,000 ranges are told apart.
     pub ranges: Vec<DamagedRange>,
+    /// The filters whose last values the log keeps beyond its retention.
+    pub kept_filters: Vec<String>,
+    /// The number of such values that are no longer among its entries.
+    pub kept_values: u64,
 }
 
 /// Consecutive entries that a reader would not get.
@@ -75,6 +80,8 @@ pub(in crate::store) fn run(
             extent: None,
             retention: None,
             ranges: Vec::new(),
+            kept_filters: Vec::new(),
+            kept_values: 0,
         },
         damage: Vec::new(),
         signatures: Signatures::default(),
@@ -117,7 +124,7 @@ impl Check<'_> {
         for range in &mut self.report.ranges {
             range.stored = wall(*range.stored.start())..=wall(*range.stored.end());
         }
-        if flow.is_continue() {
+        if flow.is_continue() && self.read_kept_values(&rows, &meta)?.is_continue() {
             self.read_indexes(&rows, meta)?;
         }
         Ok(())
@@ -141,6 +148,39 @@ impl Check<'_> {
         })?;
         self.add_range(next..=meta.last, since..=meta.last_at, UNREADABLE);
         Ok(flow)
+    }
+
+    fn read_kept_values(&mut self, rows: &Rows, meta: &Meta) -> Result<ControlFlow<()>, Cause> {
+        let (kept, repairs) = Kept::load(rows, meta)?;
+        self.report.kept_filters = kept.filters().iter().map(ToString::to_string).collect();
+        self.report.kept_values = kept.topics().len() as u64;
+        if kept.has_lost_topics() {
+            self.damage
+                .push("kept values of unknown topics may be lost".into());
+        } else if !repairs.is_empty() {
+            self.damage
+                .push("the list of kept values is incomplete, but a start rebuilds it".into());
+        }
+        let mut damaged = Vec::new();
+        for (number, topic) in kept.topics() {
+            if !Kept::get(rows, *number)?.is_some_and(|entry| self.is_signed(&entry)) {
+                damaged.push(topic);
+            }
+            if (self.progress)(ENTRIES_SHARE).is_break() {
+                return Ok(ControlFlow::Break(()));
+            }
+        }
+        let (named, others) = damaged.split_at(damaged.len().min(MAX_RANGES));
+        for topic in named {
+            self.damage.push(format!(
+                "the kept value of {topic} is lost. publish it again"
+            ));
+        }
+        if !others.is_empty() {
+            self.damage
+                .push(format!("{} more kept values are lost", others.len()));
+        }
+        Ok(ControlFlow::Continue(()))
     }
 
     /// Whether a publisher signed the entry for this realm and topic. A marker has no signature.

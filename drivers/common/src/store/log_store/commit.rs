@@ -6,6 +6,7 @@
 use bytes::Bytes;
 use tidings::store::Commit;
 
+use super::kept::{Changes, Kept};
 use super::last_values::LastValues;
 use super::meta::{self, Meta};
 use super::{entries, file, journal, packing, retention, spans};
@@ -38,7 +39,7 @@ pub(super) fn size(commit: &Commit) -> u64 {
 
 /// What a commit does when damage stops a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Need {
+pub(super) enum Need {
     /// It fails.
     Required,
     /// It omits the write, and records that the last values are in doubt.
@@ -66,20 +67,26 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    /// Returns `None` if there is nothing to write. `state` is the state, if it has changed.
+    /// Returns `None` if there is nothing to write. `state` is the state, if it has changed. The
+    /// caller applies the `changes` to the kept values once the plan is written.
     ///
     /// Fails if the disk fails a read, because the plan would then rest on a guess.
     pub(super) fn new(
         rows: &Rows,
         before: OnDisk,
         last_values: &mut LastValues,
+        (kept, changes): (&Kept, &mut Changes),
         commit: &Commit,
         state: Option<&Bytes>,
     ) -> rusqlite::Result<Option<Self>> {
         let (old, mut meta) = (before.meta, before.meta);
-        let mut index = last_values.append(rows, &mut meta, commit)?;
+        let mut index = last_values.append(rows, &mut meta, commit, (kept, changes))?;
         let (packed, appended) = packing::pack(&commit.entries);
         let freed = retention::advance(rows, &mut meta, commit, before.bytes, appended)?;
+        // The records of the entries that go must not be void yet.
+        let through = std::mem::replace(&mut meta.removed, old.removed);
+        changes.rescue((rows, &mut meta), kept, last_values, through)?;
+        meta.removed = through;
         let removed = meta.removed - old.removed;
         let is_appending = !commit.entries.is_empty();
         if !is_appending && state.is_none() && meta == old {
@@ -104,7 +111,7 @@ impl Plan {
 
         let mut plan = Self::starting(before, meta);
         if is_appending {
-            plan.set_format(file::LAYOUT.format);
+            plan.set_format(before.format.max(file::OPEN_FORMAT));
         }
         if is_appending && before.may_have_strays {
             let strays = entries::clear(rows, old.last + 1..=meta.last)?;
@@ -119,6 +126,7 @@ impl Plan {
                 false => 4 * freed / PAGE_BYTES + removed + EXTRA_VACUUM_PAGES,
             },
         });
+        plan.add_changes(kept, changes);
         plan.add(Need::Required, packed);
         plan.add(Need::Required, state.map(|state| meta::state_row(state)));
         plan.add(Need::LastValues, index);
@@ -132,14 +140,14 @@ impl Plan {
         last_values.sweep(&mut meta, CLOSING_STEP, &mut index);
         let mut plan = Self::starting(before, meta);
         plan.add(Need::LastValues, index);
-        if !meta.has_journal() {
+        if !meta.has_journal() && before.format == file::OPEN_FORMAT {
             plan.set_format(file::CLOSED_FORMAT);
         }
         plan
     }
 
     /// Starts with the deletions that `meta` implies, so that the new rows reuse their pages.
-    fn starting(before: OnDisk, meta: Meta) -> Self {
+    pub(super) fn starting(before: OnDisk, meta: Meta) -> Self {
         let mut plan = Self {
             writes: Vec::new(),
             new: OnDisk { meta, ..before },
@@ -153,12 +161,16 @@ impl Plan {
         plan
     }
 
-    fn add(&mut self, need: Need, writes: impl IntoIterator<Item = Write>) {
+    pub(super) fn add(&mut self, need: Need, writes: impl IntoIterator<Item = Write>) {
         let writes = writes.into_iter().map(|write| (need, write));
         self.writes.extend(writes);
     }
 
-    fn set_format(&mut self, format: u32) {
+    pub(super) fn add_changes(&mut self, kept: &Kept, changes: &Changes) {
+        self.writes.extend(changes.writes(kept));
+    }
+
+    pub(super) fn set_format(&mut self, format: u32) {
         if std::mem::replace(&mut self.new.format, format) != format {
             self.add(Need::Required, [Write::Format(format)]);
         }

@@ -1,4 +1,4 @@
-//! Why a store cannot be opened.
+//! Why a store cannot be opened, or cannot change its filters.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -8,18 +8,32 @@ use crate::store::sqlite::failure::Cause;
 pub(super) const DAMAGE_REMEDY: &str = "restore a backup, or move the file and its -wal file away \
     while the station is stopped, to start an empty log";
 
-/// Why a [`LogStore`](crate::LogStore) cannot be opened. The message names the file and the remedy.
+/// Why a [`LogStore`](crate::LogStore) cannot be opened, or cannot change its filters. The
+/// message names the file and the remedy.
 #[derive(Debug)]
 pub struct LogStoreError {
     path: PathBuf,
-    cause: Cause,
+    problem: Problem,
+}
+
+#[derive(Debug)]
+enum Problem {
+    File(Cause),
+    Filter(&'static str),
 }
 
 impl LogStoreError {
     pub(super) fn new(path: &Path, cause: Cause) -> Self {
         Self {
             path: path.to_owned(),
-            cause,
+            problem: Problem::File(cause),
+        }
+    }
+
+    pub(super) fn unusable_filter(path: &Path, why: &'static str) -> Self {
+        Self {
+            path: path.to_owned(),
+            problem: Problem::Filter(why),
         }
     }
 }
@@ -27,7 +41,11 @@ impl LogStoreError {
 impl fmt::Display for LogStoreError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let path = self.path.display();
-        match &self.cause {
+        let cause = match &self.problem {
+            Problem::File(cause) => cause,
+            Problem::Filter(why) => return write!(f, "cannot add a filter to {path}: {why}"),
+        };
+        match cause {
             Cause::Damaged(cause) => write!(f, "{path} is damaged ({cause}). {DAMAGE_REMEDY}"),
             Cause::Foreign => write!(f, "{path} is not a tidings log. {DAMAGE_REMEDY}"),
             Cause::NewerFormat(format) => write!(

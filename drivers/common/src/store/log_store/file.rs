@@ -9,8 +9,9 @@ use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags};
 use tidings::RealmId;
 
+use super::kept::Kept;
 use super::meta::{self, Meta};
-use super::tables::{BUCKETS, ENTRIES, MARKS, META, SPANS};
+use super::tables::{BUCKETS, ENTRIES, LISTINGS, MARKS, META, SPANS, VALUES};
 use crate::store::sqlite::failure::{Cause, diagnose};
 use crate::store::sqlite::file::Layout;
 use crate::store::sqlite::locks::ExclusiveLock;
@@ -19,12 +20,20 @@ use crate::{StateFile, StateFileLock};
 
 pub(super) const LAYOUT: Layout = Layout {
     application_id: *b"tdgs",
-    format: 3,
+    format: 4,
     page_bytes: PAGE_BYTES,
     tables: &[META, ENTRIES, SPANS, MARKS, BUCKETS],
 };
 
-/// The format of a closed log, which has no journal.
+/// The further tables of a log that keeps last values. Only such a log has the newest format.
+pub(super) const KEEPING_LAYOUT: Layout = Layout {
+    tables: &[LISTINGS, VALUES],
+    ..LAYOUT
+};
+
+/// The format of any other log while it may have a journal.
+pub(super) const OPEN_FORMAT: u32 = 3;
+/// Its format once it is closed.
 pub(super) const CLOSED_FORMAT: u32 = 2;
 
 /// Exclusive locking needs no shared-memory file, which a full disk would have no room for. Secure
@@ -43,6 +52,7 @@ pub(super) struct Opened {
     pub(super) rows: Rows,
     pub(super) meta: Meta,
     pub(super) state: Bytes,
+    pub(super) kept: Kept,
     pub(super) bytes: u64,
     pub(super) format: u32,
     pub(super) is_new: bool,
@@ -57,7 +67,12 @@ pub(super) fn open(path: &Path, realm: RealmId) -> Result<Opened, Cause> {
     let lock = StateFile::new(path)?.try_lock()?;
     let is_new = LAYOUT.prepare(path, || {
         let buckets = Write::put(BUCKETS, 0, |_| {});
-        Ok(vec![Meta::new(realm)?.row(), meta::state_row(&[]), buckets])
+        Ok(vec![
+            Meta::new(realm)?.row(),
+            meta::state_row(&[]),
+            buckets,
+            Write::Format(OPEN_FORMAT),
+        ])
     })?;
 
     // A `Connection` is not `Sync`, so SQLite need not lock it.
@@ -69,7 +84,13 @@ pub(super) fn open(path: &Path, realm: RealmId) -> Result<Opened, Cause> {
     diagnose(|| connection.execute_batch(SETTINGS))?;
     let rows = Rows::new(connection, path);
     let (meta, state) = load(&rows, realm)?;
+    let (kept, repairs) = Kept::load(&rows, &meta)?;
     let lock = (ExclusiveLock::take_over(path)?, lock);
+    if !repairs.is_empty() {
+        // If this fails, the next start finds the same damage and works around it again.
+        let repair = |rows: &Rows| repairs.iter().try_for_each(|write| rows.apply(write));
+        rows.transact("BEGIN", repair).ok();
+    }
     let bytes = rows.used_bytes()?;
     let format = rows.pragma("PRAGMA user_version")?;
     rows.connection()
@@ -78,6 +99,7 @@ pub(super) fn open(path: &Path, realm: RealmId) -> Result<Opened, Cause> {
         rows,
         meta,
         state,
+        kept,
         bytes,
         format,
         is_new,

@@ -7,11 +7,13 @@
 use std::ops::{ControlFlow, RangeInclusive};
 
 use rusqlite::Result;
+use tidings::NodeId;
 use tidings::store::{Commit, Entry, Rank};
 
 use super::buckets::{Buckets, Hasher, Record};
 use super::entries;
 use super::journal::{self, Change, Found};
+use super::kept::{Changes, Kept};
 use super::marks::{BLOCK, Marks};
 use super::meta::Meta;
 use crate::store::sqlite::rows::{Rows, Write};
@@ -105,21 +107,26 @@ impl LastValues {
         rows: &Rows,
         meta: &mut Meta,
         commit: &Commit,
+        (kept, changes): (&Kept, &mut Changes),
     ) -> Result<Vec<Write>> {
         let mut writes = Vec::new();
         for (entry, rank) in &commit.entries {
             if entry.number.is_multiple_of(BLOCK) || entry.number == meta.removed + 1 {
                 writes.push(self.marks.begin(entry.number));
             }
-            match self.judge(rows, meta, commit, (entry, *rank))? {
+            match self.judge(rows, meta, commit, kept, (entry, *rank))? {
                 Some(change) => {
                     for record in records(change) {
                         self.buckets.put(rows, meta, record)?;
                     }
                     self.mark(rows, meta, change)?;
+                    changes.delete(kept, &entry.topic);
                 }
-                // A torn copy may have a mark for this number.
-                None => self.marks.set(rows, entry.number, false)?,
+                None => {
+                    // A torn copy may have a mark for this number.
+                    self.marks.set(rows, entry.number, false)?;
+                    changes.add_late(kept, entry);
+                }
             }
         }
         Ok(writes)
@@ -131,6 +138,7 @@ impl LastValues {
         rows: &Rows,
         meta: &mut Meta,
         commit: &Commit,
+        kept: &Kept,
         (entry, rank): (&Entry, Option<Rank>),
     ) -> Result<Option<Change>> {
         if entry.topic.is_empty() {
@@ -141,9 +149,12 @@ impl LastValues {
             let hash = self.hasher.hash(meta, &entry.topic, Some(rank.publisher));
             let new = (rank.epoch, rank.seq);
             let old = self.buckets.get(rows, meta, hash)?;
+            let old = old.or_else(|| kept.record(&entry.topic, hash));
             let greatest = match old.filter(|old| old.rank >= new) {
                 None => new,
-                Some(old) if old.rank.0 > new.0 && follows(rows, commit, entry, old.number)? => {
+                Some(old)
+                    if old.rank.0 > new.0 && follows(rows, meta, commit, entry, old.number)? =>
+                {
                     old.rank
                 }
                 Some(_) => return Ok(None),
@@ -159,6 +170,39 @@ impl LastValues {
             topic,
             ranked,
         }))
+    }
+
+    /// Whether an entry of the log is the last value of its topic. The buckets and the marks both
+    /// say so, and each stands in if the other is damaged. If both are, it errs towards yes.
+    pub(super) fn is_last(
+        &mut self,
+        rows: &Rows,
+        meta: &mut Meta,
+        topic: &str,
+        number: u64,
+    ) -> Result<bool> {
+        match self.record(rows, meta, topic, None)? {
+            Some(record) if record.number >= number => Ok(record.number == number),
+            _ if meta.lost >= number => self.may_be_marked(rows, number),
+            _ => Ok(false),
+        }
+    }
+
+    pub(super) fn may_be_marked(&self, rows: &Rows, number: u64) -> Result<bool> {
+        let block = self.marks.get(rows, number / BLOCK)?;
+        Ok(block.is_damaged || block.is_marked(number))
+    }
+
+    /// Returns the record of a topic, or that of one publisher on it.
+    pub(super) fn record(
+        &mut self,
+        rows: &Rows,
+        meta: &mut Meta,
+        topic: &str,
+        publisher: Option<NodeId>,
+    ) -> Result<Option<Record>> {
+        let hash = self.hasher.hash(meta, topic, publisher);
+        self.buckets.get(rows, meta, hash)
     }
 
     fn mark(&mut self, rows: &Rows, meta: &Meta, change: Change) -> Result<()> {
@@ -220,12 +264,14 @@ fn records(change: Change) -> impl Iterator<Item = Record> {
 }
 
 /// Whether an entry follows the one with the number `earlier`, which may be in the same commit.
-fn follows(rows: &Rows, commit: &Commit, entry: &Entry, earlier: u64) -> Result<bool> {
+fn follows(rows: &Rows, meta: &Meta, commit: &Commit, entry: &Entry, earlier: u64) -> Result<bool> {
     let appended = &commit.entries;
     let found = appended.binary_search_by_key(&earlier, |(entry, _)| entry.number);
-    Ok(match found {
-        Ok(index) => entry.follows(&appended[index].0),
-        // A damaged entry stays the last value, so that its readers get a notice.
-        Err(_) => entries::get(rows, earlier)?.is_some_and(|latest| entry.follows(&latest)),
-    })
+    let latest = match found {
+        Ok(index) => Some(appended[index].0.clone()),
+        Err(_) if earlier <= meta.removed => Kept::get(rows, earlier)?,
+        Err(_) => entries::get(rows, earlier)?,
+    };
+    // A damaged entry stays the last value, so that its readers get a notice.
+    Ok(latest.is_some_and(|latest| entry.follows(&latest)))
 }

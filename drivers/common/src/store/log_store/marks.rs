@@ -39,6 +39,10 @@ impl Block {
         Ok(stored.unwrap_or_else(|| Self::empty(true)))
     }
 
+    pub(super) fn is_marked(&self, number: u64) -> bool {
+        self.bits[(number % BLOCK / 8) as usize] & (1 << (number % 8)) != 0
+    }
+
     /// Returns the marked numbers in order.
     pub(super) fn numbers(&self, key: u64) -> impl Iterator<Item = u64> {
         let bytes = (0..).zip(self.bits).filter(|(_, byte)| *byte != 0);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use bytes::{Buf, BufMut};
 use tidings::store::Commit;
@@ -82,9 +83,7 @@ pub(super) fn select(
         let first = body.try_get_u64().ok().filter(|first| *first <= from)?;
         let mut numbers = Vec::new();
         while !body.is_empty() {
-            let topic = take_topic(&mut body)?;
-            let count = body.try_get_u16().ok()?;
-            let (offsets, _) = body.split_off(..2 * usize::from(count))?.as_chunks();
+            let (topic, offsets) = take_offsets(&mut body)?;
             work += filter.work();
             if filter.matches(topic) || (with_markers && topic.is_empty()) {
                 let number = |offset: &[u8; 2]| first + u64::from(u16::from_be_bytes(*offset));
@@ -97,6 +96,32 @@ pub(super) fn select(
             work,
         })
     })
+}
+
+/// Returns the topic of an entry without reading it, if an undamaged span contains it.
+pub(super) fn topic_of(
+    rows: &Rows,
+    meta: &Meta,
+    number: u64,
+) -> rusqlite::Result<Option<Arc<str>>> {
+    if number > meta.spanned {
+        return Ok(None);
+    }
+    rows.first(tables::SPANS, number, |_, mut body| {
+        let offset = number.checked_sub(body.try_get_u64().ok()?)?;
+        let offset = u16::try_from(offset).ok()?.to_be_bytes();
+        let mut topics = std::iter::from_fn(|| take_offsets(&mut body));
+        let (topic, _) = topics.find(|(_, offsets)| offsets.contains(&offset))?;
+        str::from_utf8(topic).ok().map(Arc::from)
+    })
+}
+
+/// Takes one topic and the offsets of its entries from the row of a span.
+fn take_offsets<'a>(body: &mut &'a [u8]) -> Option<(&'a [u8], &'a [[u8; 2]])> {
+    let topic = take_topic(body)?;
+    let count = body.try_get_u16().ok()?;
+    let (offsets, _) = body.split_off(..2 * usize::from(count))?.as_chunks();
+    Some((topic, offsets))
 }
 
 /// Returns the rows of the spans that a commit ends. `meta.last` does not include the commit yet.

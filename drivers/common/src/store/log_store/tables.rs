@@ -7,3 +7,6 @@ pub(super) const ENTRIES: &Table = table!(2, "entries");
 pub(super) const SPANS: &Table = table!(3, "spans");
 pub(super) const MARKS: &Table = table!(4, "marks");
 pub(super) const BUCKETS: &Table = table!(5, "buckets");
+/// Only a log that keeps last values has these two.
+pub(super) const LISTINGS: &Table = table!(6, "listings");
+pub(super) const VALUES: &Table = table!(7, "kept");

@@ -1,11 +1,10 @@
 //! Marks the logs of a data folder that a station is about to leave unused.
 
-use std::fs;
 use std::path::Path;
 
 use tidings::RealmId;
 
-use super::{LogStore, realm_of};
+use super::{LogStore, log_file, realms_in};
 
 impl LogStore {
     /// Records in each log of `folder` whose realm is not among `kept` that it will miss
@@ -14,13 +13,7 @@ impl LogStore {
     /// Call it before the station starts. It logs a warning for each such log, which also says if
     /// the log cannot be marked.
     pub fn mark_unkept(folder: &Path, kept: &[RealmId]) {
-        for file in fs::read_dir(folder).into_iter().flatten().flatten() {
-            let name = file.file_name();
-            let id = name.to_str().and_then(|name| name.strip_suffix(".sqlite"));
-            let realm = id.and_then(realm_of);
-            let Some(realm) = realm.filter(|realm| !kept.contains(realm)) else {
-                continue;
-            };
+        for &realm in realms_in(folder).iter().filter(|it| !kept.contains(it)) {
             let result = match Self::mark(folder, realm) {
                 Ok(()) => "its readers will get a gap".to_owned(),
                 Err(why) => format!("its readers will not be told, because {why}"),
@@ -29,7 +22,7 @@ impl LogStore {
                 target: "tidings",
                 "{} is the log of a realm that this run does not keep, so it will miss \
                  publications. {result}. keep that realm again, or move its files away",
-                file.path().display(),
+                log_file(folder, realm).display(),
             );
         }
     }
@@ -39,8 +32,8 @@ impl LogStore {
         let commit = store.contents().mark_unkept();
         let commit = commit.ok_or("a newer release has written it")?;
         match store.log.commit(&store.rows, &commit) {
-            true => Ok(()),
-            false => Err("it cannot be written".into()),
+            Some(_) => Ok(()),
+            None => Err("it cannot be written".into()),
         }
     }
 }

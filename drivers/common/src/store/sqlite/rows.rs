@@ -66,6 +66,8 @@ impl Table {
 pub(crate) enum Write {
     Put(&'static Table, u64, Vec<u8>),
     Delete(&'static Table, RangeInclusive<u64>),
+    Create(&'static Table),
+    Drop(&'static Table),
     /// Sets the format version.
     Format(u32),
     /// Keeps up to `keep` free pages. If there are more, it returns up to `limit` of them to the
@@ -238,6 +240,11 @@ impl Rows {
             Write::Delete(table, keys) => {
                 let mut statement = self.connection.prepare_cached(table.delete)?;
                 statement.execute([keys.start().cast_signed(), keys.end().cast_signed()])?;
+            }
+            Write::Create(table) => self.connection.execute_batch(table.schema)?,
+            Write::Drop(table) => {
+                let sql = format!("DROP TABLE {}", table.name);
+                self.connection.execute_batch(&sql)?;
             }
             Write::Format(format) => {
                 self.connection

@@ -37,7 +37,7 @@ fn an_unusable_file_is_named_and_left_unchanged() {
     }
     assert!(refusal(folder, &[b'x'; 5000]).contains("not a tidings log"));
     assert!(refusal(folder, &patched(68, 0)).contains("not a tidings log"));
-    assert!(refusal(folder, &patched(63, 4)).contains("format 4, which this release cannot read"));
+    assert!(refusal(folder, &patched(63, 5)).contains("format 5, which this release cannot read"));
 
     let other = RealmId::of_name("other");
     drop(LogStore::open_with_spare(folder, other, SPARE_BYTES).unwrap());
@@ -52,7 +52,7 @@ fn an_unusable_file_is_named_and_left_unchanged() {
 fn a_newer_format_in_the_write_ahead_log_is_left_unchanged() {
     let (folder, store) = new_store();
     let connection = store.rows.connection();
-    connection.execute_batch("PRAGMA user_version = 4").unwrap();
+    connection.execute_batch("PRAGMA user_version = 5").unwrap();
     let image = crash_image(folder.path());
     let wal = file_in(image.path()).with_extension("sqlite-wal");
     let (content, log) = (fs::read(file_in(image.path())), fs::read(&wal).unwrap());

@@ -1,0 +1,59 @@
+//! Applies `--keep-last` and `--forget-last` to a log, and tells the operator what it then keeps.
+
+use tidings_common::internal::logs::{forget_lost_topics, has_lost_topics, values_beyond_log};
+use tidings_common::{LogStore, LogStoreError};
+
+use crate::settings::keep::KeepSettings;
+use crate::terminal::format::count;
+use crate::terminal::stderr::log;
+use crate::values::realm;
+
+/// `name` is that of the log's realm. A filter that the settings omit stays, because a forgotten
+/// flag must delete nothing.
+pub(super) fn apply(
+    store: &mut LogStore,
+    name: &str,
+    keep: &KeepSettings,
+) -> Result<(), LogStoreError> {
+    let is_own = |filter: &&str| realm::name(None, filter) == name;
+    // The new filters come first, so that they take over the values of those that they replace.
+    for filter in keep.keep_last.iter().map(String::as_str).filter(is_own) {
+        store.keep_last(filter)?;
+    }
+    for filter in keep.forgotten().filter(is_own) {
+        forget(store, filter)?;
+    }
+    if keep.forgets_damaged() {
+        forget_lost_topics(store)?;
+    }
+    if store.kept_filters().len() > 0 {
+        let filters = Vec::from_iter(store.kept_filters().map(|filter| format!("{filter:?}")));
+        log(format_args!(
+            "keeping the last values of {} until a start with --forget-last. {} are older than the log",
+            filters.join(", "),
+            count(values_beyond_log(store)),
+        ));
+    }
+    if has_lost_topics(store) {
+        log(format_args!(
+            "warning: damage may have cost kept values of realm {name:?}, so readers of last values get a gap. restore a backup, or publish the values again and start once with --forget-last damaged"
+        ));
+    }
+    Ok(())
+}
+
+fn forget(store: &mut LogStore, filter: &str) -> Result<(), LogStoreError> {
+    if !store.kept_filters().any(|kept| kept == filter) {
+        log(format_args!(
+            "warning: --forget-last changes nothing, because the log has no filter {filter:?}. name one exactly as it was given to --keep-last"
+        ));
+        return Ok(());
+    }
+    let before = values_beyond_log(store);
+    store.forget_last(filter)?;
+    log(format_args!(
+        "forgot the filter {filter:?}, and deleted {} values that were older than the log",
+        count(before - values_beyond_log(store)),
+    ));
+    Ok(())
+}
