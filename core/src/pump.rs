@@ -52,8 +52,11 @@
 //!   fails after 15 s. The driver asks the distributor, and `KeyPeriods::read` decodes the reply.
 //!   To decline, answer with `UnopenedReason::NoDistributor`.
 
+pub(crate) mod cipher;
 mod client;
 mod link_io;
+pub(crate) mod parts;
+mod transport;
 
 pub use client::{Pump, Step, Wait};
 pub use link_io::{LinkIo, Machine};

@@ -59,6 +59,11 @@ pub(crate) struct ConfiguredStation {
 }
 
 impl ConfiguredStation {
+    /// Whether the driver owes the result of a dial.
+    pub(crate) fn awaits_dial(&self) -> bool {
+        self.state == DialState::Dialling || self.overdue
+    }
+
     pub(crate) fn link(&self) -> Option<LinkId> {
         match self.state {
             DialState::Connected(link) => Some(link),
@@ -175,7 +180,7 @@ impl Dialler {
     /// The station, if the driver owes the result of a dial to it.
     fn dialling(&mut self, station: StationRef) -> Result<&mut ConfiguredStation, Misuse> {
         self.get_mut(station)
-            .filter(|found| found.state == DialState::Dialling || found.overdue)
+            .filter(|found| found.awaits_dial())
             .ok_or(Misuse::NotDialled)
     }
 

@@ -2,21 +2,10 @@
 
 use alloc::vec::Vec;
 
-use super::link_io::LinkIo;
-use crate::code::{CloseReason, UnopenedReason};
-use crate::collections::btree::{BTreeMap, BTreeSet};
-use crate::inbound::verdicts::SourceAnswer;
-use crate::{
-    Action, Answer, Binding, Client, Duration, Instant, Item, LinkEvent, Misuse, Now, Question,
-    Ready, StationRef, SubscriptionId, Turn,
-};
-
-/// How long a closing link may take to write its last output.
-const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
-/// The longest sleep. Timers stop during a system suspend, so this bounds how late one is detected.
-const MAX_SLEEP: Duration = Duration::from_secs(5);
-/// The number of bytes that a link accepts while it is paused.
-const MAX_OVERRUN: usize = 1 << 20;
+use super::parts::{Next, Parts};
+use super::transport::{IO, Transport};
+use crate::collections::btree::BTreeSet;
+use crate::{Action, Binding, Client, Instant, Item, Misuse, Now, StationRef, SubscriptionId};
 
 /// The next thing that the driver of a [`Pump`] must do.
 #[derive(Debug)]
@@ -26,7 +15,7 @@ pub enum Step<'a> {
     /// Close the transport to this station. The link has ended, so no call follows.
     Close(StationRef),
     /// Connect to this station, and give up any earlier attempt. Then call [`Pump::connected`] or
-    /// [`Pump::disconnected`].
+    /// [`Pump::failed`].
     Dial(StationRef),
     /// Pass this fact or notice to the application.
     Item(SubscriptionId, Item),
@@ -51,6 +40,9 @@ pub struct Wait<'a> {
 }
 
 /// A [`Client`] that tells its driver what to do next, for any number of stations.
+///
+/// It has no TLS and stores nothing. Most drivers use the `Endpoint` of `tidings-tls`, which
+/// adds both.
 ///
 /// The pump runs the timers, buffers each link, retries paused input and answers the client's
 /// questions. Call [`poll`](Self::poll) again after every other call, including commands through
@@ -86,27 +78,16 @@ pub struct Wait<'a> {
 /// ```
 #[derive(Debug)]
 pub struct Pump {
-    client: Client,
-    forwards_questions: bool,
-    transports: BTreeMap<StationRef, Transport>,
+    pub(super) client: Client,
+    pub(super) forwards_questions: bool,
+    /// Sorted by station.
+    pub(super) transports: Vec<Transport>,
     /// The subscriptions that may have items.
-    ready: BTreeSet<SubscriptionId>,
+    pub(super) ready: BTreeSet<SubscriptionId>,
     /// The subscriptions whose items stay in their queues.
-    held: BTreeSet<SubscriptionId>,
-    may_read: Vec<StationRef>,
-    wants_write: Vec<StationRef>,
-}
-
-/// The pump's side of the transport to one station.
-#[derive(Debug)]
-struct Transport {
-    io: LinkIo,
-    /// Whether the transport has refused a write since the last wait.
-    is_full: bool,
-    /// The bytes that arrived during the current pause.
-    overrun: usize,
-    /// Why the link ends, and until when it may write.
-    closing: Option<(CloseReason, Instant)>,
+    pub(super) held: BTreeSet<SubscriptionId>,
+    pub(super) may_read: Vec<StationRef>,
+    pub(super) wants_write: Vec<StationRef>,
 }
 
 impl Pump {
@@ -115,7 +96,7 @@ impl Pump {
         Self {
             client,
             forwards_questions: false,
-            transports: BTreeMap::new(),
+            transports: Vec::new(),
             ready: BTreeSet::new(),
             held: BTreeSet::new(),
             may_read: Vec::new(),
@@ -156,30 +137,14 @@ impl Pump {
 
     /// Returns the next step.
     pub fn poll(&mut self, now: Now) -> Step<'_> {
-        // Looking for work can cause work, so only a second idle round permits sleeping.
-        let mut idle_rounds = 0;
-        while idle_rounds < 2 {
-            while self.client.handle_timeout(now) == Turn::More {}
-            if let Some(action) = self.client.poll_action() {
-                if let Some(step) = self.handle_action(now, action) {
-                    return step;
-                }
-                idle_rounds = 0;
-            } else if let Some(station) = self.finish_closing(now) {
-                return Step::Close(station);
-            } else if let Some(station) = self.gather_output() {
-                let mut chunk = [&[][..]];
-                self.transports[&station].io.chunks(&mut chunk);
-                return Step::Write(station, chunk[0]);
-            } else if let Some((subscription, item)) = self.next_item() {
-                return Step::Item(subscription, item);
-            } else if self.retry_input(now) {
-                idle_rounds = 0;
-            } else {
-                idle_rounds += 1;
-            }
+        match self.next(now) {
+            Next::Close(station, _) => Step::Close(station),
+            Next::Dial(station) => Step::Dial(station),
+            Next::Idle => Step::Wait(self.wait(now)),
+            Next::Item(subscription, item) => Step::Item(subscription, item),
+            Next::Other(action) => Step::Other(action),
+            Next::Write(station) => Step::Write(station, self.output(station)),
         }
-        Step::Wait(self.wait(now))
     }
 
     /// Reports that a [`Step::Dial`] has succeeded.
@@ -192,15 +157,8 @@ impl Pump {
         station: StationRef,
         binding: Binding,
     ) -> Result<(), Misuse> {
-        let dialled = Some(station);
-        let up = LinkEvent::Up { dialled, binding };
-        let transport = Transport {
-            io: LinkIo::new(self.client.handle_link(now, up)?),
-            is_full: false,
-            overrun: 0,
-            closing: None,
-        };
-        self.transports.insert(station, transport);
+        let transport = Transport::bound(&mut self.client, now, station, binding)?;
+        self.insert(transport);
         Ok(())
     }
 
@@ -208,12 +166,15 @@ impl Pump {
     ///
     /// A [`Step::Close`] follows for a transport. A repeated call has no effect.
     pub fn disconnected(&mut self, now: Now, station: StationRef) {
-        match self.transports.get_mut(&station) {
-            Some(transport) => {
-                let reason = transport.closing.map(|(reason, _)| reason);
-                transport.closing = Some((reason.unwrap_or(CloseReason::Io), Instant::ORIGIN));
-            }
-            None => _ = self.client.handle_dial_failed(now, station, "io"),
+        self.failed(now, station, IO);
+    }
+
+    /// Like [`disconnected`](Self::disconnected), with a code such as `connection_refused` or
+    /// `wrong_station` in place of `io`. The client's reports and its status show that code.
+    pub fn failed(&mut self, now: Now, station: StationRef, reason: &'static str) {
+        match self.transport(station) {
+            Some((transport, client)) => transport.handle_lost(client, now, reason),
+            None => _ = self.client.handle_dial_failed(now, station, reason),
         }
     }
 
@@ -222,126 +183,32 @@ impl Pump {
     /// A link that is not in [`Wait::may_read`] accepts 1 MiB more. It then ends as `slow_reader`,
     /// and its subscriptions resume on the next link.
     pub fn received(&mut self, now: Now, station: StationRef, bytes: &[u8]) {
-        let transport = self.transports.get_mut(&station);
-        let Some(transport) = transport.filter(|transport| transport.closing.is_none()) else {
-            return;
-        };
-        transport.overrun = match transport.io.may_read() {
-            true => 0,
-            false => transport.overrun.saturating_add(bytes.len()),
-        };
-        if transport.overrun > MAX_OVERRUN {
-            let link = transport.io.link();
-            _ = self.client.close_link(now, link, CloseReason::SlowReader);
-            return;
+        if let Some((transport, client)) = self.transport(station) {
+            transport.received(client, now, bytes);
         }
-        transport.io.input().extend_from_slice(bytes);
-        // After an error the client reports it and closes the link.
-        _ = transport.io.handle_read(&mut self.client, now);
     }
 
     /// Reports that the transport accepted the first `bytes` of a [`Step::Write`].
     ///
     /// Pass 0 if it is full. The pump then offers the bytes again after the next [`Step::Wait`].
     pub fn wrote(&mut self, now: Now, station: StationRef, bytes: usize) {
-        if let Some(transport) = self.transports.get_mut(&station) {
-            transport.is_full = bytes == 0;
-            transport.io.wrote(&mut self.client, now, bytes);
+        if let Some((transport, client)) = self.transport(station) {
+            transport.wrote(client, now, bytes);
         }
     }
 
-    fn handle_action(&mut self, now: Now, action: Action) -> Option<Step<'static>> {
-        match action {
-            Action::Ask { ask, question, .. } if !self.forwards_questions => {
-                // A question that has timed out needs no answer.
-                _ = self.client.answer(now, ask, default_answer(question));
-            }
-            Action::Close { link, reason } => {
-                let mut transports = self.transports.values_mut();
-                let transport = transports.find(|transport| transport.io.link() == link)?;
-                let until = now.mono.saturating_add(FLUSH_TIMEOUT);
-                let until = transport.closing.map_or(until, |(_, earlier)| earlier);
-                transport.closing = Some((reason, until));
-            }
-            Action::Dial { station } => return Some(Step::Dial(station)),
-            // Every round looks at every link.
-            Action::Ready(Ready::Link(_)) => {}
-            Action::Ready(Ready::Subscription(id)) => _ = self.ready.insert(id),
-            other => return Some(Step::Other(other)),
-        }
-        None
+    pub(super) fn insert(&mut self, transport: Transport) {
+        let at = self.transports.partition_point(|it| it.station < transport.station);
+        self.transports.insert(at, transport);
     }
 
-    /// Removes one closing link that has written everything or has run out of time.
-    fn finish_closing(&mut self, now: Now) -> Option<StationRef> {
-        let (station, link, reason) = self.transports.iter_mut().find_map(|(station, one)| {
-            let (reason, until) = one.closing?;
-            let is_over = until <= now.mono || !one.io.fill(&mut self.client);
-            is_over.then(|| (*station, one.io.link(), reason))
-        })?;
-        self.transports.remove(&station);
-        let down = LinkEvent::Down { link, reason };
-        _ = self.client.handle_link(now, down);
-        Some(station)
+    pub(super) fn position(&self, station: StationRef) -> Option<usize> {
+        self.transports.iter().position(|it| it.station == station)
     }
 
-    /// Finds a station that has output and room for it.
-    fn gather_output(&mut self) -> Option<StationRef> {
-        self.transports.iter_mut().find_map(|(station, one)| {
-            (!one.is_full && one.io.fill(&mut self.client)).then_some(*station)
-        })
-    }
-
-    fn next_item(&mut self) -> Option<(SubscriptionId, Item)> {
-        loop {
-            let id = *self.ready.difference(&self.held).next()?;
-            match self.client.poll_item(id) {
-                Some(item) => return Some((id, item)),
-                None => self.ready.remove(&id),
-            };
-        }
-    }
-
-    /// Passes the input of paused links in again. Returns whether the client took any.
-    fn retry_input(&mut self, now: Now) -> bool {
-        let mut progress = false;
-        for Transport { io, closing, .. } in self.transports.values_mut() {
-            if !io.may_read() && closing.is_none() {
-                let before = io.input().len();
-                _ = io.handle_read(&mut self.client, now);
-                progress |= io.input().len() < before;
-            }
-        }
-        progress
-    }
-
-    fn wait(&mut self, now: Now) -> Wait<'_> {
-        let latest = now.mono.saturating_add(MAX_SLEEP);
-        let mut deadline = self.client.poll_timeout().unwrap_or(latest).min(latest);
-        self.may_read.clear();
-        self.wants_write.clear();
-        for (station, transport) in &mut self.transports {
-            match transport.closing {
-                Some((_, until)) => deadline = deadline.min(until),
-                None if transport.io.may_read() => self.may_read.push(*station),
-                None => {}
-            }
-            if core::mem::take(&mut transport.is_full) {
-                self.wants_write.push(*station);
-            }
-        }
-        Wait {
-            deadline,
-            may_read: &self.may_read,
-            wants_write: &self.wants_write,
-        }
-    }
-}
-
-fn default_answer(question: Question) -> Answer {
-    match question {
-        Question::KeyPeriods(_) => Answer::KeyPeriods(Err(UnopenedReason::NoDistributor)),
-        Question::Source(_) => Answer::Source(SourceAnswer::Unknown),
-        Question::Verify(job) => Answer::Verified(job.run()),
+    /// A station's transport, and the client that its calls need.
+    pub(super) fn transport(&mut self, station: StationRef) -> Option<(&mut Transport, &mut Client)> {
+        let at = self.position(station)?;
+        Some((&mut self.transports[at], &mut self.client))
     }
 }

@@ -31,9 +31,17 @@ pub(crate) fn top_up(mix: impl FnOnce(&[u8])) {
     }
 }
 
-/// A random number below `bound`, or 0 if the operating system has no randomness.
-pub(crate) fn below(bound: u64) -> u64 {
-    getrandom::u64().map_or(0, |number| number % bound)
+/// A random number, or 0 if the operating system has no randomness.
+pub(crate) fn number() -> u64 {
+    getrandom::u64().unwrap_or(0)
+}
+
+/// Fresh bytes for an endpoint.
+#[cfg(feature = "files")]
+pub(crate) fn fresh_bytes() -> Option<[u8; 32]> {
+    let mut fresh = None;
+    top_up(|bytes| fresh = bytes.try_into().ok());
+    fresh
 }
 
 fn random() -> Result<Zeroizing<[u8; 32]>, StartError> {

@@ -12,7 +12,7 @@ pub const NEXT_ADDRESS: Duration = Duration::from_millis(250);
 pub const LOOK_UP: Duration = Duration::from_millis(10);
 
 /// How long a TLS handshake may take. The link handshake after it has another 30 s.
-pub const TLS_HANDSHAKE: Duration = Duration::from_secs(10);
+pub const TLS_HANDSHAKE: Duration = tidings_tls::internal::HANDSHAKE_TIMEOUT;
 
 /// How long closing a node or a station waits for its links to close.
 pub const CLOSE: Duration = Duration::from_secs(2);
@@ -27,7 +27,7 @@ pub const DRAIN: Duration = Duration::from_secs(7);
 pub const STATION: Duration = Duration::from_secs(10);
 
 /// How long a publication waits for room before it is refused.
-pub const PUBLISH: Duration = Duration::from_secs(30);
+pub const PUBLISH: Duration = tidings::internal::node::ROOM;
 
 /// How long a listener pauses after a failed accept, such as for lack of file descriptors.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(100);

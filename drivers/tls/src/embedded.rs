@@ -19,6 +19,8 @@
 //! [`Event::Dial`]: tidings::embedded::Event::Dial
 //! [`Event::Close`]: tidings::embedded::Event::Close
 
+#[cfg(any(test, target_os = "none"))]
+pub(crate) mod cipher;
 mod exporter;
 mod stream;
 
@@ -35,10 +37,8 @@ use tidings::{Binding, Duration, Instant, NodeId, Now};
 
 use self::exporter::Exporter;
 use self::stream::Stream;
+use crate::internal::HANDSHAKE_TIMEOUT;
 use crate::{ConfigFault, NodeKey, TlsFault, client, portable, verifier};
-
-/// How long a station waits for a TLS handshake.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The TLS configuration of a device.
 #[derive(Clone, Debug)]
@@ -151,13 +151,18 @@ impl Session {
                 .then_some(is_busy)
                 .ok_or(TlsFault::HandshakeTimeout);
         }
-        let peer = verifier::peer(self.stream.state())?;
-        let exporter = self.exporter.take(&exporter_context(&self.id, &peer));
-        let exporter = exporter.ok_or(TlsFault::Protocol)?;
-        let connected = node.handle_connected(now, Binding::Proved { exporter, peer });
+        let connected = node.handle_connected(now, self.take_binding()?);
         connected.or(Err(TlsFault::Protocol))?;
         self.phase = Phase::Open;
         Ok(true)
+    }
+
+    /// Call this once, when the handshake has ended.
+    fn take_binding(&self) -> Result<Binding, TlsFault> {
+        let peer = verifier::peer(self.stream.state())?;
+        let exporter = self.exporter.take(&exporter_context(&self.id, &peer));
+        let exporter = exporter.ok_or(TlsFault::Protocol)?;
+        Ok(Binding::Proved { exporter, peer })
     }
 
     fn carry<const S: usize, const T: usize, K: AsSigner + ?Sized>(

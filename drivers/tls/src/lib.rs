@@ -1,5 +1,7 @@
 //! Sans-IO TLS 1.3 with node keys, for all tidings drivers.
 //!
+//! To write a node's driver, start with [`Endpoint`], which is a whole node and runs TLS itself.
+//!
 //! Each side authenticates with its Ed25519 key as a raw public key (RFC 7250). There are no
 //! authorities, server names, resumption or early data. The key exchange is X25519MLKEM768 if both
 //! sides support it. A client accepts only the station that it names. The core's handshake is bound
@@ -16,7 +18,8 @@
 //! core links, and a session can only dial.
 //!
 //! The feature `embedded` adds the module of that name, which connects firmware. On a target
-//! without an operating system, that module takes the place of [`Tls`] and [`Session`].
+//! without an operating system, that module takes the place of [`Tls`] and [`Session`], and
+//! [`Endpoint`] needs the feature too.
 //!
 //! A handshake exchanges 3,108 bytes. To measure its time, run
 //! `cargo bench --bench paths -- tls_handshake` in the repository.
@@ -34,7 +37,12 @@ mod config;
 mod deprecated;
 #[cfg(any(test, feature = "embedded"))]
 pub mod embedded;
+#[cfg(any(feature = "embedded", not(target_os = "none")))]
+pub mod endpoint;
 mod fault;
+#[cfg(any(feature = "embedded", not(target_os = "none")))]
+#[doc(hidden)]
+pub mod internal;
 mod key;
 #[cfg(any(test, feature = "embedded", target_family = "wasm"))]
 mod portable;
@@ -46,6 +54,8 @@ mod verifier;
 
 #[cfg(not(target_os = "none"))]
 pub use config::Tls;
+#[cfg(any(feature = "embedded", not(target_os = "none")))]
+pub use endpoint::Endpoint;
 pub use fault::{ConfigFault, TlsFault, TlsFaults};
 pub use key::NodeKey;
 #[cfg(not(target_os = "none"))]

@@ -11,25 +11,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+pub use tidings::internal::node::epochs::BLOCK;
+use tidings::internal::node::epochs::{self, LIMIT};
 use tidings::{Publish, Refusal, Refused, WallMs};
 
 use crate::requests::NodeHandle;
 use crate::{Clock, StateFile, StateFileError, random};
 
-/// The epochs in a block, which are 4 ms of the clock.
-pub const BLOCK: u64 = 4_000;
-/// A block begins at random within this many microseconds after the clock, if they are free.
-const SPREAD: u64 = 1_000_000;
-/// The spread that remains when other runs have taken those epochs.
-const LEAST_SPREAD: u64 = 16_000;
-/// A stored epoch that is this many microseconds ahead shows that a clock is or was wrong.
-const WRONG_CLOCK: u64 = 3_600_000_000;
 /// Microseconds reserved for a client that takes each epoch from its clock, and not from a block.
 const AHEAD: u64 = 10_000_000;
 /// How many reservations one publication may cause. Other threads can use a block up meanwhile.
 const ATTEMPTS: usize = 3;
-/// The exclusive upper bound of epochs.
-const LIMIT: u64 = 1 << 53;
 /// The most bytes read from the file.
 const MAX_BYTES: u64 = 64;
 /// How long a write waits for other processes that use the file.
@@ -230,6 +222,12 @@ impl EpochFile {
     /// Claims the file for a running node, unless that has been done.
     #[inline]
     pub(crate) fn claim_late(&self, node: &impl NodeHandle) -> Result<(), String> {
+        self.claim_with(|kept| node.with_client(|client, _| client.skip_epochs(kept)))
+    }
+
+    /// Like [`claim_late`](Self::claim_late). `skip` must pass the stored epoch to the client.
+    #[inline]
+    pub(crate) fn claim_with(&self, skip: impl FnOnce(u64)) -> Result<(), String> {
         let is_due = |late: &&LateClaim| !late.is_done.load(Ordering::Acquire);
         let Some(late) = self.late.as_ref().filter(is_due) else {
             return Ok(());
@@ -238,7 +236,7 @@ impl EpochFile {
         if is_due(&late) {
             (late.prepare)(&late.key, &self.path)?;
             *kept = read(&self.path).map_err(|error| self.describe(error))?;
-            node.with_client(|client, _| client.skip_epochs(*kept));
+            skip(*kept);
             late.is_done.store(true, Ordering::Release);
         }
         Ok(())
@@ -249,7 +247,7 @@ impl EpochFile {
     }
 
     /// Reads and replaces the stored epoch under the file's lock. Returns the new value.
-    fn update(&self, change: impl FnOnce(u64) -> u64) -> Result<u64, EpochFileError> {
+    pub(crate) fn update(&self, change: impl FnOnce(u64) -> u64) -> Result<u64, EpochFileError> {
         let file = StateFile::new(&self.path)?;
         let _lock = file.lock(LOCK_TIMEOUT)?;
         let changed = change(read(&self.path)?);
@@ -259,19 +257,8 @@ impl EpochFile {
 }
 
 /// Returns the end of a new block, which begins after `stored` and no earlier than `needed`.
-///
-/// A snapshot turns back both the file and the clock, so the block also skips a random number of
-/// epochs. A subscriber would otherwise take its publications for copies of an earlier run's. The
-/// skips of quick runs add up, so they shrink as the stored epoch gets ahead of the clock.
 pub fn next_block(stored: u64, needed: u64, wall: WallMs) -> u64 {
-    let clock = wall.as_millis().saturating_mul(1000);
-    let used = stored.max(needed).max(clock);
-    let spread = match used - clock {
-        WRONG_CLOCK.. => SPREAD,
-        lead => SPREAD.saturating_sub(lead).max(LEAST_SPREAD),
-    };
-    used.saturating_add(random::below(spread) + BLOCK)
-        .min(LIMIT - 1)
+    epochs::next_block(stored, needed, wall, random::number())
 }
 
 fn read(path: &Path) -> Result<u64, EpochFileError> {

@@ -199,6 +199,16 @@ impl StationAddress {
         })
     }
 
+    /// The same address for an endpoint, whose driver resolves the host.
+    #[cfg(feature = "files")]
+    pub(crate) fn for_endpoint(&self) -> tidings_tls::endpoint::Address {
+        // Only the checked result of a lookup keeps a plain link on this host.
+        let name = self.name.clone().filter(|_| self.secure);
+        let socket = listen_choice(&self.sockets).map(|it| (it.ip().to_string(), it.port()));
+        let (host, port) = name.or(socket).unwrap_or_default();
+        tidings_tls::internal::address(host, port, self.pin.filter(|_| self.secure))
+    }
+
     /// Whether each connection attempt needs [`look_up`](Self::look_up) first.
     pub fn is_named(&self) -> bool {
         self.name.is_some()

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 
 use bytes::BytesMut;
 use tidings::Binding;
+use tidings::internal::node::is_tls_alert;
 use tidings_tls::{Session, TlsFault};
 
 use crate::ConnectionPermit;
@@ -18,8 +19,6 @@ const MIN_READ: usize = 4 * 1024;
 const MAX_DISCARDED_READS: u32 = 64;
 /// The most slices in one write.
 pub(crate) const SLICES: usize = 128;
-/// The first byte of a TLS alert record. A tidings frame always starts with 0.
-const TLS_ALERT: u8 = 21;
 
 thread_local! {
     /// Encrypted input. The buffer is per thread, so that idle links need none.
@@ -245,7 +244,7 @@ impl<S: Socket> Transport<S> {
             self.read_size = MIN_READ.max(self.read_size / 2);
         }
         let first_reply = !self.is_accepted() && !std::mem::replace(&mut self.received_any, true);
-        let alert = first_reply && matches!(into[before..], [TLS_ALERT] | [TLS_ALERT, 3, ..]);
+        let alert = first_reply && is_tls_alert(&into[before..]);
         if alert {
             tracing::warn!(target: "tidings", "{}", TlsFault::TlsRequired);
         }

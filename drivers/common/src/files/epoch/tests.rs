@@ -1,5 +1,7 @@
 use std::time::Instant;
 
+use tidings::internal::node::epochs::{LEAST_SPREAD, SPREAD, WRONG_CLOCK};
+
 use super::*;
 
 fn folder(name: &str) -> PathBuf {

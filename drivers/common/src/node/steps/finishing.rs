@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use super::distance::is_advancing;
+use tidings::internal::node::is_finish_over;
+
 use super::sending::flush;
 use super::wait::{self, Chosen, DrainLimit, Wait};
-use super::{Driver, FINISH, Subject};
+use super::{Driver, Log, Subject};
 use crate::NodeError;
 
 /// How long `finish` waits for an outbox that cannot drain.
@@ -75,15 +76,20 @@ pub fn finish(
     let mut drain = outbox.map(|outbox| outbox.drain(node, limit, Chosen::ByDefault));
     let (mut wait, mut rest) = (Wait::started(), None);
     move || {
-        if let Some(step) = &mut drain
-            && let Err(left @ NodeError::NotDrained { waiting: 1.., .. }) = step()?
-        {
-            let text = format_args!("the next run sends what is left in the outbox. {left}");
-            node.context().log.warn(Subject::Outbox, text);
+        if let Some(step) = &mut drain {
+            log_what_is_left(node.context().log, step()?);
         }
         drain = None;
         let left = within.map(|within| within.saturating_sub(wait.elapsed()));
         rest.get_or_insert_with(|| leave_within(node, left))()
+    }
+}
+
+/// Takes the result of the drain with which `finish` begins.
+pub(super) fn log_what_is_left(log: Log, drained: Result<(), NodeError>) {
+    if let Err(left @ NodeError::NotDrained { waiting: 1.., .. }) = drained {
+        let text = format_args!("the next run sends what is left in the outbox. {left}");
+        log.warn(Subject::Outbox, text);
     }
 }
 
@@ -96,7 +102,7 @@ pub fn leave(
     leave_within(node, Some(within))
 }
 
-/// Without a limit, it waits for [`FINISH`], and beyond that while a link is still carrying what
+/// Without a limit, it waits for `FINISH`, and beyond that while a link is still carrying what
 /// was submitted.
 fn leave_within(
     node: &impl Driver,
@@ -106,7 +112,7 @@ fn leave_within(
     move || {
         let is_over = match within {
             Some(within) => wait.elapsed() >= within,
-            None => wait.elapsed() >= FINISH && !is_advancing(node),
+            None => node.poll_client(|client, now| is_finish_over(client, now.mono, wait.elapsed())),
         };
         if flushed.is_none() {
             flushed = Some(flush().or_else(|| is_over.then_some(Ok(())))?);

@@ -1,9 +1,12 @@
 //! A node's outbox: the steps that store a fact and wait for its sync.
 //!
-//! The calling thread appends. The thread of `worker` syncs, and runs the core's `Sender`.
+//! The calling thread appends. The thread of `worker` syncs, and runs the core's `Sender`. For an
+//! endpoint, `inline` takes the worker's turns within the driver's loop instead.
 
 mod drain;
 mod files;
+mod host;
+pub(crate) mod inline;
 mod shared;
 mod worker;
 
@@ -12,18 +15,19 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use tidings::{NodeId, Publish, Refusal, Refused, outbox};
+use tidings::{NodeId, Publish, Refusal, outbox};
 
 use self::files::Files;
 pub use self::files::{after_fork, before_fork};
+use self::host::Host;
 use self::shared::Shared;
-use super::sending::{check_keys, epoch_error};
+use super::sending::check_keys;
 use super::wait::Wait;
-use super::{Driver, Log, Subject};
+use super::{Log, Subject};
 use crate::files::FileError;
 use crate::store::outbox_store::{Appended, Cause, Entry, Folder, OutboxStore};
 pub use crate::store::outbox_store::{Status, TopicStatus};
-use crate::{ClientRef, NodeError, requests};
+use crate::{ClientRef, NodeError};
 
 /// How long a fact waits for the write lock. Only a stopped process holds it for that long.
 const LOCK_PATIENCE: Duration = Duration::from_secs(30);
@@ -63,16 +67,20 @@ impl Outbox {
     }
 
     pub(super) fn start(&self, client: ClientRef, log: Log) -> std::io::Result<()> {
+        self.log_loss(log);
+        worker::start(&self.shared, client, log)
+    }
+
+    fn log_loss(&self, log: Log) {
         if let Some(loss) = &self.loss {
             log.warn(Subject::Outbox, format_args!("{loss}"));
         }
-        worker::start(&self.shared, client, log)
     }
 
     /// The step that stores a fact, so that it survives this process.
     pub(super) fn append(
         &self,
-        node: &impl Driver,
+        node: &impl Host,
         request: Publish,
     ) -> impl FnMut() -> Option<Result<(), NodeError>> {
         let (request, mut wait) = (request.covering_group(), Wait::default());
@@ -84,8 +92,8 @@ impl Outbox {
     }
 
     /// Returns false if another connection has the write lock.
-    fn try_append(&self, node: &impl Driver, request: &Publish) -> Result<bool, NodeError> {
-        let admitted = node.poll_client(|client, now| Ok((outbox::admit(client, request)?, now)));
+    fn try_append(&self, node: &impl Host, request: &Publish) -> Result<bool, NodeError> {
+        let admitted = node.access(|client, now| Ok((outbox::admit(client, request)?, now)));
         let (fact, now) = admitted.map_err(NodeError::Refused)?;
         if fact.group_len > 0 {
             check_keys(node.context())?;
@@ -113,7 +121,7 @@ impl Outbox {
                 None => return Err(NodeError::Refused(Refusal::Closed)),
                 Some(Ok(Appended::Stored)) => return Ok(true),
                 Some(Ok(Appended::NeedsEpoch(after))) => {
-                    entry.epoch = Some(new_epoch(node, request, after)?);
+                    entry.epoch = Some(node.new_epoch(request, after)?);
                 }
                 Some(Ok(Appended::Full(why))) => {
                     let folder = self.shared.files.folder().path().display();
@@ -149,18 +157,6 @@ impl Drop for Outbox {
     fn drop(&mut self) {
         self.stop();
     }
-}
-
-/// Takes an epoch from the client, as a publication on a new topic does.
-fn new_epoch(node: &impl Driver, request: &Publish, after: u64) -> Result<u64, NodeError> {
-    let attempt = |request, kept: Option<u64>| {
-        node.poll_client(|client, now| {
-            kept.into_iter().for_each(|upto| client.epochs_kept(upto));
-            outbox::new_epoch(client, now, after).map_err(|reason| Refused { reason, request })
-        })
-    };
-    let epoch = requests::publish_with_epochs(node, node.epochs(), request.clone(), attempt);
-    epoch.map_err(|refused| epoch_error(node, refused.reason))
 }
 
 /// Shows what the outbox in `folder` holds. It needs no key, and other processes may have it open.

@@ -8,10 +8,11 @@ use tidings::outbox::QueueId;
 use tidings::{Client, Refusal};
 
 use super::Outbox;
+use super::host::Host;
 use crate::NodeError;
 use crate::formats::parse::counted;
 use crate::node::steps::wait::{self, Chosen, DrainLimit};
-use crate::node::steps::{Driver, Subject};
+use crate::node::steps::Subject;
 use crate::store::outbox_store::Cause;
 
 /// Another process may be the one that sends, so the store is read at least this often.
@@ -22,7 +23,7 @@ const ANSWER_PATIENCE: Duration = Duration::from_secs(10);
 const PROGRESS_EVERY: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
-struct Drain {
+pub(super) struct Drain {
     limit: DrainLimit,
     /// Who has chosen `limit.stalled`.
     chosen: Chosen,
@@ -53,46 +54,48 @@ enum Outlook {
 impl Outbox {
     pub(in crate::node::steps) fn drain(
         &self,
-        node: &impl Driver,
+        node: &impl Host,
         limit: DrainLimit,
         chosen: Chosen,
     ) -> impl FnMut() -> Option<Result<(), NodeError>> {
         let mut drain = Drain::new(limit, chosen);
-        move || {
+        move || self.poll_drain(node, &mut drain)
+    }
+
+    pub(super) fn poll_drain(&self, node: &impl Host, drain: &mut Drain) -> Option<Result<(), NodeError>> {
             let commits = self.shared.lock().commits;
             let is_due = |(at, seen): (Instant, u64)| seen != commits || at.elapsed() >= LOOK_EVERY;
             if !drain.looked.is_none_or(is_due) {
                 return None;
             }
-            if let Err(error) = self.look(&mut drain, commits) {
+            if let Err(error) = self.look(drain, commits) {
                 return Some(Err(error));
             }
-            let (outlook, reason) = self.outlook(node, &drain);
+            let (outlook, reason) = self.outlook(node, drain);
             let is_drained = drain.ends.is_some() && drain.waiting == 0;
-            let is_over = node.poll_client(|client, now| drain.is_over(client, now.mono, outlook));
+            let is_over = node.access(|client, now| drain.is_over(client, now.mono, outlook));
             if is_drained || node.is_closed() || is_over {
-                return Some(self.result(&drain, is_drained, reason));
+                return Some(self.result(drain, is_drained, reason));
             }
             if drain.log_at <= Instant::now() {
                 drain.log_at = Instant::now() + PROGRESS_EVERY;
                 let left = counted(drain.waiting, "fact");
-                let reason = reason.filter(|_| !node.lock_client(|it| drain.is_connecting(it)));
+                let reason = reason.filter(|_| !node.access(|it, _| drain.is_connecting(it)));
                 let why = reason.map(|it| format!(" ({it})")).unwrap_or_default();
                 let text = format_args!("draining the outbox: {left} left{why}");
                 node.context().log.warn(Subject::Outbox, text);
             }
             None
-        }
     }
 
     /// Also returns why facts do not move, if that is known.
-    fn outlook(&self, node: &impl Driver, drain: &Drain) -> (Outlook, Option<String>) {
+    fn outlook(&self, node: &impl Host, drain: &Drain) -> (Outlook, Option<String>) {
         let state = self.shared.lock();
         let (failure, is_sending) = (state.failure.clone(), state.is_sending);
         drop(state);
         if let Some(error) = failure
             .map(NodeError::File)
-            .or_else(|| wait::unreachable(node))
+            .or_else(|| node.unreachable())
         {
             return (Outlook::Blocked, Some(error.to_string()));
         }
@@ -146,7 +149,7 @@ impl Outbox {
 }
 
 impl Drain {
-    fn new(limit: DrainLimit, chosen: Chosen) -> Self {
+    pub(super) fn new(limit: DrainLimit, chosen: Chosen) -> Self {
         let began = Instant::now();
         Self {
             limit,

@@ -1,5 +1,6 @@
 //! What the callers of an outbox and its thread tell each other.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::Wake;
 use std::thread::Thread;
@@ -13,6 +14,8 @@ use crate::node::steps::lock;
 pub(super) struct Shared {
     pub(super) files: Arc<Files>,
     pub(super) thread: OnceLock<Thread>,
+    /// Takes the place of an unpark, for a worker without a thread.
+    pub(super) is_woken: AtomicBool,
     state: Mutex<State>,
 }
 
@@ -50,6 +53,7 @@ impl Shared {
         Self {
             files,
             thread: OnceLock::new(),
+            is_woken: AtomicBool::new(true),
             state: Mutex::default(),
         }
     }
@@ -113,7 +117,10 @@ impl Shared {
     }
 
     fn unpark(&self) {
-        self.thread.get().inspect(|thread| thread.unpark());
+        match self.thread.get() {
+            Some(thread) => thread.unpark(),
+            None => self.is_woken.store(true, Ordering::Relaxed),
+        }
     }
 }
 

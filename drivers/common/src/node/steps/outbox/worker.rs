@@ -1,4 +1,4 @@
-//! The thread of an outbox. It syncs the stored facts, and serves the core's `Sender`.
+//! The worker of an outbox. It syncs the stored facts, and serves the core's `Sender`.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use tidings::internal::{Progress, plus_round_trips};
 use tidings::outbox::{self, Answer, Commit, QueueId, Request, Sender};
 
+use super::host::Access;
 use super::shared::Shared;
 use crate::formats::parse::counted;
 use crate::node::steps::{Log, STALLED, Subject, TICK};
@@ -26,9 +27,9 @@ const SHRINK_AFTER: Duration = Duration::from_secs(1);
 /// How long the last process waits for the answer to its closing tally, at a nearby station.
 const CLOSE_PATIENCE: Duration = Duration::from_secs(10);
 
-struct Worker {
+pub(super) struct Worker {
     shared: Arc<Shared>,
-    client: ClientRef,
+    waker: Waker,
     clock: Clock,
     log: Log,
     sender: Sender,
@@ -43,6 +44,9 @@ struct Worker {
     /// Whether the outbox has a chain of tallies.
     has_tallies: bool,
     closing: Option<Closing>,
+    /// Whether the last turn has done anything, and what it has served.
+    is_active: bool,
+    last: Served,
 }
 
 /// The end of a node's run.
@@ -62,66 +66,102 @@ struct Served {
     has_loaded: bool,
 }
 
+/// When the worker's next turn is due.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum NextTurn {
+    AtOnce,
+    /// After this time, or when it is woken.
+    After(Duration),
+    /// The outbox has stopped.
+    Never,
+}
+
+/// Repeats the waiting steps when it is dropped, even in a panic.
+struct WakeCallers(ClientRef);
+
+impl Drop for WakeCallers {
+    fn drop(&mut self) {
+        self.0.with(|_, _| ());
+    }
+}
+
 pub(super) fn start(shared: &Arc<Shared>, client: ClientRef, log: Log) -> std::io::Result<()> {
-    let worker = Worker {
-        shared: Arc::clone(shared),
-        sender: Sender::new(client.with(|_, now| now)),
-        progress: client.with(|client, now| Progress::new(client, now.mono)),
-        client,
-        clock: Clock::start(),
-        log,
-        has_lock: false,
-        stored: (0, Instant::now()),
-        committed_at: None,
-        failures: Throttle::default(),
-        has_tallies: false,
-        closing: None,
-    };
+    let worker = Worker::new(shared, &client, log);
     let thread = std::thread::Builder::new().name("tidings-outbox".to_owned());
-    let thread = thread.spawn(move || worker.run())?;
+    let thread = thread.spawn(move || worker.run(&WakeCallers(client).0))?;
     shared.thread.get_or_init(|| thread.thread().clone());
     Ok(())
 }
 
 impl Worker {
+    pub(super) fn new(shared: &Arc<Shared>, client: &impl Access, log: Log) -> Self {
+        Self {
+            shared: Arc::clone(shared),
+            waker: Waker::from(Arc::clone(shared)),
+            sender: Sender::new(client.access(|_, now| now)),
+            progress: client.access(|client, now| Progress::new(client, now.mono)),
+            clock: Clock::start(),
+            log,
+            has_lock: false,
+            stored: (0, Instant::now()),
+            committed_at: None,
+            failures: Throttle::default(),
+            has_tallies: false,
+            closing: None,
+            is_active: false,
+            last: Served::default(),
+        }
+    }
+
     /// Each call of the client also repeats the steps that wait for a sync or a drain.
-    fn run(mut self) {
-        let waker = Waker::from(Arc::clone(&self.shared));
-        let (mut is_active, mut last) = (false, Served::default());
+    fn run(mut self, client: &ClientRef) {
         loop {
-            let is_stopping = self.shared.lock().is_stopping;
-            if is_stopping {
-                self.shared.files.close_caller();
-            }
-            let is_bursting = self.shared.files.end_paused_burst();
-            let has_facts = self.look();
-            let is_over = is_stopping && !self.awaits_closing_tally();
-            if is_over {
-                self.sender.close();
-            }
-            let is_needed = has_facts || is_active || is_stopping || self.sender.is_tallying();
-            let pause = match is_needed {
-                true => self.drive(&waker),
-                false => TICK,
-            };
-            self.shared.lock().is_offline = has_facts && !self.sender.has_link();
-            let served = self.serve();
-            self.shared.lock().is_sending = self.sender.is_sending();
-            if is_over && !served.any {
-                break;
-            }
-            // Rows that were just loaded cause a sync in the next turn anyway.
-            let may_wait = served.has_loaded && !last.has_loaded;
-            let syncs = !may_wait && self.is_sync_due();
-            if syncs {
-                self.sync().ok();
-            }
-            (is_active, last) = (served.any || syncs, served);
-            if !is_active {
-                self.shrink_after(SHRINK_AFTER);
-                std::thread::park_timeout(if is_bursting { BURST_TICK } else { pause });
+            match self.turn(client) {
+                NextTurn::AtOnce => {}
+                NextTurn::After(pause) => std::thread::park_timeout(pause),
+                NextTurn::Never => return self.end(),
             }
         }
+    }
+
+    pub(super) fn turn(&mut self, client: &impl Access) -> NextTurn {
+        let is_stopping = self.shared.lock().is_stopping;
+        if is_stopping {
+            self.shared.files.close_caller();
+        }
+        let is_bursting = self.shared.files.end_paused_burst();
+        let has_facts = self.look();
+        let is_over = is_stopping && !self.awaits_closing_tally(client);
+        if is_over {
+            self.sender.close();
+        }
+        let is_needed = has_facts || self.is_active || is_stopping || self.sender.is_tallying();
+        let pause = match is_needed {
+            true => self.drive(client),
+            false => TICK,
+        };
+        self.shared.lock().is_offline = has_facts && !self.sender.has_link();
+        let served = self.serve();
+        self.shared.lock().is_sending = self.sender.is_sending();
+        if is_over && !served.any {
+            return NextTurn::Never;
+        }
+        // Rows that were just loaded cause a sync in the next turn anyway.
+        let may_wait = served.has_loaded && !self.last.has_loaded;
+        let syncs = !may_wait && self.is_sync_due();
+        if syncs {
+            self.sync().ok();
+        }
+        (self.is_active, self.last) = (served.any || syncs, served);
+        if self.is_active {
+            return NextTurn::AtOnce;
+        }
+        self.shrink_after(SHRINK_AFTER);
+        NextTurn::After(if is_bursting { BURST_TICK } else { pause })
+    }
+
+    /// Syncs for the last time, and closes the files.
+    pub(super) fn end(mut self) {
         if self.shared.lock().unsynced_since.is_some() {
             self.sync().ok();
         }
@@ -129,7 +169,7 @@ impl Worker {
     }
 
     /// Lets the last node close the chain of tallies. Returns whether that is still under way.
-    fn awaits_closing_tally(&mut self) -> bool {
+    fn awaits_closing_tally(&mut self, client: &impl Access) -> bool {
         let leave = || self.shared.files.with_locks(|locks| locks.leave());
         let closing = self.closing.get_or_insert_with(|| Closing {
             linked_at: None,
@@ -143,7 +183,7 @@ impl Worker {
         if !self.sender.is_tallying() {
             return false;
         }
-        self.client.with(|client, now| {
+        client.access(|client, now| {
             if links_up(client) > 0 {
                 // The answers to the last facts come first, and then the one to the tally.
                 let linked_at = closing.linked_at.get_or_insert_with(Instant::now);
@@ -181,11 +221,11 @@ impl Worker {
     }
 
     /// Returns the time until the next call.
-    fn drive(&mut self, waker: &Waker) -> Duration {
-        self.client.with(|client, now| {
+    fn drive(&mut self, client: &impl Access) -> Duration {
+        client.access(|client, now| {
             client.refresh_entropy();
             self.progress.update(client, now.mono);
-            self.sender.drive(client, now, waker);
+            self.sender.drive(client, now, &self.waker);
             let due = self.sender.poll_timeout();
             due.map_or(TICK, |due| due.saturating_since(now.mono).min(TICK))
         })
@@ -277,7 +317,7 @@ impl Worker {
         state.is_sync_wanted || state.unsynced_since.is_some_and(has_waited)
     }
 
-    fn sync(&self) -> Result<(), Cause> {
+    pub(super) fn sync(&self) -> Result<(), Cause> {
         let mut state = self.shared.lock();
         (state.is_sync_wanted, state.unsynced_since) = (false, None);
         let (appended, has_failed) = (state.appended, state.failed_syncs.0 > 0);
@@ -326,11 +366,10 @@ impl Worker {
     }
 }
 
-/// Releases the files and the waiting callers, even after a panic.
+/// Releases the files, even after a panic.
 impl Drop for Worker {
     fn drop(&mut self) {
         self.shared.end();
-        self.client.with(|_, _| ());
     }
 }
 

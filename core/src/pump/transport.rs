@@ -1,0 +1,295 @@
+//! One connection to a station, from its TLS handshake to its last write.
+//!
+//! To the client, a dial lasts until the handshake has ended, and only then is there a link. So
+//! each transport ends in exactly one report: a failed dial with its reason, or a link that is
+//! down. A transport that fails takes no more input, and has a second to write its alert.
+
+use alloc::boxed::Box;
+
+use bytes::BytesMut;
+
+use super::cipher::{Cipher, Secured, is_tls_alert};
+use super::link_io::LinkIo;
+use crate::code::CloseReason;
+use crate::{Binding, Client, Duration, Instant, LinkEvent, LinkId, Misuse, Now, StationRef};
+
+/// How long a closing link may take to write its last output.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+/// The number of bytes that a link accepts while it is paused.
+const MAX_OVERRUN: usize = 1 << 20;
+/// The reason for the end of a socket, if nothing more is known.
+pub(super) const IO: &str = "io";
+
+#[derive(Debug)]
+pub(super) struct Transport {
+    pub(super) station: StationRef,
+    phase: Phase,
+    /// With a session, the driver's bytes are TLS records.
+    tls: Option<Secured>,
+    has_input: bool,
+    /// Whether the socket has refused a write since the last wait.
+    pub(super) is_full: bool,
+    /// The bytes that arrived during the current pause.
+    overrun: usize,
+    closing: Option<Closing>,
+    /// What has failed below the link.
+    fault: Option<&'static str>,
+}
+
+#[derive(Debug)]
+enum Phase {
+    Handshake { until: Instant },
+    Up(LinkIo),
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Closing {
+    reason: CloseReason,
+    /// Until when the transport may write.
+    until: Instant,
+    is_announced: bool,
+}
+
+impl Transport {
+    /// A transport that is plain, or that the driver secures.
+    pub(super) fn bound(
+        client: &mut Client,
+        now: Now,
+        station: StationRef,
+        binding: Binding,
+    ) -> Result<Self, Misuse> {
+        let io = link_up(client, now, station, binding)?;
+        Ok(Self::new(station, Phase::Up(io), None))
+    }
+
+    pub(super) fn secured(
+        client: &mut Client,
+        now: Now,
+        station: StationRef,
+        cipher: Result<Box<dyn Cipher>, &'static str>,
+        until: Instant,
+    ) -> Self {
+        let mut transport = Self::new(station, Phase::Handshake { until }, None);
+        match cipher {
+            Ok(cipher) => {
+                transport.tls = Some(Secured::new(cipher));
+                transport.received(client, now, &[]);
+            }
+            Err(fault) => transport.fail(client, now, fault),
+        }
+        transport
+    }
+
+    fn new(station: StationRef, phase: Phase, tls: Option<Secured>) -> Self {
+        Self {
+            station,
+            phase,
+            tls,
+            has_input: false,
+            is_full: false,
+            overrun: 0,
+            closing: None,
+            fault: None,
+        }
+    }
+
+    pub(super) fn link(&self) -> Option<LinkId> {
+        match &self.phase {
+            Phase::Handshake { .. } => None,
+            Phase::Up(io) => Some(io.link()),
+        }
+    }
+
+    pub(super) fn is_paused(&self) -> bool {
+        matches!(&self.phase, Phase::Up(io) if !io.may_read())
+    }
+
+    pub(super) fn handshake_deadline(&self) -> Option<Instant> {
+        match self.phase {
+            Phase::Handshake { until } if self.closing.is_none() => Some(until),
+            _ => None,
+        }
+    }
+
+    pub(super) fn closing_deadline(&self) -> Option<Instant> {
+        self.closing.map(|closing| closing.until)
+    }
+
+    pub(super) fn received(&mut self, client: &mut Client, now: Now, bytes: &[u8]) {
+        if self.closing.is_some() {
+            return;
+        }
+        let received = match self.phase {
+            Phase::Handshake { .. } => self.shake_hands(client, now, bytes),
+            Phase::Up(_) => self.feed_link(client, now, bytes),
+        };
+        self.has_input |= !bytes.is_empty();
+        if let Err(fault) = received {
+            self.fail(client, now, fault);
+        } else if let Some(tls) = self.tls.as_mut().filter(|tls| tls.cipher.has_ended()) {
+            tls.close();
+            self.fail(client, now, IO);
+        }
+    }
+
+    fn shake_hands(
+        &mut self,
+        client: &mut Client,
+        now: Now,
+        bytes: &[u8],
+    ) -> Result<(), &'static str> {
+        let (tls, mut early) = (self.tls.as_mut().ok_or(IO)?, BytesMut::new());
+        tls.receive(bytes, &mut early)?;
+        if let Some(binding) = tls.cipher.binding() {
+            let mut io = link_up(client, now, self.station, binding).or(Err(IO))?;
+            *io.input() = early;
+            _ = io.handle_read(client, now);
+            self.phase = Phase::Up(io);
+        }
+        Ok(())
+    }
+
+    fn feed_link(
+        &mut self,
+        client: &mut Client,
+        now: Now,
+        bytes: &[u8],
+    ) -> Result<(), &'static str> {
+        let Phase::Up(io) = &mut self.phase else {
+            return Ok(());
+        };
+        self.overrun = match io.may_read() {
+            true => 0,
+            false => self.overrun.saturating_add(bytes.len()),
+        };
+        if self.overrun > MAX_OVERRUN {
+            _ = client.close_link(now, io.link(), CloseReason::SlowReader);
+            return Ok(());
+        }
+        let mut decrypted = Ok(());
+        match &mut self.tls {
+            Some(tls) => decrypted = tls.receive(bytes, io.input()),
+            None if !self.has_input && is_tls_alert(bytes) => return Err("tls_required"),
+            None => io.input().extend_from_slice(bytes),
+        }
+        // After an error the client reports it and closes the link.
+        _ = io.handle_read(client, now);
+        decrypted
+    }
+
+    /// Passes the input of a paused link in again. Returns whether the client took any.
+    pub(super) fn retry_input(&mut self, client: &mut Client, now: Now) -> bool {
+        match &mut self.phase {
+            Phase::Up(io) if !io.may_read() && self.closing.is_none() => {
+                let before = io.input().len();
+                _ = io.handle_read(client, now);
+                io.input().len() < before
+            }
+            _ => false,
+        }
+    }
+
+    /// Gathers the next write unless one is in progress. Returns whether there is output.
+    pub(super) fn fill(&mut self, client: &mut Client) -> bool {
+        if self.output().is_empty()
+            && let Phase::Up(io) = &mut self.phase
+        {
+            match (io.fill(client), &mut self.tls) {
+                (true, Some(tls)) => tls.seal(first_chunk(io)),
+                (false, Some(tls)) if self.closing.is_some() => tls.close(),
+                _ => {}
+            }
+        }
+        !self.output().is_empty()
+    }
+
+    pub(super) fn output(&self) -> &[u8] {
+        match (&self.tls, &self.phase) {
+            (Some(tls), _) => tls.output(),
+            (None, Phase::Up(io)) => first_chunk(io),
+            (None, Phase::Handshake { .. }) => &[],
+        }
+    }
+
+    pub(super) fn wrote(&mut self, client: &mut Client, now: Now, bytes: usize) {
+        self.is_full = bytes == 0;
+        let bytes = bytes.min(self.output().len());
+        let plain = self.tls.as_mut().map_or(bytes, |tls| tls.wrote(bytes));
+        if let Phase::Up(io) = &mut self.phase {
+            io.wrote(client, now, plain);
+        }
+    }
+
+    /// Starts to close, or replaces the reason with the client's own.
+    pub(super) fn close(&mut self, now: Now, reason: CloseReason) {
+        let closing = Closing {
+            reason,
+            until: now.mono.saturating_add(FLUSH_TIMEOUT),
+            is_announced: false,
+        };
+        self.closing.get_or_insert(closing).reason = reason;
+    }
+
+    /// Starts to close for a reason below the link, unless the transport is closing already.
+    pub(super) fn fail(&mut self, client: &mut Client, now: Now, fault: &'static str) {
+        if self.closing.is_some() {
+            return;
+        }
+        self.close(now, CloseReason::Io);
+        self.fault = match self.link() {
+            // A station at its limit of connections closes before it sends anything.
+            None if fault == IO && !self.has_input => Some("closed"),
+            None => Some(fault),
+            Some(_) if fault == IO => None,
+            Some(link) => {
+                client.handle_transport_fault(self.station, link, fault);
+                Some(fault)
+            }
+        };
+    }
+
+    /// The socket has ended, so nothing more can be written.
+    pub(super) fn handle_lost(&mut self, client: &mut Client, now: Now, fault: &'static str) {
+        self.fail(client, now, fault);
+        if let Some(closing) = &mut self.closing {
+            closing.until = Instant::ORIGIN;
+        }
+    }
+
+    /// Returns once why the transport is closing.
+    pub(super) fn announce(&mut self) -> Option<&'static str> {
+        let closing = self.closing.as_mut().filter(|it| !it.is_announced)?;
+        closing.is_announced = true;
+        match self.phase {
+            Phase::Handshake { .. } => self.fault,
+            Phase::Up(_) => Some(closing.reason.text()),
+        }
+    }
+
+    /// Tells the client of the end. Returns what has failed below the link.
+    pub(super) fn end(self, client: &mut Client, now: Now) -> Option<&'static str> {
+        let reason = self.closing.map_or(CloseReason::Io, |it| it.reason);
+        match self.link() {
+            Some(link) => _ = client.handle_link(now, LinkEvent::Down { link, reason }),
+            None => _ = client.handle_dial_failed(now, self.station, self.fault.unwrap_or(IO)),
+        }
+        self.fault
+    }
+}
+
+fn link_up(
+    client: &mut Client,
+    now: Now,
+    station: StationRef,
+    binding: Binding,
+) -> Result<LinkIo, Misuse> {
+    let dialled = Some(station);
+    let link = client.handle_link(now, LinkEvent::Up { dialled, binding })?;
+    Ok(LinkIo::new(link))
+}
+
+fn first_chunk(io: &LinkIo) -> &[u8] {
+    let mut chunk = [&[][..]];
+    io.chunks(&mut chunk);
+    chunk[0]
+}

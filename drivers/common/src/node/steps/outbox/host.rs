@@ -1,0 +1,63 @@
+//! What an outbox needs from its node, which is a driver's node or an endpoint.
+
+use tidings::{Client, Now, Publish, Refused, outbox};
+
+use crate::node::steps::sending::epoch_error;
+use crate::node::steps::{Context, Driver, wait};
+use crate::{ClientRef, NodeError, requests};
+
+/// All that the worker needs.
+pub(in crate::node::steps) trait Access {
+    fn access<R>(&self, call: impl FnOnce(&mut Client, Now) -> R) -> R;
+}
+
+/// What the calls that append and drain need.
+pub(in crate::node::steps) trait Host: Access {
+    fn context(&self) -> &Context;
+
+    fn is_closed(&self) -> bool;
+
+    /// Explains why the node has no link. Returns `None` if it has one.
+    fn unreachable(&self) -> Option<NodeError>;
+
+    /// Takes an epoch from the client, as a publication on a new topic does.
+    fn new_epoch(&self, request: &Publish, after: u64) -> Result<u64, NodeError>;
+}
+
+impl Access for ClientRef {
+    fn access<R>(&self, call: impl FnOnce(&mut Client, Now) -> R) -> R {
+        self.with(call)
+    }
+}
+
+impl<N: Driver> Access for N {
+    #[inline]
+    fn access<R>(&self, call: impl FnOnce(&mut Client, Now) -> R) -> R {
+        self.poll_client(call)
+    }
+}
+
+impl<N: Driver> Host for N {
+    fn context(&self) -> &Context {
+        Driver::context(self)
+    }
+
+    fn is_closed(&self) -> bool {
+        Driver::is_closed(self)
+    }
+
+    fn unreachable(&self) -> Option<NodeError> {
+        wait::unreachable(self)
+    }
+
+    fn new_epoch(&self, request: &Publish, after: u64) -> Result<u64, NodeError> {
+        let attempt = |request, kept: Option<u64>| {
+            self.poll_client(|client, now| {
+                kept.into_iter().for_each(|upto| client.epochs_kept(upto));
+                outbox::new_epoch(client, now, after).map_err(|reason| Refused { reason, request })
+            })
+        };
+        let epoch = requests::publish_with_epochs(self, self.epochs(), request.clone(), attempt);
+        epoch.map_err(|refused| epoch_error(self, refused.reason))
+    }
+}
