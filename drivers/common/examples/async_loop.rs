@@ -2,48 +2,60 @@
 //!
 //! Start `tidings station`, and then:
 //!
-//! `cargo run -p tidings-common --example async_loop -- 7400 'demo/**'`
+//! `cargo run -p tidings-common --features files --example async_loop -- 7400 'demo/**'`
+//!
+//! With an invitation or a `node.toml` as a third argument, it joins a private realm.
 
 mod print;
 
 use std::error::Error;
-use std::io::{self, ErrorKind::TimedOut, Read, Write};
-use std::net::{Ipv4Addr, TcpStream};
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
 
 use async_io::{Async, Timer};
 use futures_lite::{FutureExt, future};
-use tidings::pump::{Pump, Step};
-use tidings::{Binding, Client, ClientConfig, RealmId, Sources, Subscribe};
-use tidings_common::{Clock, generate_key, generate_seeds, timeouts, would_block};
+use tidings::Sources;
+use tidings_common::endpoint::{self, Step, dial_failure};
+use tidings_common::{Clock, files::NodeConfig, timeouts};
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let [_, port, filter] = &Vec::from_iter(std::env::args())[..] else {
-        return Err("usage: async_loop PORT FILTER".into());
+    let [_, port, filter, file @ ..] = &Vec::from_iter(std::env::args())[..] else {
+        return Err("usage: async_loop PORT FILTER [NODE_TOML]".into());
     };
-    async_io::block_on(subscribe(port.parse()?, filter))
+    let config = file.first().map(NodeConfig::load).transpose()?;
+    let mut config = config.unwrap_or_default();
+    // Dial the first TLS address, or else PORT on this host.
+    config.stations.retain(|it| it.starts_with("tls://"));
+    config.stations.push(format!("tcp://127.0.0.1:{port}"));
+    config.stations.truncate(1);
+    async_io::block_on(subscribe(config, filter))
 }
 
-async fn subscribe(port: u16, filter: &str) -> Result<(), Box<dyn Error>> {
-    let (clock, (seed, entropy)) = (Clock::start(), generate_seeds()?);
-    let config = ClientConfig::new(generate_key()?).allow_local(true);
-    let mut client = Client::new(config.station(None).build()?, seed, entropy, clock.now());
-    let realm = RealmId::of_topic(filter).ok_or("the filter must begin with a realm")?;
-    client.subscribe(clock.now(), Subscribe::new(realm, filter, Sources::Open))?;
+async fn subscribe(config: NodeConfig, filter: &str) -> Result<(), Box<dyn Error>> {
+    let sources = match config.group {
+        Some(_) => Sources::Invited,
+        None => Sources::Open,
+    };
+    let clock = Clock::start();
+    // A node that neither publishes nor resumes has nothing to store.
+    let (mut node, _files) = endpoint::open(config, clock.now())?;
+    node.read(clock.now(), filter, sources)?;
 
-    let (mut pump, mut socket, mut buffer) = (Pump::new(client), None, [0; 16_384]);
+    let mut socket = None;
+    let mut buffer = [0; 16_384];
     loop {
-        match (pump.poll(clock.now()), &socket) {
-            (Step::Dial(station), _) => match connect(port).await {
+        match (node.poll(clock.now()), &socket) {
+            (Step::Dial(station, host, port), _) => match connect(host, port).await {
                 Ok(stream) => {
                     socket = Some(stream);
-                    pump.connected(clock.now(), station, Binding::Local)?;
+                    node.connected(clock.now(), station)?;
                 }
-                Err(_) => pump.disconnected(clock.now(), station),
+                Err(error) => node.failed(clock.now(), station, dial_failure(&error)),
             },
             (Step::Write(station, bytes), Some(stream)) => match stream.get_ref().write(bytes) {
-                Ok(count) => pump.wrote(clock.now(), station, count),
-                Err(error) if would_block(&error) => pump.wrote(clock.now(), station, 0),
-                Err(_) => pump.disconnected(clock.now(), station),
+                Ok(count) => node.wrote(clock.now(), station, count),
+                Err(error) if would_block(&error) => node.wrote(clock.now(), station, 0),
+                Err(_) => node.disconnected(clock.now(), station),
             },
             (Step::Close(_), _) => socket = None,
             (Step::Wait(wait), Some(stream)) => {
@@ -53,24 +65,37 @@ async fn subscribe(port: u16, filter: &str) -> Result<(), Box<dyn Error>> {
                 readable.or(writable).or(after(timer, Ok(()))).await?;
                 if let [station] = *wait.may_read {
                     match stream.get_ref().read(&mut buffer) {
-                        Ok(count @ 1..) => pump.received(clock.now(), station, &buffer[..count]),
+                        Ok(count @ 1..) => node.received(clock.now(), station, &buffer[..count]),
                         Err(error) if would_block(&error) => {}
-                        _ => pump.disconnected(clock.now(), station),
+                        _ => node.disconnected(clock.now(), station),
                     }
                 }
             }
             (Step::Wait(wait), None) => _ = Timer::after(clock.until(wait.deadline)).await,
-            (step, _) => print::step(step),
+            (Step::Item(_, item), _) => print::item(item),
+(Step::Other(action), _) => print::report(action),
+_ => {}
         }
     }
 }
 
-async fn connect(port: u16) -> io::Result<Async<TcpStream>> {
-    let timeout = after(Timer::after(timeouts::CONNECT), Err(TimedOut.into()));
-    let connect = Async::<TcpStream>::connect((Ipv4Addr::LOCALHOST, port));
-    let stream = connect.or(timeout).await?;
+async fn connect(host: &str, port: u16) -> io::Result<Async<TcpStream>> {
+    let mut attempt = Err(ErrorKind::NotFound.into());
+    // The lookup of a name blocks. If other tasks share the thread, use an async resolver.
+    for address in (host, port).to_socket_addrs()? {
+        let timeout = after(Timer::after(timeouts::CONNECT), Err(ErrorKind::TimedOut.into()));
+        attempt = Async::<TcpStream>::connect(address).or(timeout).await;
+        if attempt.is_ok() {
+            break;
+        }
+    }
+    let stream = attempt?;
     stream.get_ref().set_nodelay(true)?;
     Ok(stream)
+}
+
+fn would_block(error: &io::Error) -> bool {
+    error.kind() == ErrorKind::WouldBlock
 }
 
 async fn when<T>(enabled: bool, work: impl Future<Output = T>) -> T {

@@ -9,7 +9,6 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
 
 use tidings::code::CloseReason;
-use tidings::pump::Step;
 use tidings::{
     Action, Answer, Binding, BytesMut, Client, ClientConfig, Duration, Entropy, LinkEvent, LinkId,
     Publish, Question, Ready, RealmId, Sources, Subscribe, Turn, Verification,
@@ -91,10 +90,10 @@ impl Driver {
             Action::Ready(Ready::Link(_)) => self.write()?,
             Action::Ready(Ready::Subscription(id)) => {
                 while let Some(item) = self.client.poll_item(id) {
-                    print::step(Step::Item(id, item));
+                    print::item(item);
                 }
             }
-            other => print::step(Step::Other(other)),
+            other => print::report(other),
         }
         Ok(())
     }

@@ -1,16 +1,17 @@
 //! Prints facts and notices as the JSON lines that `tidings conformance` reads.
 
 use serde_json::{Value, json};
-use tidings::pump::Step;
 use tidings::{Action, Item, Notice};
 
-/// Prints an item to standard output, and an outcome or a diagnostic to standard error.
-pub(crate) fn step(step: Step<'_>) {
-    match step {
-        Step::Item(_, item) => println!("{}", to_json(item)),
-        Step::Other(Action::Report(report)) => eprintln!("{report}"),
-        Step::Other(Action::Settle { outcome, .. }) => eprintln!("outcome: {}", outcome.code()),
-        _ => {}
+/// Prints an item to standard output.
+pub(crate) fn item(item: Item) {
+    println!("{}", to_json(item));
+}
+
+/// Prints a diagnostic to standard error.
+pub(crate) fn report(action: Action) {
+    if let Action::Report(report) = action {
+        eprintln!("{report}");
     }
 }
 
