@@ -4,6 +4,7 @@
 pub mod backbone;
 pub mod issuer;
 pub mod kept_values;
+pub mod node;
 mod progress;
 mod requests;
 

@@ -7,9 +7,7 @@ use crate::code::UnopenedReason;
 pub use crate::pump::cipher::{Cipher, is_tls_alert};
 pub use crate::pump::parts::{Event, Next, Parts};
 use crate::rules::patience::PATIENCE;
-use crate::{
-    Client, Duration, GroupId, GroupStatus, Instant, Refusal, SubscriptionId, WallMs,
-};
+use crate::{Client, Duration, GroupId, GroupStatus, Instant, Refusal, SubscriptionId, WallMs};
 
 /// Covers one step of a pull that times out, and a retry.
 pub const ONE_PULL: Duration = Duration::from_secs(20);
@@ -54,7 +52,9 @@ impl Lack {
             Refusal::Group { group, reason } => Some(Self::Keys(group, Some(reason))),
             Refusal::GroupPending { group } => Some(Self::Keys(group, None)),
             // Resent publications can fill the window for their whole duration.
-            _ => refusal.is_passing().then(|| Self::Room(patience(client) + ROOM)),
+            _ => refusal
+                .is_passing()
+                .then(|| Self::Room(patience(client) + ROOM)),
         }
     }
 }

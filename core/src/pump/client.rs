@@ -198,7 +198,9 @@ impl Pump {
     }
 
     pub(super) fn insert(&mut self, transport: Transport) {
-        let at = self.transports.partition_point(|it| it.station < transport.station);
+        let at = self
+            .transports
+            .partition_point(|it| it.station < transport.station);
         self.transports.insert(at, transport);
     }
 
@@ -207,7 +209,10 @@ impl Pump {
     }
 
     /// A station's transport, and the client that its calls need.
-    pub(super) fn transport(&mut self, station: StationRef) -> Option<(&mut Transport, &mut Client)> {
+    pub(super) fn transport(
+        &mut self,
+        station: StationRef,
+    ) -> Option<(&mut Transport, &mut Client)> {
         let at = self.position(station)?;
         Some((&mut self.transports[at], &mut self.client))
     }

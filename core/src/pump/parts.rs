@@ -67,7 +67,13 @@ pub trait Parts {
     fn awaits_connection(&self, station: StationRef) -> bool;
     /// Starts the TLS handshake of a connection that is awaited. It must end before `until`.
     /// Without a session, the connection fails for the given reason.
-    fn secure(&mut self, now: Now, station: StationRef, cipher: Result<Box<dyn Cipher>, &'static str>, until: Instant);
+    fn secure(
+        &mut self,
+        now: Now,
+        station: StationRef,
+        cipher: Result<Box<dyn Cipher>, &'static str>,
+        until: Instant,
+    );
     /// Reports at once that a connection has ended, or that a dial has failed.
     ///
     /// # Errors
@@ -153,7 +159,8 @@ impl Parts for Pump {
     }
 
     fn is_paused(&self, station: StationRef) -> bool {
-        self.position(station).is_some_and(|at| self.transports[at].is_paused())
+        self.position(station)
+            .is_some_and(|at| self.transports[at].is_paused())
     }
 
     fn retry_input(&mut self, now: Now) -> bool {
@@ -165,7 +172,10 @@ impl Parts for Pump {
     }
 
     fn poll_timeout(&self) -> Option<Instant> {
-        let handshakes = self.transports.iter().filter_map(Transport::handshake_deadline);
+        let handshakes = self
+            .transports
+            .iter()
+            .filter_map(Transport::handshake_deadline);
         handshakes.chain(self.client.poll_timeout()).min()
     }
 
@@ -178,7 +188,13 @@ impl Parts for Pump {
         self.client.awaits_dial(station) && self.position(station).is_none()
     }
 
-    fn secure(&mut self, now: Now, station: StationRef, cipher: Result<Box<dyn Cipher>, &'static str>, until: Instant) {
+    fn secure(
+        &mut self,
+        now: Now,
+        station: StationRef,
+        cipher: Result<Box<dyn Cipher>, &'static str>,
+        until: Instant,
+    ) {
         let transport = Transport::secured(&mut self.client, now, station, cipher, until);
         self.insert(transport);
     }
@@ -210,7 +226,9 @@ impl Pump {
             }
             Action::Close { link, reason } => {
                 let mut transports = self.transports.iter_mut();
-                transports.find(|it| it.link() == Some(link))?.close(now, reason);
+                transports
+                    .find(|it| it.link() == Some(link))?
+                    .close(now, reason);
             }
             // The connection of an overdue dial has come, and answers this one too.
             Action::Dial { station } if self.position(station).is_some() => {}
@@ -245,13 +263,17 @@ impl Pump {
             until.is_some_and(|until| until <= now.mono || !one.fill(&mut self.client))
         })?;
         let transport = self.transports.remove(at);
-        Some(Next::Close(transport.station, transport.end(&mut self.client, now)))
+        Some(Next::Close(
+            transport.station,
+            transport.end(&mut self.client, now),
+        ))
     }
 
     /// Finds a station that has output and room for it.
     fn gather_output(&mut self) -> Option<StationRef> {
         let mut transports = self.transports.iter_mut();
-        transports.find_map(|one| (!one.is_full && one.fill(&mut self.client)).then_some(one.station))
+        transports
+            .find_map(|one| (!one.is_full && one.fill(&mut self.client)).then_some(one.station))
     }
 
     fn next_item(&mut self) -> Option<(SubscriptionId, Item)> {

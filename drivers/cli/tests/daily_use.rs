@@ -20,6 +20,7 @@ mod membership;
 mod mesh;
 mod monitoring;
 mod outbox;
+mod own_drivers;
 mod partial_lines;
 mod positions;
 mod proof;

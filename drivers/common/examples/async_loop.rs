@@ -73,8 +73,8 @@ async fn subscribe(config: NodeConfig, filter: &str) -> Result<(), Box<dyn Error
             }
             (Step::Wait(wait), None) => _ = Timer::after(clock.until(wait.deadline)).await,
             (Step::Item(_, item), _) => print::item(item),
-(Step::Other(action), _) => print::report(action),
-_ => {}
+            (Step::Other(action), _) => print::report(action),
+            _ => {}
         }
     }
 }
@@ -83,7 +83,10 @@ async fn connect(host: &str, port: u16) -> io::Result<Async<TcpStream>> {
     let mut attempt = Err(ErrorKind::NotFound.into());
     // The lookup of a name blocks. If other tasks share the thread, use an async resolver.
     for address in (host, port).to_socket_addrs()? {
-        let timeout = after(Timer::after(timeouts::CONNECT), Err(ErrorKind::TimedOut.into()));
+        let timeout = after(
+            Timer::after(timeouts::CONNECT),
+            Err(ErrorKind::TimedOut.into()),
+        );
         attempt = Async::<TcpStream>::connect(address).or(timeout).await;
         if attempt.is_ok() {
             break;

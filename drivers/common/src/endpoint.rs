@@ -70,7 +70,11 @@ pub(crate) fn start(target: Target, now: Now) -> Result<(Endpoint, Files, Contex
     let (context, mut node) = target.settings()?.split_context();
     (node.context.grant, node.context.realm) = (context.grant.clone(), context.realm);
     let (epochs, resolver) = (node.take_epochs()?, Box::new(node.resolver_thread()));
-    let settings = resolve_with(granted_settings(node, now.wall)?, resolver, context.knows_members);
+    let settings = resolve_with(
+        granted_settings(node, now.wall)?,
+        resolver,
+        context.knows_members,
+    );
     let (_, entropy) = generate_seeds()?;
     let node = Endpoint::new(settings, epochs.as_ref().map(EpochFile::kept), now, entropy)?;
     Ok((node, Files::new(epochs), context))

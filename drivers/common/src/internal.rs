@@ -17,6 +17,8 @@ pub use crate::node::steps::finishing::drain_while_advancing;
 pub use crate::node::steps::grants::join_granted_group;
 #[cfg(feature = "files")]
 pub use crate::node::steps::target::{parse_target, target_with};
+#[cfg(feature = "files")]
+pub use crate::settings::endpoint::{endpoint_settings, granted_settings};
 #[cfg(feature = "data")]
 pub use crate::store::data::backup::backup_with;
 #[cfg(feature = "data")]

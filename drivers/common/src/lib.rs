@@ -1,9 +1,12 @@
 //! Shared parts of the tidings drivers: addresses, clocks, timeouts, connection limits and files.
 //!
 //! Drivers add the sockets, threads and tasks. They re-export the types that applications need.
+//! A driver of your own starts with the module `endpoint`, which needs the feature `files`.
 
 mod clock;
 mod deprecated;
+#[cfg(feature = "files")]
+pub mod endpoint;
 mod error;
 #[cfg(feature = "files")]
 pub mod files;

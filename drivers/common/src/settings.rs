@@ -1,5 +1,8 @@
 //! Node and station settings shared by all drivers.
 
+#[cfg(feature = "files")]
+pub(crate) mod endpoint;
+
 use std::any::Any;
 use std::path::PathBuf;
 use std::time::Duration;

@@ -151,7 +151,12 @@ impl Endpoint {
     ///
     /// # Errors
     /// The filter or the sources cannot be used. A station's refusal comes later, as a notice.
-    pub fn read(&mut self, now: Now, filter: &str, sources: Sources) -> Result<SubscriptionId, Error> {
+    pub fn read(
+        &mut self,
+        now: Now,
+        filter: &str,
+        sources: Sources,
+    ) -> Result<SubscriptionId, Error> {
         self.read_with(now, Subscribe::new(self.realm_of(filter)?, filter, sources))
     }
 
@@ -223,7 +228,9 @@ impl Endpoint {
     /// # Errors
     /// [`Error::NoRealm`].
     pub fn realm_of(&self, topic: &str) -> Result<RealmId, Error> {
-        self.realm.or_else(|| RealmId::of_topic(topic)).ok_or(Error::NoRealm)
+        self.realm
+            .or_else(|| RealmId::of_topic(topic))
+            .ok_or(Error::NoRealm)
     }
 
     /// The client, for its id and its status.
@@ -265,7 +272,8 @@ impl Endpoint {
                     return Step::Settled(id, outcome.accepted().map_err(Error::NotAccepted));
                 }
                 Next::Other(Action::Ask { ask, question, .. }) if self.resolver.is_some() => {
-                    if let Some(answer) = self.resolver.as_mut().and_then(|it| it.resolve(question)) {
+                    if let Some(answer) = self.resolver.as_mut().and_then(|it| it.resolve(question))
+                    {
                         // A question that has timed out needs no answer.
                         self.client_mut().answer(now, ask, answer).ok();
                     }
@@ -360,7 +368,10 @@ impl Endpoint {
 
     fn poll_store(&mut self, now: Now) -> Option<Store> {
         let epoch = self.links.epochs.poll_request().map(Store::Epoch);
-        epoch.or_else(|| self.positions.poll_request(self.links.pump.client_mut(), now.mono))
+        epoch.or_else(|| {
+            self.positions
+                .poll_request(self.links.pump.client_mut(), now.mono)
+        })
     }
 
     fn is_ready_to_close(&self, now: Now) -> bool {

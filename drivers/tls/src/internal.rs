@@ -31,7 +31,11 @@ pub fn settings(key: NodeKey, config: ClientConfig, addresses: Vec<Address>) -> 
 }
 
 /// Lets `resolver` answer the questions. It may know only group keys, and no members.
-pub fn resolve_with(settings: Settings, resolver: Box<dyn Resolve>, knows_members: bool) -> Settings {
+pub fn resolve_with(
+    settings: Settings,
+    resolver: Box<dyn Resolve>,
+    knows_members: bool,
+) -> Settings {
     let mut settings = settings.forward_questions();
     (settings.resolver, settings.knows_members) = (Some(resolver), knows_members);
     settings

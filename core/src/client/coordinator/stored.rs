@@ -39,12 +39,21 @@ impl Client {
 
     /// Reports why a transport has failed before its link was established. The link itself only
     /// ends as `io`.
-    pub(crate) fn handle_transport_fault(&mut self, station: crate::StationRef, link: crate::LinkId, fault: &'static str) {
+    pub(crate) fn handle_transport_fault(
+        &mut self,
+        station: crate::StationRef,
+        link: crate::LinkId,
+        fault: &'static str,
+    ) {
         if self.peer_of(link).is_none()
             && let Some(dialled) = self.links.dialler.get_mut(station)
         {
             dialled.dial_failure = Some(fault);
-            self.report(crate::code::DiagnosticCode::ConnectFailed, Some(station), fault);
+            self.report(
+                crate::code::DiagnosticCode::ConnectFailed,
+                Some(station),
+                fault,
+            );
         }
     }
 

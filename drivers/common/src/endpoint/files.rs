@@ -76,7 +76,8 @@ impl Files {
     }
 
     fn release_ended(&mut self, node: &Endpoint) {
-        self.positions.retain(|reader, _| node.stores_position(*reader));
+        self.positions
+            .retain(|reader, _| node.stores_position(*reader));
     }
 }
 

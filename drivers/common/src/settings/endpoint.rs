@@ -6,11 +6,26 @@ use tidings_tls::endpoint::Settings;
 use super::NodeSettings;
 use crate::{NodeError, StationAddress, random};
 
+impl NodeSettings {
+    /// Claims the epoch file, unless the first publication does that.
+    pub(crate) fn take_epochs(&mut self) -> Result<Option<crate::EpochFile>, crate::StartError> {
+        let claim = |path| match self.late_claim.take() {
+            Some(late) => Ok(crate::EpochFile::unclaimed(path, late)),
+            None => crate::EpochFile::claim(path),
+        };
+        Ok(self.epoch_file.take().map(claim).transpose()?)
+    }
+}
+
 /// Takes the key, the core's settings, the stations and the groups without a distributor. It links
 /// no code for files or threads.
 pub fn endpoint_settings(node: NodeSettings) -> Settings {
     let is_local = node.targets.iter().any(|target| !target.secure);
-    let addresses = node.targets.iter().map(StationAddress::for_endpoint).collect();
+    let addresses = node
+        .targets
+        .iter()
+        .map(StationAddress::for_endpoint)
+        .collect();
     let config = node.config.allow_local(is_local);
     let mut settings = tidings_tls::internal::settings(node.key, config, addresses)
         .random_source(random::fresh_bytes);

@@ -17,7 +17,11 @@ struct Bare {
     binding: Option<Binding>,
 }
 
-pub(crate) fn dial(tls: &Dialler, now: Now, station: NodeId) -> Result<impl Cipher + use<>, TlsFault> {
+pub(crate) fn dial(
+    tls: &Dialler,
+    now: Now,
+    station: NodeId,
+) -> Result<impl Cipher + use<>, TlsFault> {
     let (session, binding) = (tls.dial(now, station)?, None);
     Ok(Bare { session, binding })
 }
@@ -95,7 +99,10 @@ mod tests {
     #[test]
     fn one_read_may_exceed_the_buffer_of_the_stream() {
         let key = |seed| NodeKey::new(SecretKey::from_seed([seed; 32]));
-        let (tls, now) = (Tls::new(&key(1)).unwrap(), Now::new(Instant::ORIGIN, WallMs::new(0)));
+        let (tls, now) = (
+            Tls::new(&key(1)).unwrap(),
+            Now::new(Instant::ORIGIN, WallMs::new(0)),
+        );
         let mut device = dial(&Dialler::new(&key(2)).unwrap(), now, tls.id()).unwrap();
         let mut station = tls.accept().unwrap();
         let (mut at_device, mut at_station) = (BytesMut::new(), BytesMut::new());
@@ -111,7 +118,10 @@ mod tests {
             device.receive(&down, &mut at_device, &mut up).unwrap();
             station.receive(&up, &mut at_station).unwrap();
         }
-        assert_eq!((&*at_device, &*at_station), (&long[..], &long[..MAX_SEALED]));
+        assert_eq!(
+            (&*at_device, &*at_station),
+            (&long[..], &long[..MAX_SEALED])
+        );
         assert!(device.binding().is_some() && station.has_ended());
     }
 }

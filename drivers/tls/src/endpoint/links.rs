@@ -51,12 +51,16 @@ impl Links {
         let mut config = settings.config;
         if let Some(saved) = saved_epoch {
             let (_, configured, _) = config.chosen();
-            config = config.last_epoch(saved.max(configured)).keep_epochs_in_blocks(BLOCK);
+            config = config
+                .last_epoch(saved.max(configured))
+                .keep_epochs_in_blocks(BLOCK);
         }
         let seed = Seed::new(entropy.draw());
         let mut client = Client::new(config.build().map_err(Error::Config)?, seed, entropy, now);
         for group in settings.groups {
-            client.join_group(now, group).map_err(|it| Error::Refused(it.reason))?;
+            client
+                .join_group(now, group)
+                .map_err(|it| Error::Refused(it.reason))?;
         }
         let mut pump = Pump::new(client);
         if settings.forwards_questions {
@@ -149,7 +153,8 @@ impl Links {
         }
         self.top_up_entropy();
         let Some((tls, pin)) = self.tls.as_ref().zip(pin).filter(|_| binding.is_none()) else {
-            self.pump.connected(now, station, binding.unwrap_or(Binding::Local))?;
+            self.pump
+                .connected(now, station, binding.unwrap_or(Binding::Local))?;
             self.forget_dial(station);
             return Ok(());
         };
@@ -159,7 +164,8 @@ impl Links {
             Ok(session) => Ok(Box::new(session) as _),
             Err(fault) => Err(fault.text()),
         };
-        self.pump.secure(now, station, cipher, now.mono.saturating_add(timeout));
+        self.pump
+            .secure(now, station, cipher, now.mono.saturating_add(timeout));
         handle_dial_stage(self.pump.client_mut(), station, DialStage::Connected);
         self.forget_dial(station);
         Ok(())
@@ -174,7 +180,11 @@ impl Links {
         self.dials.retain(|(dialled, _)| *dialled != station);
     }
 
-    pub(super) fn publish(&mut self, now: Now, request: Publish) -> Result<Ticket, Refused<Publish>> {
+    pub(super) fn publish(
+        &mut self,
+        now: Now,
+        request: Publish,
+    ) -> Result<Ticket, Refused<Publish>> {
         if self.pump.client().draws_entropy(&request) {
             self.top_up_entropy();
         }

@@ -2,7 +2,9 @@
 
 use tidings::internal::needs_resolver;
 use tidings::internal::node::{Event, Next, Parts};
-use tidings::{Instant, Misuse, Now, Publish, Refused, StationRef, Subscribe, SubscriptionId, Ticket};
+use tidings::{
+    Instant, Misuse, Now, Publish, Refused, StationRef, Subscribe, SubscriptionId, Ticket,
+};
 
 use super::{Endpoint, Error, Reservation, Step};
 

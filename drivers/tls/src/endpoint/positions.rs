@@ -74,7 +74,10 @@ impl Positions {
     }
 
     pub(super) fn poll_request(&mut self, client: &mut Client, now: Instant) -> Option<Store> {
-        let request = self.0.iter_mut().find_map(|it| it.poll_request(client, now));
+        let request = self
+            .0
+            .iter_mut()
+            .find_map(|it| it.poll_request(client, now));
         self.remove_ended();
         request
     }
@@ -88,7 +91,8 @@ impl Positions {
     }
 
     fn remove_ended(&mut self) {
-        self.0.retain(|it| it.is_storing || !matches!(it.phase, Phase::Ended(None)));
+        self.0
+            .retain(|it| it.is_storing || !matches!(it.phase, Phase::Ended(None)));
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {
@@ -121,13 +125,18 @@ impl Saver {
             _ => self.take_if_due(client, now)?,
         };
         self.is_storing = self.saved.as_ref() != Some(&position);
-        self.is_storing.then(|| Store::Position(self.reader.id(), position))
+        self.is_storing
+            .then(|| Store::Position(self.reader.id(), position))
     }
 
     fn take_if_due(&mut self, client: &mut Client, now: Instant) -> Option<Vec<u8>> {
         let next_look = now.saturating_add(SavePace::INTERVAL);
         let is_due = match &mut self.phase {
-            Phase::Reading { saved_at, pace, look_at } if *look_at <= now => {
+            Phase::Reading {
+                saved_at,
+                pace,
+                look_at,
+            } if *look_at <= now => {
                 *look_at = next_look;
                 let is_stale = self.has_commit || self.saved.is_none();
                 pace.is_due(now.saturating_since(*saved_at), is_stale)

@@ -14,7 +14,11 @@ const MAX_SEALED: usize = 16 * 1024;
 #[derive(Debug)]
 struct Hosted(Session);
 
-pub(super) fn dial(tls: &Dialler, _: Now, station: NodeId) -> Result<impl Cipher + use<>, TlsFault> {
+pub(super) fn dial(
+    tls: &Dialler,
+    _: Now,
+    station: NodeId,
+) -> Result<impl Cipher + use<>, TlsFault> {
     tls.dial(station).map(Hosted)
 }
 

@@ -33,7 +33,8 @@ impl Address {
     /// A station without TLS. Returns `None` unless `socket` is a loopback address.
     pub fn local(socket: SocketAddr) -> Option<Self> {
         let (ip, port) = (socket.ip(), socket.port());
-        ip.is_loopback().then(|| internal::address(ip.to_string(), port, None))
+        ip.is_loopback()
+            .then(|| internal::address(ip.to_string(), port, None))
     }
 }
 

@@ -112,7 +112,9 @@ fn leave_within(
     move || {
         let is_over = match within {
             Some(within) => wait.elapsed() >= within,
-            None => node.poll_client(|client, now| is_finish_over(client, now.mono, wait.elapsed())),
+            None => {
+                node.poll_client(|client, now| is_finish_over(client, now.mono, wait.elapsed()))
+            }
         };
         if flushed.is_none() {
             flushed = Some(flush().or_else(|| is_over.then_some(Ok(())))?);

@@ -11,8 +11,8 @@ use super::Outbox;
 use super::host::Host;
 use crate::NodeError;
 use crate::formats::parse::counted;
-use crate::node::steps::wait::{self, Chosen, DrainLimit};
 use crate::node::steps::Subject;
+use crate::node::steps::wait::{self, Chosen, DrainLimit};
 use crate::store::outbox_store::Cause;
 
 /// Another process may be the one that sends, so the store is read at least this often.
@@ -62,30 +62,34 @@ impl Outbox {
         move || self.poll_drain(node, &mut drain)
     }
 
-    pub(super) fn poll_drain(&self, node: &impl Host, drain: &mut Drain) -> Option<Result<(), NodeError>> {
-            let commits = self.shared.lock().commits;
-            let is_due = |(at, seen): (Instant, u64)| seen != commits || at.elapsed() >= LOOK_EVERY;
-            if !drain.looked.is_none_or(is_due) {
-                return None;
-            }
-            if let Err(error) = self.look(drain, commits) {
-                return Some(Err(error));
-            }
-            let (outlook, reason) = self.outlook(node, drain);
-            let is_drained = drain.ends.is_some() && drain.waiting == 0;
-            let is_over = node.access(|client, now| drain.is_over(client, now.mono, outlook));
-            if is_drained || node.is_closed() || is_over {
-                return Some(self.result(drain, is_drained, reason));
-            }
-            if drain.log_at <= Instant::now() {
-                drain.log_at = Instant::now() + PROGRESS_EVERY;
-                let left = counted(drain.waiting, "fact");
-                let reason = reason.filter(|_| !node.access(|it, _| drain.is_connecting(it)));
-                let why = reason.map(|it| format!(" ({it})")).unwrap_or_default();
-                let text = format_args!("draining the outbox: {left} left{why}");
-                node.context().log.warn(Subject::Outbox, text);
-            }
-            None
+    pub(super) fn poll_drain(
+        &self,
+        node: &impl Host,
+        drain: &mut Drain,
+    ) -> Option<Result<(), NodeError>> {
+        let commits = self.shared.lock().commits;
+        let is_due = |(at, seen): (Instant, u64)| seen != commits || at.elapsed() >= LOOK_EVERY;
+        if !drain.looked.is_none_or(is_due) {
+            return None;
+        }
+        if let Err(error) = self.look(drain, commits) {
+            return Some(Err(error));
+        }
+        let (outlook, reason) = self.outlook(node, drain);
+        let is_drained = drain.ends.is_some() && drain.waiting == 0;
+        let is_over = node.access(|client, now| drain.is_over(client, now.mono, outlook));
+        if is_drained || node.is_closed() || is_over {
+            return Some(self.result(drain, is_drained, reason));
+        }
+        if drain.log_at <= Instant::now() {
+            drain.log_at = Instant::now() + PROGRESS_EVERY;
+            let left = counted(drain.waiting, "fact");
+            let reason = reason.filter(|_| !node.access(|it, _| drain.is_connecting(it)));
+            let why = reason.map(|it| format!(" ({it})")).unwrap_or_default();
+            let text = format_args!("draining the outbox: {left} left{why}");
+            node.context().log.warn(Subject::Outbox, text);
+        }
+        None
     }
 
     /// Also returns why facts do not move, if that is known.
@@ -93,10 +97,7 @@ impl Outbox {
         let state = self.shared.lock();
         let (failure, is_sending) = (state.failure.clone(), state.is_sending);
         drop(state);
-        if let Some(error) = failure
-            .map(NodeError::File)
-            .or_else(|| node.unreachable())
-        {
+        if let Some(error) = failure.map(NodeError::File).or_else(|| node.unreachable()) {
             return (Outlook::Blocked, Some(error.to_string()));
         }
         // The stored cause may be that of another topic, or of an earlier run.

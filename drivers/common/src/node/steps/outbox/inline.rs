@@ -130,7 +130,9 @@ impl Outbox {
         let totals = files.with_caller(|store| store.end_burst().and_then(|()| store.totals()));
         let totals = match totals {
             Some(totals) => totals.map_err(|cause| self.store.error(&cause))?,
-            None => super::Files::visit(super::Folder::new(files.folder().path()), |it| it.totals())?,
+            None => {
+                super::Files::visit(super::Folder::new(files.folder().path()), |it| it.totals())?
+            }
         };
         Ok(totals.waiting())
     }
@@ -143,7 +145,8 @@ impl Outbox {
             total: Duration::MAX,
             stalled: STALLED,
         };
-        self.drain.get_or_insert_with(|| Drain::new(limit, Chosen::ByDefault));
+        self.drain
+            .get_or_insert_with(|| Drain::new(limit, Chosen::ByDefault));
         self.next_turn = Instant::ORIGIN;
     }
 
@@ -164,7 +167,11 @@ impl Outbox {
     fn deadline(&self) -> Option<Instant> {
         self.worker.as_ref()?;
         let is_woken = self.store.shared.is_woken.load(Ordering::Relaxed);
-        Some(if is_woken { Instant::ORIGIN } else { self.next_turn })
+        Some(if is_woken {
+            Instant::ORIGIN
+        } else {
+            self.next_turn
+        })
     }
 
     fn turn(&mut self, node: &mut Endpoint, now: Now) {
@@ -257,7 +264,8 @@ impl Host for Lent<'_> {
         self.access(|client, now| {
             let mut taken = outbox::new_epoch(client, now, after);
             if let (Err(Refusal::EpochNotKept { epoch }), Some(file)) = (taken, self.epochs) {
-                file.claim_with(|kept| client.skip_epochs(kept)).map_err(FileError::new)?;
+                file.claim_with(|kept| client.skip_epochs(kept))
+                    .map_err(FileError::new)?;
                 let kept = file.keep(epoch.max(file.kept() + 1));
                 client.epochs_kept(kept.map_err(|error| FileError::new(file.describe(error)))?);
                 taken = outbox::new_epoch(client, now, after);

@@ -1,0 +1,18 @@
+//! Calls an `Endpoint` in any order, against a real station with or without TLS. Checks that:
+//!
+//! - each submission has one result, and each fact arrives at most once, in order or marked late;
+//! - no epoch is used before it is stored, and no two requests for one stored value are open;
+//! - a station has one connection, every turn ends in a wait, and `finish` ends.
+//!
+//! `script.rs` describes the input.
+
+#![no_main]
+
+#[path = "../../drivers/tls/tests/endpoint/rig.rs"]
+mod rig;
+#[path = "../../drivers/tls/tests/endpoint/script.rs"]
+mod script;
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| {
+    script::run(data);
+});
