@@ -80,7 +80,9 @@ fn the_long_help_the_man_pages_and_the_completions_keep_every_flag() {
     let script = output(&site, "completions bash");
     output(&site, "man pages");
     for (name, everyday, rare) in FIRST {
-        let all = flags(completions(&script, &format!("tidings__{name}")));
+        let mut all = flags(completions(&script, &format!("tidings__{name}")));
+        // `up` hides the station's `--config`, but completions also offer hidden flags.
+        all.retain(|flag| (name, *flag) != ("up", "--config"));
         assert!(all.is_superset(&[everyday, rare, "--verbose"].into()));
         let help = output(&site, &format!("{name} --help"));
         assert_eq!(flags_of_help(&help), all);
