@@ -1,9 +1,10 @@
-//! Usage: `tidings-bindgen MODULE FOLDER [--sort]`. Writes `native.js`, its types and its module.
+//! Usage: `tidings-bindgen MODULE FOLDER [--shrink]`. Writes `native.js`, its types and its module.
 //!
-//! `--sort` takes some seconds, and makes the download smaller.
+//! `--shrink` takes some seconds, and makes the download smaller.
 
 mod likeness;
-mod order;
+mod locals;
+mod shrink;
 
 use std::error::Error;
 use std::fs;
@@ -13,18 +14,19 @@ use wasm_bindgen_cli_support::Bindgen;
 
 fn main() -> Result<(), Box<dyn Error>> {
     let arguments: Vec<_> = std::env::args_os().skip(1).map(PathBuf::from).collect();
-    let (module, folder, sorts) = match &arguments[..] {
+    let (module, folder, shrinks) = match &arguments[..] {
         [module, folder] => (module, folder, false),
-        [module, folder, flag] if flag.as_os_str() == "--sort" => (module, folder, true),
-        _ => return Err("usage: tidings-bindgen MODULE FOLDER [--sort]".into()),
+        [module, folder, flag] if flag.as_os_str() == "--shrink" => (module, folder, true),
+        _ => return Err("usage: tidings-bindgen MODULE FOLDER [--shrink]".into()),
     };
     let mut bindgen = Bindgen::new();
     bindgen.input_path(module).out_name("native").web(true)?;
     bindgen.typescript(true).omit_default_module_path(true);
     bindgen.remove_name_section(true).generate(folder)?;
-    if sorts {
+    if shrinks {
         let written = folder.join("native_bg.wasm");
-        fs::write(&written, order::sort_functions(&fs::read(&written)?)?)?;
+        let renumbered = locals::renumber(&fs::read(&written)?)?;
+        fs::write(&written, shrink::shrink(renumbered)?)?;
     }
     Ok(())
 }
