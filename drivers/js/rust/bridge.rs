@@ -23,6 +23,10 @@ extern "C" {
     #[wasm_bindgen(js_name = newNotice)]
     fn new_notice(line: &str, text: &str, is_loss: bool) -> JsValue;
 
+    /// `subject` is the fact, the topic, the notice or the status.
+    #[wasm_bindgen(js_name = newChange)]
+    pub(crate) fn new_change(kind: &str, subject: JsValue) -> JsValue;
+
     /// `items` alternates between keys and values.
     #[wasm_bindgen(js_name = newMap)]
     pub(crate) fn new_map(items: Array) -> JsValue;

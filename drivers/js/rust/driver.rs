@@ -1,22 +1,25 @@
-//! The pump and its links, as the node that the steps of `tidings_common::node` need.
+//! The endpoint, as the node that the steps of `tidings_common::node` need.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tidings::code::{PublishRefusal, UnopenedReason};
-use tidings::pump::{Pump, Step};
+use tidings::code::{PublishRefusal, SubscribeRefusal, UnopenedReason};
+use tidings::latest::{Obstacle, Status, View, ViewId};
 use tidings::{Action, Client, Instant, Now, Outcome, Publish, Refused, Ticket};
-use tidings_common::internal::MAX_WEBSOCKET_WRITE;
+use tidings_common::internal::endpoint_settings;
 use tidings_common::node::{self as steps, Context};
-use tidings_common::requests::{self, NodeHandle};
-use tidings_common::{ClientRef, Clock, EpochFile, NodeSettings, StartError};
+use tidings_common::requests::NodeHandle;
+use tidings_common::{
+    ClientRef, Clock, EpochFile, NodeError, NodeSettings, generate_seeds, timeouts,
+};
 use tidings_tls::TlsFaults;
+use tidings_tls::endpoint::{Endpoint, Reservation, Step};
+use tidings_tls::internal::Plumbing as _;
 
 use crate::bridge::Sockets;
-use crate::epochs::Epochs;
-use crate::links::{Links, Order, index};
 use crate::renewal::Renewal;
+use crate::sockets::Orders;
 
 /// How often a link with a full socket tries again. A WebSocket has no event for that.
 const WRITE_RETRY: Duration = Duration::from_millis(4);
@@ -34,9 +37,11 @@ struct Shared {
 }
 
 pub(crate) struct State {
-    pub(crate) pump: Pump,
-    pub(crate) links: Links,
-    pub(crate) epochs: Epochs,
+    pub(crate) endpoint: Endpoint,
+    /// The epochs that `src/key.ts` is writing to the program's store.
+    pub(crate) storing: Option<Reservation>,
+    /// The open views. A refused one needs a new invitation, even if the program never polls it.
+    pub(crate) views: Vec<ViewId>,
     /// Present if a function supplies the invitations.
     pub(crate) renewal: Option<Renewal>,
     /// The publications for which a `Pending` exists.
@@ -46,20 +51,28 @@ pub(crate) struct State {
 
 impl Driver {
     /// `stations` has the addresses as the program wrote them.
-    pub(crate) fn start(settings: NodeSettings, stations: Vec<String>) -> Result<Self, StartError> {
+    pub(crate) fn start(
+        settings: NodeSettings,
+        stations: Vec<String>,
+        keeps_epochs: bool,
+    ) -> Result<Self, NodeError> {
         let (context, settings) = settings.split_context();
-        let parts = settings.build()?;
+        let settings = endpoint_settings(settings).dial_timeout(timeouts::CONNECT);
+        // The stored epoch is read only for the first publication, which takes the store's lock.
+        let saved_epoch = keeps_epochs.then_some(0);
+        let clock = Clock::start();
+        let (_, entropy) = generate_seeds().map_err(NodeError::Start)?;
         let state = Mutex::new(State {
-            pump: Pump::new(parts.client),
-            links: Links::new(parts.targets, parts.tls),
-            epochs: Epochs::default(),
+            endpoint: Endpoint::new(settings, saved_epoch, clock.now(), entropy)?,
+            storing: None,
+            views: Vec::new(),
             renewal: None,
             outcomes: BTreeMap::new(),
             is_closed: false,
         });
         Ok(Self(Arc::new(Shared {
             state,
-            clock: parts.clock,
+            clock,
             context,
             stations,
         })))
@@ -92,27 +105,26 @@ impl Driver {
     pub(crate) fn close(&self) {
         let (now, mut state) = (self.now(), self.lock());
         if !std::mem::replace(&mut state.is_closed, true) {
-            state.pump.client_mut().close(now);
+            state.endpoint.close(now);
         }
+    }
+
+    /// Passes the event of a socket to the endpoint. A turn must follow.
+    pub(crate) fn handle_input(&self, input: impl FnOnce(&mut Endpoint, Now)) {
+        let (host, state) = (self.host_now(), &mut *self.lock());
+        // After a stall, the input may hold a refusal of an invitation that has ended meanwhile.
+        if let Some(renewal) = &state.renewal {
+            renewal.expect_token(host, state.endpoint.client_mut());
+        }
+        let now = state.corrected(host);
+        input(&mut state.endpoint, now);
     }
 
     /// Does all work that is due. Returns the time until the next turn, or `None` after the end.
     pub(crate) fn turn(&self, sockets: &Sockets) -> Option<Duration> {
-        let backlogs = Vec::from_iter((0..self.stations().len()).map(|at| sockets.backlog(at)));
-        let mut state = self.lock();
-        let deadline = state.turn(self.host_now(), &backlogs);
-        let orders = state.links.take_orders();
-        drop(state);
-        for (station, order) in orders {
-            match order {
-                Order::Dial => sockets.dial(station),
-                Order::HangUp => sockets.hang_up(station),
-                Order::Write(bytes) => {
-                    let parts = bytes.chunks(MAX_WEBSOCKET_WRITE);
-                    parts.for_each(|part| sockets.write(station, part));
-                }
-            }
-        }
+        let mut orders = Orders::new(sockets, self.stations().len());
+        let deadline = self.lock().turn(self.host_now(), &mut orders);
+        orders.carry_out(sockets);
         deadline.map(|deadline| self.0.clock.until(deadline))
     }
 }
@@ -123,31 +135,19 @@ impl State {
         renewal.map_or(host, |renewal| renewal.correction.apply(host))
     }
 
-    fn turn(&mut self, host: Now, backlogs: &[usize]) -> Option<Instant> {
-        // After a stall, the input may hold a refusal of an invitation that has ended meanwhile.
-        if let Some(renewal) = &self.renewal {
-            renewal.expect_token(host, self.pump.client_mut());
-        }
-        let now = self.corrected(host);
-        for station in self.links.stations() {
-            let backlog = backlogs[index(station)];
-            self.links.read(&mut self.pump, now, station, backlog);
-        }
+    fn turn(&mut self, host: Now, orders: &mut Orders) -> Option<Instant> {
         if let Some(renewal) = &mut self.renewal {
-            renewal.watch_clocks(host, self.pump.client_mut());
+            renewal.watch_clocks(host, self.endpoint.client_mut());
         }
         let now = self.corrected(host);
-        let Self { pump, links, .. } = self;
+        let mut is_refused = false;
         let deadline = loop {
-            let step = pump.poll(now);
-            if let (Step::Other(action), Some(renewal)) = (&step, &mut self.renewal)
-                && refuses_membership(action)
-            {
-                renewal.schedule.handle_refusal(now.mono);
-            }
+            let step = self.endpoint.poll_links(now);
+            is_refused |= matches!(&step, Step::Other(action) if refuses_membership(action));
             match step {
-                Step::Close(station) => links.hang_up(station),
-                Step::Dial(station) => links.dial(pump, now, station),
+                Step::Close(station) => orders.hang_up(station),
+                Step::Dial(station, ..) => orders.dial(station),
+                Step::Finished => return None,
                 Step::Other(Action::Settle { ticket, outcome }) => {
                     if let Some(awaited) = self.outcomes.get_mut(&ticket) {
                         *awaited = Some(outcome);
@@ -156,21 +156,28 @@ impl State {
                 Step::Wait(wait) if wait.wants_write.is_empty() => break wait.deadline,
                 Step::Wait(wait) => break wait.deadline.min(now.mono.saturating_add(WRITE_RETRY)),
                 Step::Write(station, bytes) => {
-                    let count = links.write(station, bytes);
-                    pump.wrote(now, station, count);
+                    let count = orders.write(station, bytes);
+                    self.endpoint.wrote(now, station, count);
                 }
                 // Readers hold their items, so only those of a closed reader come here.
                 _ => {}
             }
         };
-        if self.is_closed && !links.is_any_up() {
-            links.stations().for_each(|station| links.hang_up(station));
-            return None;
+        let Some(renewal) = self.renewal.as_mut().filter(|_| !self.is_closed) else {
+            return Some(deadline);
+        };
+        let client = self.endpoint.client();
+        let mut views = self.views.iter().filter_map(|id| client.view(*id));
+        if is_refused || views.any(lacks_membership) {
+            renewal.schedule.handle_refusal(now.mono);
         }
-        let renewal = self.renewal.as_ref().filter(|_| !self.is_closed);
-        let others = [links.deadline(), renewal.map(|it| it.schedule.deadline())];
-        others.into_iter().fold(Some(deadline), tidings::soonest)
+        Some(deadline.min(renewal.schedule.deadline()))
     }
+}
+
+fn lacks_membership(view: &View) -> bool {
+    view.status() == Status::Refused
+        && view.obstacle() == Some(Obstacle::Station(SubscribeRefusal::NotAllowed))
 }
 
 /// Whether a new invitation could end this refusal.
@@ -191,7 +198,7 @@ impl NodeHandle for Driver {
     fn with_client<R>(&self, call: impl FnOnce(&mut Client, Now) -> R) -> R {
         let mut state = self.lock();
         let now = state.corrected(self.host_now());
-        call(state.pump.client_mut(), now)
+        call(state.endpoint.client_mut(), now)
     }
 }
 
@@ -212,7 +219,7 @@ impl steps::Driver for Driver {
     }
 
     fn lock_client<R>(&self, call: impl FnOnce(&mut Client) -> R) -> R {
-        call(self.lock().pump.client_mut())
+        call(self.lock().endpoint.client_mut())
     }
 
     fn detached(&self) -> ClientRef {
@@ -224,15 +231,15 @@ impl steps::Driver for Driver {
     }
 
     fn try_publish(&self, request: Publish) -> Result<Pending, Refused<Publish>> {
-        let ticket =
-            self.with_client(|client, now| requests::publish(client, now, request, None))?;
+        let now = self.now();
+        let ticket = self.lock().endpoint.try_publish(now, request)?;
         self.lock().outcomes.insert(ticket, None);
         let driver = self.clone();
         Ok(Pending { driver, ticket })
     }
 
     fn tls_faults(&self) -> TlsFaults {
-        self.lock().links.faults
+        self.lock().endpoint.tls_faults()
     }
 }
 

@@ -9,7 +9,7 @@ use tidings_common::{NodeError, StartError, secrets};
 use wasm_bindgen::prelude::*;
 
 use crate::bridge::{new_error, notice};
-use crate::links::WEBSOCKET_FAILED;
+use crate::sockets::WEBSOCKET_FAILED;
 
 /// Refuses the contents of a secret file as the name of an entry, which a store's errors quote.
 #[wasm_bindgen(js_name = refuseSecret)]

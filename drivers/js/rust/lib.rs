@@ -1,6 +1,6 @@
 //! The WebAssembly module of the npm package `tidings`.
 //!
-//! It runs the core's pump, and the steps of `tidings_common::node`. The TypeScript in `src` owns
+//! It runs an `Endpoint`, and the steps of `tidings_common::node`. The TypeScript in `src` owns
 //! the sockets and the timers, and polls the steps.
 
 #![cfg(feature = "bindings")]
@@ -14,14 +14,15 @@
 mod bridge;
 mod calls;
 mod driver;
-mod epochs;
 mod errors;
+mod facts;
 mod invite;
 mod key;
-mod links;
+mod latest;
 mod node;
 mod payload;
 mod reader;
 mod renewal;
+mod sockets;
 mod step;
 mod target;

@@ -8,6 +8,7 @@ use tidings_common::NodeError;
 use tidings_common::files::NodeConfig;
 use tidings_common::node::{self as steps, Driver as _, Log};
 use tidings_common::requests::NodeHandle;
+use tidings_tls::internal::Plumbing as _;
 use wasm_bindgen::prelude::*;
 
 use crate::bridge::{Sockets, warn};
@@ -16,6 +17,7 @@ use crate::errors::Failure;
 use crate::key::Key;
 use crate::payload::Value;
 use crate::renewal::{Admission, Renewal, latest_station_clock};
+use crate::sockets::DIAL_FAILURES;
 use crate::step::{Step, until};
 use crate::target::Target;
 
@@ -48,12 +50,8 @@ impl Node {
                 Some(millis) => config.probe_every(duration(millis)),
                 None => config,
             })
-            .configure(|config| match keeps_epochs {
-                true => config.keep_epochs_in_blocks(steps::stored::BLOCK),
-                false => config,
-            })
             .log_with(Log::to(|_, text| warn(&text.to_string())));
-        let node = Driver::start(settings, target.addresses())?;
+        let node = Driver::start(settings, target.addresses(), keeps_epochs)?;
         let now = node.host_now();
         match target.admission(id, (!renews).then_some(now.wall))? {
             Some(first) if renews => {
@@ -119,9 +117,11 @@ impl Node {
                 "the answer is no invitation to the same group; open a new node for it",
             ));
         };
-        let State { pump, renewal, .. } = &mut *self.0.lock();
+        let State {
+            endpoint, renewal, ..
+        } = &mut *self.0.lock();
         if let Some(renewal) = renewal {
-            renewal.handle_answer(self.0.host_now(), pump.client_mut(), new);
+            renewal.handle_answer(self.0.host_now(), endpoint.client_mut(), new);
         }
         Ok(())
     }
@@ -173,25 +173,39 @@ impl Node {
         Ok(Step::new(offer(node, request, is_submission)))
     }
 
+    /// Like `offer`, for the publication that clears a topic.
+    pub fn clear(&self, topic: &str) -> Result<Step, Failure> {
+        let request = steps::clearing(&self.0, topic)?;
+        Ok(Step::new(offer(self.0.clone(), request, false)))
+    }
+
     /// Whether a publication waits for `reserveEpochs` and `epochsKept`.
     #[wasm_bindgen(js_name = wantsEpochs)]
     pub fn wants_epochs(&self) -> bool {
-        self.0.lock().epochs.is_wanted()
+        self.0.lock().endpoint.wanted_epoch().is_some()
     }
 
     /// Takes the content of the store's entry `name`, and returns the next one.
     #[wasm_bindgen(js_name = reserveEpochs)]
     pub fn reserve_epochs(&self, name: &str, stored: &str) -> Result<String, Failure> {
-        let wall = self.0.now().wall;
-        let reserved = self.0.lock().epochs.reserve(wall, stored);
-        reserved.map_err(|why| Failure::stored(name, why))
+        let stored = steps::stored::parse_epoch(stored.as_bytes());
+        let stored = stored.map_err(|why| Failure::stored(name, why))?;
+        let mut state = self.0.lock();
+        state.storing = state.endpoint.wanted_epoch();
+        let bound = state.storing.as_mut().map_or(stored, |reservation| {
+            reservation.raise_above(stored);
+            reservation.bound()
+        });
+        Ok(format!("{bound}\n"))
     }
 
     /// Reports that the store has the result of `reserveEpochs`.
     #[wasm_bindgen(js_name = epochsKept)]
     pub fn epochs_kept(&self) {
-        let State { pump, epochs, .. } = &mut *self.0.lock();
-        epochs.confirm(pump.client_mut());
+        let mut state = self.0.lock();
+        if let Some(reservation) = state.storing.take() {
+            state.endpoint.epoch_stored(reservation);
+        }
     }
 
     pub fn flush(&self) -> Step {
@@ -214,17 +228,23 @@ impl Node {
     }
 
     pub fn opened(&self, station: u16) {
-        self.0.lock().links.opened(StationRef(station));
+        self.0.handle_input(|endpoint, now| {
+            // If the endpoint no longer wants the socket, the next dial or the end closes it.
+            endpoint.connected(now, StationRef(station)).ok();
+        });
     }
 
     pub fn received(&self, station: u16, bytes: &[u8]) {
-        self.0.lock().links.received(StationRef(station), bytes);
+        self.0
+            .handle_input(|endpoint, now| endpoint.received(now, StationRef(station), bytes));
     }
 
     pub fn ended(&self, station: u16, reason: &str) {
-        let now = self.0.now();
-        let State { pump, links, .. } = &mut *self.0.lock();
-        links.ended(pump, now, StationRef(station), reason);
+        let reason = DIAL_FAILURES.into_iter().find(|known| *known == reason);
+        self.0.handle_input(|endpoint, now| match reason {
+            Some(reason) => endpoint.failed(now, StationRef(station), reason),
+            None => endpoint.disconnected(now, StationRef(station)),
+        });
     }
 }
 
@@ -247,8 +267,10 @@ async fn offer(node: Driver, request: Publish, is_submission: bool) -> Result<Js
         let Err(NodeError::Refused(Refusal::EpochNotKept { epoch })) = offered else {
             return Ok(offered?.map_or(JsValue::NULL, |sent| outcome(node, sent).into()));
         };
-        node.lock().epochs.want(epoch);
-        until(|| (node.is_closed() || !node.lock().epochs.is_wanted()).then_some(())).await;
+        let now = node.now();
+        node.lock().endpoint.want_epoch(now, epoch);
+        let is_stored = || node.lock().endpoint.wanted_epoch().is_none();
+        until(|| (node.is_closed() || is_stored()).then_some(())).await;
     }
 }
 

@@ -1,24 +1,23 @@
 //! Readers. `tidings_common::node` has their steps, and `src/position.ts` stores their positions.
 
 use std::cell::Cell;
-use std::fmt::Display;
 use std::time::Duration;
 
 use js_sys::{Array, Uint8Array};
 use tidings::code::SubscribeRefusal::NotAllowed;
 use tidings::reader::SavePace;
-use tidings::{Delivery, Item, NodeId, Notice, Sources, Start, WallMs};
+use tidings::{Item, Notice, Sources, Start, WallMs};
 use tidings_common::formats::parse;
 use tidings_common::node::{Driver as _, Reading, stored};
 use tidings_common::requests::{NodeHandle, SubscriptionReader};
 use tidings_common::{NodeError, Read};
 use wasm_bindgen::prelude::*;
 
-use crate::bridge::{new_fact, notice};
+use crate::bridge::notice;
 use crate::driver::{Driver, State};
 use crate::errors::Failure;
+use crate::facts::Facts;
 use crate::node::Node;
-use crate::payload::Value;
 use crate::renewal::Renewal;
 use crate::step::{Step, until};
 
@@ -30,9 +29,7 @@ pub struct Reader {
     pace: Cell<SavePace>,
     /// The notice of a refusal that a new invitation may yet end.
     withheld: Option<Item>,
-    topic: LastText<String>,
-    publisher: LastText<NodeId>,
-    name: LastText<String>,
+    facts: Facts,
 }
 
 /// What has become of a station's refusal.
@@ -45,38 +42,20 @@ enum Standing {
     Renewing,
 }
 
-/// A value of the last fact, and its string. Most facts repeat it, and a new string is costly.
-struct LastText<T>(Option<T>, JsValue);
-
-impl<T: Display> LastText<T> {
-    fn new() -> Self {
-        Self(None, JsValue::UNDEFINED)
-    }
-
-    fn of<V: ToOwned<Owned = T> + ?Sized>(&mut self, value: &V) -> &JsValue
-    where
-        T: PartialEq<V>,
-    {
-        if self.0.as_ref().is_none_or(|last| last != value) {
-            self.1 = self.0.insert(value.to_owned()).to_string().into();
-        }
-        &self.1
-    }
-}
-
 #[wasm_bindgen]
 impl Reader {
     /// The step whose result is a reader that a station has accepted.
     ///
-    /// `since` is `"start"`, `"last"` or Unix milliseconds. `position` is `null` in the first run
-    /// of a reader that resumes. `proof` has the start and the end that tallies must prove, in Unix
-    /// milliseconds. 0 requires the beginning, and no end.
+    /// Times are in Unix milliseconds. `since` is `"start"`, `"last"` or a time, and `end` is a
+    /// time, or `true` for the present. `position` is `null` in the first run of a reader that
+    /// resumes. `proof` has the start and the end that tallies must prove. There, 0 requires the
+    /// beginning, and no end.
     pub fn start(
         node: &Node,
         filter: &str,
         from: JsValue,
         since: JsValue,
-        until_now: bool,
+        end: JsValue,
         position: JsValue,
         proof: Option<Vec<f64>>,
     ) -> Result<Step, Failure> {
@@ -97,17 +76,20 @@ impl Reader {
             };
             read = read.complete_from(time(from)).complete_until(time(until));
         }
-        let starting = if until_now { read.until_now() } else { read }.subscribe()?;
+        read = match end.as_f64() {
+            Some(millis) => read.until(Start::Time(WallMs::new(millis as u64))),
+            None if end.as_bool() == Some(true) => read.until_now(),
+            None => read,
+        };
+        let starting = read.subscribe()?;
         let (node, reading) = (starting.node, starting.reading);
-        node.lock().pump.hold_items(reading.id(), true);
+        node.lock().endpoint.hold_items(reading.id(), true);
         let mut reader = Self {
             node,
             reading,
             pace: Cell::default(),
             withheld: None,
-            topic: LastText::new(),
-            publisher: LastText::new(),
-            name: LastText::new(),
+            facts: Facts::new(),
         };
         Ok(Step::new(async move {
             loop {
@@ -152,7 +134,7 @@ impl Reader {
                 Some(item) => self.reading.fact(item),
             };
             if let Some(delivery) = item.map_err(|error| Failure::of(error, stations))? {
-                return self.fact(&delivery);
+                return self.facts.convert(&delivery);
             }
         }
     }
@@ -198,11 +180,16 @@ impl Reader {
 impl Reader {
     /// Lets a node that renews ask for an invitation, because a station has refused this reader.
     fn handle_refusal(&self) -> Standing {
-        let State { pump, renewal, .. } = &mut *self.node.lock();
+        let State {
+            endpoint, renewal, ..
+        } = &mut *self.node.lock();
         let Some(Renewal { schedule, .. }) = renewal else {
             return Standing::Refused;
         };
-        if !pump.client_mut().is_refused_on_a_link(self.reading.id()) {
+        if !endpoint
+            .client_mut()
+            .is_refused_on_a_link(self.reading.id())
+        {
             return Standing::Past;
         }
         schedule.handle_refusal(self.node.host_now().mono);
@@ -211,32 +198,12 @@ impl Reader {
             false => Standing::Refused,
         }
     }
-
-    fn fact(&mut self, fact: &Delivery) -> Result<JsValue, Failure> {
-        let Value(payload) = fact.decode().map_err(NodeError::Payload)?;
-        let flags = [fact.late(), fact.historic(), fact.sealed(), fact.anycast()];
-        let name = fact.name().map(|name| self.name.of(name));
-        Ok(new_fact(
-            self.topic.of(fact.topic()),
-            payload,
-            fact.payload(),
-            self.publisher.of(&fact.publisher()),
-            name.unwrap_or(&JsValue::UNDEFINED),
-            fact.epoch().map(|epoch| epoch as f64),
-            fact.seq() as f64,
-            fact.published_at().as_millis() as f64,
-            flags
-                .into_iter()
-                .rev()
-                .fold(0, |bits, flag| bits << 1 | u8::from(flag)),
-        ))
-    }
 }
 
 impl Drop for Reader {
     fn drop(&mut self) {
         let id = self.reading.id();
-        self.node.lock().pump.hold_items(id, false);
+        self.node.lock().endpoint.hold_items(id, false);
         let rest = SubscriptionReader::new(id);
         self.node.with_client(|client, now| rest.close(client, now));
     }
@@ -249,7 +216,7 @@ fn refuses_membership(item: &Item) -> bool {
     matches!(**notice, Notice::SubscriptionRefused { reason, .. } if reason == NotAllowed)
 }
 
-fn sources(value: &JsValue) -> Result<Sources, Failure> {
+pub(crate) fn sources(value: &JsValue) -> Result<Sources, Failure> {
     let invalid = || {
         Failure::invalid(
             r#"sources must be "open", "invited", "members", "org:NAME" or an array of node ids"#,

@@ -4,6 +4,7 @@ use tidings::crypto::SecretKey;
 use tidings::grant::Grant;
 use tidings::{NodeId, WallMs};
 use tidings_common::files::NodeConfig;
+use tidings_common::internal::settings_without_files;
 use tidings_common::{NodeError, NodeSettings, StationAddress, WebSocketAddress};
 use tidings_json::Invitation;
 use wasm_bindgen::prelude::*;
@@ -89,15 +90,10 @@ impl Target {
 }
 
 impl Target {
-    /// `NodeConfig::subscriber` would link the readers of files into the module.
-    pub(crate) fn settings(&self, key: SecretKey) -> Result<NodeSettings, Failure> {
-        let mut settings = NodeSettings::new(key).configure(|config| self.config.core(config));
-        for station in &self.stations {
-            settings = settings
-                .station(&station.link)
-                .map_err(NodeError::Address)?;
-        }
-        Ok(settings)
+    pub(crate) fn settings(&self, key: SecretKey) -> Result<NodeSettings, NodeError> {
+        let mut config = self.config.clone();
+        config.stations = Vec::from_iter(self.stations.iter().map(|one| one.link.clone()));
+        settings_without_files(&config, key).map_err(NodeError::Address)
     }
 
     /// What the invitation gives to `node` at the time `at`, or else at its own date. `None` for an

@@ -2,6 +2,7 @@
 
 import { TidingsError, type ErrorCode } from "./errors.js";
 import { Cbor, type Fact, type Notice, type Payload } from "./items.js";
+import type { Change, Status } from "./latest.js";
 
 export { warn } from "./errors.js";
 export type { Sockets } from "./sockets.js";
@@ -43,6 +44,19 @@ export function newNotice(line: string, text: string, isLoss: boolean): Notice {
     name === "from" || name === "to" || name === "until" ? date(value as number) : value,
   ]);
   return { ...(Object.fromEntries(fields) as Notice), isLoss, text };
+}
+
+export function newChange(kind: Change["kind"], subject: unknown): Change {
+  switch (kind) {
+    case "set":
+      return { kind, topic: (subject as Fact).topic, fact: subject as Fact };
+    case "removed":
+      return { kind, topic: subject as string };
+    case "loss":
+      return { kind, notice: subject as Notice };
+    case "status":
+      return { kind, status: subject as Status };
+  }
 }
 
 export function newMap(items: unknown[]): unknown {

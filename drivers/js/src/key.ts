@@ -1,4 +1,4 @@
-/** A key in a store, and its epochs. `rust/epochs.rs` chooses the numbers. */
+/** A key in a store, and its epochs. The module's endpoint chooses the numbers. */
 
 import type { Engine } from "./engine.js";
 import { closed } from "./errors.js";

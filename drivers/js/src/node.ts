@@ -5,6 +5,7 @@ import type { Engine } from "./engine.js";
 import { closed } from "./errors.js";
 import { Cbor, type Payload } from "./items.js";
 import type { StoredKey } from "./key.js";
+import { Latest, type LatestOptions } from "./latest.js";
 import * as native from "./native.js";
 import { Opaque } from "./opaque.js";
 import { Outbox } from "./outbox.js";
@@ -52,7 +53,7 @@ export class Node extends Opaque implements AsyncDisposable {
   readonly #key: StoredKey | undefined;
   readonly #outbox: Outbox;
   readonly #parts = new Parts();
-  /** The number of `send` calls without an outcome. */
+  /** The number of `send` and `clear` calls without an outcome. */
   #sending = 0;
   #closing: Promise<void> | undefined;
 
@@ -83,16 +84,18 @@ export class Node extends Opaque implements AsyncDisposable {
    * any other error, nothing was sent. An aborted call may have sent.
    */
   async send(topic: string, payload: unknown, options: SendOptions = {}): Promise<Accepted> {
-    const offered = this.#offer(topic, payload, options, false);
-    this.#sending += 1;
-    try {
-      const outcome = (await offered) as native.Step;
-      const subscribers = await this.#engine.run<number | null>(outcome, options.signal);
-      return { routed: subscribers !== null, subscribers: subscribers ?? 0 };
-    } finally {
-      this.#sending -= 1;
-      if (this.#closing) this.#engine.wake();
-    }
+    return this.#accepted(this.#offer(topic, payload, options, false), options.signal);
+  }
+
+  /**
+   * Removes a topic's value from every {@link latest} view that accepts this node. Readers get a
+   * fact whose payload is `null`. The call waits and rejects like {@link send}.
+   */
+  async clear(topic: string, options: Abortable = {}): Promise<Accepted> {
+    checkOptions(options, ["signal"]);
+    this.#checkOpen();
+    const step = this.#engine.node.clear(text("the topic", topic));
+    return this.#accepted(this.#outbox.offer(step, options.signal), options.signal);
   }
 
   /**
@@ -123,6 +126,18 @@ export class Node extends Opaque implements AsyncDisposable {
       text("the filter", filter),
       options,
     );
+  }
+
+  /**
+   * Returns a view of each topic's current value, once it has loaded them. It rejects like
+   * {@link read}. Nothing checks that payloads are a `T`.
+   */
+  async latest<T = Payload>(filter: string, options: LatestOptions): Promise<Latest<T>> {
+    checkOptions(options, ["sources", "signal"]);
+    this.#checkOpen();
+    const [engine, { sources, signal }] = [this.#engine, options];
+    const step = native.Latest.start(engine.node, text("the filter", filter), sources);
+    return new Latest(engine, this.#parts, await engine.run(step, signal), signal);
   }
 
   /** Sends an encrypted request to the node with the id `target`, and returns the reply. */
@@ -203,6 +218,18 @@ export class Node extends Opaque implements AsyncDisposable {
   async #flush(signal: AbortSignal | undefined, afterOffers = true): Promise<void> {
     if (afterOffers) await this.#outbox.drained(signal);
     await this.#engine.run(this.#engine.node.flush(), signal);
+  }
+
+  async #accepted(offered: ReturnType<Outbox["offer"]>, signal?: AbortSignal): Promise<Accepted> {
+    this.#sending += 1;
+    try {
+      const outcome = (await offered) as native.Step;
+      const subscribers = await this.#engine.run<number | null>(outcome, signal);
+      return { routed: subscribers !== null, subscribers: subscribers ?? 0 };
+    } finally {
+      this.#sending -= 1;
+      if (this.#closing) this.#engine.wake();
+    }
   }
 
   #checkOpen(): void {

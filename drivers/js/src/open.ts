@@ -35,6 +35,9 @@ export interface OpenOptions extends Abortable {
   wasm?: WasmSource | undefined;
 }
 
+/** These are short, because a visitor whom the site refuses waits for all of them. */
+const RETRY_PAUSES_MS = [500, 1500];
+
 const OPTIONS = [
   "key",
   "store",
@@ -51,7 +54,8 @@ const OPTIONS = [
  *
  * A function as the target gets the node's id and returns its invitation, such as the result of
  * `invite` at its site. The key then never leaves this host. The node calls the function
- * again at two thirds of the invitation's life, after a sleep and after a refusal.
+ * again at two thirds of the invitation's life, after a sleep and after a refusal. If the
+ * first call fails, `open` tries twice more within two seconds, and then rejects with that error.
  */
 export async function open(
   target: Target | ((id: string) => Target | Promise<Target>),
@@ -95,9 +99,11 @@ async function start(
   try {
     if (invite) {
       key = stored ? await stored.load(true) : native.Key.fresh();
-      target = await abortable(invite(key.id()), options.signal);
+      const [id, { signal }] = [key.id(), options];
+      parsed = await withRetries(async () => parse(await abortable(invite(id), signal)), signal);
+    } else {
+      parsed = parse(target);
     }
-    parsed = parse(target);
     key ??= await stored?.load(!parsed.isInvitation());
     // The node takes the key over, also if it fails.
     const own = key ?? parsed.key();
@@ -110,6 +116,19 @@ async function start(
     key?.free();
     parsed?.free();
   }
+}
+
+/** Repeats the request for the first invitation, so that a site's brief failure ends no page. */
+async function withRetries<T>(request: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+  for (const pause of RETRY_PAUSES_MS) {
+    try {
+      return await request();
+    } catch {
+      signal?.throwIfAborted();
+      await abortable(new Promise((resolve) => setTimeout(resolve, pause)), signal);
+    }
+  }
+  return request();
 }
 
 /** @internal */

@@ -1,4 +1,4 @@
-/** What readers and services share: they close with their node or their signal. */
+/** What readers, views and services share: they close with their node or their signal. */
 
 import { messageOf, warn } from "./errors.js";
 
@@ -6,7 +6,7 @@ export interface Part {
   close(): Promise<void>;
 }
 
-/** The open readers and services of a node. */
+/** The open readers, views and services of a node. */
 export class Parts {
   readonly #open = new Map<Part, () => void>();
 

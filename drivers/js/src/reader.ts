@@ -27,6 +27,11 @@ export interface ReadOptions {
   /** Ends the reader when it has had what the stations held at its start. */
   untilNow?: boolean | undefined;
   /**
+   * Like `untilNow`, but only with the facts that were published before this time. Without `since`,
+   * the reader begins at the start. It excludes `last`, `complete` and a position.
+   */
+  until?: Date | undefined;
+  /**
    * Checks the stream against the publishers' tallies, so that no station can hide a fact. With
    * `untilNow` or a date, each listed or seen publisher needs a proof when the history ends. A date
    * is the time that the proof must reach.
@@ -47,6 +52,7 @@ const OPTIONS = [
   "since",
   "last",
   "untilNow",
+  "until",
   "complete",
   "completeFrom",
   "resume",
@@ -65,7 +71,7 @@ export class Reader<T = Payload>
   readonly #resumes: boolean;
   #reader: native.Reader | undefined;
   #position: { saver: PositionSaver; release: () => void } | undefined;
-  /** Whether an end would cut the history of `untilNow` short. */
+  /** Whether an end would cut the history of `untilNow` or `until` short. */
   #isIncomplete: boolean;
   #closing: Promise<void> | undefined;
 
@@ -79,7 +85,7 @@ export class Reader<T = Payload>
   ): Promise<Reader> {
     checkOptions(options, OPTIONS);
     const { sources, resume, resumeFrom, signal } = options;
-    const [since, untilNow] = [start(options), flag("untilNow", options.untilNow)];
+    const [since, until] = [start(options), end(options)];
     const ends = proof(options);
     // A database returns `undefined` in the first run.
     let position: Uint8Array | null | undefined = "resumeFrom" in options ? null : undefined;
@@ -97,15 +103,7 @@ export class Reader<T = Payload>
             ? null
             : native.Reader.storedPosition(engine.node, filter, entry.name, stored);
       }
-      const step = native.Reader.start(
-        engine.node,
-        filter,
-        sources,
-        since,
-        untilNow,
-        position,
-        ends,
-      );
+      const step = native.Reader.start(engine.node, filter, sources, since, until, position, ends);
       const accepted = await engine.run<native.Reader>(step, signal);
       reader = new Reader(engine, parts, accepted, position !== undefined, options);
       if (entry && release) {
@@ -141,7 +139,7 @@ export class Reader<T = Payload>
     this.#reader = reader;
     this.#resumes = resumes;
     this.#signal = options.signal;
-    this.#isIncomplete = options.untilNow ?? false;
+    this.#isIncomplete = end(options) !== false;
   }
 
   /**
@@ -258,6 +256,12 @@ function start(options: ReadOptions): string | number | undefined {
   }
   if (since === undefined || since === "start") return since;
   return millis(since, 'since must be "start" or a valid Date');
+}
+
+/** The end in Unix milliseconds, or else whether the reader ends at the present. */
+function end({ until, untilNow }: ReadOptions): number | boolean {
+  const endsNow = flag("untilNow", untilNow);
+  return until === undefined ? endsNow : millis(until, "until must be a valid Date");
 }
 
 function proof({ complete, completeFrom }: ReadOptions): Float64Array | undefined {

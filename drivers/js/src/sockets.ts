@@ -46,8 +46,14 @@ export class Sockets {
   }
 
   dial(station: number): void {
+    let hasOpened = false;
     const socket = this.#dials[station]?.((event) => {
-      if (this.#sockets[station] === socket) this.#report(station, event);
+      if (this.#sockets[station] !== socket) return;
+      if (event.kind === "opened") hasOpened = true;
+      if (event.kind === "ended") this.hangUp(station);
+      // The other reasons explain why a socket has not opened.
+      const isBroken = event.kind === "ended" && hasOpened;
+      this.#report(station, isBroken ? { kind: "ended", reason: "io" } : event);
     });
     this.#sockets[station] = socket;
   }

@@ -1,11 +1,10 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
-import { connect, createServer } from "node:net";
 import { after, before, describe, it } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { admit, launch, profile, serveFiles, visit } from "../support/browser.js";
-import { defer, eventually, range } from "../support/processes.js";
+import { eventually, range } from "../support/processes.js";
+import { relay } from "../support/relay.js";
 import { history, opened, realm, station } from "../support/stations.js";
 
 import { invite as sign } from "tidings";
@@ -32,19 +31,6 @@ async function follow(invitation) {
       else if (item.isLoss || /refused|delayed/.test(item.notice)) seen.push(item.reason);
     }
   })();
-}
-
-/** A relay whose connections can go silent, as after a change of network. */
-async function relay(t, port) {
-  const sockets = [];
-  const server = createServer((near) => {
-    const far = connect(port, "127.0.0.1");
-    sockets.push(...[near, far].map((socket) => socket.on("error", () => {})));
-    near.pipe(far).pipe(near);
-  });
-  await once(server.listen(0, "127.0.0.1"), "listening");
-  defer(t, () => (sockets.forEach((socket) => socket.destroy()), server.close()));
-  return { port: server.address().port, silence: () => sockets.forEach((one) => one.unpipe()) };
 }
 
 describe("a page that stays open", { concurrency: 3 }, () => {

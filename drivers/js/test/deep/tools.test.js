@@ -115,6 +115,9 @@ describe("the package connects", () => {
     await shell(invites.at(-1).replace("'3.6 bar'", `'{"ns": 1798444800000000001}' --json`));
     await page.getByText('{"ns":"1798444800000000001"}').waitFor();
     assert.equal(await page.locator("p").count(), 1);
+    await shell(invites.at(-1).replace("-m '3.6 bar'", "--clear"));
+    await page.locator("p").waitFor({ state: "detached" });
+    await page.getByText("live").waitFor();
     await team.revoke("site");
     await page.getByText(/not_allowed/).waitFor();
   });

@@ -6,17 +6,23 @@ import { defer, freePort, PATIENCE, run, scratch, start, TIDINGS } from "./proce
 import { open } from "tidings";
 
 /** A server that can be killed and started again on the same ports. */
-async function serve(t, folder, args, ready, scheme) {
+async function serve(t, folder, args, ready, scheme, env) {
   const [port, webSocketPort] = [await freePort(), await freePort()];
   const listen = ["--listen", `${scheme}://127.0.0.1:${port}`];
   const server = {
     folder,
+    env,
     webSocketPort,
-    command: (args, input) => run(TIDINGS, args, { cwd: folder, input }),
+    command: (args, input) => run(TIDINGS, args, { cwd: folder, env: server.env, input }),
     kill: () => server.process.kill(),
+    async restart(env) {
+      await server.process.kill("SIGTERM");
+      server.env = env;
+      await server.start();
+    },
     async start() {
       const all = [...args, ...listen, "--websocket", `127.0.0.1:${webSocketPort}`];
-      server.process = start(t, TIDINGS, all, { cwd: folder });
+      server.process = start(t, TIDINGS, all, { cwd: folder, env: server.env });
       await server.process.expect(ready);
     },
   };
@@ -36,9 +42,9 @@ export function station(t, { scheme = "tcp", flags = [], folder = scratch(t) } =
 }
 
 /** A private realm with the group `demo/acme`. */
-export async function realm(t, { flags = [] } = {}) {
+export async function realm(t, { flags = [], env } = {}) {
   const args = ["up", "team", "--group", "demo/acme", ...flags];
-  const server = await serve(t, scratch(t), args, /group demo\/acme is ready/, "tcp");
+  const server = await serve(t, scratch(t), args, /group demo\/acme is ready/, "tcp", env);
   server.invite = (...flags) => server.command(["invite", "team", "--json", ...flags]);
   server.revoke = (id) => server.command(["invite", "team", "--revoke", id]);
   return server;

@@ -3,7 +3,7 @@
 import { open } from "tidings";
 
 import { SPAN_MS } from "./series.js";
-import { showFact, showFailure, showLinks, showNotice, useClock } from "./view.js";
+import * as view from "./view.js";
 
 /** @param {string} id */
 async function invite(id) {
@@ -12,23 +12,37 @@ async function invite(id) {
   return response.text();
 }
 
-try {
-  const node = await open(invite, { onLinks: showLinks });
-  // The visitor's clock may be wrong.
-  useClock(() => node.now());
+/**
+ * The cards show the current value of each topic.
+ * @param {import("tidings").Node} node
+ */
+async function followValues(node) {
+  const state = await node.latest("demo/acme/**", { sources: "invited" });
+  for await (const change of state) {
+    if (change.kind === "set") view.showValue(change.fact);
+    else if (change.kind === "removed") view.removeValue(change.topic);
+    else if (change.kind === "loss") view.showNotice(change.notice);
+    else view.showStatus(state);
+  }
+}
+
+/**
+ * The plots show every fact of the last minutes.
+ * @param {import("tidings").Node} node
+ */
+async function followHistory(node) {
   const since = new Date(node.now().getTime() - SPAN_MS);
-
-  // The topics that have been silent since before the plots begin.
-  const last = await node.read("demo/acme/**", { sources: "invited", last: true, untilNow: true });
-  for await (const item of last) {
-    if (item.notice === undefined && item.publishedAt < since) showFact(item);
-    else if (item.notice !== undefined && item.isLoss) showNotice(item);
-  }
-
   for await (const item of await node.read("demo/acme/**", { sources: "invited", since })) {
-    if (item.notice === undefined) showFact(item);
-    else showNotice(item);
+    if (item.notice === undefined) view.plotFact(item);
+    else view.showNotice(item);
   }
+}
+
+try {
+  const node = await open(invite, { onLinks: view.showLinks });
+  // The visitor's clock may be wrong.
+  view.useClock(() => node.now());
+  await Promise.all([followValues(node), followHistory(node)]);
 } catch (error) {
-  showFailure(String(error));
+  view.showFailure(String(error));
 }

@@ -23,6 +23,7 @@ export class Series {
    */
   plot(now, gaps) {
     const points = this.#points.filter(({ time }) => time > now - SPAN_MS);
+    points.sort((one, other) => one.time - other.time);
     const values = points.map(({ value }) => value);
     const [low, high] = [Math.min(...values), Math.max(...values)];
     const x = (/** @type {number} */ time) => (WIDTH * (1 - (now - time) / SPAN_MS)).toFixed(1);

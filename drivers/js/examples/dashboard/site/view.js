@@ -12,8 +12,10 @@ const COLOURS = 6;
 const SILENCE_MS = 5000;
 const LINK_TEXTS = { up: "Link up", connecting: "Connecting", down: "Link down" };
 
-/** @type {Map<string, {card: HTMLElement, series: Series, time: number}>} */
+/** @type {Map<string, {card: HTMLElement, time: number}>} */
 const topics = new Map();
+/** @type {Map<string, Series>} */
+const plots = new Map();
 /** @type {Map<string, {row: HTMLTableRowElement, count: number, time: number}>} */
 const publishers = new Map();
 /** The times in which facts may be missing. @type {[number, number][]} */
@@ -35,16 +37,38 @@ export function showLinks(links) {
   badge.textContent = LINK_TEXTS[link.state] + (link.reason ? `: ${link.reason}` : "");
 }
 
+/** @param {import("tidings").Latest} state */
+export function showStatus({ status, reason }) {
+  find("#stale").hidden = status === "live";
+  find("#stale").textContent = `These values may be out of date: ${reason ?? status}`;
+}
+
 /** @param {import("tidings").Fact} fact */
-export function showFact(fact) {
-  const colour = countPublisher(fact);
+export function plotFact(fact) {
+  const publisher = listPublisher(fact);
+  if (publisher) find("td:nth-child(2)", publisher.row).textContent = String(++publisher.count);
+  const { value } = reading(fact.payload);
+  if (typeof value !== "number") return;
+  // A topic's history can arrive before its card exists.
+  const hasRoom = topics.has(fact.topic) || plots.size < MAX_TOPICS;
+  if (!plots.has(fact.topic) && hasRoom) plots.set(fact.topic, new Series());
+  plots.get(fact.topic)?.add(fact.publishedAt.getTime(), value);
+}
+
+/** @param {string} name */
+export function removeValue(name) {
+  topics.get(name)?.card.remove();
+  topics.delete(name);
+  plots.delete(name);
+}
+
+/** @param {import("tidings").Fact} fact */
+export function showValue(fact) {
   const topic = topics.get(fact.topic) ?? addTopic(fact.topic);
-  // A late fact is older than the one that the card shows.
-  if (!topic || fact.late) return;
+  if (!topic) return;
   const { value, unit } = reading(fact.payload);
   topic.time = fact.publishedAt.getTime();
-  if (typeof value === "number") topic.series.add(topic.time, value);
-  topic.card.dataset.colour = colour;
+  topic.card.dataset.colour = listPublisher(fact)?.row.dataset.colour ?? "";
   find("output", topic.card).textContent = String(value).slice(0, MAX_TEXT);
   find(".unit", topic.card).textContent = unit.slice(0, MAX_TEXT);
   const seal = fact.sealed ? "sealed" : "not sealed";
@@ -69,8 +93,6 @@ export function showNotice(notice) {
   item.append(element("span", describe(notice)));
   find("#notices").prepend(item);
   find("#notices").children[MAX_NOTICES]?.remove();
-  if (notice.notice === "subscription_refused") showFailure(`No more facts arrive: ${notice.text}`);
-  if (notice.notice === "resumed") find("#failure").hidden = true;
   if (!notice.isLoss) return;
   losses += 1;
   find("#losses").dataset.state = "down";
@@ -117,7 +139,7 @@ function addTopic(name) {
   const template = /** @type {HTMLTemplateElement} */ (find("#topic"));
   const card = /** @type {HTMLElement} */ (find("article", template.content).cloneNode(true));
   find("h2", card).textContent = name.replace("demo/acme/", "");
-  const topic = { card, series: new Series(), time: 0 };
+  const topic = { card, time: 0 };
   topics.set(name, topic);
   const sorted = [...topics].sort(([one], [other]) => one.localeCompare(other));
   find("#topics").replaceChildren(...sorted.map(([, { card }]) => card));
@@ -125,28 +147,26 @@ function addTopic(name) {
 }
 
 /**
- * Returns the publisher's colour.
+ * Returns the publisher's entry in the table, unless the table is full.
  * @param {import("tidings").Fact} fact
  */
-function countPublisher(fact) {
+function listPublisher(fact) {
   const { publisher, publishedAt } = fact;
   let known = publishers.get(publisher);
   if (!known && publishers.size >= MAX_PUBLISHERS) {
     showFailure(`Only ${MAX_PUBLISHERS} publishers are listed.`);
-    return "";
+    return undefined;
   }
   if (!known) {
     known = { row: document.createElement("tr"), count: 0, time: 0 };
-    known.row.append(...[who(fact), "", ""].map((text) => element("td", text)));
+    known.row.append(...[who(fact), "0", ""].map((text) => element("td", text)));
     known.row.title = publisher;
     known.row.dataset.colour = String(publishers.size % COLOURS);
     publishers.set(publisher, known);
     find("#publishers").append(known.row);
   }
-  known.count += 1;
   known.time = Math.max(known.time, publishedAt.getTime());
-  find("td:nth-child(2)", known.row).textContent = String(known.count);
-  return known.row.dataset.colour;
+  return known;
 }
 
 function draw() {
@@ -156,10 +176,10 @@ function draw() {
     const isSilent = row.classList.toggle("silent", end - time > SILENCE_MS);
     find("td:last-child", row).textContent = isSilent ? ago(end - time) : clock(new Date(time));
   }
-  for (const { card, series, time } of topics.values()) {
+  for (const [name, { card, time }] of topics) {
     const isSilent = card.classList.toggle("silent", end - time > SILENCE_MS);
     find(".age", card).textContent = isSilent ? ago(end - time) : "";
-    const plot = series.plot(end, gaps);
+    const plot = (plots.get(name) ?? new Series()).plot(end, gaps);
     find(".line", card).setAttribute("d", plot.line);
     find(".gaps", card).setAttribute("d", plot.gaps);
     find(".range", card).textContent = plot.range;

@@ -1,0 +1,59 @@
+import assert from "node:assert/strict";
+import { describe, it } from "node:test";
+
+import { eventually, PATIENCE } from "./support/processes.js";
+import { history, opened, payloads, realm, site, station } from "./support/stations.js";
+
+describe("current state", { concurrency: 3 }, () => {
+  it("follows values and clearings, and keeps the last values when its node closes", async (t) => {
+    const node = await opened(t, (await station(t)).address);
+    await node.send("demo/b", 1);
+    const signal = AbortSignal.timeout(PATIENCE);
+    const state = await node.latest("demo/*", { sources: "open", signal });
+    const fact = state.get("demo/b");
+    assert.deepEqual(await state.changed(), { kind: "set", topic: "demo/b", fact });
+    assert.deepEqual(await state.changed(), { kind: "status", status: "live" });
+
+    await node.send("demo/a", 2);
+    assert.equal((await state.changed()).fact.payload, 2);
+    assert.deepEqual(payloads(state.values()), [2, 1]);
+    await node.clear("demo/b");
+    assert.deepEqual(await state.changed(), { kind: "removed", topic: "demo/b" });
+    assert.equal(state.get("demo/b"), undefined);
+
+    await assert.rejects(node.latest("demo/*", {}), { code: "invalid_argument" });
+    await assert.rejects(node.clear("demo/*"), { code: "invalid_argument" });
+    await node.close();
+    assert.equal(await state.changed(), undefined);
+    assert.deepEqual([state.status, payloads(state.values())], ["offline", [2]]);
+  });
+
+  it("asks for an invitation after a refusal, although nobody takes its changes", async (t) => {
+    const team = await realm(t);
+    const [sender, host] = [await opened(t, await team.invite()), site(team)];
+    const answers = [() => Promise.reject(new Error("502"))];
+    const guest = await opened(t, (id) => (answers.shift() ?? host.invite)(id));
+    const state = await guest.latest("demo/acme/*", { sources: "invited" });
+    host.isDown = true;
+    await team.revoke(guest.id);
+    await eventually(() => state.status === "refused" && state.reason === "not_allowed");
+    await sender.send("demo/acme/a", "meanwhile");
+    host.isDown = false;
+    await eventually(() => state.status === "live");
+    assert.deepEqual([state.reason, payloads(state.values())], [undefined, ["meanwhile"]]);
+  });
+
+  it("a reader with until gets only earlier facts, and ends", async (t) => {
+    const node = await opened(t, (await station(t)).address);
+    await node.send("demo/a", "before");
+    const until = new Date(node.now().getTime() + 1);
+    await eventually(() => node.now() > until);
+    await node.send("demo/a", "after");
+    const facts = await history(node, "demo/a", { until, untilNow: undefined });
+    assert.deepEqual(payloads(facts), ["before"]);
+    for (const wrong of [{ until: 5 }, { until, last: true }, { until, resumeFrom: null }]) {
+      const reading = node.read("demo/a", { sources: "open", ...wrong });
+      await assert.rejects(reading, { code: "invalid_argument", message: /until/ });
+    }
+  });
+});

@@ -1,0 +1,55 @@
+// The network between a page and its station.
+
+import { once } from "node:events";
+import { connect, createServer } from "node:net";
+
+import { defer } from "./processes.js";
+
+/**
+ * A relay to `port`, which delays the station's bytes by `roundTripMs`.
+ *
+ * `roundTrips` is the longest chain of requests and answers on a connection, with TCP's handshake.
+ * It takes every write for a reaction to all that its writer has received, so it is an upper bound.
+ */
+export async function relay(t, port, roundTripMs = 0) {
+  const [sockets, silent] = [[], new Set()];
+  let isCut = false;
+  const server = createServer({ noDelay: true }, (near) => {
+    if (isCut) return near.destroy();
+    const far = connect({ port, host: "127.0.0.1", noDelay: true });
+    sockets.push(...[near, far].map((socket) => socket.on("error", () => {})));
+    const forward = (action) => silent.has(near) || action();
+    const delay = (action) => setTimeout(forward, roundTripMs, action);
+    let [asked, answered] = [1, 1];
+    near.on("data", (bytes) => {
+      asked = answered + 1;
+      forward(() => far.write(bytes));
+    });
+    far.on("data", (bytes) => {
+      const number = asked;
+      delay(() => {
+        network.roundTrips = answered = number;
+        near.write(bytes);
+      });
+    });
+    near.on("close", () => forward(() => far.end()));
+    far.on("close", () => delay(() => near.end()));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const network = {
+    port: server.address().port,
+    roundTrips: 0,
+    /** Leads an address or an invitation through the relay. */
+    divert: (target) => target.replaceAll(`127.0.0.1:${port}`, `127.0.0.1:${network.port}`),
+    /** The present connections pass nothing more, as after a change of network. */
+    silence: () => sockets.forEach((socket) => silent.add(socket)),
+    /** Ends the connections, and refuses new ones until `restore`. */
+    cut() {
+      isCut = true;
+      sockets.forEach((socket) => socket.destroy());
+    },
+    restore: () => void (isCut = false),
+  };
+  defer(t, () => (network.cut(), server.close()));
+  return network;
+}
