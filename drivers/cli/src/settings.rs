@@ -9,6 +9,7 @@ mod defaults;
 pub(crate) mod example;
 pub(crate) mod keep;
 pub(crate) mod node_args;
+mod parsed;
 mod permissions;
 pub(crate) mod prepared;
 pub(crate) mod restart;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use clap::Args;
 use tidings::store::Retention;
 
+use super::parsed::parsed;
 use super::permissions::parse_filter;
 use super::readers::report_error;
-use super::station::parsed;
 use crate::files::tomlfile::{Context, Section};
 use crate::terminal::exit::Failure;
 use crate::values::{parse, realm};

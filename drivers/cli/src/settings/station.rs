@@ -12,6 +12,7 @@ use super::backbone::{BackboneSettings, Host};
 use super::changes::Changes;
 use super::defaults;
 use super::keep::{KeepKeys, KeepSettings, NOT_ON_BACKBONE};
+use super::parsed::parsed;
 use super::readers::{
     Limit, addresses, bounds, file_path, frame, limits, placeholder_key, report_error,
     report_setting,
@@ -279,16 +280,4 @@ fn connection_limits(station: &mut Section<'_>, context: &mut Context<'_>) -> Co
         context.report(&station.key(&key), must);
     }
     limits
-}
-
-/// Reads an optional string and converts it with `parse`.
-pub(super) fn parsed<T>(
-    section: &mut Section<'_>,
-    key: &'static str,
-    context: &mut Context<'_>,
-    parse: fn(&str) -> Result<T, String>,
-) -> Option<T> {
-    let value = parse(&section.text(key, context)?);
-    report_error(context, &section.key(key), value.as_ref().err());
-    value.ok()
 }

@@ -1,0 +1,16 @@
+//! Reads a setting with the parser of its flag.
+
+use super::readers::report_error;
+use crate::files::tomlfile::{Context, Section};
+
+/// Reads an optional string and converts it with `parse`.
+pub(super) fn parsed<T>(
+    section: &mut Section<'_>,
+    key: &'static str,
+    context: &mut Context<'_>,
+    parse: fn(&str) -> Result<T, String>,
+) -> Option<T> {
+    let value = parse(&section.text(key, context)?);
+    report_error(context, &section.key(key), value.as_ref().err());
+    value.ok()
+}
