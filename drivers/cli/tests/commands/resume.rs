@@ -62,7 +62,8 @@ fn runs_stopped_by_signals_write_every_fact_once() {
         let publisher = scope.spawn(|| publish(&station, &["--rate", "800"], &numbers(0, all)));
         for (n, signal) in ["-TERM", "-INT", "-TERM"].into_iter().enumerate() {
             let run = Run::start(&station, &folder, &format!("run{n}"), &[]);
-            while run.wrote().len() < 500 {
+            // On a busy machine, an earlier run may already have had all these facts.
+            while run.wrote().len() < 500 && (n == 0 || !publisher.is_finished()) {
                 std::thread::sleep(Duration::from_millis(10));
             }
             run.subscriber.process.signal(signal);
@@ -70,6 +71,9 @@ fn runs_stopped_by_signals_write_every_fact_once() {
         }
         publisher.join().unwrap();
     });
+    // One more fact is left for the last run in any case.
+    publish(&station, &[], &numbers(all, all + 1));
+    let all = all + 1;
     // The first lines were published before anybody subscribed.
     let first: u64 = wrote.lines().next().unwrap().parse().unwrap();
     let had = wrote.lines().count() as u64;
