@@ -3,6 +3,7 @@
 
 mod alerts;
 mod audits;
+mod clearing;
 mod clocks;
 mod data;
 mod derived_keys;
@@ -32,5 +33,6 @@ mod slow_shutdown;
 mod standard_tls;
 mod streams;
 mod submissions;
+mod until;
 mod until_now;
 mod up;

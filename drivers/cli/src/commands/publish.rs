@@ -13,6 +13,7 @@ mod storing;
 use std::time::Duration;
 
 use tidings::{Publish, RealmId, Refusal, topic};
+use tidings_common::node::clearing_in;
 use tidings_tokio::{Node, NodeError};
 use tokio::time::Instant;
 
@@ -77,7 +78,8 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
         realm,
         ledger: &ledger,
         in_flight: InFlight::new(&node, &args.node, &ledger),
-        outbox: outbox.map(|_| &node),
+        node: &node,
+        has_outbox: outbox.is_some(),
         next_send: Instant::now(),
         current_line: None,
     };
@@ -130,8 +132,8 @@ struct Sender<'a> {
     realm: RealmId,
     ledger: &'a Ledger,
     in_flight: InFlight<'a>,
-    /// The node, if its outbox takes the publications.
-    outbox: Option<&'a Node>,
+    node: &'a Node,
+    has_outbox: bool,
     /// The earliest time at which `--rate` allows the next publication.
     next_send: Instant,
     /// The line of the record that is being sent.
@@ -163,6 +165,7 @@ impl Sender<'_> {
         let mut request = match content {
             Content::Text(text) => Publish::raw(realm, topic, payload::text(&text)),
             Content::Bytes(bytes) => Publish::raw(realm, topic, payload::bytes(&bytes)),
+            Content::Clearing => clearing_in(self.node, realm, topic),
             Content::Json(value) => match Publish::new(realm, topic, &value) {
                 Ok(request) => request,
                 Err(fault) => {
@@ -208,11 +211,11 @@ impl Sender<'_> {
     }
 
     async fn send(&mut self, request: Publish) -> Result<(), Unsent> {
-        let Some(node) = self.outbox else {
+        if !self.has_outbox {
             return self.in_flight.send(request, self.current_line).await;
-        };
+        }
         // A single message has no input that could pause.
-        let stored = storing::store(node, request, self.current_line.is_some()).await;
+        let stored = storing::store(self.node, request, self.current_line.is_some()).await;
         stored.map_err(Unsent::Refused)?;
         add_one(&self.ledger.published);
         Ok(())
@@ -229,7 +232,7 @@ impl Sender<'_> {
             ),
             (NodeError::Refused(Refusal::Group { .. }), _) => Err(sealing::no_keys(error)),
             (NodeError::File(_) | NodeError::Refused(Refusal::EpochNotKept { .. }), Some(file))
-                if self.outbox.is_none() =>
+                if !self.has_outbox =>
             {
                 Err(self.failure(&format!(
                     "{} cannot be written. check its folder, or name another file with --epochs",
@@ -279,6 +282,7 @@ impl Sender<'_> {
         match (self.current_line, &self.args.message) {
             (Some(line), _) => format!("line {line}"),
             (None, Some(_)) => "the message".to_owned(),
+            (None, None) if self.args.clear => "the clearing".to_owned(),
             (None, None) => "the file".to_owned(),
         }
     }

@@ -14,7 +14,7 @@ mod print;
 mod reader;
 mod template;
 
-use tidings::{RealmId, Sources, Subscribe, topic};
+use tidings::{RealmId, Refusal, Sources, Subscribe, topic};
 use tidings_common::CheckpointFile;
 use tidings_common::files::SourcesFile;
 use tidings_tokio::NodeError;
@@ -69,7 +69,7 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
         request = request.with_conflicts();
     }
     if let Some(demand) = demand {
-        request = request.demanding(demand, args.history.until_now);
+        request = request.demanding(demand, args.history.ends());
     }
     if let Some(file) = &position_file {
         request = file.resume(request)?;
@@ -79,11 +79,14 @@ pub(crate) async fn run(args: SubArgs) -> Result<Exit, Failure> {
     };
     joined?;
     // Subscribing before the first link is up sends the request with the least delay.
-    let subscription = args.history.apply(node.read_with(request)).subscribe();
+    let subscription = node.read_with(args.history.apply(request)).subscribe();
     let subscription =
         subscription
             .map(tidings_tokio::Reader::from)
             .map_err(|error| match error {
+                NodeError::Refused(Refusal::BadUntil) => {
+                    refuse("--since is later than --until. swap the two")
+                }
                 NodeError::UnknownMembers => refuse(&format!("{error}. {MEMBER_FLAGS}")),
                 _ => refuse(&format!("{error}. correct the filter or the sources")),
             })?;

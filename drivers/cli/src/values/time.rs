@@ -8,21 +8,32 @@ use super::parse;
 
 /// Parses `start`, an age or a time. `now` is in Unix milliseconds.
 pub(crate) fn parse_since(text: &str, now: u64) -> Result<Start, String> {
-    let text = text.trim().to_ascii_uppercase();
-    if text == "START" {
+    if text.trim().eq_ignore_ascii_case("start") {
         return Ok(Start::Oldest);
     }
+    parse_past(text, now, "write start, an age").map(Start::Time)
+}
+
+/// Parses an age or a time at which a replay ends. A replay does not wait for later facts, so a
+/// time in the future would promise more than it prints.
+pub(crate) fn parse_until(text: &str, now: u64) -> Result<WallMs, String> {
+    parse_past(text, now, "write an age")
+}
+
+/// `advice` begins the message for a text that is neither an age nor a time.
+fn parse_past(text: &str, now: u64, advice: &str) -> Result<WallMs, String> {
+    let text = text.trim().to_ascii_uppercase();
     let age = parse::long_duration(&text).map(|age| {
         // A start at 0 would not report what the retention has removed.
         now.saturating_sub(age.as_millis().try_into().unwrap_or(u64::MAX))
             .max(1)
     });
     match age.ok().or_else(|| parse_time(&text)) {
-        Some(time) if time <= now => Ok(Start::Time(WallMs::new(time))),
+        Some(time) if time <= now => Ok(WallMs::new(time)),
         Some(_) => Err("that is in the future. a time without an offset is in UTC".into()),
-        None => {
-            Err("write start, an age such as 2h, or a time such as 2026-12-01T08:00:00Z".into())
-        }
+        None => Err(format!(
+            "{advice} such as 2h, or a time such as 2026-12-01T08:00:00Z"
+        )),
     }
 }
 

@@ -34,6 +34,9 @@ pub(crate) struct PubArgs {
     /// Publish the whole input as one byte string
     #[arg(long)]
     pub(crate) raw: bool,
+    /// Remove the topic's last value, by publishing null; reads no input
+    #[arg(long, conflicts_with_all = ["file", "message", "json", "lines", "raw", "on_invalid", "one", "ttl"])]
+    pub(crate) clear: bool,
     /// What to do with a line that is not UTF-8, not JSON or too large
     #[arg(long, value_name = "ACTION", value_enum, ignore_case = true, default_value_t = OnInvalid::Stop, conflicts_with = "raw")]
     pub(crate) on_invalid: OnInvalid,

@@ -79,6 +79,7 @@ impl Source {
         let total = Arc::new(AtomicU64::new(0));
         let counter = Arc::clone(&total);
         let (raw, json, message) = (args.raw, args.json, args.message.clone());
+        let clears = args.clear;
         std::thread::spawn(move || {
             let send = |records: Vec<Record>| {
                 counter.fetch_add(records.len() as u64, Ordering::Relaxed);
@@ -93,6 +94,7 @@ impl Source {
                 }])
             };
             let result = match message {
+                _ if clears => send_whole(Content::Clearing),
                 _ if raw => read_whole(self.reader).and_then(send_whole),
                 Some(text) if !json => send_whole(Content::Text(
                     text.trim_start_matches('\u{feff}').to_owned(),

@@ -18,6 +18,8 @@ pub(super) enum Content {
     Text(String),
     Json(Value),
     Bytes(Vec<u8>),
+    /// What `--clear` publishes in place of an input.
+    Clearing,
     /// Input that is not in the requested format. `bytes` is `None` if it was too long to keep.
     Invalid {
         why: String,

@@ -93,6 +93,9 @@ pub(crate) struct Audit {
     has_loss: bool,
     /// Whether the history has ended without any of the proofs that were demanded.
     lacks_any_proof: bool,
+    /// Whether `--until` leaves facts out. If a publisher's clock has gone back, they lie within
+    /// its sequence, where the ledger cannot tell them from lost ones.
+    pub(crate) filters_by_date: bool,
 }
 
 impl Audit {
@@ -309,11 +312,15 @@ impl Audit {
         match mode {
             Mode::Ordered => {
                 let wrong = self.out_of_order;
-                bad |= silent + wrong > 0;
+                let (name, lost) = match self.filters_by_date {
+                    true => ("left out", 0),
+                    false => ("silently lost", silent),
+                };
+                bad |= lost + wrong > 0;
                 if wrong > 0 {
                     write!(text, ", out of order {}", count(wrong)).unwrap_or_default();
                 }
-                write!(text, ", silently lost: {}", count(silent)).unwrap_or_default();
+                write!(text, ", {name}: {}", count(silent)).unwrap_or_default();
             }
             // An unreported number could still have arrived after the end of the run.
             Mode::AsArrives => {

@@ -4,12 +4,11 @@ use std::io::IsTerminal;
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use tidings::{Start, WallMs};
-use tidings_tokio::{Node, Read};
+use tidings::{Start, Subscribe, WallMs};
 
 use crate::terminal::format::{self, clock, count};
 use crate::terminal::stderr::{self, log};
-use crate::values::time::parse_since;
+use crate::values::time::{parse_since, parse_until};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -25,22 +24,35 @@ pub(crate) struct HistoryArgs {
     /// Exit when the history has been printed; needs --since, --last or --resume; fails if no
     /// station serves it for the time of --wait, or if a peer's part is outstanding for that time
     #[arg(long, requires = "origin")]
-    pub(super) until_now: bool,
+    until_now: bool,
+    /// Print only the history that was published before this age or time, and exit as with
+    /// --until-now; begins at --since, or else at the start
+    #[arg(long, value_name = "WHEN", conflicts_with_all = ["last", "until_now", "resume", "complete"], value_parser = |text: &str| parse_until(text, format::now()))]
+    pub(super) until: Option<WallMs>,
 }
 
 impl HistoryArgs {
-    /// Starts a reader where the flags say, unless it has a saved position.
-    pub(super) fn apply(&self, read: Read<Node>) -> Read<Node> {
-        match (self.since, self.last) {
-            (Some(start), _) => read.since(start),
-            (None, true) => read.last(),
-            (None, false) => read,
+    /// Asks for the part of the history that the flags name. A saved position wins over its start.
+    pub(super) fn apply(&self, request: Subscribe) -> Subscribe {
+        let request = match (self.since, self.last) {
+            (Some(start), _) => request.history(start),
+            (None, true) => request.history(Start::Last),
+            (None, false) => request,
+        };
+        match self.until {
+            Some(end) => request.until(end),
+            None => request,
         }
+    }
+
+    /// Whether the run ends with the history.
+    pub(super) fn ends(&self) -> bool {
+        self.until_now || self.until.is_some()
     }
 
     /// Whether any of the flags is given. Only then does `sub` print `caught_up`.
     pub(super) fn is_given(&self) -> bool {
-        self.since.is_some() || self.last || self.until_now
+        self.since.is_some() || self.last || self.ends()
     }
 }
 

@@ -1,7 +1,7 @@
-//! Ends `sub --until-now` when no station has served it for the time of `--wait`, or when a
-//! peer's part has been outstanding for that long.
+//! Ends `sub --until-now` or `sub --until` when no station has served it for the time of `--wait`,
+//! or when a peer's part has been outstanding for that long.
 //!
-//! A run without that flag has no end to wait for, so it keeps asking.
+//! A run without those flags has no end to wait for, so it keeps asking.
 
 use tidings::SubscriptionStatus;
 use tidings::code::SubscribeRefusal;

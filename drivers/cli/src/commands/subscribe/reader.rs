@@ -69,13 +69,15 @@ impl<'a> Reader<'a> {
         position_file: Option<CheckpointFile>,
         output: Output,
     ) -> Self {
+        let mut audit = Audit::new(args.complete.demand());
+        audit.filters_by_date = args.history.until.is_some();
         Self {
             args,
             node,
             subscription,
             printer: Printer::new(args, std::io::stdout().is_terminal()),
             output,
-            audit: Audit::new(args.complete.demand()),
+            audit,
             position: Position::new(position_file),
             unrepeatable_until: 0,
             refused_by_station: false,
@@ -184,11 +186,11 @@ impl<'a> Reader<'a> {
         ready(self.subscription.next())?.ok()?
     }
 
-    /// Whether `--count` or `--until-now` ends the run.
+    /// Whether `--count`, `--until` or `--until-now` ends the run.
     fn is_complete(&self) -> bool {
         let count = self.args.count;
         count.is_some_and(|count| self.audit.delivered >= count)
-            || self.args.history.until_now && self.is_caught_up
+            || self.args.history.ends() && self.is_caught_up
     }
 
     /// Fails once every station has refused the history.
@@ -202,7 +204,7 @@ impl<'a> Reader<'a> {
                 "cannot read the tallies: no station of release 0.1.4 or later keeps realm {realm:?}. start one with --data DIR --keep REALM, or omit --complete"
             ),
             None => format!(
-                "cannot read the history: no station keeps realm {realm:?}. start one with --data DIR --keep REALM, or omit --since and --last"
+                "cannot read the history: no station keeps realm {realm:?}. start one with --data DIR --keep REALM, or omit --until, --since and --last"
             ),
         };
         Err(Failure::new(Exit::Refused, line))
@@ -213,7 +215,7 @@ impl<'a> Reader<'a> {
             return Ok(());
         };
         self.delayed_for.take_if(|_| status.waiting == 0);
-        if !self.args.history.until_now {
+        if !self.args.history.ends() {
             return Ok(());
         }
         if self.delayed_for >= Some(PATIENCE) {
@@ -242,7 +244,7 @@ impl<'a> Reader<'a> {
             }
             Item::Notice(notice) if matches!(*notice, Notice::CaughtUp) => {
                 // No fact of the history waits any more.
-                self.delayed_for.take_if(|_| self.args.history.until_now);
+                self.delayed_for.take_if(|_| self.args.history.ends());
                 self.is_caught_up = true;
                 self.audit.notice(&notice);
                 self.progress.finish(self.audit.delivered);
