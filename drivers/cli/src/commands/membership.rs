@@ -5,6 +5,7 @@
 //! messages.
 
 mod args;
+mod find;
 mod inspect;
 mod issue;
 mod issuer;
@@ -115,7 +116,7 @@ pub(crate) async fn org(command: OrgCommand) -> Result<Exit, Failure> {
 /// Runs `tidings record`.
 pub(crate) async fn record(command: RecordCommand) -> Result<Exit, Failure> {
     match command {
-        RecordCommand::Find(args) => inspect::find(args).await,
+        RecordCommand::Find(args) => find::run(args).await,
         RecordCommand::List {
             file,
             grants,

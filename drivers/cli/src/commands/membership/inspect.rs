@@ -9,14 +9,11 @@ use tidings::code::RecordRefusal;
 use tidings::crypto::Profile;
 use tidings::grant::{Capability, Grant};
 use tidings::internal::issuer::{Issued, Listed};
-use tidings::record::{Query, Record, RecordError, Statement, Subject, Term};
+use tidings::record::{Record, RecordError, Statement, Subject, Term};
 
-use super::args::FindArgs;
 use super::issuer::Issuer;
-use super::stations::Stations;
 use super::terms::Terms;
 use crate::files::signedfile;
-use crate::startup::node;
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
 use crate::values::names::shown;
@@ -24,45 +21,8 @@ use crate::values::names::shown;
 /// A description in both forms.
 type Row = (String, Value);
 
-/// Runs `tidings record find`.
-pub(super) async fn find(args: FindArgs) -> Result<Exit, Failure> {
-    let mut node_args = args.stations.load()?;
-    if let Some(trust) = args.trust {
-        node_args.trust = vec![trust];
-    }
-    let [(realm, _)] = node_args.trust[..] else {
-        return Err(Failure::usage(
-            "cannot choose a realm. pass --trust REALM=KEYID, as tidings realm id prints it",
-        ));
-    };
-    let (subject, query) = match (args.who.clone(), args.delegate, args.distributors) {
-        (Subject::Member(node), None, false) => (args.who, Query::Member(realm, node)),
-        (Subject::Directory(org), None, false) => (args.who, Query::Directory(realm, org)),
-        (Subject::Directory(org), None, true) => (
-            Subject::Advertisement(org.clone()),
-            Query::Distributors(realm, org),
-        ),
-        (Subject::Directory(org), Some(node), _) => (
-            Subject::Delegation(org.clone(), node),
-            Query::Delegate(realm, org, node),
-        ),
-        _ => {
-            return Err(Failure::usage(
-                "cannot use --delegate or --distributors with a member. name an organisation as org:NAME",
-            ));
-        }
-    };
-    let stations = Stations::connect(node_args).await?;
-    let found = stations.node.find_records(query).await;
-    node::close(&stations.node).await;
-    let records = found.map_err(|error| {
-        let exit = match error {
-            RecordError::Denied(_) => Exit::Refused,
-            _ => Exit::NoStation,
-        };
-        Failure::new(exit, format!("cannot confirm {}: {error}", name(&subject)))
-    })?;
-    print_rows(records.iter().map(record_row), args.json)
+pub(super) fn print_records(records: &[Record], as_json: bool) -> Result<Exit, Failure> {
+    print_rows(records.iter().map(record_row), as_json)
 }
 
 /// Runs `tidings record list`.

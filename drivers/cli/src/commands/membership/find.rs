@@ -1,0 +1,49 @@
+//! `tidings record find`: asks the stations about a member, an organisation or a delegate.
+
+use tidings::record::{Query, RecordError, Subject};
+
+use super::args::FindArgs;
+use super::inspect::{name, print_records};
+use super::stations::Stations;
+use crate::startup::node;
+use crate::terminal::exit::{Exit, Failure};
+
+pub(super) async fn run(args: FindArgs) -> Result<Exit, Failure> {
+    let mut node_args = args.stations.load()?;
+    if let Some(trust) = args.trust {
+        node_args.trust = vec![trust];
+    }
+    let [(realm, _)] = node_args.trust[..] else {
+        return Err(Failure::usage(
+            "cannot choose a realm. pass --trust REALM=KEYID, as tidings realm id prints it",
+        ));
+    };
+    let (subject, query) = match (args.who.clone(), args.delegate, args.distributors) {
+        (Subject::Member(node), None, false) => (args.who, Query::Member(realm, node)),
+        (Subject::Directory(org), None, false) => (args.who, Query::Directory(realm, org)),
+        (Subject::Directory(org), None, true) => (
+            Subject::Advertisement(org.clone()),
+            Query::Distributors(realm, org),
+        ),
+        (Subject::Directory(org), Some(node), _) => (
+            Subject::Delegation(org.clone(), node),
+            Query::Delegate(realm, org, node),
+        ),
+        _ => {
+            return Err(Failure::usage(
+                "cannot use --delegate or --distributors with a member. name an organisation as org:NAME",
+            ));
+        }
+    };
+    let stations = Stations::connect(node_args).await?;
+    let found = stations.node.find_records(query).await;
+    node::close(&stations.node).await;
+    let records = found.map_err(|error| {
+        let exit = match error {
+            RecordError::Denied(_) => Exit::Refused,
+            _ => Exit::NoStation,
+        };
+        Failure::new(exit, format!("cannot confirm {}: {error}", name(&subject)))
+    })?;
+    print_records(&records, args.json)
+}
