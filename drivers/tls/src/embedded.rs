@@ -19,7 +19,7 @@
 //! [`Event::Dial`]: tidings::embedded::Event::Dial
 //! [`Event::Close`]: tidings::embedded::Event::Close
 
-#[cfg(any(test, target_os = "none"))]
+#[cfg(any(test, all(feature = "endpoint", target_os = "none")))]
 pub(crate) mod cipher;
 mod exporter;
 mod stream;
@@ -37,8 +37,7 @@ use tidings::{Binding, Duration, Instant, NodeId, Now};
 
 use self::exporter::Exporter;
 use self::stream::Stream;
-use crate::internal::HANDSHAKE_TIMEOUT;
-use crate::{ConfigFault, NodeKey, TlsFault, client, portable, verifier};
+use crate::{ConfigFault, HANDSHAKE_TIMEOUT, NodeKey, TlsFault, client, portable, verifier};
 
 /// The TLS configuration of a device.
 #[derive(Clone, Debug)]

@@ -13,7 +13,7 @@ pub use crate::endpoint::plumbing::Plumbing;
 use crate::endpoint::{Address, Settings};
 
 /// How long a TLS handshake may take.
-pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+pub const HANDSHAKE_TIMEOUT: Duration = crate::HANDSHAKE_TIMEOUT;
 /// How long `open` waits for a missing number. A busy machine may need this for half a ring.
 pub const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a node from `open` resends.

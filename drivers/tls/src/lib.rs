@@ -19,7 +19,7 @@
 //!
 //! The feature `embedded` adds the module of that name, which connects firmware. On a target
 //! without an operating system, that module takes the place of [`Tls`] and [`Session`], and
-//! [`Endpoint`] needs the feature too.
+//! [`Endpoint`] needs the feature `endpoint`.
 //!
 //! A handshake exchanges 3,108 bytes. To measure its time, run
 //! `cargo bench --bench paths -- tls_handshake` in the repository.
@@ -37,10 +37,10 @@ mod config;
 mod deprecated;
 #[cfg(any(test, feature = "embedded"))]
 pub mod embedded;
-#[cfg(any(feature = "embedded", not(target_os = "none")))]
+#[cfg(any(feature = "endpoint", not(target_os = "none")))]
 pub mod endpoint;
 mod fault;
-#[cfg(any(feature = "embedded", not(target_os = "none")))]
+#[cfg(any(feature = "endpoint", not(target_os = "none")))]
 #[doc(hidden)]
 pub mod internal;
 mod key;
@@ -54,7 +54,7 @@ mod verifier;
 
 #[cfg(not(target_os = "none"))]
 pub use config::Tls;
-#[cfg(any(feature = "embedded", not(target_os = "none")))]
+#[cfg(any(feature = "endpoint", not(target_os = "none")))]
 pub use endpoint::Endpoint;
 pub use fault::{ConfigFault, TlsFault, TlsFaults};
 pub use key::NodeKey;
@@ -63,3 +63,6 @@ pub use session::{Session, Taken};
 
 /// The application protocol both sides must agree on (WIRE.md section 8): tidings, wire version 1.
 pub const ALPN: &[u8] = b"tidings/1";
+
+/// How long a station waits for a TLS handshake.
+const HANDSHAKE_TIMEOUT: tidings::Duration = tidings::Duration::from_secs(10);
