@@ -37,9 +37,9 @@ pub unsafe extern "C" fn tidings_client_new_resending(
         let (config, client) = config.zip(client).ok_or(NULL)?;
         // SAFETY: the header requires valid pointers.
         let stations = unsafe { array(config.stations, config.station_count)? };
-        let parts = setup::from_config(config, stations, resend_for_ms, now.into())?;
+        let endpoint = setup::from_config(config, stations, resend_for_ms, now.into())?;
         client.write(Box::into_raw(TidingsClient::new(State::new(
-            parts,
+            endpoint,
             now.into(),
         ))));
         Ok(())
@@ -64,9 +64,9 @@ pub unsafe extern "C" fn tidings_client_open(
         let client = client.ok_or(NULL)?;
         // SAFETY: the header requires valid pointers.
         let (target, key) = unsafe { (text(target)?, secret_key.cast::<[u8; 32]>().as_ref()) };
-        let parts = setup::from_target(target, key, last_epoch, now.into())?;
+        let endpoint = setup::from_target(target, key, last_epoch, now.into())?;
         client.write(Box::into_raw(TidingsClient::new(State::new(
-            parts,
+            endpoint,
             now.into(),
         ))));
         Ok(())
@@ -81,8 +81,8 @@ pub extern "C" fn tidings_station_address(
     address: Option<&mut MaybeUninit<TidingsAddress>>,
 ) -> TidingsStatus {
     call_into(client, address, |state| {
-        let place = state.stations.place(station_ref(station)?.0.into());
-        let address = place.and_then(TidingsAddress::new);
+        let place = state.endpoint.address(station_ref(station)?);
+        let address = place.and_then(|place| TidingsAddress::new(&place.host, place.port));
         address.ok_or_else(|| Failure::refused("the client has no usable address for this station"))
     })
 }
@@ -118,7 +118,7 @@ pub extern "C" fn tidings_client_id(
     client: Option<&mut TidingsClient>,
     id: Option<&mut MaybeUninit<TidingsNodeId>>,
 ) -> TidingsStatus {
-    call_into(client, id, |state| Ok(state.client.id().into()))
+    call_into(client, id, |state| Ok(state.endpoint.client().id().into()))
 }
 
 /// Ends all subscriptions and links. Keep the loop running until the links are down.
@@ -178,7 +178,7 @@ pub extern "C" fn tidings_link_up(
     binding: Option<&TidingsBinding>,
     link: Option<&mut MaybeUninit<u64>>,
 ) -> TidingsStatus {
-    let binding = binding.map_or(Binding::Local, |tls| Binding::Proved {
+    let binding = binding.map(|tls| Binding::Proved {
         exporter: tls.exporter,
         peer: NodeId::new(tls.peer.bytes),
     });
@@ -293,7 +293,9 @@ pub extern "C" fn tidings_last_epoch(
     client: Option<&mut TidingsClient>,
     epoch: Option<&mut MaybeUninit<u64>>,
 ) -> TidingsStatus {
-    call_into(client, epoch, |state| Ok(state.client.last_epoch()))
+    call_into(client, epoch, |state| {
+        Ok(state.endpoint.client().last_epoch())
+    })
 }
 
 /// Subscribes to the publications of the listed publishers. An empty list is refused.
@@ -397,7 +399,10 @@ pub extern "C" fn tidings_is_subscribed(
     subscribed: Option<&mut MaybeUninit<bool>>,
 ) -> TidingsStatus {
     call_into(client, subscribed, |state| {
-        let status = state.client.subscription(state.subscription(subscription)?);
+        let status = state
+            .endpoint
+            .client()
+            .subscription(state.subscription(subscription)?);
         Ok(status.is_some_and(|status| status.carriers > 0))
     })
 }

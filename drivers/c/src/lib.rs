@@ -1,4 +1,4 @@
-//! A C interface to [`tidings::Client`], with caller-owned buffers and no callbacks.
+//! A C interface to [`tidings_tls::Endpoint`], with caller-owned buffers and no callbacks.
 //!
 //! `include/tidings.h` is generated from these sources. Its first comment states the contract that
 //! makes the `unsafe` functions sound.
@@ -11,7 +11,6 @@
 mod api;
 mod boundary;
 mod failure;
-mod link;
 mod setup;
 mod state;
 mod stream;

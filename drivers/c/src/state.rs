@@ -1,24 +1,21 @@
-//! A client, with integer ids for its links, subscriptions and tickets.
+//! An endpoint, with integer ids for its links, subscriptions and tickets.
 
 use std::collections::BTreeMap;
 use std::mem::MaybeUninit;
 
-use tidings::code::CloseReason;
 use tidings::{
-    Action, Binding, Client, Instant, LinkState, Misuse, Now, Outcome, Publish, StationRef,
-    Subscribe, SubscriptionId, Ticket, Turn,
+    Action, Binding, Instant, Misuse, Now, Outcome, Publish, StationRef, Subscribe, SubscriptionId,
+    Ticket,
 };
-use tidings_common::requests;
+use tidings_tls::Endpoint;
+use tidings_tls::internal::{Event, Plumbing};
 
-use crate::failure::{EMPTY, Result, STALE};
-use crate::link::Link;
-use crate::setup::Stations;
+use crate::failure::{EMPTY, Failure, Result, STALE, TOO_SMALL};
 use crate::stream::Stream;
-use crate::{TidingsAction, TidingsActionKind as Kind, TidingsItem, TidingsNow};
+use crate::{TidingsAction, TidingsActionKind as Kind, TidingsItem, TidingsNow, TidingsStatus};
 
 pub(crate) struct State {
-    pub(crate) client: Client,
-    pub(crate) stations: Stations,
+    pub(crate) endpoint: Endpoint,
     /// The caller's last reading of the clocks.
     now: Now,
     /// All kinds of id share this counter, so an id of the wrong kind is stale.
@@ -28,11 +25,17 @@ pub(crate) struct State {
     tickets: BTreeMap<Ticket, u64>,
 }
 
+/// What a link's id stands for. A station has at most one link.
+struct Link {
+    station: StationRef,
+    /// The bytes that the caller has peeked and may report as written.
+    offered: usize,
+}
+
 impl State {
-    pub(crate) fn new((client, stations): (Client, Stations), now: Now) -> Self {
+    pub(crate) fn new(endpoint: Endpoint, now: Now) -> Self {
         Self {
-            client,
-            stations,
+            endpoint,
             now,
             last_id: 0,
             links: BTreeMap::new(),
@@ -48,36 +51,25 @@ impl State {
     }
 
     pub(crate) fn close(&mut self) {
-        self.client.close(self.now);
-        for link in self.links.values_mut() {
-            link.give_up(CloseReason::Normal.text());
-        }
+        self.endpoint.close(self.now);
     }
 
     pub(crate) fn poll_action(&mut self) -> Result<TidingsAction> {
-        for (id, link) in &mut self.links {
-            if let Some(reason) = link.poll_failure() {
-                return Ok(TidingsAction::new(Kind::Close, *id, reason, ""));
-            }
-        }
         loop {
-            let action = self.client.poll_action().ok_or(EMPTY)?;
-            if let Some(action) = self.translate(action) {
+            let event = self.endpoint.poll_event(self.now).ok_or(EMPTY)?;
+            if let Some(action) = self.translate(event) {
                 return Ok(action);
             }
         }
     }
 
-    fn translate(&mut self, action: Action) -> Option<TidingsAction> {
-        Some(match action {
-            Action::Dial { station } => TidingsAction::new(Kind::Dial, station.0.into(), "", ""),
-            Action::Close { link, reason } => {
-                let mut links = self.links.iter_mut();
-                let id =
-                    links.find_map(|(id, one)| one.handle_close(link, reason).then_some(id))?;
-                TidingsAction::new(Kind::Close, *id, reason.text(), "")
+    fn translate(&mut self, event: Event) -> Option<TidingsAction> {
+        Some(match event {
+            Event::Dial(station) => TidingsAction::new(Kind::Dial, station.0.into(), "", ""),
+            Event::Closing(station, reason) => {
+                TidingsAction::new(Kind::Close, self.link_to(station)?, reason, "")
             }
-            Action::Settle { ticket, outcome } => {
+            Event::Other(Action::Settle { ticket, outcome }) => {
                 let reason = match outcome {
                     Outcome::Refused(reason) => reason.text(),
                     _ => "",
@@ -85,85 +77,116 @@ impl State {
                 let id = self.tickets.remove(&ticket)?;
                 TidingsAction::new(Kind::Settled, id, outcome.code().text(), reason)
             }
-            Action::Report(report) => {
+            Event::Other(Action::Report(report)) => {
                 TidingsAction::new(Kind::Report, 0, report.code.text(), report.reason)
             }
-            // The caller polls every link and subscription, and no available setting causes `Ask`.
-            _ => return None,
+            // The caller polls every link and subscription, so it needs no other action.
+            Event::Other(_) => return None,
         })
     }
 
     pub(crate) fn poll_timeout(&self) -> Option<Instant> {
-        let links = self.links.values().filter_map(Link::poll_timeout);
-        links.chain(self.client.poll_timeout()).min()
+        self.endpoint.poll_timeout()
     }
 
     pub(crate) fn handle_timeout(&mut self) {
-        while self.client.handle_timeout(self.now) == Turn::More {}
-        for link in self.links.values_mut() {
-            link.handle_timeout(self.now);
-            link.retry_input(&mut self.client, self.now);
-        }
+        self.endpoint.handle_timeout(self.now);
+        self.endpoint.retry_input(self.now);
     }
 
-    pub(crate) fn link_up(&mut self, station: StationRef, binding: Binding) -> Result<u64> {
-        let session = match binding {
-            Binding::Local => self.stations.session(station.0.into())?,
-            _ => None,
-        };
-        let link = match session {
-            Some(_) if !self.awaits_dial(station) => return Err(Misuse::NotDialled.into()),
-            Some(session) => Link::over_tls(self.now, station, session),
-            None => Link::bound(&mut self.client, self.now, station, binding)?,
-        };
+    /// `binding` is present if the caller runs TLS.
+    pub(crate) fn link_up(&mut self, station: StationRef, binding: Option<Binding>) -> Result<u64> {
+        self.check_unlinked(station)?;
+        match binding {
+            Some(binding) => self.endpoint.connected_with(self.now, station, binding)?,
+            None => self.endpoint.connected(self.now, station)?,
+        }
         self.last_id += 1;
-        self.links.insert(self.last_id, link);
+        self.links.insert(
+            self.last_id,
+            Link {
+                station,
+                offered: 0,
+            },
+        );
         Ok(self.last_id)
     }
 
-    fn awaits_dial(&self, station: StationRef) -> bool {
-        let mut all = self.client.status().links.into_iter();
-        all.any(|one| one.station == station && one.state == LinkState::Dialling)
-            && self.links.values().all(|link| link.station() != station)
+    pub(crate) fn dial_failed(&mut self, station: StationRef) -> Result {
+        self.check_unlinked(station)?;
+        Ok(self.endpoint.ended(self.now, station)?)
     }
 
-    pub(crate) fn dial_failed(&mut self, station: StationRef) -> Result {
-        Ok(self.client.handle_dial_failed(self.now, station, "io")?)
+    /// Refuses the result of a dial while the station has a link, whose id must stay valid.
+    fn check_unlinked(&self, station: StationRef) -> Result {
+        match self.link_to(station) {
+            Some(_) => Err(Misuse::NotDialled.into()),
+            None => Ok(()),
+        }
+    }
+
+    fn link_to(&self, station: StationRef) -> Option<u64> {
+        let mut links = self.links.iter();
+        links.find_map(|(id, link)| (link.station == station).then_some(*id))
     }
 
     pub(crate) fn link_down(&mut self, id: u64) -> Result {
         let link = self.links.remove(&id).ok_or(STALE)?;
-        link.handle_down(&mut self.client, self.now)
+        Ok(self.endpoint.ended(self.now, link.station)?)
     }
 
     pub(crate) fn may_read(&self, id: u64) -> Result<bool> {
-        Ok(self.links.get(&id).ok_or(STALE)?.may_read())
+        let link = self.links.get(&id).ok_or(STALE)?;
+        Ok(self.endpoint.may_read(link.station))
     }
 
     pub(crate) fn handle_input(&mut self, id: u64, bytes: &[u8]) -> Result {
-        let link = self.links.get_mut(&id).ok_or(STALE)?;
-        link.handle_input(&mut self.client, self.now, bytes)
+        let link = self.links.get(&id).ok_or(STALE)?;
+        if !self.endpoint.may_read(link.station) {
+            return Err(Failure::new(
+                TidingsStatus::WouldBlock,
+                "the link is paused: write its output and poll the items first",
+            ));
+        }
+        self.endpoint.received(self.now, link.station, bytes);
+        Ok(())
     }
 
     pub(crate) fn peek_output(&mut self, id: u64, buffer: &mut [MaybeUninit<u8>]) -> Result<usize> {
         let link = self.links.get_mut(&id).ok_or(STALE)?;
-        link.peek_output(&mut self.client, buffer)
+        let output = self.endpoint.output(link.station);
+        if output.is_empty() {
+            return Err(EMPTY);
+        }
+        if buffer.is_empty() {
+            return Err(TOO_SMALL);
+        }
+        link.offered = output.len().min(buffer.len());
+        buffer[..link.offered].write_copy_of_slice(&output[..link.offered]);
+        Ok(link.offered)
     }
 
     pub(crate) fn handle_written(&mut self, id: u64, bytes: usize) -> Result {
         let link = self.links.get_mut(&id).ok_or(STALE)?;
-        link.handle_written(&mut self.client, self.now, bytes)
+        let left = link.offered.checked_sub(bytes);
+        link.offered =
+            left.ok_or_else(|| Failure::refused("the count exceeds the peeked output"))?;
+        self.endpoint.wrote(self.now, link.station, bytes);
+        self.endpoint.retry_input(self.now);
+        Ok(())
     }
 
     pub(crate) fn publish(&mut self, request: Publish) -> Result<u64> {
-        let ticket = requests::publish(&mut self.client, self.now, request.covering_group(), None)?;
+        let ticket = self
+            .endpoint
+            .try_publish(self.now, request.covering_group())?;
         self.last_id += 1;
         self.tickets.insert(ticket, self.last_id);
         Ok(self.last_id)
     }
 
     pub(crate) fn subscribe(&mut self, request: Subscribe) -> Result<u64> {
-        let stream = Stream::subscribe(&mut self.client, self.now, request)?;
+        let stream = Stream::subscribe(self.endpoint.client_mut(), self.now, request)?;
         self.last_id += 1;
         self.streams.insert(self.last_id, stream);
         Ok(self.last_id)
@@ -174,7 +197,11 @@ impl State {
     }
 
     pub(crate) fn unsubscribe(&mut self, id: u64) -> Result {
-        Ok(self.client.unsubscribe(self.now, self.subscription(id)?)?)
+        let subscription = self.subscription(id)?;
+        Ok(self
+            .endpoint
+            .client_mut()
+            .unsubscribe(self.now, subscription)?)
     }
 
     pub(crate) fn poll_item(
@@ -185,10 +212,8 @@ impl State {
     ) -> Result {
         let stream = self.streams.get_mut(&id).ok_or(STALE)?;
         // At a station without credit, a reader's full queue pauses the link.
-        for link in self.links.values_mut() {
-            link.retry_input(&mut self.client, self.now);
-        }
-        if stream.poll_item(&mut self.client, out, buffer)? {
+        self.endpoint.retry_input(self.now);
+        if stream.poll_item(self.endpoint.client_mut(), out, buffer)? {
             self.streams.remove(&id);
         }
         Ok(())
@@ -196,6 +221,6 @@ impl State {
 
     pub(crate) fn position(&mut self, id: u64) -> Result<String> {
         let stream = self.streams.get(&id).ok_or(STALE)?;
-        stream.position(&mut self.client)
+        stream.position(self.endpoint.client_mut())
     }
 }

@@ -61,9 +61,9 @@ fn sources(text: &str) -> Result<Sources> {
 
 impl Stream {
     pub(crate) fn subscribe(client: &mut Client, now: Now, request: Subscribe) -> Result<Self> {
-        let (realm, filter, sources) = request.parts();
+        let (realm, filter, _) = request.parts();
         // This library has no resolver that could answer in place of the realm's records.
-        if sources.needs_lookups() && client.realm_key(realm).is_none() {
+        if tidings::internal::needs_resolver(client, &request) {
             return Err(Failure::refused(
                 "the members are unknown: open the client with an invitation to this realm, or list the publishers",
             ));

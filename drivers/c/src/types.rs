@@ -157,8 +157,8 @@ pub struct TidingsItem {
 
 impl TidingsAddress {
     /// Returns `None` if the host is longer than any name in the DNS.
-    pub(crate) fn new((host, port): (String, u16)) -> Option<Self> {
-        let (fits, host) = (host.len() < 256, c_text(&host));
+    pub(crate) fn new(host: &str, port: u16) -> Option<Self> {
+        let (fits, host) = (host.len() < 256, c_text(host));
         fits.then_some(Self { host, port })
     }
 }
