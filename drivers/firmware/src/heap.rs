@@ -1,4 +1,4 @@
-//! The allocator of the image with TLS. It measures how much of its memory was ever needed.
+//! The allocator of the images with TLS. It measures how much of its memory was ever needed.
 
 use core::alloc::{GlobalAlloc, Layout};
 use core::mem::MaybeUninit;
@@ -6,9 +6,9 @@ use core::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use embedded_alloc::LlffHeap;
 
-const BYTES: usize = 64 * 1024;
+use crate::HEAP_BYTES;
 
-static mut MEMORY: MaybeUninit<[u8; BYTES]> = MaybeUninit::uninit();
+static mut MEMORY: MaybeUninit<[u8; HEAP_BYTES]> = MaybeUninit::uninit();
 static PEAK: AtomicUsize = AtomicUsize::new(0);
 #[global_allocator]
 static HEAP: Measured = Measured(LlffHeap::empty());
@@ -16,7 +16,7 @@ static HEAP: Measured = Measured(LlffHeap::empty());
 /// Call it before the first allocation. A second call panics.
 pub(crate) fn init() {
     // SAFETY: nothing else uses this memory.
-    unsafe { HEAP.0.init(start(), BYTES) }
+    unsafe { HEAP.0.init(start(), HEAP_BYTES) }
 }
 
 /// The end of the highest allocation so far, in bytes. It includes fragmentation.

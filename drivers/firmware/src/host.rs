@@ -53,7 +53,11 @@ pub(crate) fn store(name: &CStr, bytes: &[u8]) {
     assert!(unwritten == Some(0), "cannot write the file {name:?}");
 }
 
-fn with_file(name: &CStr, mode: usize, act: impl FnOnce(usize) -> usize) -> Option<usize> {
+pub(crate) fn with_file(
+    name: &CStr,
+    mode: usize,
+    act: impl FnOnce(usize) -> usize,
+) -> Option<usize> {
     // SAFETY: the name ends with a NUL.
     let file = unsafe { syscall!(OPEN, name.as_ptr(), mode, name.count_bytes()) };
     let result = (file != usize::MAX).then(|| act(file))?;

@@ -14,6 +14,8 @@ mod escape;
 #[cfg(feature = "tls")]
 mod heap;
 mod host;
+#[cfg(feature = "tls")]
+mod random;
 mod serial;
 
 use channel::Channel;
@@ -33,6 +35,8 @@ const TOPIC: &str = "plant/open/firmware";
 
 /// The longest frame, in bytes.
 const FRAME: usize = 512;
+#[cfg(feature = "tls")]
+const HEAP_BYTES: usize = 64 * 1024;
 const RESEND_FOR: Duration = Duration::from_secs(300);
 
 #[cortex_m_rt::entry]
@@ -72,6 +76,7 @@ fn main() -> ! {
             busy = true;
             log_event(&event);
             match event {
+                Event::ClocksDisagree { .. } => node.adopt_station_time(now),
                 Event::Dial => serial.dial(now),
                 Event::Close { .. } => serial.close(now, &mut node),
                 Event::KeysWanted(which) => supply_keys(now, &mut node, which),

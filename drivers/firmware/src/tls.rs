@@ -7,7 +7,7 @@ use tidings_tls::NodeKey;
 use tidings_tls::embedded::{Dialler, Session};
 
 use crate::heap;
-use crate::host::{self, log};
+use crate::host::log;
 
 pub(crate) struct Channel {
     dialler: Dialler,
@@ -69,15 +69,4 @@ impl Channel {
     pub(crate) fn reset(&mut self) {
         self.session = None;
     }
-}
-
-/// The backend of `getrandom`, from which TLS draws its secrets.
-#[unsafe(no_mangle)]
-unsafe fn __getrandom_v03_custom(to: *mut u8, length: usize) -> Result<(), getrandom::Error> {
-    let bytes = core::iter::repeat_with(host::random).flatten();
-    for (at, byte) in (0..length).zip(bytes) {
-        // SAFETY: `getrandom` passes room for `length` bytes.
-        unsafe { to.add(at).write(byte) };
-    }
-    Ok(())
 }

@@ -53,8 +53,10 @@ impl Bridge {
                 socket.shutdown(Shutdown::Both).ok();
                 forwarder.join().ok();
             }
-            if let Symbol::Open = symbol {
-                let socket = TcpStream::connect(station)?;
+            // If the station is down, the device's dial times out.
+            if let Symbol::Open = symbol
+                && let Ok(socket) = TcpStream::connect(station)
+            {
                 socket.set_nodelay(true)?;
                 let (bridge, from, to) = (self.clone(), socket.try_clone()?, line.try_clone()?);
                 connection = Some((socket, thread::spawn(move || bridge.forward(from, to))));

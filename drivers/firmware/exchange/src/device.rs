@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::net::TcpListener;
+use std::path::Path;
 use std::process::Command;
 
 use tempfile::TempDir;
@@ -42,16 +43,7 @@ impl Device {
             store(&format!("source-{index}"), id.as_bytes())?;
         }
 
-        let listener = TcpListener::bind("127.0.0.1:0")?;
-        let serial = format!("tcp:{},nodelay=on", listener.local_addr()?);
-        let bridge = Bridge::start(listener, format!("127.0.0.1:{port}"));
-        let qemu = Process::start(
-            Command::new("qemu-system-arm")
-                .args(["-machine", "mps2-an386", "-nodefaults", "-display", "none"])
-                .args(["-semihosting", "-serial", &serial, "-kernel"])
-                .arg(fs::canonicalize(image)?)
-                .current_dir(&files),
-        )?;
+        let (qemu, bridge) = boot(image, files.path(), port)?;
         Ok(Self {
             qemu,
             bridge,
@@ -96,18 +88,7 @@ impl Device {
     /// Stops the device, checks its stack and epoch, and returns its ledger entries.
     pub(crate) fn finish(mut self, stack_budget: usize) -> Result<Vec<String>> {
         self.qemu.stop();
-        let peak = |prefix| {
-            let sizes = self.qemu.after(prefix);
-            sizes.filter_map(|bytes| bytes.parse::<usize>().ok()).max()
-        };
-        let stack = peak("stack ").ok_or("the firmware did not report its stack")?;
-        println!("stack: {stack} of {stack_budget} bytes");
-        if stack > stack_budget {
-            return Err("the firmware uses too much stack".into());
-        }
-        if let Some(heap) = peak("heap ") {
-            println!("heap: {heap} bytes");
-        }
+        check_memory(&self.qemu, stack_budget)?;
         if fs::read(self.files.path().join("epoch"))? == [0; 8] {
             return Err("the firmware did not store its epoch".into());
         }
@@ -123,6 +104,38 @@ impl Device {
             .chain(self.qemu.after("panic "));
         Ok(entries.map(str::to_owned).collect())
     }
+}
+
+/// Starts an image whose storage is `files`, and whose serial line leads to the station at `port`.
+pub(crate) fn boot(image: &str, files: &Path, port: &str) -> Result<(Process, Bridge)> {
+    let listener = TcpListener::bind("127.0.0.1:0")?;
+    let serial = format!("tcp:{},nodelay=on", listener.local_addr()?);
+    let bridge = Bridge::start(listener, format!("127.0.0.1:{port}"));
+    let qemu = Process::start(
+        Command::new("qemu-system-arm")
+            .args(["-machine", "mps2-an386", "-nodefaults", "-display", "none"])
+            .args(["-semihosting", "-serial", &serial, "-kernel"])
+            .arg(fs::canonicalize(image)?)
+            .current_dir(files),
+    )?;
+    Ok((qemu, bridge))
+}
+
+/// Prints the greatest stack and heap that an image has logged. A full heap makes it panic.
+pub(crate) fn check_memory(qemu: &Process, stack_budget: usize) -> Result {
+    let peak = |prefix| {
+        let sizes = qemu.after(prefix);
+        sizes.filter_map(|bytes| bytes.parse::<usize>().ok()).max()
+    };
+    let stack = peak("stack ").ok_or("the firmware did not report its stack")?;
+    println!("stack: {stack} of {stack_budget} bytes");
+    if stack > stack_budget {
+        return Err("the firmware uses too much stack".into());
+    }
+    if let Some(heap) = peak("heap ") {
+        println!("heap: {heap} bytes");
+    }
+    Ok(())
 }
 
 /// The current keys in the format of a distributor's answer.

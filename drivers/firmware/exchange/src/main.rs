@@ -3,11 +3,13 @@
 //! A fifth node sends sealed facts to the firmware. The firmware's line is cut for the second of
 //! three rounds. `drivers/firmware/run` starts this program.
 //!
-//! With `--tls` in place of the C example, which has no TLS, the station listens on `tls://`.
+//! With `--tls` in place of the C example, which has no TLS, the station listens on `tls://`. With
+//! `--member`, it runs the test in `member.rs` instead.
 
 mod bridge;
 mod device;
 mod ledger;
+mod member;
 mod process;
 
 use std::process::Command;
@@ -55,8 +57,11 @@ const SEALED: &str = "plant/sealed/orders";
 
 fn main() -> Result {
     let [_, tidings, c_example, image] = &Vec::from_iter(std::env::args())[..] else {
-        return Err("usage: tidings-exchange TIDINGS (C_EXAMPLE | --tls) FIRMWARE_IMAGE".into());
+        return Err("usage: tidings-exchange TIDINGS (C_EXAMPLE | --tls | --member) IMAGE".into());
     };
+    if c_example == "--member" {
+        return member::run(tidings, image);
+    }
     let is_tls = c_example == "--tls";
     let plan = if is_tls { TLS } else { PLAIN };
     let facts = 3 * plan.round;

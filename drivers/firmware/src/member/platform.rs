@@ -1,0 +1,26 @@
+//! What this image needs from its host beyond `host.rs`: the date, and files of any length.
+
+use alloc::vec::Vec;
+use core::ffi::CStr;
+
+use cortex_m_semihosting::nr::open::R_BINARY;
+use cortex_m_semihosting::syscall;
+use tidings::WallMs;
+
+use crate::host;
+
+/// A real device asks its real-time clock or a time server.
+pub(crate) fn date() -> WallMs {
+    // SAFETY: the call takes no pointer.
+    let seconds = unsafe { syscall!(TIME) };
+    WallMs::new(seconds as u64 * 1000)
+}
+
+pub(crate) fn file(name: &CStr) -> Option<Vec<u8>> {
+    // SAFETY: the call takes no pointer.
+    let len = host::with_file(name, R_BINARY, |file| unsafe { syscall!(FLEN, file) })?;
+    let mut bytes = alloc::vec![0; len];
+    let complete = host::read(name, &mut bytes).is_some_and(|read| read.len() == len);
+    assert!(complete, "cannot read the file {name:?}");
+    Some(bytes)
+}
