@@ -71,12 +71,34 @@ impl Buckets {
         Ok(())
     }
 
-    /// Takes a record from the journal, unless the table has a later one.
-    pub(super) fn restore(&mut self, rows: &Rows, meta: &mut Meta, record: Record) -> Result<()> {
-        let stored = self.get(rows, meta, record.hash)?;
-        if stored.is_none_or(|stored| stored.number < record.number) {
-            let bucket = self.change(rows, meta, bucket_of(record.hash, meta.buckets))?;
-            insert(bucket, record, meta.removed);
+    /// Takes records from the journal, except where the table has later ones. It goes bucket by
+    /// bucket, because in the journal's order each record would miss the processor's cache.
+    pub(super) fn restore(
+        &mut self,
+        rows: &Rows,
+        meta: &mut Meta,
+        records: &mut [Record],
+        max_cached: usize,
+    ) -> Result<()> {
+        let count = meta.buckets;
+        let key_of = |record: &Record| bucket_of(record.hash, count);
+        let is_later = |new: &Record, bucket: &[Record]| {
+            let old = bucket.iter().find(|old| old.hash == new.hash);
+            old.is_none_or(|old| old.number < new.number)
+        };
+        records.sort_unstable_by_key(key_of);
+        for group in records.chunk_by(|a, b| key_of(a) == key_of(b)) {
+            let key = key_of(&group[0]);
+            let stored = self.load(rows, meta, key)?;
+            if group.iter().any(|record| is_later(record, stored)) {
+                let bucket = self.change(rows, meta, key)?;
+                for record in group {
+                    if is_later(record, bucket) {
+                        insert(bucket, *record, meta.removed);
+                    }
+                }
+            }
+            self.evict(max_cached);
         }
         Ok(())
     }

@@ -25,6 +25,8 @@ const CHANGES_PER_BUCKET: usize = 16;
 const EXTRA_BUCKETS: usize = 2;
 /// The marks are written at the end of a round, or when this many blocks have changed.
 const MAX_CHANGED_BLOCKS: usize = 2048;
+/// A start applies up to this many records of the journal at once. They take 10 MiB.
+const MAX_RESTORED: usize = 1 << 18;
 
 /// The state in memory. A commit changes it while it is planned, so a failed commit discards it.
 #[derive(Debug)]
@@ -50,11 +52,22 @@ impl LastValues {
             recent: Vec::new(),
             round_start: meta.sealed,
         };
-        let stored = *meta;
+        let (stored, mut batch) = (*meta, Vec::new());
         journal::replay(rows, &stored, |found| match found {
-            Found::Change(change) => values.restore(rows, meta, change),
-            Found::Lost(numbers) => values.rebuild(rows, meta, numbers),
+            Found::Change(change) if change.number <= stored.removed => Ok(()),
+            Found::Change(change) => {
+                if batch.len() + records(change).count() > MAX_RESTORED {
+                    values.restore(rows, meta, &mut batch)?;
+                }
+                batch.extend(records(change));
+                values.mark(rows, meta, change)
+            }
+            Found::Lost(numbers) => {
+                values.restore(rows, meta, &mut batch)?;
+                values.rebuild(rows, meta, numbers)
+            }
         })?;
+        values.restore(rows, meta, &mut batch)?;
         Ok(values)
     }
 
@@ -84,20 +97,17 @@ impl LastValues {
                 topic,
                 ranked: None,
             };
-            self.restore(rows, meta, change)?;
+            self.restore(rows, meta, &mut records(change).collect())?;
+            self.mark(rows, meta, change)?;
         }
         Ok(())
     }
 
-    fn restore(&mut self, rows: &Rows, meta: &mut Meta, change: Change) -> Result<()> {
-        if change.number <= meta.removed {
-            return Ok(());
-        }
-        for record in records(change) {
-            self.buckets.restore(rows, meta, record)?;
-        }
-        self.buckets.evict(self.max_buckets);
-        self.mark(rows, meta, change)
+    /// Moves a batch of the journal's records into the buckets.
+    fn restore(&mut self, rows: &Rows, meta: &mut Meta, batch: &mut Vec<Record>) -> Result<()> {
+        self.buckets.restore(rows, meta, batch, self.max_buckets)?;
+        batch.clear();
+        Ok(())
     }
 
     /// Takes the entries of a commit, and returns the writes that cannot wait. `meta` is still that
