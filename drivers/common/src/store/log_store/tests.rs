@@ -5,6 +5,7 @@ mod backup;
 mod damage;
 mod files;
 mod journal;
+mod kept;
 mod limits;
 mod model;
 mod packs;

@@ -15,7 +15,7 @@ fn random_bytes(rng: &mut Rng, length: usize) -> Vec<u8> {
 }
 
 /// A plain publication of a stream whose topics take turns.
-fn draft<'a>(number: u64, topics: &'a [String], payload: &'a [u8]) -> Draft<'a> {
+pub(super) fn draft<'a>(number: u64, topics: &'a [String], payload: &'a [u8]) -> Draft<'a> {
     let (round, index) = (number / topics.len() as u64, number % topics.len() as u64);
     Draft {
         realm: realm(),
@@ -31,7 +31,7 @@ fn draft<'a>(number: u64, topics: &'a [String], payload: &'a [u8]) -> Draft<'a> 
 }
 
 /// Returns the entries after `last` that a station makes of one batch, or of one single signature.
-fn sign(last: u64, drafts: &[Draft<'_>]) -> Vec<(Entry, Option<Rank>)> {
+pub(super) fn sign(last: u64, drafts: &[Draft<'_>]) -> Vec<(Entry, Option<Rank>)> {
     let key = SecretKey::from_seed([1; 32]);
     let encode = |draft: &Draft<'_>| {
         let mut tbs = Vec::new();
