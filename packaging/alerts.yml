@@ -52,6 +52,12 @@ groups:
         expr: tidings_kept_full == 1
         annotations:
           summary: A kept realm refuses publications. Raise keep_bytes, or lower the age.
+      - alert: TidingsKeptValuesNearlyFull
+        expr: >-
+          tidings_kept_value_bytes > 0.8 * tidings_kept_value_capacity_bytes
+          or tidings_kept_values > 400000
+        annotations:
+          summary: keep_last will soon refuse new topics. Clear unused ones, or raise keep_bytes.
       - alert: TidingsRequestsRefused
         expr: >-
           rate(tidings_publications_refused_total[5m])

@@ -24,6 +24,9 @@
 //! `log-v3/` holds a backup of that log from a running station, with a journal of last values.
 //! `NODE` then published 1 to 140, on 100 topics in turn.
 //!
+//! `log-v4/` holds the first log with kept values, of `demo/set/**`. The values a and c of `NODE`
+//! are older than the log, whose only entry b has replaced a third.
+//!
 //! `refusing-v1/` holds the first log with `keep_full = "refuse"`. It has the facts of `log-v1/`.
 //!
 //! `up-v1/` holds the first folder of `tidings up`, without the station's stores. Its member
@@ -341,6 +344,11 @@ fn a_kept_log_keeps_its_packs_and_the_entries_before_them() {
 fn a_kept_log_keeps_the_last_values_in_its_journal() {
     let all = format!("1\n2\n3\nx\n{}{}", numbers(4, 301), numbers(1, 141));
     assert_log("log-v3", &all, &format!("x\n300\n{}", numbers(41, 141)));
+}
+
+#[test]
+fn a_kept_log_keeps_the_values_that_are_older_than_its_entries() {
+    assert_log("log-v4", "b\n", "a\nc\nb\n");
 }
 
 #[test]

@@ -41,6 +41,16 @@ const FAULTS: &[(&str, &str, &str)] = &[
     ("TidingsStorageFailing", "tidings_kept_writable", "0x20"),
     ("TidingsRealmFull", "tidings_kept_full", "1x20"),
     (
+        "TidingsKeptValuesNearlyFull",
+        "tidings_kept_value_bytes",
+        "900000000x20",
+    ),
+    (
+        "TidingsKeptValuesNearlyFull",
+        "tidings_kept_values",
+        "400001x20",
+    ),
+    (
         "TidingsHistoryCutShort",
         "tidings_kept_evicted_total",
         RISING,

@@ -41,7 +41,9 @@ pub(super) fn remedy(code: &CodeInfo) -> Option<&'static str> {
         ("PublishRefusal", "queue_full") => {
             "start more workers, or raise station.limits.ones_per_link"
         }
-        ("PublishRefusal", "not_stored") => "make room in the --data folder, or lower --keep-bytes",
+        ("PublishRefusal", "not_stored") => {
+            "make room in the --data folder, or raise the limit that the station's log names"
+        }
         ("OutcomeCode", "no_subscriber") => {
             "start tidings sub first, or store the realm with station --keep"
         }

@@ -27,16 +27,17 @@ fn last_values(site: &Site) -> Vec<String> {
     lines
 }
 
-/// Waits until the log is empty. A replay that the expiry overtakes ends with a gap.
-fn await_expiry(site: &Site) {
+/// Waits until `sub` with these arguments finds no history. A replay that the expiry overtakes ends
+/// with a gap.
+fn await_expiry(site: &Site, args: &str) {
     wait_until(|| {
-        let mut replay = read(site, "AT --since start");
+        let mut replay = site.start(&format!("sub {args} --from open --since start --until-now"));
         replay.running.0.wait().unwrap().success() && replay.out().is_empty()
     });
 }
 
 fn has_metric(http: &str, name: &str, value: u64) -> bool {
-    let (start, end) = (format!("tidings_{name}{{"), format!("}} {value}"));
+    let (start, end) = (format!("tidings_{name}{{"), format!("}} {value}.0"));
     let metrics = request(http, "GET /metrics").1;
     metrics
         .lines()
@@ -50,7 +51,7 @@ fn a_value_outlasts_the_age_and_its_flag_until_it_is_cleared_or_forgotten() {
     for (topic, value) in [("set/a", "old"), ("set/b", "cleared"), ("other", "passing")] {
         set(&site, topic, &format!("-m {value}"));
     }
-    await_expiry(&site);
+    await_expiry(&site, "demo/** AT");
     site.start("data backup data copy").exits(0);
     drop(station);
 
@@ -58,9 +59,9 @@ fn a_value_outlasts_the_age_and_its_flag_until_it_is_cleared_or_forgotten() {
     assert_eq!(last_values(&site), ["cleared", "old"]);
     assert!(has_metric(&http, "kept_values", 2));
     set(&site, "set/a", "-m new");
-    set(&site, "set/b", "--json -m null --ttl 1h");
+    set(&site, "set/b", "--clear");
     assert!(has_metric(&http, "kept_values", 1));
-    await_expiry(&site);
+    await_expiry(&site, "demo/** AT");
     assert_eq!(last_values(&site), ["new"]);
     station.stops("-TERM", 0);
 
@@ -107,7 +108,7 @@ fn at_the_quota_only_new_topics_and_much_growth_are_refused() {
     }
     send(&site, "set/a", 200, "").exits(0);
     send(&site, "other", 100, "").exits(0);
-    set(&site, "set/a", "--json -m null --ttl 1h");
+    set(&site, "set/a", "--clear");
     send(&site, "set/c", 30, "").exits(0);
     station.awaits("kept_values_full");
 }
@@ -134,7 +135,7 @@ fn a_station_keeps_the_values_of_its_peer_beyond_its_own_quota() {
         publisher.feed(topic.repeat(150_000) + "\n").exits(0);
     }
     live.exits(0);
-    await_expiry(&site);
+    await_expiry(&site, "demo/** AT");
     assert_eq!(last_values(&site).len(), 3);
 }
 

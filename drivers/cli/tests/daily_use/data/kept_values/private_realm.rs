@@ -2,6 +2,7 @@
 
 use serde_json::Value;
 
+use super::await_expiry;
 use crate::backbone::nats::Nats;
 use crate::daily_use::site::{Process, Site};
 
@@ -25,6 +26,11 @@ fn a_device_invited_400_days_later_reads_a_setting_with_the_name_of_its_former_p
     // A commit evicts only entries that were stored before it.
     site.start(&format!("pub demo/acme/noise {desk} -m end"))
         .exits(0);
+    drop(service);
+
+    // Any entry in the log would keep the publisher's term alive too.
+    let service = up(&site, "--keep demo=1s").logged("1 are older than the log");
+    await_expiry(&site, &format!("demo/acme/** {desk}"));
     site.start("invite team --revoke desk").exits(0);
     site.start("distributor rekey team/distributor.key")
         .exits(0);
@@ -35,7 +41,7 @@ fn a_device_invited_400_days_later_reads_a_setting_with_the_name_of_its_former_p
     assert!(file.contains(FILTER));
     site.write("team/station.toml", file.replace("keep_last", "#keep_last"));
     site.shift("+400d");
-    let _service = up(&site, "").logged("1 are older than the log");
+    let _service = up(&site, "");
     site.start("invite team pump").exits(0);
     let flags = "--config pump/node.toml --from invited --last --until-now --json";
     let out = site.start(&format!("sub {FILTER} {flags}")).exits(0).out();
