@@ -12,9 +12,10 @@ use crate::store::kept_values::kept_size;
 use crate::store::{Entry, KeptValues};
 use crate::{NodeId, RealmId, Station, topic};
 
-/// Declares that a store keeps the last values of `filters`, and has values of these `sizes`.
-pub fn declare(filters: Vec<Arc<str>>, sizes: BTreeMap<Arc<str>, u64>) -> KeptValues {
-    KeptValues { filters, sizes }
+/// Declares that a store keeps the last values of `filters`. `topics` has the entry's number and
+/// the size of each value.
+pub fn declare(filters: Vec<Arc<str>>, topics: BTreeMap<Arc<str>, (u64, u64)>) -> KeptValues {
+    KeptValues { filters, topics }
 }
 
 /// Returns the publisher of a last value and the room that it takes, unless it ends with the log.

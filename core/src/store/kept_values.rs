@@ -17,8 +17,8 @@ const OVERHEAD_BYTES: usize = 160;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeptValues {
     pub(crate) filters: Vec<Arc<str>>,
-    /// It includes the values that are still in the log.
-    pub(crate) sizes: BTreeMap<Arc<str>, u64>,
+    /// The entry's number and the size of each value, including those that are still in the log.
+    pub(crate) topics: BTreeMap<Arc<str>, (u64, u64)>,
 }
 
 /// Whether these filters keep the last value of a topic. A marker's empty topic has none.

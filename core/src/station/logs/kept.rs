@@ -226,7 +226,7 @@ impl KeptLog {
             tail: &self.tail,
             times: &self.timeline.times,
             clock: &self.timeline.clock,
-            keeps_values: !self.values.filters().is_empty(),
+            values: &self.values,
             horizon: self
                 .sources
                 .horizon()

@@ -7,6 +7,7 @@ use super::sources::{Sources, Watch};
 use super::tail::Tail;
 use super::tallies::Tallies;
 use super::timeline::Times;
+use super::value_quota::ValueQuota;
 use crate::base::settled_clock::SettledClock;
 use crate::base::time::Duration;
 use crate::code::SkipReason;
@@ -26,8 +27,7 @@ pub(super) struct View<'a> {
     pub(super) extent: &'a Extent,
     pub(super) times: &'a Times,
     pub(super) clock: &'a SettledClock,
-    /// Whether the store has last values among the numbers that it has removed.
-    pub(super) keeps_values: bool,
+    pub(super) values: &'a ValueQuota,
     pub(super) run_ids: &'a RunIds,
     pub(super) tail: &'a Tail,
     /// The time up to which the log has the publications of all peers. `None` without peers.
@@ -178,7 +178,7 @@ impl Reader {
     /// The next read. `None` if the retention has left nothing to read.
     pub(super) fn poll_read(&mut self, log: View<'_>, max_bytes: usize) -> Option<Read> {
         let ((mut after, until), extent) = (self.unfetched(), log.extent);
-        let reads_kept_values = log.keeps_values && self.last_values.is_some();
+        let reads_kept_values = !log.values.filters().is_empty() && self.last_values.is_some();
         if after < extent.removed && !reads_kept_values {
             match self.last_values {
                 Some(_) => self.after = extent.removed.min(until).max(self.after),

@@ -142,10 +142,12 @@ impl Start {
                     (is_cut && self.resume.is_none()).then(|| removed(since, extent.removed_at));
             }
         }
-        // A peer that copies from the start cannot obtain what this log has from former peers.
+        // A peer that copies from the start cannot obtain what this log has from former peers, or
+        // the values that it keeps beyond its entries.
         if self.selection.is_none()
             && beginning.since <= EVERYTHING
-            && log.sources.has_entries_of_former(extent.removed)
+            && (log.sources.has_entries_of_former(extent.removed)
+                || log.values.has_values_beyond(extent.removed))
         {
             beginning.loss = Some(OpenLoss::unknown(EVERYTHING));
         }

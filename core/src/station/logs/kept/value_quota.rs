@@ -21,6 +21,8 @@ const MAX_TOPICS: usize = 500_000;
 #[derive(Clone, Copy, Debug, Default)]
 struct Room {
     stored: u64,
+    /// The number of the entry that has this stored size.
+    number: u64,
     /// The largest of its entries since it last had none that waited for a commit.
     reserved: u64,
     /// The number of its entries that wait for a commit.
@@ -55,9 +57,10 @@ pub(super) struct ValueQuota {
 
 impl ValueQuota {
     pub(super) fn new(values: &KeptValues, log_bytes: u64) -> Self {
-        let topics = values.sizes.iter().map(|(topic, &stored)| {
+        let topics = values.topics.iter().map(|(topic, &(number, stored))| {
             let room = Room {
                 stored,
+                number,
                 ..Room::default()
             };
             (Arc::clone(topic), room)
@@ -66,7 +69,7 @@ impl ValueQuota {
             filters: values.filters.clone(),
             log_bytes,
             topics: topics.collect(),
-            bytes: values.sizes.values().sum(),
+            bytes: values.topics.values().map(|(_, size)| size).sum(),
             waiting: VecDeque::new(),
             has_warned: false,
         }
@@ -82,6 +85,12 @@ impl ValueQuota {
 
     pub(super) fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    /// Whether a value is older than a log that has `removed` the entries up to this number.
+    pub(super) fn has_values_beyond(&self, removed: u64) -> bool {
+        let mut rooms = self.topics.values();
+        rooms.any(|room| room.stored > 0 && room.number <= removed)
     }
 
     /// The bytes beyond which new topics are refused.
@@ -127,21 +136,23 @@ impl ValueQuota {
     pub(super) fn finish(&mut self, last: u64, late: &[u64]) {
         while let Some(entry) = self.waiting.pop_front_if(|entry| entry.number <= last) {
             let is_last_value = late.binary_search(&entry.number).is_err();
-            self.release(&entry.topic, is_last_value.then_some(entry.size));
+            self.release(&entry, is_last_value);
         }
     }
 
     /// Gives up all waiting entries after a failed commit.
     pub(super) fn abandon(&mut self) {
         while let Some(entry) = self.waiting.pop_front() {
-            self.release(&entry.topic, None);
+            self.release(&entry, false);
         }
     }
 
-    /// Ends the wait of one entry. `stored` is its size if it has become the last value.
-    fn release(&mut self, topic: &Arc<str>, stored: Option<u64>) {
-        self.change(topic, |room| {
-            room.stored = stored.unwrap_or(room.stored);
+    /// Ends the wait of one entry.
+    fn release(&mut self, entry: &Waiting, is_last_value: bool) {
+        self.change(&entry.topic, |room| {
+            if is_last_value {
+                (room.stored, room.number) = (entry.size, entry.number);
+            }
             room.waiting -= 1;
             if room.waiting == 0 {
                 room.reserved = 0;

@@ -140,6 +140,26 @@ fn a_station_keeps_the_values_of_its_peer_beyond_its_own_quota() {
 }
 
 #[test]
+fn a_peer_that_joins_after_a_value_has_left_the_log_reports_a_gap() {
+    let flags = format!("--data a --keep demo=1s {KEEP_LAST}");
+    let (site, alone, _) = monitored_at(Site::new(), &flags);
+    set(&site, "set/a", "-m early");
+    await_expiry(&site, "demo/** AT");
+    alone.stops("-TERM", 0);
+
+    let (_listener, b) = silent_peer(&site, "b.key");
+    let (_a, at_a) = station(&site, &format!("{flags} --peer {b}"));
+    let (b, at_b) = station(
+        &site,
+        &format!("--key b.key --data b --keep demo --peer {at_a}"),
+    );
+    let _b = b.awaits("connected to 1 of 1 peers");
+    read(&site, &format!("--since start --station {at_b}"))
+        .exits(1)
+        .logged("gaps 1");
+}
+
+#[test]
 fn a_filter_that_cannot_work_is_refused_with_the_next_step() {
     let site = Site::new();
     for (flags, message) in [

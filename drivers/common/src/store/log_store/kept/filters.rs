@@ -64,8 +64,8 @@ impl LogStore {
     pub fn kept_values(&mut self) -> KeptValues {
         let filters = self.log.kept.filters().to_vec();
         let listings = self.log.kept.by_topic.iter();
-        let sizes = listings.map(|(topic, listing)| (Arc::clone(topic), listing.size.into()));
-        let mut sizes = BTreeMap::from_iter(sizes);
+        let topics = listings.map(|(topic, it)| (Arc::clone(topic), (it.number, it.size.into())));
+        let mut topics = BTreeMap::from_iter(topics);
         for filter in &filters {
             let mut read = Read {
                 after: self.log.disk.meta.removed,
@@ -80,11 +80,13 @@ impl LogStore {
             {
                 read.after = page.through;
                 for entry in page.entries {
-                    sizes.extend(publisher_and_size(&entry).map(|(_, size)| (entry.topic, size)));
+                    if let Some((_, size)) = publisher_and_size(&entry) {
+                        topics.insert(entry.topic, (entry.number, size));
+                    }
                 }
             }
         }
-        declare(filters, sizes)
+        declare(filters, topics)
     }
 
     pub(crate) fn values_beyond_log(&self) -> u64 {
