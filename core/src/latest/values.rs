@@ -129,12 +129,15 @@ impl Values {
             return Ok(());
         }
         if prediction != Prediction::Certain {
-            if mem::replace(&mut entry.doubt, Doubt::Queued) != Doubt::Queued {
-                self.doubtful.push_back(topic.into());
-            }
             // The view shows a likely value at once. Any other waits for the station's answer.
             let date = entry.value.as_ref().map(Delivery::published_at);
-            if prediction == Prediction::Unlikely || Some(fact.published_at()) < date {
+            let must_wait = prediction == Prediction::Unlikely || Some(fact.published_at()) < date;
+            match mem::replace(&mut entry.doubt, Doubt::Queued) {
+                Doubt::Queued => {}
+                _ if must_wait => self.doubtful.push_front(topic.into()),
+                _ => self.doubtful.push_back(topic.into()),
+            }
+            if must_wait {
                 return Ok(());
             }
         }

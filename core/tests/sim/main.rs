@@ -8,6 +8,7 @@ mod case;
 mod deadlines;
 mod issuers;
 mod kept;
+mod latest;
 mod mesh;
 mod outbox;
 mod regressions;

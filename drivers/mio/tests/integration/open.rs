@@ -65,3 +65,32 @@ fn a_flush_counts_the_publications_without_an_answer() {
     assert_eq!(failed.unknown + failed.refused, 3);
     node.flush().unwrap();
 }
+
+#[test]
+#[cfg(feature = "log-store")]
+fn current_values_wait_for_a_change_time_out_and_end_with_their_node() {
+    use tidings::latest::{Change, Status};
+    use tidings_mio::{LogStore, RealmId, Retention, StationServer};
+
+    let folder = tempfile::tempdir().unwrap();
+    let store = LogStore::open(&folder.path().join("log"), RealmId::of_name("demo")).unwrap();
+    let settings = crate::common::settings().keep(store, Retention::default());
+    let station = StationServer::start(settings).unwrap();
+    let node = Node::open(station.address()).unwrap();
+    node.send(TOPIC, &1).unwrap();
+    let mut state = node.latest("demo/*", Sources::Open).unwrap();
+    assert_eq!(state.get(TOPIC).unwrap().decode::<u8>().unwrap(), 1);
+    state.set_timeout(Duration::from_millis(10));
+    assert!(matches!(state.changed(), Ok(Some(Change::Set(_)))));
+    assert!(matches!(
+        state.changed(),
+        Ok(Some(Change::Status(Status::Live)))
+    ));
+    assert!(matches!(state.changed(), Err(NodeError::TimedOut)));
+    state.set_timeout(TIMEOUT);
+    node.clear(TOPIC).unwrap();
+    assert!(matches!(state.changed(), Ok(Some(Change::Removed(_)))));
+    node.finish().unwrap();
+    while state.changed().unwrap().is_some() {}
+    assert_eq!(state.status(), Status::Offline);
+}
