@@ -12,6 +12,7 @@ mod errors;
 mod fact;
 mod files;
 mod invite;
+mod latest;
 mod logs;
 mod node;
 mod notice;
@@ -38,6 +39,7 @@ mod native {
         fact::Fact,
         files::{create_group_keys, create_key, node_id},
         invite::{invite, segment},
+        latest::Latest,
         logs::{has_logs, take_logs},
         node::{Node, after_fork, before_fork, open},
         reader::Reader,

@@ -16,6 +16,7 @@ use tidings_mio::Target;
 
 use crate::accepted::Accepted;
 use crate::errors::{CLOSED, Closed, Failure};
+use crate::latest::Latest;
 use crate::overdue::Awaited;
 use crate::owned::Owned;
 use crate::reader::{Options, Reader};
@@ -119,25 +120,13 @@ impl Node {
     ) -> PyResult<Step> {
         let node = self.node.for_step()?;
         let request = self.request(&node, topic, value, anycast, ttl, default)?;
-        if steps::uses_outbox(&node, &request) {
-            let step = Step::new(&self.node, |node| async move {
-                let stored = until(&node, steps::store(&node, request)).await?;
-                Ok(Accepted::from(stored))
-            });
-            return Ok(step?.awaiting(Awaited::Disk));
-        }
-        let is_taken = Arc::new(AtomicBool::new(false));
-        let awaited = Awaited::Outcome(Arc::clone(&is_taken));
-        let step = Step::new(&self.node, |node| async move {
-            let pending = until(&node, steps::enqueue(&node, request)).await?;
-            is_taken.store(true, Ordering::Relaxed);
-            let mut step = steps::outcome(&node);
-            let outcome = poll_fn(|context| {
-                step(pending.poll_outcome(context.waker())).map_or(Poll::Pending, Poll::Ready)
-            });
-            Ok(Accepted::from(outcome.await?))
-        });
-        Ok(step?.awaiting(awaited))
+        self.send_request(&node, request)
+    }
+
+    fn clear(&self, topic: &str) -> PyResult<Step> {
+        let node = self.node.for_step()?;
+        let request = steps::clearing(&node, topic).map_err(Failure::from)?;
+        self.send_request(&node, request)
     }
 
     fn submit<'py>(
@@ -193,6 +182,11 @@ impl Node {
         Reader::start(&self.node, stations, filter, options)
     }
 
+    fn latest(&self, filter: String, sources: &Bound<'_, PyAny>) -> PyResult<Step> {
+        let stations = Arc::clone(&self.stations);
+        Latest::start(&self.node, stations, filter, arguments::sources(sources)?)
+    }
+
     fn call(
         &self,
         realm: &str,
@@ -216,6 +210,28 @@ impl Node {
 }
 
 impl Node {
+    fn send_request(&self, node: &tidings_mio::Node, request: Publish) -> PyResult<Step> {
+        if steps::uses_outbox(node, &request) {
+            let step = Step::new(&self.node, |node| async move {
+                let stored = until(&node, steps::store(&node, request)).await?;
+                Ok(Accepted::from(stored))
+            });
+            return Ok(step?.awaiting(Awaited::Disk));
+        }
+        let is_taken = Arc::new(AtomicBool::new(false));
+        let awaited = Awaited::Outcome(Arc::clone(&is_taken));
+        let step = Step::new(&self.node, |node| async move {
+            let pending = until(&node, steps::enqueue(&node, request)).await?;
+            is_taken.store(true, Ordering::Relaxed);
+            let mut step = steps::outcome(&node);
+            let outcome = poll_fn(|context| {
+                step(pending.poll_outcome(context.waker())).map_or(Poll::Pending, Poll::Ready)
+            });
+            Ok(Accepted::from(outcome.await?))
+        });
+        Ok(step?.awaiting(awaited))
+    }
+
     fn request<'py>(
         &self,
         node: &tidings_mio::Node,

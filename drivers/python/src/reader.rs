@@ -26,6 +26,7 @@ pub(crate) struct Options<'py> {
     since: Option<Bound<'py, PyAny>>,
     last: bool,
     until_now: bool,
+    until: Option<Bound<'py, PyAny>>,
     complete: Bound<'py, PyAny>,
     complete_from: Option<Bound<'py, PyAny>>,
     resume: Option<PathBuf>,
@@ -57,6 +58,9 @@ impl Options<'_> {
             read = read
                 .complete_from(start(demand.from))
                 .complete_until(start(demand.until));
+        }
+        if let Some(end) = &self.until {
+            read = read.until(since("until", end)?);
         }
         Ok(match self.until_now {
             true => read.until_now(),
@@ -128,7 +132,7 @@ impl Reader {
         filter: &str,
         options: Options<'_>,
     ) -> PyResult<Step> {
-        let is_incomplete = options.until_now.into();
+        let is_incomplete = (options.until_now || options.until.is_some()).into();
         let read = options.apply(&node.for_step()?, filter)?;
         let step = Step::new(node, |node| async move {
             let (mut reader, file) = tidings_mio::Reader::subscribe(read)?;

@@ -17,7 +17,7 @@ for half a second at most, and a node that is closing refuses them. If the handl
 """
 
 from . import aio, testing
-from ._blocking import Node, Reader, Service, open
+from ._blocking import Latest, Node, Reader, Service, open
 from ._errors import (
     CallError,
     Closed,
@@ -36,6 +36,7 @@ from ._errors import (
     VerifyError,
 )
 from ._handles import Link
+from ._latest import Change
 from ._native import VERSION as _VERSION
 from ._native import (
     Accepted,
@@ -55,12 +56,14 @@ __version__ = _VERSION
 __all__ = [
     "Accepted",
     "CallError",
+    "Change",
     "Closed",
     "Delayed",
     "Error",
     "Fact",
     "FileError",
     "InvalidArgument",
+    "Latest",
     "Link",
     "Node",
     "NotAccepted",

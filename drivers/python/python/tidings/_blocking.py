@@ -5,11 +5,12 @@ from typing import TYPE_CHECKING
 
 from . import _native
 from ._handles import BaseNode, BaseReader, BaseService
+from ._latest import BaseLatest, Change
 from ._lifetime import finish_time, leaving_block
 from ._native import Accepted, Fact, Request
 from ._notice import Notice
 from ._thread_wait import wait
-from ._types import Complete, Default, Duration, Path, Position, ReadOptions, Since, Sources
+from ._types import Complete, Default, Duration, Path, Position, ReadOptions, Since, Sources, Until
 
 if TYPE_CHECKING:
     from typing_extensions import Self
@@ -122,6 +123,7 @@ class Node(BaseNode):
         since: Since | None = None,
         last: bool = False,
         until_now: bool = False,
+        until: Until | None = None,
         resume: Path | None = None,
         resume_from: Position = ...,
         complete: Complete = False,
@@ -134,7 +136,9 @@ class Node(BaseNode):
         fact's date, "members" for the present ones, "org:NAME" or a list of node ids.
 
         In a kept realm, `since` begins at "start", at a datetime, or a timedelta ago. `last` begins
-        with the newest fact of each topic. `until_now` ends the reader after the history.
+        with the newest fact of each topic. `until_now` ends the reader after the history. So does
+        `until`, which also leaves out the facts that were published at or after that time. It goes
+        with `since` alone, whose default is then "start".
 
         `resume` names a file that keeps the position of `Reader.commit`. `resume_from` takes the
         result of `Reader.position` instead, or None in the first run. A stored position wins over
@@ -148,10 +152,25 @@ class Node(BaseNode):
         `timeout` limits the wait for the station's acceptance, and not the reads that follow.
         """
         options = ReadOptions(
-            sources, since, last, until_now, resume, resume_from, complete, complete_from
+            sources, since, last, until_now, until, resume, resume_from, complete, complete_from
         )
         reader = wait(self._node.read(filter, options), timeout)
         return Reader(self._lifetime.adopt(reader), filter)
+
+    def latest(self, filter: str, *, sources: Sources, timeout: Duration | None = None) -> "Latest":
+        """Loads the newest fact of each topic that matches `filter`, and keeps them up to date.
+
+        The realm must be kept. `sources` is as for `read`, and `timeout` limits the first load.
+        """
+        latest = wait(self._node.latest(filter, sources), timeout)
+        return Latest(self._lifetime.adopt(latest), filter)
+
+    def clear(self, topic: str, *, timeout: Duration | None = None) -> Accepted:
+        """Removes a topic's value from every `Latest` that accepts this node. It waits like `send`.
+
+        Other readers get a fact whose payload is None.
+        """
+        return wait(self._node.clear(topic), timeout)
 
     def call(
         self,
@@ -217,6 +236,25 @@ class Reader(BaseReader):
 
     def __iter__(self) -> Iterator[Fact | Notice]:
         return iter(self.next, None)
+
+
+class Latest(BaseLatest):
+    """A mapping from each topic to its newest fact, from `Node.latest`.
+
+    The node updates it in the background, and its values stay during an outage. It lacks a topic
+    whose newest fact is None, has outlived its `ttl` or cannot be decrypted.
+    """
+
+    def changes(self) -> Iterator[Change]:
+        """Iterates over `changed`."""
+        return iter(self.changed, None)
+
+    def changed(self, timeout: Duration | None = None) -> Change | None:
+        """Waits for the next change, beginning with the first values. Returns None once closed.
+
+        A topic that has changed several times since the last call appears once.
+        """
+        return wait(self._part.changed(), timeout)
 
 
 class Service(BaseService):

@@ -10,10 +10,12 @@ Path: TypeAlias = str | PathLike[str]
 Duration: TypeAlias = timedelta | float
 Sources: TypeAlias = str | Iterable[str]
 Since: TypeAlias = Literal["start"] | datetime | timedelta
+Until: TypeAlias = datetime | timedelta
 Complete: TypeAlias = bool | datetime | timedelta
 Position: TypeAlias = bytes | memoryview | EllipsisType | None
 Default: TypeAlias = Callable[[Any], object]
 LinkState: TypeAlias = Literal["connecting", "up", "down"]
+Status: TypeAlias = Literal["loading", "live", "offline", "refused"]
 
 
 class ReadOptions(NamedTuple):
@@ -21,6 +23,7 @@ class ReadOptions(NamedTuple):
     since: Since | None
     last: bool
     until_now: bool
+    until: Until | None
     resume: Path | None
     resume_from: Position
     complete: Complete

@@ -20,16 +20,17 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from . import _native
 from ._handles import BaseNode, BaseReader, BaseService, Closable
+from ._latest import BaseLatest, Change
 from ._lifetime import finish_time, leaving_block
 from ._loop_wait import wait
 from ._native import Accepted, Fact, Request, Step
 from ._notice import Notice
-from ._types import Complete, Default, Duration, Path, Position, ReadOptions, Since, Sources
+from ._types import Complete, Default, Duration, Path, Position, ReadOptions, Since, Sources, Until
 
 if TYPE_CHECKING:
     from typing_extensions import Self
 
-__all__ = ["Node", "Reader", "Service", "open"]
+__all__ = ["Latest", "Node", "Reader", "Service", "open"]
 
 _T = TypeVar("_T")
 
@@ -124,6 +125,7 @@ class Node(BaseNode):
         since: Since | None = None,
         last: bool = False,
         until_now: bool = False,
+        until: Until | None = None,
         resume: Path | None = None,
         resume_from: Position = ...,
         complete: Complete = False,
@@ -132,10 +134,21 @@ class Node(BaseNode):
     ) -> "Reader":
         """Returns a reader once a station has accepted it. See `tidings.Node.read`."""
         options = ReadOptions(
-            sources, since, last, until_now, resume, resume_from, complete, complete_from
+            sources, since, last, until_now, until, resume, resume_from, complete, complete_from
         )
         reader = await wait(self._node.read(filter, options), timeout)
         return Reader(self._lifetime.adopt(reader), filter)
+
+    async def latest(
+        self, filter: str, *, sources: Sources, timeout: Duration | None = None
+    ) -> "Latest":
+        """Loads the newest fact of each topic, and follows them. See `tidings.Node.latest`."""
+        latest = await wait(self._node.latest(filter, sources), timeout)
+        return Latest(self._lifetime.adopt(latest), filter)
+
+    async def clear(self, topic: str, *, timeout: Duration | None = None) -> Accepted:
+        """Removes a topic's value. See `tidings.Node.clear`."""
+        return await wait(self._node.clear(topic), timeout)
 
     async def call(
         self,
@@ -193,6 +206,18 @@ class Reader(BaseReader, _AsyncClosable):
 
     def __aiter__(self) -> AsyncIterator[Fact | Notice]:
         return _Items(self._part.next)
+
+
+class Latest(BaseLatest, _AsyncClosable):
+    """A mapping from each topic to its newest fact, from `Node.latest`. See `tidings.Latest`."""
+
+    def changes(self) -> AsyncIterator[Change]:
+        """Iterates over `changed`."""
+        return _Items(self._part.changed)
+
+    async def changed(self, timeout: Duration | None = None) -> Change | None:
+        """Waits for the next change, or returns None once closed. See `tidings.Latest.changed`."""
+        return await wait(self._part.changed(), timeout)
 
 
 class Service(BaseService, _AsyncClosable):

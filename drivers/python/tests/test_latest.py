@@ -1,0 +1,103 @@
+"""Current values, clearing, and the end of a history."""
+
+import asyncio
+import time
+from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime, timedelta, timezone
+
+import pytest
+from conftest import PATIENCE, history, payloads, until
+
+import tidings
+from tidings import Change
+
+
+def plain(state):
+    return {topic: fact.payload for topic, fact in state.items()}
+
+
+def test_the_values_are_a_mapping_that_updates_itself(node):
+    for topic, value in ("demo/b", 1), ("demo/a", 2), ("demo/b", 3):
+        node.send(topic, value)
+    state = node.latest("demo/*", sources="open")
+    assert (state.status, state.reason, len(state)) == ("live", None, 2)
+    assert (list(state), payloads(state.values())) == (["demo/a", "demo/b"], [2, 3])
+    assert state.get("demo/c") is None
+    assert 1 not in state
+    node.clear("demo/a")
+    node.send("demo/b", False)
+    until(lambda: plain(state) == {"demo/b": False})
+
+
+def test_changes_begin_with_the_first_values_and_end_with_close(node):
+    node.send("demo/a", 1)
+    with node.latest("demo/*", sources="open") as state, ThreadPoolExecutor() as pool:
+        first = state.changed(0)
+        assert (first.kind, first.topic, first.fact.payload) == ("set", "demo/a", 1)
+        assert state.changed(0) == Change("status", status="live")
+        with pytest.raises(tidings.TimedOut):
+            state.changed(0.01)
+        node.clear("demo/a")
+        assert state.changed(PATIENCE) == Change("removed", "demo/a")
+        rest = pool.submit(list, state.changes())
+        state.close()
+        assert rest.result(PATIENCE) == []
+    with pytest.raises(tidings.Closed):
+        state.get("demo/a")
+
+
+def test_values_stay_while_the_station_is_away(station, node):
+    node.send("demo/a", 1)
+    state = node.latest("demo/*", sources="open")
+    station.close()
+    until(lambda: state.status == "offline")
+    assert plain(state) == {"demo/a": 1}
+
+
+def test_a_realm_in_memory_has_no_current_values(node):
+    with pytest.raises(tidings.Refused, match="not_kept"):
+        node.latest("other/*", sources="open")
+
+
+def test_an_outbox_with_tallies_can_clear(station, node, key):
+    with tidings.open(station.address, key=key, outbox="outbox", tally=60) as sensor:
+        sensor.send("demo/a", 1)
+        assert sensor.clear("demo/a").stored
+        sensor.drain(PATIENCE)
+    assert payloads(history(node)) == [1, None]
+    assert not node.latest("demo/*", sources="open")
+
+
+def test_clearing_removes_the_value_of_a_stolen_key_and_its_loss(team, command):
+    async def kinds(node):
+        async with await node.latest("demo/acme/*", sources="invited") as state:
+            seen = []
+            async for change in state.changes():
+                if change.status == "live":
+                    return seen
+                seen.append(change.fact.name if change.fact else change.notice.reason)
+
+    async def main():
+        async with tidings.aio.open("bob/node.toml") as bob:
+            await bob.send("demo/acme/t", 21.5)
+        async with tidings.aio.open("alice/node.toml") as alice:
+            assert await kinds(alice) == ["bob"]
+        command("invite team --revoke bob --stolen").finish()
+        async with tidings.aio.open("alice/node.toml") as alice:
+            assert await kinds(alice) == ["last_refused"]
+            await alice.clear("demo/acme/t")
+            assert await kinds(alice) == []
+
+    asyncio.run(asyncio.wait_for(main(), PATIENCE))
+
+
+def test_until_ends_the_history_at_a_time(node):
+    node.send("demo/a", "old")
+    stored = time.time()
+    until(lambda: time.time() > stored + 0.005)
+    between = datetime.now(timezone.utc)
+    node.send("demo/a", "new")
+    assert payloads(node.read("demo/a", sources="open", until=between).facts()) == ["old"]
+    for options in {"last": True}, {"resume": "positions"}, {"since": timedelta(minutes=1)}:
+        with pytest.raises(tidings.InvalidArgument, match="until"):
+            node.read("demo/a", sources="open", until=timedelta(hours=1), **options)
