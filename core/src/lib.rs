@@ -12,7 +12,7 @@
 //! |---|---|
 //! | Send and read facts in async Rust | `tidings-tokio` |
 //! | Send and read facts in blocking Rust | `tidings-mio` |
-//! | Run a node on your own runtime or transport | [`Pump`](pump::Pump) and [`manual::driver`] |
+//! | Run a node on your own runtime or transport | `Endpoint` in `tidings-tls`, and [`manual::driver`] |
 //! | Run a node without a heap | [`embedded`] |
 //! | Run a station in your own loop | [`Station`] and [the loop below](#the-driver-loop) |
 //! | Judge the security of a deployment | [`manual::threats`] |
@@ -68,7 +68,7 @@
 //!
 //! # The driver loop
 //!
-//! A node's driver needs only a [`Pump`](pump::Pump), whose `poll` says what to do next. A
+//! A node's driver needs only an [`Endpoint`](manual::driver), whose `poll` says what to do next. A
 //! station's driver runs the loop below itself. Each turn handles **input first, then output, then
 //! sleeps**:
 //!

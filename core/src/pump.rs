@@ -1,7 +1,8 @@
 //! The part of a driver that needs no I/O.
 //!
 //! A [`Pump`] runs a [`Client`](crate::Client) behind one `poll`. Its driver only connects, reads,
-//! writes and sleeps. The [manual](crate::manual::driver) describes that loop.
+//! writes and sleeps. The [manual](crate::manual::driver) describes that loop, and the
+//! `Endpoint` of `tidings-tls`, which adds TLS and storage to a pump.
 //!
 //! A station's driver, or one that schedules its links itself, keeps a [`LinkIo`] per link instead.
 //!

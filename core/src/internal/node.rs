@@ -114,9 +114,10 @@ pub mod epochs {
 
     /// Returns the end of a new block, which begins after `stored` and no earlier than `needed`.
     ///
-    /// A snapshot turns back both the store and the clock, so the block also skips a `random` number
-    /// of epochs. A subscriber would otherwise take its publications for copies of an earlier
-    /// run's. The skips of quick runs add up, so they shrink as the store gets ahead of the clock.
+    /// A snapshot turns back both the store and the clock, so the block also skips a `random`
+    /// number of epochs. A subscriber would otherwise take its publications for copies of an
+    /// earlier run's. The skips of quick runs add up, so they shrink as the store gets ahead of the
+    /// clock.
     pub fn next_block(stored: u64, needed: u64, wall: WallMs, random: u64) -> u64 {
         let clock = wall.as_millis().saturating_mul(1000);
         let used = stored.max(needed).max(clock);

@@ -1,5 +1,6 @@
-//! The driver of `own_loop.rs` with an outbox. It stores each line of its input, and then sends what
-//! the outbox holds. After a crash or an outage, the next run sends the rest, and none arrives twice.
+//! The driver of `own_loop.rs` with an outbox. It stores each line of its input, and then sends
+//! what the outbox holds. After a crash or an outage, the next run sends the rest, and none arrives
+//! twice.
 //!
 //! ```sh
 //! seq 3000 | cargo run -p tidings-common --features outbox --example outbox_loop -- \

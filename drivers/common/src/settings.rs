@@ -159,25 +159,30 @@ impl NodeSettings {
         self
     }
 
+    /// Claims the epoch file, unless the first publication does that.
+    pub(crate) fn take_epochs(&mut self) -> Result<Option<EpochFile>, StartError> {
+        let claim = |path| match self.late_claim.take() {
+            Some(late) => Ok(EpochFile::unclaimed(path, late)),
+            None => EpochFile::claim(path),
+        };
+        Ok(self.epoch_file.take().map(claim).transpose()?)
+    }
+
     /// Validates the settings and creates the client.
     ///
     /// # Errors
     /// [`StartError`].
     #[doc(hidden)]
-    pub fn build(self) -> Result<NodeParts, StartError> {
+    pub fn build(mut self) -> Result<NodeParts, StartError> {
         if self.targets.is_empty() {
             return Err(StartError::NoStation);
         }
         let secure = self.targets.iter().any(|target| target.secure);
         let tls = secure.then(|| Tls::new(&self.key)).transpose()?;
         let local = self.targets.iter().any(|target| !target.secure);
+        let epochs = self.take_epochs()?;
         let mut config = self.config.allow_local(local);
         let clock = Clock::start();
-        let claim = |path| match self.late_claim {
-            Some(late) => Ok(EpochFile::unclaimed(path, late)),
-            None => EpochFile::claim(path),
-        };
-        let epochs = self.epoch_file.map(claim).transpose()?;
         if let Some(epochs) = &epochs {
             let (_, last_epoch, _) = config.chosen();
             config = config

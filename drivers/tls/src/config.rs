@@ -15,8 +15,7 @@ use crate::{ConfigFault, NodeKey, TlsFault, client};
 /// The TLS configuration of a node or station. Cloning is cheap.
 #[derive(Clone, Debug)]
 pub struct Tls {
-    id: NodeId,
-    client: ClientConfig,
+    dialler: Dialler,
     server: Arc<Server>,
 }
 
@@ -33,21 +32,16 @@ impl Tls {
         key: &NodeKey,
         provider: CryptoProvider,
     ) -> Result<Self, ConfigFault> {
-        let (id, certified) = key.certified()?;
         let provider = Arc::new(provider);
-        let builder = ClientConfig::builder_with_provider(Arc::clone(&provider));
-        let client = client::config(builder, Arc::clone(&certified))?;
-        let server = Server::new(key, certified, provider)?;
-        Ok(Self {
-            id,
-            client,
-            server: Arc::new(server),
-        })
+        let dialler = Dialler::with_provider(key, Arc::clone(&provider))?;
+        let (_, certified) = key.certified()?;
+        let server = Arc::new(Server::new(key, certified, provider)?);
+        Ok(Self { dialler, server })
     }
 
     /// This side's id.
     pub fn id(&self) -> NodeId {
-        self.id
+        self.dialler.id
     }
 
     /// Creates a client session that accepts only `station`.
@@ -55,11 +49,7 @@ impl Tls {
     /// # Errors
     /// The operating system's random source failed.
     pub fn dial(&self, station: NodeId) -> Result<Session, TlsFault> {
-        let (config, name) = client::pinned(&self.client, station);
-        let connection = ClientConnection::new(Arc::new(config), name);
-        connection
-            .map(|connection| Session::new(connection.into(), self.id))
-            .map_err(|error| TlsFault::of(&error))
+        self.dialler.dial(station)
     }
 
     /// Creates a server session. It accepts any node that proves possession of its key, and gives
@@ -69,7 +59,34 @@ impl Tls {
     /// None at present. [`Session::receive`] reports a failure of the random source.
     pub fn accept(&self) -> Result<Session, TlsFault> {
         let hello = Hello::new(Arc::clone(&self.server));
-        Ok(Session::awaiting(Box::new(hello), self.id))
+        Ok(Session::awaiting(Box::new(hello), self.id()))
+    }
+}
+
+/// The half that dials. An endpoint needs no more, so a page does not download the other.
+#[derive(Clone, Debug)]
+pub(crate) struct Dialler {
+    id: NodeId,
+    client: ClientConfig,
+}
+
+impl Dialler {
+    pub(crate) fn new(key: &NodeKey) -> Result<Self, ConfigFault> {
+        Self::with_provider(key, Arc::new(provider()))
+    }
+
+    fn with_provider(key: &NodeKey, provider: Arc<CryptoProvider>) -> Result<Self, ConfigFault> {
+        let (id, certified) = key.certified()?;
+        let client = client::config(ClientConfig::builder_with_provider(provider), certified)?;
+        Ok(Self { id, client })
+    }
+
+    pub(crate) fn dial(&self, station: NodeId) -> Result<Session, TlsFault> {
+        let (config, name) = client::pinned(&self.client, station);
+        let connection = ClientConnection::new(Arc::new(config), name);
+        connection
+            .map(|connection| Session::new(connection.into(), self.id))
+            .map_err(|error| TlsFault::of(&error))
     }
 }
 

@@ -119,8 +119,8 @@ impl Endpoint {
     /// Publishes a value, which is sealed if a group covers its topic. [`Step::Settled`] brings the
     /// result.
     ///
-    /// The node needs no link or keys yet. It waits for those as long as it resends, by default five
-    /// minutes, and keeps the order of the calls.
+    /// The node needs no link or keys yet. It waits for those as long as it resends, by default
+    /// five minutes, and keeps the order of the calls.
     ///
     /// # Errors
     /// The topic or the value is invalid, or the node is finishing. [`Refusal::WouldBlock`] says
@@ -187,7 +187,8 @@ impl Endpoint {
         self.positions.commit(self.links.pump.client_mut(), reader)
     }
 
-    /// Stops or resumes [`Step::Item`] for a reader that is busy. Its backlog stays at the stations.
+    /// Stops or resumes [`Step::Item`] for a reader that is busy. Its backlog stays at the
+    /// stations.
     pub fn hold_items(&mut self, reader: SubscriptionId, hold: bool) {
         self.links.pump.hold_items(reader, hold);
     }
@@ -238,8 +239,8 @@ impl Endpoint {
         self.links.pump.client()
     }
 
-    /// The client, for calls, views, records and further groups. Leave its actions, links and timers
-    /// to the endpoint.
+    /// The client, for calls, views, records and further groups. Leave its actions, links and
+    /// timers to the endpoint.
     pub fn client_mut(&mut self) -> &mut Client {
         self.links.pump.client_mut()
     }
@@ -305,8 +306,8 @@ impl Endpoint {
         self.links.connected(now, station, None)
     }
 
-    /// Like [`connected`](Self::connected), for a connection that the driver has secured itself. The
-    /// node reads and writes its plaintext.
+    /// Like [`connected`](Self::connected), for a connection that the driver has secured itself.
+    /// The node reads and writes its plaintext.
     ///
     /// # Errors
     /// [`Misuse::NotDialled`], or [`Misuse::LocalNotAllowed`] if the station needs TLS.

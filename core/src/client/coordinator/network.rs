@@ -3,10 +3,10 @@
 //! They serve the drivers of this project, and are not part of the public interface.
 
 use super::Client;
-use crate::code::CloseReason;
+use crate::code::{CloseReason, DiagnosticCode};
 use crate::link::connection::Ending;
 use crate::wire::capability;
-use crate::{Duration, Instant, Now, StationRef, SubscriptionId, WallMs};
+use crate::{Duration, Instant, LinkId, Now, StationRef, SubscriptionId, WallMs};
 
 impl Client {
     /// Probes every link as after a suspend, so that a dead one ends within 5 s.
@@ -66,6 +66,28 @@ impl Client {
     pub(crate) fn handle_dial_stage(&mut self, station: StationRef, stage: u8) {
         if let Some(dialled) = self.links.dialler.get_mut(station) {
             dialled.dial_stages = dialled.dial_stages.max(stage);
+        }
+    }
+
+    /// Whether the driver owes the result of a dial.
+    pub(crate) fn awaits_dial(&self, station: StationRef) -> bool {
+        let mut stations = self.links.dialler.iter();
+        stations.any(|(found, it)| found == station && it.awaits_dial())
+    }
+
+    /// Reports why a transport has failed before its link was established. The link itself only
+    /// ends as `io`.
+    pub(crate) fn handle_transport_fault(
+        &mut self,
+        station: StationRef,
+        link: LinkId,
+        fault: &'static str,
+    ) {
+        if self.peer_of(link).is_none()
+            && let Some(dialled) = self.links.dialler.get_mut(station)
+        {
+            dialled.dial_failure = Some(fault);
+            self.report(DiagnosticCode::ConnectFailed, Some(station), fault);
         }
     }
 

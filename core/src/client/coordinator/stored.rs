@@ -32,31 +32,6 @@ impl Client {
         self.check_open().is_ok()
     }
 
-    pub(crate) fn awaits_dial(&self, station: crate::StationRef) -> bool {
-        let mut stations = self.links.dialler.iter();
-        stations.any(|(found, it)| found == station && it.awaits_dial())
-    }
-
-    /// Reports why a transport has failed before its link was established. The link itself only
-    /// ends as `io`.
-    pub(crate) fn handle_transport_fault(
-        &mut self,
-        station: crate::StationRef,
-        link: crate::LinkId,
-        fault: &'static str,
-    ) {
-        if self.peer_of(link).is_none()
-            && let Some(dialled) = self.links.dialler.get_mut(station)
-        {
-            dialled.dial_failure = Some(fault);
-            self.report(
-                crate::code::DiagnosticCode::ConnectFailed,
-                Some(station),
-                fault,
-            );
-        }
-    }
-
     pub(crate) fn has_link(&self) -> bool {
         self.links.connections.iter().any(|(_, c)| c.is_live())
     }

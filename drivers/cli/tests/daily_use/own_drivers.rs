@@ -50,7 +50,7 @@ fn own_loop_sends_and_reads_sealed_facts_and_resumes_after_a_kill() {
     let news_in_hex = "64656d6f2f61636d652f6e657773";
     wait_until(|| position().contains(news_in_hex));
     assert_eq!(payloads(&first), "first\n");
-    first.running.signal("-KILL");
+    // This sends SIGKILL.
     drop(first);
 
     publish(&numbers(0, 20));

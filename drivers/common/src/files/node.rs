@@ -9,6 +9,7 @@ use tidings::crypto::SecretKey;
 use tidings::{ClientConfig, ClientLimits, Group, KeyId, NodeId, RealmId, topic};
 use tidings_json::Invitation;
 use tidings_tls::NodeKey;
+use tidings_tls::internal::{ORDER_TIMEOUT, RESEND_FOR};
 
 use super::grants::GrantSource;
 use super::group_keys::load_group_keys;
@@ -21,9 +22,6 @@ use crate::formats::readers::{
 };
 use crate::formats::tomlfile::{self, Context, Section};
 use crate::formats::{FileError, parse, realm, signedfile};
-
-/// How long to wait for a missing sequence number. A busy machine may need this for half a ring.
-const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
 
 const OUTBOX_BYTES: u64 = 1 << 30;
 const MIN_OUTBOX_BYTES: u64 = 1 << 20;
@@ -113,7 +111,7 @@ impl Default for NodeConfig {
 
 impl NodeConfig {
     /// How long a [`publisher`](Self::publisher) resends: 5 minutes.
-    pub const RESEND_FOR: Duration = Duration::from_secs(300);
+    pub const RESEND_FOR: Duration = RESEND_FOR;
 
     /// Reads `[node]` and checks the files that it names. Paths start at the file's folder. A
     /// `[station]` table is ignored. The file may also hold an [invitation](Self::from_invitation).

@@ -25,6 +25,7 @@ mod wait;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
+pub use tidings::internal::node::FINISH;
 use tidings::{Client, Group, Now, Publish, RealmId, Refused};
 use tidings_tls::TlsFaults;
 
@@ -49,10 +50,6 @@ use crate::{ClientRef, EpochFile, NodeError, StartError, secrets};
 
 /// The longest time between two attempts of a step.
 pub const TICK: Duration = Duration::from_millis(250);
-
-/// How long `finish` waits for outcomes, unless bytes are still advancing. A node replaces a silent
-/// link within this time.
-pub const FINISH: Duration = Duration::from_secs(60);
 
 /// What the steps need from a driver's node.
 pub trait Driver: NodeHandle {

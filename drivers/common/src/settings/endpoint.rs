@@ -6,17 +6,6 @@ use tidings_tls::endpoint::Settings;
 use super::NodeSettings;
 use crate::{NodeError, StationAddress, random};
 
-impl NodeSettings {
-    /// Claims the epoch file, unless the first publication does that.
-    pub(crate) fn take_epochs(&mut self) -> Result<Option<crate::EpochFile>, crate::StartError> {
-        let claim = |path| match self.late_claim.take() {
-            Some(late) => Ok(crate::EpochFile::unclaimed(path, late)),
-            None => crate::EpochFile::claim(path),
-        };
-        Ok(self.epoch_file.take().map(claim).transpose()?)
-    }
-}
-
 /// Takes the key, the core's settings, the stations and the groups without a distributor. It links
 /// no code for files or threads.
 pub fn endpoint_settings(node: NodeSettings) -> Settings {

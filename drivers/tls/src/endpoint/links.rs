@@ -10,8 +10,8 @@ use tidings::internal::node::{Next, Parts};
 use tidings::internal::{DialStage, handle_dial_stage};
 use tidings::pump::Pump;
 use tidings::{
-    Binding, Client, Duration, Entropy, Instant, Misuse, Now, Publish, Refused, Rng, Seed,
-    StationRef, Ticket,
+    Binding, Client, ConfigError, Duration, Entropy, Instant, Misuse, Now, Publish, Refused, Rng,
+    Seed, StationRef, Ticket,
 };
 
 use super::epochs::Epochs;
@@ -57,6 +57,10 @@ impl Links {
         }
         let seed = Seed::new(entropy.draw());
         let mut client = Client::new(config.build().map_err(Error::Config)?, seed, entropy, now);
+        if client.status().links.is_empty() {
+            let (setting, must) = ("station", "set at least once");
+            return Err(Error::Config(ConfigError { setting, must }));
+        }
         for group in settings.groups {
             client
                 .join_group(now, group)

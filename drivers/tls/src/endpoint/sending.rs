@@ -1,8 +1,9 @@
 //! Holds submissions while the client lacks keys, room or a stored epoch.
 //!
 //! A driver's `submit` blocks for those, which a caller inside its own loop cannot do. So a short
-//! queue waits in its place, by the same rules. Submissions reach the client in order, and each gets
-//! exactly one result. A full queue refuses the call, and a wait that is over fails its submission.
+//! queue waits in its place, by the same rules. Submissions reach the client in order, and each
+//! gets exactly one result. A full queue refuses the call, and a wait that is over fails its
+//! submission.
 
 use alloc::collections::{BTreeMap, VecDeque};
 

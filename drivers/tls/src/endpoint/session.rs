@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use tidings::internal::node::Cipher;
 use tidings::{Binding, BytesMut, NodeId, Now};
 
-pub(super) use crate::Tls as Dialler;
+pub(super) use crate::config::Dialler;
 use crate::{Session, TlsFault};
 
 /// The plaintext of one record.

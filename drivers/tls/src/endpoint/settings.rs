@@ -102,7 +102,8 @@ impl Settings {
     }
 
     /// Joins a sealed group at the start. To [pull its keys](Group::pull_keys), the node needs its
-    /// grants as the group's [token](Group::token), and must [trust](ClientConfig::trust) the realm.
+    /// grants as the group's [token](Group::token), and must [trust](ClientConfig::trust) the
+    /// realm.
     pub fn group(mut self, group: Group) -> Self {
         self.groups.push(group);
         self

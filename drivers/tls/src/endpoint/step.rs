@@ -16,8 +16,8 @@ use super::{Error, Reservation};
 pub enum Step<'a> {
     /// Close the socket of this station, or give up its dial. No call follows.
     Close(StationRef),
-    /// Open a TCP connection to this host and port, and give up any earlier attempt for the station.
-    /// Then call [`Endpoint::connected`] or [`Endpoint::failed`].
+    /// Open a TCP connection to this host and port, and give up any earlier attempt for the
+    /// station. Then call [`Endpoint::connected`] or [`Endpoint::failed`].
     Dial(StationRef, &'a str, u16),
     /// The endpoint has closed, and nothing is left to do. Leave the loop.
     Finished,

@@ -225,3 +225,23 @@ fn members_cannot_be_read_without_the_key_of_their_realm() {
     let read = rig.node.read(rig.now, "demo/**", Sources::Invited);
     assert_eq!(read, Err(Error::UnknownMembers));
 }
+
+#[test]
+fn an_endpoint_needs_a_station() {
+    let started = Endpoint::new(
+        Settings::new(key(1)),
+        None,
+        secure().now,
+        Entropy::from_os([6; 32]),
+    );
+    assert!(matches!(started, Err(Error::Config(_))));
+}
+
+#[test]
+fn the_driver_gives_the_reason_of_a_failed_dial() {
+    let mut rig = secure();
+    rig.exchange();
+    rig.node.failed(rig.now, STATION, "unknown_host");
+    rig.exchange();
+    assert_eq!(rig.reasons, ["unknown_host"]);
+}

@@ -98,7 +98,6 @@ impl NodeConfig {
 
 impl Context {
     /// The request that joins the target's group, with the grants that `node` can use at `now`.
-    #[allow(dead_code, reason = "the endpoint calls it")]
     pub(crate) fn granted_group(
         &self,
         node: NodeId,

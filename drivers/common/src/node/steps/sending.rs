@@ -5,19 +5,15 @@ use std::time::Duration;
 
 use serde::Serialize;
 use tidings::code::UnopenedReason;
+use tidings::internal::node::{Lack, ONE_PULL};
 use tidings::reader::PATIENCE;
-use tidings::{
-    Accepted, GroupId, GroupStatus, Outcome, Publish, RealmId, Refusal, Refused, internal,
-};
+use tidings::{Accepted, GroupId, Outcome, Publish, RealmId, Refusal, Refused, internal};
 
 use super::wait::{self, Wait};
 use super::{Context, Driver, Outbox, Subject};
 use crate::files::FileError;
 use crate::formats::times;
-use crate::{NodeError, links_up, requests, timeouts};
-
-/// Covers one step of a pull that times out, and a retry.
-const ONE_PULL: Duration = Duration::from_secs(20);
+use crate::{NodeError, requests};
 
 /// A publication in the realm of its topic.
 ///
@@ -170,25 +166,24 @@ fn offer<T>(
     attempt: impl Fn(Publish) -> Result<T, Refused<Publish>>,
 ) -> impl FnMut() -> Option<Result<T, NodeError>> {
     let mut request = Some(internal::waiting(request.covering_group()));
-    let (mut for_room, mut for_keys, mut limit) = (Wait::default(), KeyWait::default(), None);
+    let (mut for_room, mut for_keys) = (Wait::default(), KeyWait::default());
     move || {
         let refused = match attempt(request.take()?) {
             Ok(taken) => return Some(Ok(taken)),
             Err(refused) => refused,
         };
         request = Some(refused.request);
-        let limit = *limit.get_or_insert_with(|| wait::patience(node));
-        let error = match refused.reason {
-            Refusal::Group { group, reason } => for_keys.check(node, group, Some(reason), limit),
-            Refusal::GroupPending { group } => for_keys.check(node, group, None, limit),
-            reason @ Refusal::EpochNotKept { .. } => Some(epoch_error(node, reason)),
-            reason if reason.is_passing() && !node.is_closed() => {
-                // Resent publications can fill the window for their whole duration.
-                let limit = limit + timeouts::PUBLISH;
+        let reason = refused.reason;
+        let error = match node.lock_client(|client| Lack::of(client, reason)) {
+            Some(Lack::Keys(group, failed)) => {
+                for_keys.check(node, group, failed, wait::patience(node))
+            }
+            Some(Lack::Epoch(_)) => Some(epoch_error(node, reason)),
+            Some(Lack::Room(limit)) if !node.is_closed() => {
                 let is_over = for_room.is_over(limit, || wait::log_stations(node, limit));
                 is_over.then(|| wait::unreachable(node).unwrap_or(NodeError::Refused(reason)))
             }
-            reason => Some(NodeError::Refused(reason)),
+            _ => Some(NodeError::Refused(reason)),
         };
         error.map(Err)
     }
@@ -232,7 +227,7 @@ pub fn keys(
 #[derive(Debug, Default)]
 struct KeyWait {
     wait: Wait,
-    failed: Option<UnopenedReason>,
+    rules: internal::node::KeyWait,
 }
 
 impl KeyWait {
@@ -248,29 +243,21 @@ impl KeyWait {
         if let Err(error) = check_keys(context) {
             return Some(error);
         }
-        self.failed = failed.or(self.failed);
-        if self.failed.is_none() && self.wait.elapsed() < ONE_PULL && is_routine(node, group) {
-            return None;
-        }
-        let reason = self.failed.unwrap_or(UnopenedReason::NoDistributor);
+        let waited = self.wait.elapsed();
+        let checked = node.lock_client(|it| self.rules.check(it, group, failed, waited, limit));
+        let reason = match checked {
+            Ok(reason) => reason?,
+            Err(refusal) => return Some(NodeError::Refused(refusal)),
+        };
         let refusal = Refusal::Group { group, reason };
         let log = || {
             let limit = times::duration(limit);
             let text = format_args!("waiting up to {limit} for the group's keys ({reason})");
             context.log.warn(Subject::Keys, text);
         };
-        let is_over = !refusal.is_passing() || node.is_closed() || self.wait.is_over(limit, log);
+        let is_over = node.is_closed() || self.wait.is_over(limit, log);
         is_over.then_some(NodeError::Refused(refusal))
     }
-}
-
-/// Whether a member that has had keys merely checks or renews them, as it does after each pause.
-/// On a distant link that takes seconds, which deserve neither a warning nor an error.
-fn is_routine(node: &impl Driver, group: GroupId) -> bool {
-    node.lock_client(|client| {
-        let is_healthy = |status: GroupStatus| status.policy.is_some() && status.failed.is_none();
-        client.group(group).is_some_and(is_healthy) && links_up(client) > 0
-    })
 }
 
 /// Fails if the configured group can never have keys.

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use tidings::reader::PATIENCE;
 use web_time::Instant;
 
 use super::{Driver, Subject};
@@ -69,8 +68,7 @@ impl Wait {
 
 /// How long a node waits for a station or for keys: as long as it resends.
 pub(super) fn patience(node: &impl Driver) -> Duration {
-    let resends_for = node.poll_client(|client, _| client.resends_for());
-    resends_for.unwrap_or(PATIENCE)
+    node.lock_client(|client| tidings::internal::node::patience(client))
 }
 
 /// Explains why the node has no link. Returns `None` if it has one.
