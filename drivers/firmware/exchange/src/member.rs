@@ -6,6 +6,7 @@
 use std::fs;
 use std::net::TcpListener;
 use std::process::Command;
+use std::time::Instant;
 
 use serde_json::Value;
 use tempfile::TempDir;
@@ -13,9 +14,9 @@ use tidings::NodeId;
 use tidings::crypto::SecretKey;
 use tidings_json::Invitation;
 
-use crate::Result;
 use crate::device::{boot, check_memory};
 use crate::process::Process;
+use crate::{Result, TIMEOUT};
 
 const STACK_BUDGET: usize = 96 * 1024;
 const DEVICE_SEED: [u8; 32] = [1; 32];
@@ -124,9 +125,20 @@ impl Realm {
         Ok(())
     }
 
-    /// Waits until the device has stored its position behind the last order.
+    /// Waits until the device has stored its position behind the last order. The emulator can
+    /// need minutes for a backlog, so the wait lasts while the position advances.
     fn wait_for(&self, device: &mut Process) -> Result {
-        device.wait_for(1, &format!("stored after \"{}\"", self.orders))?;
+        let wanted = format!("\"{}\"", self.orders);
+        let (mut saves, mut latest, mut advanced_at) = (0, String::new(), Instant::now());
+        while latest != wanted {
+            saves += 1;
+            let order = device.wait_for(saves, "stored after ")?;
+            if order != latest {
+                (latest, advanced_at) = (order, Instant::now());
+            } else if advanced_at.elapsed() > TIMEOUT {
+                return device.fail(&format!("stopped after the order {latest}"));
+            }
+        }
         Ok(())
     }
 

@@ -87,7 +87,7 @@ impl Process {
         self.lines.extend(&self.output);
     }
 
-    fn fail<T>(&self, what: &str) -> Result<T> {
+    pub(crate) fn fail<T>(&self, what: &str) -> Result<T> {
         eprintln!("{}", self.lines.join("\n"));
         Err(format!("{} {what}", self.name).into())
     }
