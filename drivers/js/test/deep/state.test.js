@@ -3,7 +3,7 @@ import { after, before, describe, it } from "node:test";
 import { isDeepStrictEqual } from "node:util";
 
 import { launch, profile, serveFiles, visit } from "../support/browser.js";
-import { daysAgo, monthOfValues } from "../support/past.js";
+import { monthOfValues } from "../support/past.js";
 import { eventually, range, start, TIDINGS } from "../support/processes.js";
 import { relay } from "../support/relay.js";
 import { history, opened, realm } from "../support/stations.js";
@@ -98,20 +98,14 @@ describe("the current state on a page", () => {
   });
 
   it("has a kept value that is older than the log", async (t) => {
-    async function start(t, { flags }) {
-      const team = await realm(t, { flags, env: daysAgo(3) });
-      await team.command(["invite", "team", "desk"]);
-      for (const topic of [VALVE, "demo/acme/other"]) {
-        await team.command(["pub", topic, "--config", "desk/node.toml", "-m", topic]);
-      }
-      await team.restart(process.env);
-      return team;
-    }
-    const flags = ["--keep", "demo=1d", "--keep-last", VALVE];
-    const { page, load, shows } = await scene(t, { start, flags });
+    const flags = ["--keep", "demo=5s", "--keep-last", VALVE];
+    const { page, load, shows, member } = await scene(t, { flags });
+    const desk = await member("desk");
+    await desk.send(VALVE, "open");
+    await desk.send("demo/acme/other", "not kept");
     const hasExpired = () => page.evaluate(() => !state.get("demo/acme/other"));
     await eventually(() => load().then(hasExpired));
-    await shows("live", `desk: ${VALVE}`);
+    await shows("live", "desk: open");
   });
 
   it("loses a cleared value, and then reports no loss for its stolen key", async (t) => {
@@ -120,8 +114,7 @@ describe("the current state on a page", () => {
     await load();
     await shows("live", "sensor: open");
     await team.command(["invite", "team", "sensor", "--revoke", "--stolen"]);
-    await team.command(["invite", "team", "desk"]);
-    await team.command(["pub", VALVE, "--config", "desk/node.toml", "--clear"]);
+    await (await member("desk")).clear(VALVE);
     await shows("live");
     await load();
     await shows("live");

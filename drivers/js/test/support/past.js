@@ -10,7 +10,7 @@ const DAY = 86_400_000;
 const DAYS = 30;
 
 /** The environment of a process whose wall clock is behind. */
-export function daysAgo(days) {
+function daysAgo(days) {
   const library = `/usr/lib/${machine()}-linux-gnu/faketime/libfaketimeMT.so.1`;
   if (!existsSync(library)) throw new Error("libfaketime is missing: apt-get install faketime");
   const clock = { FAKETIME: `-${days}d`, FAKETIME_DONT_FAKE_MONOTONIC: "1" };
