@@ -75,7 +75,78 @@ def family() -> Family:
     f = Family("sequences", "WIRE.md sections 6.5 to 6.7: what a whole subscriber remembers.")
     for part in (silence, workers, owed, eviction, evicted_range, repeats, without_digest):
         part(f)
+    smallest(f)
     return f
+
+
+def smallest(f: Family) -> None:
+    """Entries that need room for only two sequences and one held fact, and no long silence."""
+
+    def add(name: str, *steps: tuple[list[Json], str]) -> None:
+        t = Trace(f, name)
+        for index, (events, wanted) in enumerate(steps):
+            t.send(index * 5_000, events, wanted)
+        t.save()
+
+    def facts(*numbers: int, began: int = 0, **more: object) -> list[Json]:
+        return [fact(seq, 0, began, **more) for seq in numbers]
+
+    add("first_fact_waits_for_number_1", (facts(2, 1), "1-2"))
+    add(
+        "first_fact_makes_earlier_numbers_late",
+        (facts(5), "5"),
+        (facts(3, 3, 1, 6), "late 3, late 1, 6"),
+    )
+    add(
+        "late_numbers_are_delivered_once",
+        (facts(1, 5), "1, skipped 2-4, 5"),
+        (facts(7), "skipped 6, 7"),
+        (facts(3, 3, 6, 4, 2, 2, 5, 8), "late 3, late 6, late 4, late 2, 8"),
+    )
+    add("order_ignores_dates", ([fact(1, 0), fact(3, -2 * MINUTE), fact(2, -MINUTE)], "1-3"))
+    add(
+        "twin_of_a_live_fact_is_a_copy",
+        ([fact(1, -13 * MINUTE)], "1"),
+        ([fact(1, 3 * MINUTE, count=2)], "2"),
+    )
+    add(
+        "a_greater_epoch_counts_from_1",
+        (facts(1, 2), "1-2"),
+        (facts(1, 2, 3, began=1), "restarted, 1-3"),
+        (facts(2, 3) + facts(4, began=1), "late 3, 4"),
+        (facts(5), "skipped 4, late 5"),
+    )
+    add(
+        "a_greater_epoch_makes_a_held_fact_late",
+        (facts(1), "1"),
+        (facts(3) + facts(1, began=1), "skipped 2, late 3, restarted, 1"),
+    )
+    add(
+        "a_greater_epoch_is_joined_like_the_first",
+        (facts(1), "1"),
+        (facts(3, began=1), "restarted, 3"),
+    )
+    add(
+        "without_an_epoch_numbers_are_ordered",
+        (facts(1, 3, 2, 2, epoch=None), "1-3"),
+        (facts(5, epoch=None), "skipped 4, 5"),
+    )
+    add("publishers_count_separately", (facts(1), "1"), (facts(1, 2, by=2) + facts(2), "2, 1-2"))
+    add(
+        "publishers_do_not_make_each_other_late",
+        (facts(1) + facts(1, began=1, by=2), "1, 1"),
+        (facts(3) + facts(2, began=1, by=2), "skipped 2, 3, 2"),
+    )
+    # A node without digests sees a conflict only if the second publication is the newer one.
+    other = [fact(2, 1, payload=99)]
+    add("conflict_with_a_delivered_fact", (facts(1, 2, 3), "1-3"), (other, "conflict 2"))
+    add("conflict_with_a_held_fact", (facts(2) + other + facts(1), "1-2, conflict 2"))
+    add(
+        "conflict_with_a_late_fact",
+        (facts(1, 3), "1, skipped 2, 3"),
+        (facts(2) + other, "late 2, conflict 2"),
+    )
+    add("conflict_with_an_equal_payload", (facts(1), "1"), ([fact(1, 1)], "conflict 1"))
 
 
 def silence(f: Family) -> None:

@@ -8,6 +8,7 @@ import gen_cbor
 import gen_continuity
 import gen_credit
 import gen_derived_keys
+import gen_exports
 import gen_extensions
 import gen_flow
 import gen_frames
@@ -16,6 +17,7 @@ import gen_guess
 import gen_handshake
 import gen_history
 import gen_hub
+import gen_invitations
 import gen_key_history
 import gen_keys
 import gen_links
@@ -61,6 +63,8 @@ FAMILIES = (
     gen_terms.family,
     gen_tallies.family,
     gen_passes.family,
+    gen_invitations.family,
+    gen_exports.family,
     gen_topics.topics,
     gen_topics.names,
     gen_extensions.family,

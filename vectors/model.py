@@ -8,10 +8,12 @@ import model_batches
 import model_calls
 import model_continuity
 import model_derived_keys
+import model_exports
 import model_flow
 import model_grants
 import model_guess
 import model_hub
+import model_invitations
 import model_key_history
 import model_keys
 import model_records
@@ -208,6 +210,8 @@ FAMILIES = {
     "tallies": model_tallies.family,
     "passes": model_passes.family,
     "terms": model_terms.family,
+    "invitations": model_invitations.family,
+    "exports": model_exports.family,
     "topics": topics,
     "names": topics,
     "frames": read_frames,

@@ -40,12 +40,14 @@ families![
     ("continuity", traces::continuity::run),
     ("dedup", traces::dedup::run),
     ("derived_keys", wire::derived_keys::run),
+    ("exports", wire::files::export),
     ("frames", wire::frames::run),
     ("grants", wire::grants::run),
     ("guess", traces::order::guess),
     ("handshake", wire::handshake::run),
     ("hub", traces::hub::run),
     ("ids", wire::ids::run),
+    ("invitations", wire::files::invitation),
     ("key_history", traces::key_history::run),
     ("keys", wire::keys::run),
     ("links", traces::links::run),
@@ -115,6 +117,19 @@ pub fn run(dir: &Path) -> io::Result<Vec<Report>> {
 pub fn run_builtin() -> Vec<Report> {
     let run = |&(family, file): &(&str, &[u8])| report(family.to_owned(), decompress_json(file));
     BUILTIN.iter().map(run).collect()
+}
+
+/// Plumbing for the live cases. It is no part of the public interface.
+#[doc(hidden)]
+pub mod internal {
+    use serde_json::Value;
+
+    /// The entries of a built-in family.
+    pub fn entries(family: &str) -> Option<Vec<Value>> {
+        let (_, file) = super::BUILTIN.iter().find(|(name, _)| *name == family)?;
+        let mut file = super::decompress_json(file).ok()?;
+        file.get_mut("entries")?.as_array_mut().map(std::mem::take)
+    }
 }
 
 fn json_files(dir: &Path) -> io::Result<Vec<PathBuf>> {

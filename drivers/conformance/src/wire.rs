@@ -6,6 +6,7 @@ pub(crate) mod calls;
 pub(crate) mod cbor;
 pub(crate) mod codes;
 pub(crate) mod derived_keys;
+pub(crate) mod files;
 pub(crate) mod frames;
 pub(crate) mod grants;
 pub(crate) mod handshake;
