@@ -111,19 +111,19 @@ fn test_sub(flags: &[&str], suffix: &str) -> (Option<i32>, String) {
     let line =
         format!("\"$0\" sub conformance/facts --from open --json --station {{address}} {suffix}");
     let program = ["--", "sh", "-c", &line, env!("CARGO_BIN_EXE_tidings")];
-    let output = run(&[&["conformance"], flags, &program].concat());
+    let output = run(&[&["conformance", "--seed=1"], flags, &program].concat());
     (output.status.code(), stdout(&output) + &stderr(&output))
 }
 
-/// `scripts/conformance` also runs the two cases that take long.
+/// `scripts/conformance` also runs the cases that take long.
 #[test]
 #[cfg(unix)]
 fn our_subscriber_passes() {
-    let flags = ["--parallel", "--skip=silent_station", "--skip=idle_link"];
-    let (code, report) = test_sub(&flags, "");
+    let flags = ["--parallel", "--quick"];
+    let (code, report) = test_sub(&flags, "--keys {keys}");
     assert_eq!(
         (code, report.matches(" ok\n").count()),
-        (Some(0), 23),
+        (Some(0), 57),
         "{report}"
     );
 }
@@ -133,6 +133,7 @@ fn our_publisher_passes() {
     let flags = [
         "conformance",
         "--publishes",
+        "--seed=1",
         "--case=publish",
         "--case=resend",
     ];
@@ -207,7 +208,7 @@ fn keeping(realm: &str) -> Station {
 
 /// Runs all cases. Expects `passed` to pass, and `left_out` not to apply for this `reason`.
 fn expect_verdicts(station: &Station, passed: usize, (left_out, reason): (usize, &str)) {
-    let output = run(&["conformance", "--station", &station.address]);
+    let output = run(&["conformance", "--seed=1", "--station", &station.address]);
     let report = stdout(&output) + &stderr(&output);
     let count = |text: &str| report.matches(text).count();
     let not_applicable = format!("does not apply: the station {reason}");
@@ -225,6 +226,7 @@ fn our_station_holds_a_sequence_at_its_topic_limit() {
     let station = Station::start(&["--config", limits.to_str().unwrap()]);
     let output = run(&[
         "conformance",
+        "--seed=1",
         "--case",
         "resend",
         "--station",

@@ -5,9 +5,11 @@ use std::collections::BTreeMap;
 use tidings::LinkError;
 use tidings::code::ObjectFault;
 use tidings::crypto::Profile;
-use tidings::wire::cbor::{self, Reader, Writer};
+use tidings::wire::cbor::{self, Reader};
 use tidings::wire::object::Object;
 use tidings::wire::{Publication, Role};
+
+use crate::raw::{self, Map};
 
 /// Describes an error in the handshake of the side that has `role`.
 pub(crate) fn handshake(error: LinkError, role: Role) -> String {
@@ -44,9 +46,6 @@ pub(crate) fn publication(object: &[u8], fault: ObjectFault, valid: &[u8]) -> St
     format!("a publication is invalid ({fault}): {why}")
 }
 
-/// The encoded values of a map by their encoded keys, which is wire order.
-type Map<'a> = BTreeMap<&'a [u8], &'a [u8]>;
-
 /// The core's parser has the rules, but names no field. So this moves the fields of `object` into
 /// a valid publication one at a time, until the parser refuses it.
 fn malformed(object: &[u8], valid: &[u8]) -> Option<String> {
@@ -60,30 +59,27 @@ fn malformed(object: &[u8], valid: &[u8]) -> Option<String> {
         ));
     }
     let valid = Object::parse(valid).ok()?;
-    let (given, model) = (map(object.tbs)?, map(valid.tbs)?);
-    let refuses = |fields: &Map<'_>, signature: &[u8]| {
-        let (mut tbs, mut bytes) = (Vec::new(), Vec::new());
-        let mut writer = Writer::new(&mut tbs);
-        writer.map(fields.len());
-        for (key, value) in fields {
-            writer.raw(key).raw(value);
-        }
-        let mut writer = Writer::new(&mut bytes);
-        writer.map(3).text("key").bytes(valid.key);
-        writer.text("tbs").bytes(&tbs);
-        writer.text("signature").bytes(signature);
-        Publication::parse(&bytes, Profile::ED25519).is_err()
+    let (given, model) = (
+        Map::parse(object.tbs).ok()?.0,
+        Map::parse(valid.tbs).ok()?.0,
+    );
+    let refuses = |fields: &BTreeMap<_, _>, signature: &[u8]| {
+        let object = Map::default()
+            .with("key", raw::bytes(valid.key))
+            .with("tbs", raw::bytes(&Map(fields.clone()).encode()))
+            .with("signature", raw::bytes(signature));
+        Publication::parse(&object.encode(), Profile::ED25519).is_err()
     };
     if refuses(&model, object.signature) {
         return Some("`signature` has a wrong length (WIRE.md section 6)".into());
     }
-    let name = |key| Reader::new(key).text().unwrap_or("?");
+    let name = |key: &[u8]| Reader::new(key).text().unwrap_or("?").to_owned();
     let is_sealed = given.keys().any(|key| name(key) == "sealed");
     for key in given.keys().chain(model.keys()) {
         let mut mixed = model.clone();
         let what = match given.get(key) {
             Some(value) => {
-                mixed.insert(key, value);
+                mixed.insert(key.clone(), value.clone());
                 mixed.retain(|other, _| name(key) != "sealed" || name(other) != "payload");
                 "is unknown or has an invalid value"
             }
@@ -101,10 +97,4 @@ fn malformed(object: &[u8], valid: &[u8]) -> Option<String> {
         }
     }
     None
-}
-
-fn map(bytes: &[u8]) -> Option<Map<'_>> {
-    let mut reader = Reader::new(bytes);
-    let pairs = 0..reader.map()?;
-    pairs.map(|_| reader.skip().zip(reader.skip())).collect()
 }

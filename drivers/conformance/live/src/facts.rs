@@ -1,14 +1,17 @@
 //! The publications that the cases send.
 
 use std::ops::RangeInclusive;
+use std::rc::Rc;
 
-use tidings::crypto::{Profile, SecretKey};
+use tidings::crypto::{Profile, SecretKey, Signer};
+use tidings::wire::object::{sign_tbs, write_object};
 use tidings::wire::{BatchTree, Body, Draft, Sealed, to_payload};
 use tidings::{PublicationHash, RealmId, WallMs};
 
-use crate::system;
 use crate::wait::Checked;
+use crate::{raw, system};
 
+pub(crate) const MINUTE_MS: u64 = 60_000;
 pub(crate) const DAY_MS: u64 = 86_400_000;
 
 pub(crate) fn realm() -> RealmId {
@@ -39,10 +42,11 @@ pub(crate) enum Flaw {
 }
 
 /// One publisher's sequence. The same number always gives the same bytes.
+#[derive(Clone)]
 pub(crate) struct Facts {
-    key: SecretKey,
+    key: Rc<SecretKey>,
     pub(crate) topic: String,
-    published_at: u64,
+    pub(crate) published_at: u64,
     pub(crate) epoch: u64,
 }
 
@@ -50,27 +54,66 @@ impl Facts {
     pub(crate) fn new(key: SecretKey, topic: String) -> Self {
         let published_at = system::now();
         Self {
-            key,
+            key: Rc::new(key),
             topic,
             published_at,
             epoch: published_at * 1000,
         }
     }
 
+    /// The same topic, epoch and dates under a new key.
+    pub(crate) fn of_another_publisher(&self) -> Checked<Self> {
+        let key = Rc::new(system::key()?);
+        Ok(Self {
+            key,
+            ..self.clone()
+        })
+    }
+
     pub(crate) fn genuine(&self, seq: u64) -> Checked<Vec<u8>> {
-        sign(&self.draft(seq, &to_payload(&text(seq))?), &self.key)
+        self.changed(seq, |_| {})
+    }
+
+    pub(crate) fn anycast(&self, seq: u64) -> Checked<Vec<u8>> {
+        self.changed(seq, |draft| draft.one = true)
+    }
+
+    /// A publication that is changed before it is signed.
+    pub(crate) fn changed(
+        &self,
+        seq: u64,
+        change: impl FnOnce(&mut Draft<'_>),
+    ) -> Checked<Vec<u8>> {
+        self.with_payload(seq, &raw::text(&text(seq)), change)
+    }
+
+    /// Like [`Self::changed`], with an encoded payload.
+    pub(crate) fn with_payload(
+        &self,
+        seq: u64,
+        payload: &[u8],
+        change: impl FnOnce(&mut Draft<'_>),
+    ) -> Checked<Vec<u8>> {
+        let mut draft = self.draft(seq, payload);
+        change(&mut draft);
+        self.sign(&draft)
     }
 
     /// A genuine publication, sealed under a key that nobody has.
     pub(crate) fn sealed(&self, seq: u64) -> Checked<Vec<u8>> {
-        let mut draft = self.draft(seq, &[]);
+        self.sealed_with(seq, 2, 24)
+    }
+
+    /// Like [`Self::sealed`], with a ciphertext of this length.
+    pub(crate) fn sealed_with(&self, seq: u64, scheme: u8, length: usize) -> Checked<Vec<u8>> {
+        let (ct, mut draft) = (vec![1; length], self.draft(seq, &[]));
         draft.body = Body::Sealed(Sealed {
-            ct: &[1; 24],
+            ct: &ct,
             nonce: &[2; 12],
             key_id: &[3; 8],
-            scheme: 2,
+            scheme,
         });
-        sign(&draft, &self.key)
+        self.sign(&draft)
     }
 
     /// The time at which the facts of [`Self::historic`] were published.
@@ -80,23 +123,40 @@ impl Facts {
 
     /// A genuine publication that has expired.
     pub(crate) fn historic(&self, seq: u64) -> Checked<Vec<u8>> {
-        let payload = to_payload(&text(seq))?;
-        let mut draft = self.draft(seq, &payload);
-        draft.published_at = self.yesterday();
-        sign(&draft, &self.key)
+        self.changed(seq, |draft| draft.published_at = self.yesterday())
+    }
+
+    /// The `tbs` of a publication with this text, or else with the genuine one.
+    pub(crate) fn tbs(&self, seq: u64, payload: Option<&str>) -> Vec<u8> {
+        let (genuine, mut tbs) = (text(seq), Vec::new());
+        let payload = raw::text(payload.unwrap_or(&genuine));
+        self.draft(seq, &payload)
+            .encode_tbs(Profile::ED25519, &mut tbs);
+        tbs
+    }
+
+    /// Signs any bytes.
+    pub(crate) fn sign_tbs(&self, tbs: &[u8], label: &str) -> Checked<Vec<u8>> {
+        let (key, mut object) = (Signer::public_key(&*self.key), Vec::new());
+        write_object(
+            &mut object,
+            &key,
+            tbs,
+            &sign_tbs(&*self.key, &key, label, tbs)?,
+        );
+        Ok(object)
     }
 
     /// Genuine publications under one batch signature.
     pub(crate) fn batch(&self, numbers: RangeInclusive<u64>) -> Checked<Vec<Vec<u8>>> {
-        let mut members = Vec::new();
-        for seq in numbers {
-            let (payload, tbs) = (to_payload(&text(seq))?, members.push_mut(Vec::new()));
-            self.draft(seq, &payload).encode_tbs(Profile::ED25519, tbs);
-        }
+        self.sign_batch(&Vec::from_iter(numbers.map(|seq| self.tbs(seq, None))))
+    }
+
+    pub(crate) fn sign_batch(&self, members: &[Vec<u8>]) -> Checked<Vec<Vec<u8>>> {
         let tree = BatchTree::new(members.iter().map(|tbs| PublicationHash::of_tbs(tbs)));
         let signed = tree
             .ok_or("a batch has 2 to 128 members")?
-            .sign(&self.key)?;
+            .sign(&*self.key)?;
         let mut objects = Vec::new();
         for (index, tbs) in members.iter().enumerate() {
             signed.write_object(index, tbs, objects.push_mut(Vec::new()));
@@ -110,9 +170,7 @@ impl Facts {
         let mut draft = self.draft(seq, &payload);
         match flaw {
             Flaw::Altered => {
-                // The signature is the last 64 bytes of an object.
-                let (forged, genuine) = (sign(&draft, &self.key)?, self.genuine(seq)?);
-                return Ok([&forged[..forged.len() - 64], &genuine[genuine.len() - 64..]].concat());
+                return Ok(with_signature_of(&self.sign(&draft)?, &self.genuine(seq)?));
             }
             Flaw::WrongKey => return sign(&draft, &SecretKey::from_seed([1; 32])),
             Flaw::Expired => draft.published_at = draft.published_at.saturating_sub(DAY_MS),
@@ -123,7 +181,11 @@ impl Facts {
         sign(&draft, &self.key)
     }
 
-    fn draft<'a>(&'a self, seq: u64, payload: &'a [u8]) -> Draft<'a> {
+    pub(crate) fn sign(&self, draft: &Draft<'_>) -> Checked<Vec<u8>> {
+        sign(draft, &self.key)
+    }
+
+    pub(crate) fn draft<'a>(&'a self, seq: u64, payload: &'a [u8]) -> Draft<'a> {
         Draft {
             realm: realm(),
             topic: &self.topic,
@@ -136,6 +198,11 @@ impl Facts {
             body: Body::Payload(payload),
         }
     }
+}
+
+/// Replaces the signature of `object`, which is its last 64 bytes.
+pub(crate) fn with_signature_of(object: &[u8], other: &[u8]) -> Vec<u8> {
+    [&object[..object.len() - 64], &other[other.len() - 64..]].concat()
 }
 
 fn sign(draft: &Draft<'_>, key: &SecretKey) -> Checked<Vec<u8>> {

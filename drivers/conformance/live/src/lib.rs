@@ -3,34 +3,53 @@
 //! Each case runs on a fresh *rig*: `rig::Rig` plays a station for a program, and
 //! `station_rig::Rig` plays nodes for a station. The cases block their threads.
 //!
-//! Only the command uses this crate. Its items are no part of the public interface.
+//! Only the command uses this crate. Its items are no part of the public interface, but the
+//! command of release 0.1.4 must still compile against it.
 
 #![doc(hidden)]
 #![allow(missing_debug_implementations, reason = "only the command uses it")]
 
+mod batch_cases;
 mod connection;
 pub mod credit_cases;
+mod deadline_cases;
 mod diagnosis;
 mod facts;
+mod frame_cases;
+mod group;
+mod handshake_cases;
 pub mod history_cases;
+mod ledger;
 pub mod link_cases;
 pub mod node_history_cases;
+mod node_vectors;
+mod noise;
+mod object_cases;
+mod order_cases;
+pub mod profiles;
 mod program;
 pub mod publisher_cases;
+mod raw;
 mod reader;
+mod resume_cases;
 pub mod rig;
+mod rules;
 pub mod run_cases;
 mod runs;
+mod sequence_vectors;
 pub mod station_cases;
 pub mod station_rig;
 pub mod stream_cases;
 pub mod subscriber_cases;
 mod subscription;
 mod system;
+mod vectors;
 mod wait;
 
 use std::time::{Duration, Instant};
 
+pub use self::noise::Seed;
+use self::rules::{Blame, Rule};
 pub use self::wait::{Case, Checked, SetupError, Timeout};
 use self::wait::{NoRoom, NotApplicable};
 
@@ -56,9 +75,23 @@ pub fn run<R>(
     timeout: Timeout,
     rig: impl Fn(Timeout) -> Result<R, SetupError>,
 ) -> Result<Verdict, SetupError> {
+    run_named(("", case), false, timeout, rig)
+}
+
+/// Like [`run`]. A failure always names a rule, because `RULES.md` has one for each case.
+///
+/// # Errors
+/// `rig` has failed.
+pub fn run_named<R>(
+    (name, case): Case<R>,
+    is_for_stations: bool,
+    timeout: Timeout,
+    rig: impl Fn(Timeout) -> Result<R, SetupError>,
+) -> Result<Verdict, SetupError> {
+    let rule = Rule::of_case(name, is_for_stations).map_or("", |rule| rule.name);
     let (start, retries) = (Instant::now(), timeout.with_limit(RECORDING));
     loop {
-        let Err(error) = case(&mut rig(timeout)?) else {
+        let Err(error) = case(&mut rig(timeout)?).under(rule) else {
             return Ok(Verdict::Passed);
         };
         if let Some(why) = error.downcast_ref::<NotApplicable>() {

@@ -2,13 +2,13 @@
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::net::SocketAddr;
 use std::process::{Child, Command, Stdio};
-use std::sync::mpsc::{Receiver, TryRecvError, sync_channel};
+use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel, sync_channel};
+use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
-use crate::wait::Checked;
+use crate::wait::{Checked, PAUSE};
 
 /// A longer line is split, which makes it invalid.
 const MAX_LINE: u64 = 64 * 1024;
@@ -18,24 +18,31 @@ const MAX_UNREAD: usize = 256;
 /// Dropping it kills the process.
 pub(crate) struct Program {
     child: Child,
+    input: Sender<String>,
     lines: Receiver<String>,
     killed: bool,
+    has_printed_garbage: bool,
 }
 
 impl Program {
-    pub(crate) fn start(
-        program: &OsStr,
-        words: &[OsString],
-        station: SocketAddr,
-    ) -> io::Result<Self> {
+    pub(crate) fn start(program: &OsStr, words: &[OsString]) -> io::Result<Self> {
         let ((output, stdout), (log, stderr)) = (io::pipe()?, io::pipe()?);
         let mut command = Command::new(program);
-        command.args(words.iter().map(|word| fill_in(word, station)));
+        command.args(words);
         // Standard input stays open, because some programs stop at its end.
         command.stdin(Stdio::piped()).stdout(stdout).stderr(stderr);
         #[cfg(unix)]
         std::os::unix::process::CommandExt::process_group(&mut command, 0);
-        let child = command.spawn()?;
+        let mut child = command.spawn()?;
+        // A thread writes the lines, because the program need not read them.
+        let (input, offered) = channel::<String>();
+        if let Some(mut stdin) = child.stdin.take() {
+            std::thread::spawn(move || {
+                offered
+                    .iter()
+                    .try_for_each(|line| stdin.write_all(line.as_bytes()))
+            });
+        }
         let (sender, lines) = sync_channel(MAX_UNREAD);
         std::thread::spawn(move || read_lines(output).try_for_each(|line| sender.send(line)));
         std::thread::spawn(move || {
@@ -43,8 +50,10 @@ impl Program {
         });
         Ok(Self {
             child,
+            input,
             lines,
             killed: false,
+            has_printed_garbage: false,
         })
     }
 
@@ -54,6 +63,7 @@ impl Program {
             Ok(line) => match serde_json::from_str(&line) {
                 Ok(value) => Ok(Some(value)),
                 Err(_) => {
+                    self.has_printed_garbage = true;
                     Err(format!("the program printed a line that is not JSON: {line:.200}").into())
                 }
             },
@@ -62,11 +72,23 @@ impl Program {
         }
     }
 
-    /// Writes a short line to standard input. A program may have closed that.
+    /// Writes a line to standard input. A program may have closed that.
     pub(crate) fn offer_line(&mut self, line: &str) {
-        if let Some(input) = &mut self.child.stdin {
-            input.write_all(format!("{line}\n").as_bytes()).ok();
+        self.input.send(format!("{line}\n")).ok();
+    }
+
+    /// Whether the program has ended, or has printed a line that is not JSON.
+    pub(crate) fn has_failed(&mut self) -> bool {
+        self.has_printed_garbage || self.check_running().is_err()
+    }
+
+    /// Whether the program exits with 0 in this time.
+    pub(crate) fn succeeds_within(&mut self, time: Duration) -> bool {
+        let start = Instant::now();
+        while self.check_running().is_ok() && start.elapsed() < time {
+            std::thread::sleep(PAUSE);
         }
+        matches!(self.child.try_wait(), Ok(Some(status)) if status.success())
     }
 
     pub(crate) fn check_running(&mut self) -> Checked {
@@ -96,16 +118,6 @@ impl Drop for Program {
     fn drop(&mut self) {
         self.kill();
     }
-}
-
-fn fill_in(word: &OsStr, station: SocketAddr) -> OsString {
-    let Some(text) = word.to_str() else {
-        return word.to_owned();
-    };
-    text.replace("{address}", "tcp://{host}:{port}")
-        .replace("{host}", &station.ip().to_string())
-        .replace("{port}", &station.port().to_string())
-        .into()
 }
 
 /// The lines that are not blank, without a byte order mark or line ending.

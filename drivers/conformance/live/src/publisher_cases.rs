@@ -1,87 +1,220 @@
 //! Checks the publications that a program sends to a scripted station.
+//!
+//! A program may publish by itself or from its standard input, may wait for each answer, and may
+//! exit once it has an outcome. So the cases demand one publication, and judge whatever follows.
 
-use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use tidings::crypto::Profile;
+use tidings::code::{OutcomeCode, PublishRefusal};
 use tidings::wire::capability::RESEND;
-use tidings::wire::{Frame, Publication, ResumeOutcome, SKEW_MS, Subscribed};
+use tidings::wire::{
+    DEFAULT_MAX_FRAME, Frame, MIN_MAX_FRAME, Published, ResumeOutcome, Route, Subscribed,
+};
 
-use crate::connection::Connection;
-use crate::diagnosis;
+use crate::connection::{Connection, Requests};
+use crate::ledger::{self, Ledger, Sent};
 use crate::rig::{Rig, position};
-use crate::system;
+use crate::rules::{Blame, broken};
 use crate::wait::{Case, Checked, NotApplicable, wait_for};
 
-/// How long the station waits for further publications after the first.
+/// How long the station waits for further publications. tidings resends within half of it.
 const LINGER: Duration = Duration::from_secs(1);
+/// How long it waits for publications that a program sends without a pause.
+const BURST: Duration = Duration::from_millis(200);
+/// How long it waits for a program that need not reconnect.
+const RETURN: Duration = Duration::from_secs(3);
+/// A publisher may add this much to its first epoch, in µs.
+const EPOCH_JITTER: u64 = 1_000_000;
 
 pub const ALL: &[Case<Rig>] = &[
     ("publish", publish),
     ("resend", resend),
     ("new_epoch", new_epoch),
+    ("many_lines", many_lines),
+    ("small_frames", small_frames),
+    ("answers", answers),
+    ("lost_link", lost_link),
+    ("passing_refusal", passing_refusal),
 ];
 
 /// Every publication arrives whole, signed, dated and numbered without a hole.
 fn publish(rig: &mut Rig) -> Checked {
-    let mut connection = begin(rig)?;
-    let mut sequences = Sequences::new();
-    let (id, first) = expect_publish(rig, &mut connection)?;
-    check(rig, &first, &mut sequences)?;
-    connection.queue_routed(id);
-    let start = Instant::now();
-    wait_for(
-        "valid publications",
-        rig.timeout.saturating_add(LINGER),
-        || {
-            // A program may exit as soon as it has its answers.
-            let next = match poll_publish(&mut connection) {
-                Err(_) if connection.has_ended() => return Ok(Some(())),
-                next => next?,
-            };
-            if let Some((id, object)) = next {
-                check(rig, &object, &mut sequences)?;
-                connection.queue_routed(id);
-            }
-            Ok((start.elapsed() >= LINGER).then_some(()))
-        },
-    )
+    let mut station = Station::begin(rig)?;
+    let first = station.expect(rig)?;
+    station.connection.queue_routed(first.id);
+    expect_no_repeat(&station.route(rig, LINGER)?)
 }
 
-/// The link ends before the answer. A program that announces `resend` must send the same bytes.
+/// The numbers and lengths cross the sizes at which a head of CBOR grows.
+fn many_lines(rig: &mut Rig) -> Checked {
+    let mut station = Station::begin(rig)?;
+    for length in (1..=260).map(|line| line % 100 + 1) {
+        rig.program.offer_line(&"x".repeat(length));
+    }
+    for line in ["é€😀", &"x".repeat(255), &"x".repeat(256)] {
+        rig.program.offer_line(line);
+    }
+    let first = station.expect(rig)?;
+    station.connection.queue_routed(first.id);
+    expect_no_repeat(&station.route(rig, 2 * LINGER)?)
+}
+
+/// The lines grow beyond the station's `max_frame`. The connection checks each frame's length.
+fn small_frames(rig: &mut Rig) -> Checked {
+    rig.offer_lines();
+    let mut station = Station::on(rig.connect_with(RESEND, MIN_MAX_FRAME)?);
+    station.ledger.allows_holes = true;
+    for length in (60..300).step_by(2).chain([2_000]) {
+        rig.program.offer_line(&"x".repeat(length));
+    }
+    station.route(rig, LINGER).map(drop)
+}
+
+/// A final answer neither ends the link, nor frees its number, nor is a reason to send again.
+fn answers(rig: &mut Rig) -> Checked {
+    for (scene, refusal) in [
+        ("no_subscriber", None),
+        ("the refusal too_large", Some(PublishRefusal::TooLarge)),
+        (
+            "the refusal not_the_publisher",
+            Some(PublishRefusal::NotThePublisher),
+        ),
+    ] {
+        rig.scene(scene, |rig| {
+            let mut station = Station::begin(rig)?;
+            // Answers may come in any order.
+            for sent in station.expect_burst(rig)?.iter().rev() {
+                station.answer(sent.id, refusal);
+            }
+            let mut later = station.route(rig, BURST)?;
+            rig.offer_lines();
+            later.extend(station.route(rig, LINGER)?);
+            // Without `resend`, section 9.2 lets a publisher repeat whatever was refused.
+            match refusal.is_none() || station.connection.supports(RESEND) {
+                true => expect_no_repeat(&later),
+                false => Ok(()),
+            }
+        })?;
+    }
+    Ok(())
+}
+
+/// A program that returns after a lost link gives no number to a second publication.
+fn lost_link(rig: &mut Rig) -> Checked {
+    let mut station = Station::begin(rig)?;
+    let first = station.expect(rig)?;
+    station.connection.queue_routed(first.id);
+    station.gather(rig, BURST, |_, _| {})?;
+    let nonce = station.connection.dialler_nonce;
+    let resends = station.connection.supports(RESEND);
+    let mut ledger = station.close();
+    rig.offer_lines();
+    if !rig.dials_within(if resends { rig.timeout.limit } else { RETURN }) {
+        return Err(NotApplicable("the program does not reconnect").into());
+    }
+    let mut station = Station::begin(rig)?;
+    if station.connection.dialler_nonce == nonce {
+        return broken("nonce", "two links used the same handshake nonce");
+    }
+    ledger.allows_holes = !resends;
+    station.ledger = ledger;
+    station.route(rig, LINGER).map(drop)
+}
+
+/// The link ends before any answer. A program that announces `resend` must send the same bytes,
+/// before the lines that it gets meanwhile.
 fn resend(rig: &mut Rig) -> Checked {
-    let mut connection = begin(rig)?;
-    let (_, first) = expect_publish(rig, &mut connection)?;
-    if !connection.supports(RESEND) {
-        return Err(NotApplicable("the program does not announce resend").into());
+    let mut station = Station::begin(rig)?;
+    let unanswered = station.expect_burst(rig)?;
+    station.require_resend()?;
+    let ledger = station.close();
+    let mut station = Station {
+        ledger,
+        ..Station::begin(rig)?
+    };
+    station.expect_again(rig, &unanswered)
+}
+
+fn passing_refusal(rig: &mut Rig) -> Checked {
+    use PublishRefusal::{DedupFull, Draining, WindowFull};
+    for refusal in [WindowFull, DedupFull, Draining] {
+        rig.scene(&format!("the refusal {}", refusal.text()), |rig| {
+            let mut station = Station::begin(rig)?;
+            station.require_resend()?;
+            let mut refused = station.expect_burst(rig)?;
+            station.answer(refused[0].id, Some(refusal));
+            if refusal == WindowFull
+                && refused[1..]
+                    .iter()
+                    .any(|it| it.numbering == refused[0].numbering)
+            {
+                refused.extend(station.gather(rig, LINGER, |_, _| {})?);
+                if refused.iter().any(|sent| sent.is_repeat) {
+                    return broken(
+                        "fence",
+                        "a publication came again while later ones had no answer",
+                    );
+                }
+            }
+            for sent in &refused[1..] {
+                station.answer(sent.id, Some(refusal));
+            }
+            // The fence also refuses what was on its way.
+            let mut next = station.expect(rig)?;
+            let start = Instant::now();
+            while !next.is_repeat && !rig.timeout.has_passed(start) {
+                station.answer(next.id, Some(refusal));
+                refused.push(next);
+                next = station.expect(rig)?;
+            }
+            station.unread = Some(next);
+            station.expect_again(rig, &refused)
+        })?;
     }
-    drop(connection);
-    let mut connection = connect(rig)?;
-    match expect_publish(rig, &mut connection)?.1 == first {
-        true => Ok(()),
-        false => Err("expected the unanswered publication again, but received another".into()),
-    }
+    Ok(())
 }
 
 /// The program is killed and started again. It must not give a number to a second publication.
+/// Of three quick runs, two begin within one second, which reveals an epoch from too coarse a clock.
 fn new_epoch(rig: &mut Rig) -> Checked {
-    let mut connection = begin(rig)?;
-    let (_, before) = expect_publish(rig, &mut connection)?;
-    let before = open(rig, &before)?;
-    let Some(epoch) = before.epoch else {
+    let first_of_run = |rig: &mut Rig| -> Checked<_> {
+        let mut station = Station::begin(rig)?;
+        Ok((
+            station.expect(rig)?.object,
+            station.connection.dialler_nonce,
+        ))
+    };
+    let mut earlier = first_of_run(rig)?;
+    for _ in 0..2 {
+        rig.restart_program()?;
+        let later = first_of_run(rig)?;
+        if later.1 == earlier.1 {
+            return broken("nonce", "two runs used the same handshake nonce");
+        }
+        compare_runs(rig, &earlier.0, &later.0)?;
+        earlier = later;
+    }
+    Ok(())
+}
+
+fn compare_runs(rig: &Rig, before: &[u8], after: &[u8]) -> Checked {
+    let (before, after) = (
+        ledger::open(&rig.facts, before)?,
+        ledger::open(&rig.facts, after)?,
+    );
+    let Some((epoch, next_epoch)) = before.epoch.zip(after.epoch) else {
         return Err(NotApplicable("the program publishes without an epoch").into());
     };
-    rig.restart_program()?;
-    let mut connection = begin(rig)?;
-    let (_, after) = expect_publish(rig, &mut connection)?;
-    let after = open(rig, &after)?;
+    if after.publisher == before.publisher && next_epoch + EPOCH_JITTER < epoch {
+        return Err(format!("the `epoch` fell from {epoch} to {next_epoch}").into());
+    }
     // A program with an outbox continues its numbering, and may repeat a publication.
-    let reused = (after.topic, after.epoch) == (before.topic, before.epoch)
+    let reused = (after.topic, next_epoch) == (before.topic, epoch)
         && after.seq <= before.seq
         && after.tbs != before.tbs;
     match reused {
         true => Err(format!(
-            "two runs used `seq` {} in the `epoch` {epoch}, so subscribers lose a fact. see \"Numbering\" in WIRE.md section 6",
+            "two runs used `seq` {} in the `epoch` {epoch}, so subscribers lose a fact",
             after.seq
         )
         .into()),
@@ -89,82 +222,168 @@ fn new_epoch(rig: &mut Rig) -> Checked {
     }
 }
 
-fn begin(rig: &mut Rig) -> Checked<Connection> {
-    rig.offer_lines();
-    connect(rig)
-}
-
-fn connect(rig: &mut Rig) -> Checked<Connection> {
-    let mut connection = rig.connect(RESEND)?;
-    connection.routes = false;
-    Ok(connection)
-}
-
-fn expect_publish(rig: &Rig, connection: &mut Connection) -> Checked<(u64, Vec<u8>)> {
-    wait_for("a whole publication", rig.timeout, || {
-        poll_publish(connection)
-    })
-}
-
-/// Returns the id and the publication of the next `publish`. Accepts every subscription.
-fn poll_publish(connection: &mut Connection) -> Checked<Option<(u64, Vec<u8>)>> {
-    let request = connection.poll(|frame| match frame {
-        Frame::Publish(publish) => Some(Request::Publish(publish.id, publish.publication.to_vec())),
-        Frame::Subscribe(to) => Some(Request::Subscribe(to.id, to.resume.is_some())),
-        Frame::Unsubscribe(_) => Some(Request::Unsubscribe),
-        _ => None,
-    })?;
-    match request {
-        Some(Request::Publish(id, object)) => return Ok(Some((id, object))),
-        Some(Request::Subscribe(id, resumes)) => {
-            connection.queue(&Frame::Subscribed(Subscribed {
-                id,
-                resume: match resumes {
-                    true => ResumeOutcome::Resumed { count: 0 },
-                    false => ResumeOutcome::None,
-                },
-                position: position(1, 0),
-            }));
-        }
-        Some(Request::Unsubscribe) | None => {}
+fn expect_no_repeat(sent: &[Sent]) -> Checked {
+    match sent.iter().find(|sent| sent.is_repeat) {
+        Some(sent) => broken("final_answers", format!("`seq` {} came again", sent.seq)),
+        None => Ok(()),
     }
-    Ok(None)
+}
+
+/// Waits for a publisher's first publication, and leaves it unanswered so that the program stays.
+pub(crate) fn establish(rig: &mut Rig) -> Checked<Connection> {
+    let mut station = Station::begin(rig)?;
+    station.expect(rig).under("signing")?;
+    let mut connection = station.connection;
+    connection.requests = Requests::Ignore;
+    match connection.settle() {
+        Err(_) if connection.has_ended() && rig.program.succeeds_within(LINGER) => {
+            Err(NotApplicable("the program does not wait for its answers").into())
+        }
+        settled => settled.under("pong").map(|()| connection),
+    }
+}
+
+/// The scripted station's end of a publisher's link.
+struct Station {
+    connection: Connection,
+    ledger: Ledger,
+    /// A publication that `poll` returns once more.
+    unread: Option<Sent>,
 }
 
 enum Request {
-    Publish(u64, Vec<u8>),
+    Publish((u64, Route, Vec<u8>)),
     /// The request's id, and whether it has a position.
     Subscribe(u64, bool),
     Unsubscribe,
 }
 
-/// The last number of each topic, epoch and route.
-type Sequences = BTreeMap<(String, Option<u64>, bool), u64>;
-
-fn open<'a>(rig: &Rig, object: &'a [u8]) -> Checked<Publication<'a>> {
-    match Publication::open(object, Profile::ED25519) {
-        Ok((publication, _)) => Ok(publication),
-        Err(fault) => Err(diagnosis::publication(object, fault, &rig.facts.genuine(1)?).into()),
+impl Station {
+    fn begin(rig: &mut Rig) -> Checked<Self> {
+        rig.offer_lines();
+        rig.connect_with(RESEND, DEFAULT_MAX_FRAME).map(Self::on)
     }
-}
 
-fn check(rig: &Rig, object: &[u8], sequences: &mut Sequences) -> Checked {
-    let publication = open(rig, object)?;
-    let offset = publication.published_at.as_millis().abs_diff(system::now());
-    if offset > SKEW_MS {
-        return Err(format!("`published_at` is off by {offset} ms. see WIRE.md section 6").into());
-    }
-    let Publication {
-        topic,
-        epoch,
-        one,
-        seq,
-        ..
-    } = publication;
-    match sequences.insert((topic.to_owned(), epoch, one), seq) {
-        Some(last) if seq != last + 1 => {
-            Err(format!("`seq` {seq} followed {last}. see WIRE.md section 6").into())
+    fn on(mut connection: Connection) -> Self {
+        connection.requests = Requests::Return;
+        Self {
+            connection,
+            ledger: Ledger::default(),
+            unread: None,
         }
-        _ => Ok(()),
+    }
+
+    fn close(self) -> Ledger {
+        self.ledger
+    }
+
+    fn require_resend(&self) -> Checked {
+        match self.connection.supports(RESEND) {
+            true => Ok(()),
+            false => Err(NotApplicable("the program does not announce resend").into()),
+        }
+    }
+
+    /// Answers with the refusal, or else with `no_subscriber`.
+    fn answer(&mut self, id: u64, reason: Option<PublishRefusal>) {
+        use PublishRefusal::{TooLarge, WindowFull};
+        self.connection.queue(&Frame::Published(Published {
+            id,
+            limit: matches!(reason, Some(TooLarge | WindowFull)).then_some(256),
+            reason,
+            outcome: reason.map_or(OutcomeCode::NoSubscriber, |_| OutcomeCode::Refused),
+            subscribers: 0,
+        }));
+    }
+
+    /// Accepts these publications again. Within a numbering they come in order, and before others.
+    fn expect_again(&mut self, rig: &Rig, earlier: &[Sent]) -> Checked {
+        let (mut owed, start) = (earlier.to_vec(), Instant::now());
+        while !owed.is_empty() {
+            let sent = self.expect(rig).context("before all had come again:")?;
+            let oldest = owed.iter().position(|it| it.numbering == sent.numbering);
+            let is_out_of_turn = oldest.is_some_and(|index| owed.remove(index).tbs != sent.tbs);
+            if is_out_of_turn || rig.timeout.has_passed(start) {
+                let expected = "expected the oldest unanswered publication again";
+                return Err(format!("{expected}, but received `seq` {}", sent.seq).into());
+            }
+            self.connection.queue_routed(sent.id);
+        }
+        Ok(())
+    }
+
+    /// The first publication, and those that follow without an answer.
+    fn expect_burst(&mut self, rig: &Rig) -> Checked<Vec<Sent>> {
+        let mut burst = vec![self.expect(rig)?];
+        burst.extend(self.gather(rig, BURST, |_, _| {})?);
+        Ok(burst)
+    }
+
+    fn expect(&mut self, rig: &Rig) -> Checked<Sent> {
+        wait_for("a whole publication", rig.timeout, || self.poll(rig))
+    }
+
+    fn route(&mut self, rig: &Rig, time: Duration) -> Checked<Vec<Sent>> {
+        self.gather(rig, time, Connection::queue_routed)
+    }
+
+    /// The publications that arrive in this time, or until the program closes the link in order.
+    fn gather(
+        &mut self,
+        rig: &Rig,
+        time: Duration,
+        answer: fn(&mut Connection, u64),
+    ) -> Checked<Vec<Sent>> {
+        let (mut all, start) = (Vec::new(), Instant::now());
+        wait_for(
+            "valid publications",
+            rig.timeout.saturating_add(time),
+            || {
+                while start.elapsed() < time {
+                    let sent = match self.poll(rig) {
+                        Err(_) if self.connection.has_ended() => break,
+                        Ok(None) => return Ok(None),
+                        Ok(Some(sent)) => sent,
+                        Err(error) => return Err(error),
+                    };
+                    answer(&mut self.connection, sent.id);
+                    all.push(sent);
+                }
+                Ok(Some(()))
+            },
+        )?;
+        Ok(all)
+    }
+
+    /// Returns the next publication. Accepts every subscription.
+    fn poll(&mut self, rig: &Rig) -> Checked<Option<Sent>> {
+        if self.unread.is_some() {
+            return Ok(self.unread.take());
+        }
+        let request = self.connection.poll(|frame| match frame {
+            Frame::Publish(it) => {
+                Some(Request::Publish((it.id, it.route, it.publication.to_vec())))
+            }
+            Frame::Subscribe(to) => Some(Request::Subscribe(to.id, to.resume.is_some())),
+            Frame::Unsubscribe(_) => Some(Request::Unsubscribe),
+            _ => None,
+        })?;
+        match request {
+            Some(Request::Publish(frame)) => {
+                return self.ledger.check(rig, &self.connection, frame).map(Some);
+            }
+            Some(Request::Subscribe(id, resumes)) => {
+                self.connection.queue(&Frame::Subscribed(Subscribed {
+                    id,
+                    resume: match resumes {
+                        true => ResumeOutcome::Resumed { count: 0 },
+                        false => ResumeOutcome::None,
+                    },
+                    position: position(1, 0),
+                }));
+            }
+            Some(Request::Unsubscribe) | None => {}
+        }
+        Ok(None)
     }
 }

@@ -75,7 +75,7 @@ impl Reader {
 
     /// Expects the station to send no event for a moment. An event would precede the pong.
     pub(crate) fn expect_no_event(&mut self, why: &str) -> Checked {
-        self.connection.flush()?;
+        self.connection.drain()?;
         std::thread::sleep(QUIET);
         self.connection.queue_ping(0);
         self.expect(&format!("no event {why}"), |frame| {

@@ -3,24 +3,36 @@
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, TcpStream};
+use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use tidings::RunId;
-use tidings::crypto::{Profile, SecretKey, SignError, Signer};
-use tidings::wire::{Frame, Position, ResumeOutcome, Role, SubscribePaced};
+use tidings::crypto::{Profile, SignError, Signer};
+use tidings::wire::capability::{BATCH, CREDIT, HISTORY};
+use tidings::wire::{DEFAULT_MAX_FRAME, Frame, Position, ResumeOutcome, Role, SubscribePaced};
 use tidings_common::would_block;
+use tidings_tls::{NodeKey, Tls};
 
-use crate::connection::Connection;
+use crate::connection::{Connection, Offer};
 use crate::facts::{self, Facts};
+use crate::group::{self, Group};
+use crate::noise::Seed;
+use crate::profiles::Kind;
 use crate::program::Program;
+use crate::rules::{Blame, broken};
 use crate::subscription::{Pacing, Subscription};
-use crate::system;
 use crate::wait::{Checked, SetupError, Timeout, wait_for};
+use crate::{publisher_cases, system};
 
+/// What a reader of history announces.
+pub(crate) const FOR_HISTORY: u64 = BATCH | CREDIT | HISTORY;
+/// How long a program may stay away from a station that has turned it down.
+const BACKOFF: Duration = Duration::from_secs(30);
 const TOPIC: &str = "conformance/facts";
 /// The number of lines that a publisher gets on its standard input.
 const LINES: u64 = 3;
-/// A case fails on one of these notices unless it expects it. All other notices are allowed.
+/// The alarms with which each case and each scene begins.
 const LOSS_NOTICES: [&str; 5] = ["conflict", "ended", "gap", "lagged", "skipped"];
 
 pub(crate) fn position(run: u8, offset: u64) -> Position {
@@ -30,48 +42,136 @@ pub(crate) fn position(run: u8, offset: u64) -> Position {
 
 pub struct Rig {
     pub(crate) program: Program,
+    /// When the present run of the program began, in Unix ms.
+    pub(crate) started_at: u64,
     command: (OsString, Vec<OsString>),
     address: SocketAddr,
     /// `None` while the station refuses connections.
     listener: Option<TcpListener>,
-    key: SecretKey,
+    /// A connection that [`Self::dials_within`] has accepted.
+    waiting: Option<TcpStream>,
+    pub(crate) key: NodeKey,
+    kind: Kind,
+    uses_tls: bool,
+    /// The group whose key the program has asked for.
+    pub(crate) group: Option<Group>,
     pub(crate) facts: Facts,
+    pub(crate) seed: Seed,
+    /// A case fails on one of these notices unless it expects it. All other notices are allowed.
+    pub(crate) alarms: Vec<&'static str>,
+    /// The number of lines that the program has been offered.
+    lines: u64,
+    /// Whether the next scene cannot use the present run of the program.
+    pub(crate) needs_restart: bool,
     /// How long to wait for each expected line or frame.
     pub(crate) timeout: Timeout,
 }
 
 impl Rig {
     pub fn new(program: &OsStr, words: &[OsString], timeout: Timeout) -> Result<Self, SetupError> {
+        Self::start(program, words, Kind::default(), Seed::default(), timeout)
+    }
+
+    pub fn start(
+        program: &OsStr,
+        words: &[OsString],
+        kind: Kind,
+        seed: Seed,
+        timeout: Timeout,
+    ) -> Result<Self, SetupError> {
         let line = words.join(OsStr::new(" "));
-        if !["{address}", "{port}"]
+        let asks_for = |name: &&str| line.to_string_lossy().contains(name);
+        if !["{address}", "{tls_address}", "{port}"]
             .iter()
-            .any(|name| line.to_string_lossy().contains(name))
+            .any(asks_for)
         {
             return Err(SetupError::Usage(
                 "the program would not find the scripted station. put {address} or {port} in its arguments".into(),
             ));
         }
-        let start = || -> io::Result<_> {
-            let listener = listen((Ipv4Addr::LOCALHOST, 0).into())?;
-            let address = listener.local_addr()?;
-            Ok((Program::start(program, words, address)?, address, listener))
-        };
-        let command = (program.to_owned(), words.to_vec());
-        let (program, address, listener) = start().map_err(|error| {
+        let (key, facts) = (system::key()?, Facts::new(system::key()?, TOPIC.to_owned()));
+        let group = group::PLACEHOLDERS
+            .iter()
+            .any(asks_for)
+            .then(|| Group::create(&facts));
+        let group = group.transpose().map_err(|error| {
+            SetupError::Usage(format!(
+                "cannot write the group's keys: {error}. check the temporary folder"
+            ))
+        })?;
+        let cannot_start = |error: io::Error| {
             SetupError::Usage(format!(
                 "cannot start {}: {error}. check its path",
                 program.display()
             ))
-        })?;
+        };
+        let listener = listen((Ipv4Addr::LOCALHOST, 0).into()).map_err(cannot_start)?;
+        let address = listener.local_addr().map_err(cannot_start)?;
+
+        let mut values = vec![
+            ("{address}", format!("tcp://{address}")),
+            (
+                "{tls_address}",
+                format!("tls://{}@{address}", key.node_id()),
+            ),
+            ("{host}", address.ip().to_string()),
+            ("{port}", address.port().to_string()),
+        ];
+        values.extend(
+            group::PLACEHOLDERS
+                .into_iter()
+                .zip(group.iter().flat_map(Group::values)),
+        );
+        let words = Vec::from_iter(words.iter().map(|word| fill_in(word, &values)));
         Ok(Self {
-            program,
-            command,
+            started_at: system::now(),
+            program: Program::start(program, &words).map_err(cannot_start)?,
+            command: (program.to_owned(), words),
             address,
             listener: Some(listener),
-            key: system::key()?,
-            facts: Facts::new(system::key()?, TOPIC.to_owned()),
+            waiting: None,
+            key: NodeKey::new(key),
+            kind,
+            uses_tls: asks_for(&"{tls_address}"),
+            group,
+            facts,
+            seed,
+            alarms: LOSS_NOTICES.to_vec(),
+            lines: 0,
+            needs_restart: false,
             timeout,
         })
+    }
+
+    pub(crate) fn uses_tls(&self) -> bool {
+        self.uses_tls
+    }
+
+    /// The capabilities that the station announces on every link.
+    pub(crate) fn capabilities(&self) -> u64 {
+        match self.kind {
+            Kind::History => FOR_HISTORY,
+            Kind::Subscriber | Kind::Publisher => 0,
+        }
+    }
+
+    /// Plays a part of a case at a new run of the program. That is quicker than a new link, because
+    /// a program waits longer after each link that has failed.
+    pub(crate) fn scene(&mut self, name: &str, play: impl FnOnce(&mut Self) -> Checked) -> Checked {
+        if std::mem::replace(&mut self.needs_restart, true) {
+            self.facts = Facts::new(system::key()?, TOPIC.to_owned());
+            self.alarms = LOSS_NOTICES.to_vec();
+            self.restart_program()?;
+        }
+        play(self).context(format_args!("with {name}:"))
+    }
+
+    /// Returns a link on which a program of any kind has made its first request, and keeps reading.
+    pub(crate) fn establish(&mut self) -> Checked<Connection> {
+        match self.kind {
+            Kind::Publisher => publisher_cases::establish(self),
+            Kind::Subscriber | Kind::History => Ok(self.begin()?.connection),
+        }
     }
 
     /// Accepts the first subscription and delivers fact 1.
@@ -82,29 +182,60 @@ impl Rig {
 
     /// Like [`Self::begin`], on a given connection.
     pub(crate) fn begin_on(&mut self, connection: Connection) -> Checked<Subscription> {
-        let mut link = Self::accept_on(connection, None)?;
+        let mut link = self.subscribe_on(connection, 0)?;
+        self.deliver(&mut link, 1).under("delivery")?;
+        Ok(link)
+    }
+
+    /// Accepts the first subscription. A reader of history catches up, unless it is `behind_ms`.
+    pub(crate) fn subscribe(&mut self, behind_ms: u64) -> Checked<Subscription> {
+        let connection = self.connect(0)?;
+        let mut link = self.subscribe_on(connection, behind_ms)?;
+        // A subscriber may take the events that come with the acceptance for a replay, whose first
+        // fact it need not hold.
+        link.queue_progress();
+        link.connection.settle().under("pong")?;
+        Ok(link)
+    }
+
+    fn subscribe_on(&mut self, connection: Connection, behind_ms: u64) -> Checked<Subscription> {
+        let mut link = Self::accept_on(connection, None).under("delivery")?;
         link.confirm(ResumeOutcome::None, position(1, 0));
-        self.send(&mut link, [1])?;
-        self.expect_facts(&mut link, [1])?;
+        link.behind_ms = behind_ms;
+        if self.kind == Kind::History && behind_ms == 0 {
+            self.expect(&mut link, &json!({ "notice": "caught_up" }))
+                .under("caught_up")?;
+        }
         Ok(link)
     }
 
     /// Expects the subscriber back after fact 1, and replays what it has missed.
-    pub(crate) fn expect_resumption(&mut self) -> Checked {
+    pub(crate) fn resume(&mut self) -> Checked<Subscription> {
         let mut link = self.accept(Some(position(1, 1)))?;
         link.confirm(ResumeOutcome::Resumed { count: 2 }, position(1, 3));
         link.offset = 1;
         self.send(&mut link, 2..=4)?;
-        self.expect_facts(&mut link, 2..=4)
+        self.expect_facts(&mut link, 2..=4)?;
+        Ok(link)
+    }
+
+    /// Like [`Self::resume`], as the last step of a case.
+    pub(crate) fn expect_resumption(&mut self) -> Checked {
+        self.resume().map(drop)
+    }
+
+    pub(crate) fn allow_backoff(&mut self) {
+        self.timeout = self.timeout.saturating_add(BACKOFF);
     }
 
     /// Kills the program and starts it again.
     pub(crate) fn restart_program(&mut self) -> Checked {
         self.program.kill();
-        // A new listener has no connections of the old process in its queue.
-        self.refuse_connections();
-        self.listen_again()?;
-        self.program = Program::start(&self.command.0, &self.command.1, self.address)?;
+        // The listener stays, because another case could take its port. Its queue may hold
+        // connections of the old process.
+        while self.poll_stream()?.is_some() {}
+        self.started_at = system::now();
+        self.program = Program::start(&self.command.0, &self.command.1)?;
         Ok(())
     }
 
@@ -124,30 +255,88 @@ impl Rig {
 
     /// Waits for a connection and completes its handshake.
     pub(crate) fn connect(&mut self, capabilities: u64) -> Checked<Connection> {
-        let (stream, role) = (self.next_stream()?, Role::Station);
-        Connection::open(stream, None, &self.key, role, capabilities, self.timeout)
+        self.connect_with(capabilities | self.capabilities(), DEFAULT_MAX_FRAME)
+    }
+
+    /// Like [`Self::connect`]. The station announces no further capability.
+    pub(crate) fn connect_with(
+        &mut self,
+        capabilities: u64,
+        max_frame: u32,
+    ) -> Checked<Connection> {
+        let offer = Offer {
+            role: Role::Station,
+            capabilities,
+            max_frame,
+            noise: self.seed.next_noise(),
+        };
+        let key = self.key.clone();
+        self.next_connection(&key)?.open(&key, offer)
     }
 
     /// Like [`Self::connect`], but the proof in `hello` is over other bytes.
     pub(crate) fn connect_with_wrong_proof(&mut self) -> Checked<Connection> {
-        let (stream, key) = (self.next_stream()?, WrongProof(&self.key));
-        Connection::open(stream, None, &key, Role::Station, 0, self.timeout)
+        let offer = Offer {
+            role: Role::Station,
+            capabilities: self.capabilities(),
+            max_frame: DEFAULT_MAX_FRAME,
+            noise: None,
+        };
+        let key = self.key.clone();
+        self.next_connection(&key)?.open(&WrongProof(&key), offer)
     }
 
-    fn next_stream(&mut self) -> Checked<TcpStream> {
-        let listener = self
+    /// Waits for a connection and its `opener`.
+    pub(crate) fn await_opener(&mut self) -> Checked<Connection> {
+        self.offer_lines();
+        let mut connection = self.next_connection(&self.key.clone())?;
+        connection.expect_opener()?;
+        Ok(connection)
+    }
+
+    /// Waits for a connection. If the program uses TLS, the station will show this key.
+    pub(crate) fn next_connection(&mut self, key: &NodeKey) -> Checked<Connection> {
+        let stream = self.next_stream(self.timeout)?;
+        let session = match self.uses_tls {
+            true => Some(Tls::new(key)?.accept()?),
+            false => None,
+        };
+        Connection::new(stream, session, self.timeout)
+    }
+
+    pub(crate) fn dials_within(&mut self, time: Duration) -> bool {
+        self.waiting = self.next_stream(self.timeout.with_limit(time)).ok();
+        self.waiting.is_some()
+    }
+
+    fn next_stream(&mut self, timeout: Timeout) -> Checked<TcpStream> {
+        wait_for("a connection", timeout, || match self.poll_stream()? {
+            None => self.program.check_running().map(|()| None),
+            stream => Ok(stream),
+        })
+    }
+
+    fn poll_stream(&mut self) -> Checked<Option<TcpStream>> {
+        if self.waiting.is_some() {
+            return Ok(self.waiting.take());
+        }
+        match self
             .listener
             .as_ref()
-            .ok_or("the station is not listening")?;
-        wait_for("a connection", self.timeout, || match listener.accept() {
-            Err(error) if would_block(&error) => self.program.check_running().map(|()| None),
+            .ok_or("the station is not listening")?
+            .accept()
+        {
+            Err(error) if would_block(&error) => Ok(None),
             accepted => Ok(Some(accepted?.0)),
-        })
+        }
     }
 
     /// Gives a publisher that reads its standard input something to publish.
     pub(crate) fn offer_lines(&mut self) {
-        (1..=LINES).for_each(|seq| self.program.offer_line(&facts::text(seq)));
+        for _ in 0..LINES {
+            self.lines += 1;
+            self.program.offer_line(&facts::text(self.lines));
+        }
     }
 
     /// Waits for a connection and its request to subscribe from `resume`.
@@ -182,7 +371,10 @@ impl Rig {
             is_wanted.then(|| (to.id, paced.map(Pacing::new), to.resume))
         })?;
         if asked != resume {
-            return Err(format!("expected {expected}, but its `resume` is {asked:?}").into());
+            return broken(
+                "position",
+                format!("expected {expected}, but its `resume` is {asked:?}"),
+            );
         }
         Ok(Subscription::new(connection, id, pacing))
     }
@@ -209,32 +401,62 @@ impl Rig {
             .try_for_each(|seq| self.expect(link, &fact(seq)))
     }
 
+    /// Sends one fact and waits for it, which also shows that the program has printed nothing else.
+    pub(crate) fn deliver(&mut self, link: &mut Subscription, seq: u64) -> Checked {
+        self.send(link, [seq])?;
+        self.expect_facts(link, [seq])
+    }
+
+    pub(crate) fn expect_skipped(
+        &mut self,
+        link: &mut Subscription,
+        numbers: RangeInclusive<u64>,
+    ) -> Checked {
+        let (first, last) = numbers.into_inner();
+        self.expect(
+            link,
+            &json!({ "notice": "skipped", "first": first, "last": last }),
+        )
+    }
+
     /// Waits for a line that has all the fields of `wanted`.
     pub(crate) fn expect(&mut self, link: &mut Subscription, wanted: &Value) -> Checked {
         self.expect_line(wanted, || link.poll())
     }
 
     /// Like [`Self::expect`]. Calls `idle` while there is no line.
-    pub(crate) fn expect_line(
+    pub(crate) fn expect_line(&mut self, wanted: &Value, idle: impl FnMut() -> Checked) -> Checked {
+        self.expect_one_of(std::slice::from_ref(wanted), idle)
+            .map(drop)
+    }
+
+    /// Like [`Self::expect_line`], for any of several lines. Returns the index of the one that came.
+    pub(crate) fn expect_one_of(
         &mut self,
-        wanted: &Value,
+        wanted: &[Value],
         mut idle: impl FnMut() -> Checked,
-    ) -> Checked {
-        wait_for(&wanted.to_string(), self.timeout, || {
+    ) -> Checked<usize> {
+        let expected = Vec::from_iter(wanted.iter().map(Value::to_string)).join(" or ");
+        wait_for(&expected, self.timeout, || {
             let Some(line) = self.program.poll_line()? else {
                 return idle().map(|()| None);
             };
-            let mut fields = wanted.as_object().into_iter().flatten();
-            match line["notice"].as_str() {
-                _ if fields.all(|(key, value)| line[key] == *value) => Ok(Some(())),
-                Some(notice) if !LOSS_NOTICES.contains(&notice) => Ok(None),
+            let index = wanted.iter().position(|wanted| {
+                let mut fields = wanted.as_object().into_iter().flatten();
+                // A notice may have a `seq` too, and must not pass for that fact.
+                notice_of(&line) == notice_of(wanted)
+                    && fields.all(|(key, value)| line[key] == *value)
+            });
+            match notice_of(&line) {
+                _ if index.is_some() => Ok(index),
+                Some(notice) if !self.alarms.contains(&notice) => Ok(None),
                 _ => Err(format!("the program printed {:.400}", line.to_string()).into()),
             }
         })
     }
 }
 
-struct WrongProof<'a>(&'a SecretKey);
+struct WrongProof<'a>(&'a NodeKey);
 
 impl Signer for WrongProof<'_> {
     fn profile(&self) -> Profile {
@@ -248,6 +470,18 @@ impl Signer for WrongProof<'_> {
     fn sign(&self, parts: &[&[u8]]) -> Result<[u8; 64], SignError> {
         self.0.sign(&[parts, &[b"x"]].concat())
     }
+}
+
+fn notice_of(line: &Value) -> Option<&str> {
+    line["notice"].as_str().filter(|name| !name.is_empty())
+}
+
+fn fill_in(word: &OsStr, values: &[(&str, String)]) -> OsString {
+    let Some(text) = word.to_str() else {
+        return word.to_owned();
+    };
+    let replace = |text: String, (name, value): &(&str, String)| text.replace(name, value);
+    values.iter().fold(text.to_owned(), replace).into()
 }
 
 fn listen(address: SocketAddr) -> io::Result<TcpListener> {

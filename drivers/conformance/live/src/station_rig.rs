@@ -1,5 +1,6 @@
 //! Scripted nodes that are connected to the station under test.
 
+use std::cell::RefCell;
 use std::net::TcpStream;
 use std::sync::mpsc;
 
@@ -7,13 +8,15 @@ use tidings::WallMs;
 use tidings::crypto::SecretKey;
 use tidings::wire::capability::{BATCH, CREDIT, HISTORY, RUNS};
 use tidings::wire::{
-    CreditLimits, Frame, Pace, Position, Publish, Role, Route, Subscribe, SubscribePaced,
+    CreditLimits, DEFAULT_MAX_FRAME, Frame, Pace, Position, Publish, Role, Route, Subscribe,
+    SubscribePaced,
 };
 use tidings_common::StationAddress;
 use tidings_tls::{NodeKey, Tls};
 
-use crate::connection::Connection;
+use crate::connection::{Connection, Offer};
 use crate::facts::{self, Facts};
+use crate::noise::{Noise, Seed};
 use crate::reader::Reader;
 use crate::system;
 use crate::wait::{Checked, NoRoom, NotApplicable, SetupError, Timeout};
@@ -34,6 +37,7 @@ pub(crate) const FOR_HISTORY: &[Need] = &[
 pub struct Rig {
     address: StationAddress,
     timeout: Timeout,
+    seed: RefCell<Seed>,
     pub(crate) facts: Facts,
     pub(crate) publisher: Connection,
     /// The id of the last `publish` frame.
@@ -42,9 +46,13 @@ pub struct Rig {
 
 impl Rig {
     pub fn new(text: &str, timeout: Timeout) -> Result<Self, SetupError> {
+        Self::with_seed(text, Seed::default(), timeout)
+    }
+
+    pub fn with_seed(text: &str, mut seed: Seed, timeout: Timeout) -> Result<Self, SetupError> {
         let address = StationAddress::parse(text)
             .map_err(|error| SetupError::Usage(format!("cannot test the station: {error}")))?;
-        let (publisher, key) = dial(&address, 0, timeout).map_err(|error| {
+        let (publisher, key) = dial(&address, 0, seed.next_noise(), timeout).map_err(|error| {
             let next = "check the address, and that the station accepts any node";
             SetupError::Unreachable(format!("cannot connect to {text}: {error}. {next}"))
         })?;
@@ -52,6 +60,7 @@ impl Rig {
         Ok(Self {
             address,
             timeout,
+            seed: RefCell::new(seed),
             facts: Facts::new(key, topic),
             publisher,
             last_id: 0,
@@ -60,7 +69,8 @@ impl Rig {
 
     /// Connects a new node.
     pub(crate) fn dial(&self, capabilities: u64) -> Checked<(Connection, SecretKey)> {
-        dial(&self.address, capabilities, self.timeout)
+        let noise = self.seed.borrow_mut().next_noise();
+        dial(&self.address, capabilities, noise, self.timeout)
     }
 
     /// Connects a new node and asks for a subscription.
@@ -191,6 +201,7 @@ fn subscription(filter: &str, resume: Option<Position>) -> Subscribe<'_> {
 fn dial(
     address: &StationAddress,
     capabilities: u64,
+    noise: Option<Noise>,
     timeout: Timeout,
 ) -> Checked<(Connection, SecretKey)> {
     let (sender, found) = mpsc::channel();
@@ -202,8 +213,14 @@ fn dial(
     let seed = system::seed()?;
     let tls = Tls::new(&NodeKey::new(SecretKey::from_seed(*seed)))?;
     let (session, key) = (address.session(Some(&tls))?, SecretKey::from_seed(*seed));
+    let offer = Offer {
+        role: Role::Node,
+        capabilities,
+        max_frame: DEFAULT_MAX_FRAME,
+        noise,
+    };
     Ok((
-        Connection::open(stream?, session, &key, Role::Node, capabilities, timeout)?,
+        Connection::new(stream?, session, timeout)?.open(&key, offer)?,
         key,
     ))
 }

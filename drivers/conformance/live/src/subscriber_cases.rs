@@ -6,9 +6,10 @@ use serde_json::json;
 use tidings::wire::ResumeOutcome;
 use tidings::wire::capability::CREDIT;
 
-use crate::facts::Flaw;
+use crate::facts::{Flaw, with_signature_of};
 use crate::rig::{Rig, position};
-use crate::wait::{Case, Checked, NotApplicable, citing, wait_for};
+use crate::rules::Blame;
+use crate::wait::{Case, Checked, NotApplicable, wait_for};
 
 /// The answers to this many pings take about 10 MB, which is more than socket buffers hold.
 const MAX_PINGS: u128 = 200_000;
@@ -43,7 +44,15 @@ fn in_order(rig: &mut Rig) -> Checked {
 fn reordered(rig: &mut Rig) -> Checked {
     let mut link = rig.begin()?;
     rig.send(&mut link, [3, 2, 6, 5, 4, 7])?;
-    rig.expect_facts(&mut link, 2..=7)
+    rig.expect_facts(&mut link, 2..=7)?;
+    // Two holes are open at once, and the numbers would sort differently as text.
+    rig.send(&mut link, [11, 9])?;
+    for seq in [9, 11] {
+        rig.expect_skipped(&mut link, seq - 1..=seq - 1)
+            .under("skipped")?;
+        rig.expect_facts(&mut link, [seq])?;
+    }
+    Ok(())
 }
 
 fn duplicates(rig: &mut Rig) -> Checked {
@@ -56,6 +65,13 @@ fn duplicates(rig: &mut Rig) -> Checked {
 fn forgeries(rig: &mut Rig) -> Checked {
     use Flaw::*;
     let mut link = rig.begin()?;
+    rig.alarms.push("restarted");
+    // A subscriber may have cached the check of this signature.
+    let (forged, first) = (rig.facts.flawed(2, Altered)?, rig.facts.genuine(1)?);
+    link.queue_event(&with_signature_of(&forged, &first));
+    // Neither does a forgery conflict with a fact, nor does a bad signature make a copy of one.
+    link.queue_event(&with_signature_of(&rig.facts.flawed(1, Altered)?, &forged));
+    link.queue_event(&with_signature_of(&rig.facts.genuine(2)?, &first));
     let flaws = [Altered, WrongKey, OtherTopic, OtherRealm];
     for (seq, flaw) in (2..).zip(flaws) {
         link.queue_event(&rig.facts.flawed(seq, flaw)?);
@@ -65,7 +81,7 @@ fn forgeries(rig: &mut Rig) -> Checked {
         link.queue_event(&rig.facts.flawed(1, flaw)?);
         rig.facts.epoch -= 1;
         rig.send(&mut link, [seq])?;
-        citing("6", || rig.expect_facts(&mut link, [seq]))?;
+        rig.expect_facts(&mut link, [seq])?;
     }
     Ok(())
 }
@@ -91,13 +107,11 @@ fn split_frames(rig: &mut Rig) -> Checked {
 fn missing(rig: &mut Rig) -> Checked {
     let mut link = rig.begin()?;
     rig.send(&mut link, [3])?;
-    rig.expect(
-        &mut link,
-        &json!({ "notice": "skipped", "first": 2, "last": 2 }),
-    )?;
+    rig.expect_skipped(&mut link, 2..=2)?;
     rig.expect_facts(&mut link, [3])?;
     rig.send(&mut link, [2])?;
     rig.expect(&mut link, &json!({ "seq": 2, "late": true }))
+        .under("late")
 }
 
 /// The connection ends inside a frame. The subscriber resumes and loses nothing.
@@ -125,7 +139,7 @@ fn slow_reader(rig: &mut Rig) -> Checked {
     while pings < MAX_PINGS
         && start.elapsed() < MAX_FLOOD
         && wait_for("room", rig.timeout.with_limit(STALL), || {
-            Ok(link.connection.flush()?.then_some(()))
+            Ok(link.connection.flush().then_some(()))
         })
         .is_ok()
     {

@@ -3,9 +3,11 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use tidings::NodeId;
+use tidings::code::SkipReason;
 use tidings::wire::{
-    CreditLimits, Event, Frame, Pace, Position, Progress, ResumeOutcome, SubscribePaced,
-    Subscribed, Via,
+    CreditLimits, Frame, Pace, Position, Progress, ResumeOutcome, Skipped, SubscribePaced,
+    Subscribed,
 };
 
 use crate::connection::{Connection, UNLIMITED};
@@ -13,6 +15,8 @@ use crate::wait::Checked;
 
 /// Half of the longest time between two `progress` frames (WIRE.md section 9.3).
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
+/// The most bytes that an `event` with a small id and offset adds to its publication.
+const EVENT_OVERHEAD: usize = 72;
 
 pub(crate) struct Subscription {
     pub(crate) connection: Connection,
@@ -62,19 +66,45 @@ impl Subscription {
         }));
     }
 
-    /// On a paced subscription, the event waits for [`Self::poll`] and for credit.
+    /// On a paced subscription, the event waits for credit.
     pub(crate) fn queue_event(&mut self, publication: &[u8]) {
         match &mut self.pacing {
             Some(pacing) => pacing.backlog.push_back(publication.to_vec()),
             None => self.write_event(publication),
         }
+        self.release();
+    }
+
+    /// An anycast never waits, so a paced subscription must have credit for it.
+    pub(crate) fn queue_anycast(&mut self, publication: &[u8]) {
+        if let Some(pacing) = &mut self.pacing {
+            pacing.charge(publication);
+        }
+        self.connection.queue_event(self.id, 0, publication);
+    }
+
+    /// Reports the loss of `count` publications, and moves the position past them.
+    pub(crate) fn queue_skipped(&mut self, reason: SkipReason, count: u64) {
+        self.connection.queue(&Frame::Skipped(Skipped {
+            id: self.id,
+            from: self.behind_ms,
+            to: self.behind_ms,
+            peer: (reason == SkipReason::PeerInterrupted).then_some(NodeId::new([4; 32])),
+            count,
+            reason,
+        }));
+        self.offset += count;
+        self.queue_progress();
+    }
+
+    /// The length of the longest publication that fits the subscriber's `max_frame`.
+    pub(crate) fn max_object(&self) -> usize {
+        self.connection.peer_max_frame as usize - EVENT_OVERHEAD
     }
 
     /// Sends what the credit allows, and reads a frame. Fails on any request other than `credit`.
     pub(crate) fn poll(&mut self) -> Checked {
-        while let Some(publication) = self.pacing.as_mut().and_then(Pacing::release) {
-            self.write_event(&publication);
-        }
+        self.release();
         if self.behind_ms == 0 && self.pacing.as_mut().is_some_and(Pacing::catch_up) {
             if self.pacing.as_ref().is_some_and(|pacing| pacing.is_history) {
                 self.queue_progress();
@@ -83,13 +113,15 @@ impl Subscription {
             self.queue_progress();
             self.connection.queue(&Frame::CaughtUp(self.id));
         }
-        let granted = self.connection.poll(|frame| match frame {
-            Frame::Credit(credit) if credit.id == self.id => Some(credit.limits),
-            _ => None,
-        })?;
-        if let (Some(granted), Some(Pacing { limits, .. })) = (granted, &mut self.pacing) {
-            limits.items = limits.items.max(granted.items);
-            limits.bytes = limits.bytes.max(granted.bytes);
+        self.connection.poll(|_| None::<()>)?;
+        for credit in self.connection.grants.drain(..) {
+            if credit.id != self.id {
+                return Err(format!("received credit for the id {}", credit.id).into());
+            }
+            if let Some(Pacing { limits, .. }) = &mut self.pacing {
+                limits.items = limits.items.max(credit.limits.items);
+                limits.bytes = limits.bytes.max(credit.limits.bytes);
+            }
         }
         Ok(())
     }
@@ -103,21 +135,27 @@ impl Subscription {
 
     pub(crate) fn queue_progress(&mut self) {
         self.progress_at = Instant::now();
-        self.connection.queue(&Frame::Progress(Progress {
+        self.connection.queue(&self.progress());
+    }
+
+    pub(crate) fn progress(&self) -> Frame<'static> {
+        Frame::Progress(Progress {
             id: self.id,
             offset: self.offset,
             behind_ms: self.behind_ms,
-        }));
+        })
+    }
+
+    fn release(&mut self) {
+        while let Some(publication) = self.pacing.as_mut().and_then(Pacing::release) {
+            self.write_event(&publication);
+        }
     }
 
     fn write_event(&mut self, publication: &[u8]) {
         self.offset += 1;
-        self.connection.queue(&Frame::Event(Event {
-            id: self.id,
-            via: Via::Direct,
-            offset: self.offset,
-            publication,
-        }));
+        self.connection
+            .queue_event(self.id, self.offset, publication);
     }
 }
 
@@ -139,9 +177,13 @@ impl Pacing {
             return None;
         }
         let publication = self.backlog.pop_front()?;
+        self.charge(&publication);
+        Some(publication)
+    }
+
+    fn charge(&mut self, publication: &[u8]) {
         self.used.items += 1;
         self.used.bytes += publication.len() as u64;
-        Some(publication)
     }
 
     /// Returns whether the backlog is empty for the first time.

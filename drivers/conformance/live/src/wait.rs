@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 
 use tidings_common::files::FileError;
 
+use crate::rules::Blame;
+
 /// The error says how the subject deviated.
 pub type Checked<T = ()> = Result<T, Box<dyn Error>>;
 
@@ -72,13 +74,10 @@ impl Error for NoRoom {}
 /// A named test that runs on a rig of type `R`.
 pub type Case<R> = (&'static str, fn(&mut R) -> Checked);
 
-/// Runs the steps of a case, and adds the `section` of WIRE.md to their failure.
-pub(crate) fn citing(section: &str, steps: impl FnOnce() -> Checked) -> Checked {
-    steps().map_err(|why| format!("{why}. see WIRE.md section {section}").into())
-}
-
 /// The time between two polls.
 pub(crate) const PAUSE: Duration = Duration::from_millis(1);
+/// A long wait polls less often, because dozens of cases may wait side by side.
+const LONGEST_PAUSE: Duration = Duration::from_millis(50);
 
 /// Calls `poll` until it returns a value. An error names the `expected` thing.
 pub(crate) fn wait_for<T>(
@@ -88,12 +87,12 @@ pub(crate) fn wait_for<T>(
 ) -> Checked<T> {
     let start = Instant::now();
     loop {
-        match poll().map_err(|why| format!("expected {expected}, but {why}"))? {
+        match poll().context(format_args!("expected {expected}, but"))? {
             Some(value) => return Ok(value),
             None if timeout.has_passed(start) => {
                 return Err(format!("expected {expected} within {:?}", timeout.limit).into());
             }
-            None => std::thread::sleep(PAUSE),
+            None => std::thread::sleep((start.elapsed() / 200).clamp(PAUSE, LONGEST_PAUSE)),
         }
     }
 }

@@ -13,6 +13,7 @@ import { Link } from "../../examples/from-spec/link.mjs";
 const [role, port, mistake] = process.argv.slice(2);
 const TOPIC = "conformance/facts";
 const REALM = keys.sha256("conformance");
+const KNOWN = ["subscribed", "refused", "event", "progress", "skipped", "pong"];
 const print = (line) => console.log(JSON.stringify(line));
 
 const signer = keys.signerOf(Buffer.alloc(32, 1));
@@ -22,9 +23,62 @@ if (mistake === "trusts_any_proof") {
   crypto.verify = (...all) => all[1].includes("HELLO-PROOF") || verify(...all);
 }
 
-/** The next number and the held facts of each sequence. */
+if (mistake === "reads_only_4_kib") {
+  const { readUInt32BE } = Buffer.prototype;
+  Buffer.prototype.readUInt32BE = function (...all) {
+    const length = readUInt32BE.apply(this, all);
+    return length > 4096 ? Infinity : length;
+  };
+}
+
+/** The sequences of each lane, by their epochs. */
 const lanes = new Map();
 let position;
+
+/** Orders the facts of one epoch. `next` is undefined while its first facts are held. */
+class Sequence {
+  seen = new Map();
+  held = new Map();
+
+  constructor(isOld) {
+    this.isOld = isOld;
+  }
+
+  offer(fact, tbs) {
+    const first = this.seen.get(fact.seq);
+    if (first) {
+      if (!first.equals(tbs) && mistake !== "hides_conflicts") print({ notice: "conflict" });
+      return;
+    }
+    this.seen.set(fact.seq, tbs);
+    if (fact.seq < this.next) return deliver(fact, true);
+    if (fact.seq === 1) this.next = 1;
+    this.held.set(fact.seq, fact);
+    this.release();
+    setTimeout(() => this.endHold(fact.seq), 250);
+  }
+
+  endHold(seq) {
+    while (this.held.has(seq)) {
+      const lowest = Math.min(...this.held.keys());
+      if (this.next) print({ notice: "skipped", first: this.next, last: lowest - 1 });
+      this.next = lowest;
+      this.release();
+    }
+  }
+
+  release() {
+    for (; this.held.has(this.next); this.held.delete(this.next++)) {
+      if (this.isOld() && mistake === "drops_older_epochs") continue;
+      deliver(this.held.get(this.next), this.isOld());
+    }
+  }
+}
+
+function deliver({ seq, sealed, payload }, late) {
+  if (!sealed) print({ seq, late, payload });
+  else if (mistake !== "drops_sealed_facts") print({ notice: "unopened" });
+}
 
 function onPublication({ key, tbs, signature }) {
   if (!keys.verify(key, keys.signedBytes(key, tbs), signature)) return;
@@ -32,33 +86,34 @@ function onPublication({ key, tbs, signature }) {
   if (!fact.publisher.equals(keys.nodeId(key)) && mistake !== "trusts_the_publisher_field") return;
   if (fact.topic !== TOPIC && mistake !== "ignores_the_topic") return;
   if (!fact.realm.equals(REALM)) return;
-  const name = [
-    mistake === "has_one_sequence" ? "" : key.toString("hex"),
-    mistake === "ignores_epoch" ? "" : fact.epoch,
-    fact.topic,
-  ].join();
-  if (!lanes.has(name)) lanes.set(name, { next: 1, held: new Map() });
+  const publisher = mistake === "has_one_sequence" ? "" : key.toString("hex");
+  const name = [publisher, fact.topic, fact.one].join();
+  const epoch = mistake === "ignores_epoch" ? 0 : (fact.epoch ?? 0);
+  if (!lanes.has(name)) lanes.set(name, new Map());
   const lane = lanes.get(name);
-  if (fact.seq >= lane.next) lane.held.set(fact.seq, fact);
-  for (let next; (next = lane.held.get(lane.next)); lane.held.delete(lane.next++)) {
-    if (!next.sealed) print({ seq: next.seq, late: false, payload: next.payload });
-    else if (mistake !== "drops_sealed_facts") print({ notice: "unopened" });
+  if (!lane.has(epoch)) {
+    if (lane.size > 0) print({ notice: "restarted" });
+    lane.set(epoch, new Sequence(() => epoch < Math.max(...lane.keys())));
   }
+  lane.get(epoch).offer(fact, tbs);
 }
 
 async function subscriber(link) {
   const resume = position ? { resume: position } : {};
   link.send("subscribe", { id: 1, realm: REALM, filter: TOPIC, options: {}, ...resume });
+  let [left, end] = [0, 0];
   for (;;) {
     const frame = await link.receive();
     const type = frame.frame_type;
     if (type === "subscribed") {
-      const replays = frame.resume.outcome === "resumed" && frame.resume.count > 0;
-      if (!replays || mistake === "resumes_after_the_replay") position = frame.position;
+      [left, end] = [frame.resume.count ?? 0, frame.position.offset];
+      if (left === 0 || mistake === "resumes_after_the_replay") position = frame.position;
       if (frame.resume.outcome === "expired") print({ notice: "gap" });
     }
     if (type === "event") onPublication(frame.publication);
     if (frame.offset > position?.offset) position.offset = frame.offset;
+    if (type === "event" && frame.offset > 0 && --left === 0) position.offset = end;
+    if (!KNOWN.includes(type) && mistake === "dies_at_unknown_frames") process.exit(1);
     if (type === "skipped" && mistake !== "ignores_skipped") print({ notice: "gap" });
     if (type === "refused" && mistake !== "ignores_refused") {
       print({ notice: "subscription_refused" });

@@ -1,9 +1,9 @@
 //! Which vectors and cases each kind of implementation must pass (WIRE.md, "Profiles").
 
 use clap::ValueEnum;
+use tidings_live_cases::profiles::{Kind, optional_cases};
 use tidings_live_cases::{
-    Case, credit_cases, history_cases, link_cases, node_history_cases, publisher_cases, rig,
-    run_cases, station_cases, station_rig, stream_cases, subscriber_cases,
+    Case, credit_cases, history_cases, publisher_cases, rig, run_cases, station_cases, station_rig,
 };
 
 use crate::terminal::exit::Failure;
@@ -51,28 +51,25 @@ impl Profile {
 pub(super) fn program_cases(
     profile: Option<Profile>,
     publishes: bool,
-) -> Result<Vec<Case<rig::Rig>>, Failure> {
-    Ok(match profile {
-        None => [
-            subscriber_cases::ALL,
-            stream_cases::ALL,
-            subscriber_cases::OPTIONAL,
-            run_cases::FOR_SUBSCRIBERS,
-            link_cases::ALL,
-            if publishes { publisher_cases::ALL } else { &[] },
-        ]
-        .concat(),
-        Some(Profile::Publisher) => [publisher_cases::ALL, &[link_cases::WRONG_PROOF]].concat(),
-        Some(Profile::Subscriber) => {
-            [subscriber_cases::ALL, stream_cases::ALL, link_cases::ALL].concat()
-        }
-        Some(Profile::History) => node_history_cases::ALL.to_vec(),
+) -> Result<(Kind, Vec<Case<rig::Rig>>), Failure> {
+    let kind = match profile {
+        None | Some(Profile::Subscriber) => Kind::Subscriber,
+        Some(Profile::Publisher) => Kind::Publisher,
+        Some(Profile::History) => Kind::History,
         Some(Profile::Station) => {
             return Err(Failure::usage(
                 "the profile station tests a running station. replace the program with --station ADDRESS",
             ));
         }
-    })
+    };
+    let mut cases = kind.cases();
+    if profile.is_none() {
+        cases.extend(optional_cases());
+    }
+    if publishes {
+        cases.extend(publisher_cases::ALL);
+    }
+    Ok((kind, cases))
 }
 
 pub(super) fn station_cases(

@@ -80,7 +80,14 @@ fn a_station_that_breaks_a_rule_of_credit_runs_or_history_fails() {
             let socket = socket.to_owned();
             scope.spawn(move || {
                 let address = proxy(move || socket.clone(), *fault);
-                let flags = ["--timeout=5s", "--case", case, "--station", &address];
+                let flags = [
+                    "--timeout=5s",
+                    "--seed=1",
+                    "--case",
+                    case,
+                    "--station",
+                    &address,
+                ];
                 let output = run(&[&["conformance"], &flags[..]].concat());
                 let report = stdout(&output) + &stderr(&output);
                 assert_eq!(output.status.code(), Some(1), "{message}: {report}");
@@ -110,7 +117,7 @@ fn a_case_waits_until_the_station_has_room_for_its_topic() {
         }
     };
     let address = proxy(move || socket.clone(), refuse_twice);
-    let cases = ["--case=resend", "--case=credit_items"];
+    let cases = ["--seed=1", "--case=resend", "--case=credit_items"];
     let output = run(&[&["conformance", "--station", &address], &cases[..]].concat());
     let words = stdout(&output);
     let words: Vec<_> = words.split_whitespace().collect();
@@ -169,7 +176,7 @@ fn test_sub(case: &str, timeout: &str, fault: Fault) -> (Option<i32>, String) {
             fault
         )
     );
-    let flags = ["conformance", timeout, "--case", case];
+    let flags = ["conformance", "--seed=1", timeout, "--case", case];
     let binary = env!("CARGO_BIN_EXE_tidings");
     let program = ["--", "sh", "-c", &script, binary, file.to_str().unwrap()];
     let output = run(&[&flags[..], profile, &program].concat());

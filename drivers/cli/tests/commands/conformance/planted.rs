@@ -14,13 +14,16 @@ type Mistake = (&'static str, &'static str, &'static str);
 const SUBSCRIBER: &[Mistake] = &[
     ("ignores_skipped", "station_skipped", "gap"),
     ("ignores_refused", "withdrawn", "subscription_refused"),
-    ("resumes_after_the_replay", "cut_replay", "offset: 5"),
-    ("ignores_epoch", "epochs", "\"fact 3\""),
-    ("has_one_sequence", "publishers", "\"fact 2\""),
+    ("resumes_after_the_replay", "cut_replay", "offset: 20"),
+    ("ignores_epoch", "epochs", "rule epochs"),
+    ("has_one_sequence", "publishers", "rule lanes"),
     ("trusts_the_publisher_field", "forgeries", "WrongKey"),
     ("ignores_the_topic", "forgeries", "OtherTopic"),
     ("trusts_any_proof", "wrong_proof", "received Subscribe"),
     ("drops_sealed_facts", "sealed", "unopened"),
+    ("drops_older_epochs", "workers", "fact 2 of sequence 1"),
+    ("reads_only_4_kib", "large_fact", "rule "),
+    ("hides_conflicts", "conflicts", "rule conflict"),
 ];
 
 const PUBLISHER: &[Mistake] = &[
@@ -39,7 +42,13 @@ fn has_node() -> bool {
 
 /// Returns the exit code and the report.
 fn test(profile: &str, cases: &[&str], mistake: &str) -> (Option<i32>, String) {
-    let mut arguments = vec!["conformance", "--parallel", "--profile", profile];
+    let mut arguments = vec![
+        "conformance",
+        "--parallel",
+        "--seed=1",
+        "--profile",
+        profile,
+    ];
     arguments.extend(cases.iter().flat_map(|case| ["--case", case]));
     let output = run(&[
         &arguments[..],
@@ -78,6 +87,28 @@ fn each_mistake_of_a_subscriber_fails_its_case() {
 #[test]
 fn each_mistake_of_a_publisher_fails_its_case() {
     finds("publisher", PUBLISHER);
+}
+
+/// No step of `duplicates` sends an unknown frame, so only the noise can reveal this mistake.
+#[test]
+fn a_failure_by_noise_is_replayed_from_its_seed() {
+    if !has_node() {
+        return;
+    }
+    let program = [
+        "--",
+        "node",
+        NODE,
+        "subscriber",
+        "{port}",
+        "dies_at_unknown_frames",
+    ];
+    let with = |flags: &[&str]| stdout(&run(&[&["conformance"], flags, &program].concat()));
+    assert!(with(&["--case=duplicates", "--seed=0"]).ends_with(" ok\n"));
+    let mut reports = (1..20).map(|seed| with(&["--case=duplicates", &format!("--seed={seed}")]));
+    let report = reports.find(|report| report.contains("FAILED")).unwrap();
+    let (_, flags) = report.trim().split_once("replay it with ").unwrap();
+    assert!(with(&Vec::from_iter(flags.split(' '))).contains("FAILED"));
 }
 
 #[test]

@@ -56,29 +56,69 @@ fn a_profile_runs_the_vectors_that_the_specification_lists() {
 
 #[test]
 fn the_publisher_profile_needs_no_subscription() {
-    let program = [BINARY, "pub", "conformance/out", "--station", "{address}"];
-    let arguments = [&["--profile=publisher", "--"], &program[..]].concat();
+    let program = [
+        BINARY,
+        "pub",
+        "conformance/out",
+        "--station",
+        "{tls_address}",
+    ];
+    let arguments = [
+        &[
+            "--profile=publisher",
+            "--parallel",
+            "--quick",
+            "--seed=1",
+            "--",
+        ],
+        &program[..],
+    ]
+    .concat();
     let cases = ["publish", "resend", "new_epoch", "wrong_proof"];
-    assert_eq!(passed(&arguments, "cases", "case"), cases);
+    let passed = passed(&arguments, "cases", "case");
+    assert_eq!(passed.len(), 16);
+    assert!(
+        cases
+            .iter()
+            .all(|case| passed.iter().any(|name| name == case))
+    );
 }
 
 #[test]
 fn our_subscriber_passes_the_history_profile() {
-    let flags = ["--profile=history", "--parallel", "--", BINARY, "sub"];
+    let flags = [
+        "--profile=history",
+        "--parallel",
+        "--quick",
+        "--seed=1",
+        "--",
+        BINARY,
+        "sub",
+    ];
     let sub = [
         "conformance/facts",
         "--from=open",
         "--json",
         "--since=start",
     ];
-    let arguments = [&flags[..], &sub, &["--station={address}"]].concat();
-    assert_eq!(passed(&arguments, "cases", "case").len(), 4);
+    let arguments = [
+        &flags[..],
+        &sub,
+        &["--station={tls_address}", "--keys={keys}"],
+    ]
+    .concat();
+    assert_eq!(passed(&arguments, "cases", "case").len(), 33);
 }
 
 #[test]
 fn the_station_profile_leaves_out_the_capabilities() {
     let station = Station::start(&[]);
-    let arguments = ["--profile=station", "--station", &station.address];
+    let arguments = [
+        "--profile=station",
+        "--seed=1",
+        "--station",
+        &station.address,
+    ];
     let cases = passed(&arguments, "cases", "case");
     assert_eq!((cases.len(), &*cases[9]), (10, "invalid_frame"));
     refused(

@@ -1,0 +1,132 @@
+//! The group whose key a program can ask for, and the case that needs it (WIRE.md section 6.1).
+
+use std::time::Duration;
+
+use base16ct::lower::encode_string as hex;
+use serde_json::json;
+use tempfile::TempDir;
+use tidings::WallMs;
+use tidings::code::SealPolicy;
+use tidings::crypto::{PeriodKey, SealContext, Subkey};
+use tidings::keyring::{KeySelector, write_answer};
+use tidings::wire::{Body, Sealed};
+use tidings_common::files::create_group_keys;
+
+use crate::facts::{self, DAY_MS, Facts};
+use crate::raw::{self, Map};
+use crate::rig::Rig;
+use crate::rules::Blame;
+use crate::system;
+use crate::wait::{Checked, NotApplicable};
+
+pub(crate) const PLACEHOLDERS: [&str; 3] = ["{keys}", "{group_key}", "{group_key_id}"];
+/// The other cases send unsealed facts.
+const POLICY: SealPolicy = SealPolicy::Preferred;
+const FILE: &str = "group.keys";
+
+/// Dropping it removes its file.
+pub(crate) struct Group {
+    folder: TempDir,
+    key: [u8; 32],
+    id: [u8; 8],
+}
+
+impl Group {
+    pub(crate) fn create(facts: &Facts) -> Checked<Self> {
+        let (folder, rotation) = (tempfile::tempdir()?, Duration::from_millis(DAY_MS));
+        let file = folder.path().join(FILE);
+        let keys = create_group_keys(file, "conformance", &facts.topic, POLICY, rotation)?;
+        // The core reveals a period's key only in an answer.
+        let mut answer = Vec::new();
+        let current = keys.periods(KeySelector::Current, WallMs::new(facts.published_at));
+        let current = current.map_err(|reason| reason.text())?;
+        write_answer(POLICY, &facts.topic, &current.periods, &mut answer);
+        let answer = Map::parse(&answer)?;
+        let mut periods = answer.get("epochs");
+        periods.array();
+        let period = Map::parse(periods.rest())?;
+        Ok(Self {
+            folder,
+            key: period.get("key").bytes().unwrap_or_default().try_into()?,
+            id: period.get("id").bytes().unwrap_or_default().try_into()?,
+        })
+    }
+
+    /// The values of the [`PLACEHOLDERS`].
+    pub(crate) fn values(&self) -> [String; 3] {
+        let file = self.folder.path().join(FILE);
+        [file.display().to_string(), hex(&self.key), hex(&self.id)]
+    }
+}
+
+type Mismatch = fn(&mut SealContext<'_>);
+
+pub(crate) fn opened(rig: &mut Rig) -> Checked {
+    let Some(group) = &rig.group else {
+        return Err(NotApplicable("the arguments have no {keys} or {group_key}").into());
+    };
+    let key = PeriodKey::new(group.id, group.key);
+    let genuine = |facts: &Facts, seq| seal(facts, &key, seq, raw::text(&facts::text(seq)), |_| {});
+    let mut link = rig.begin()?;
+    rig.alarms.push("unopened");
+    for seq in [3, 2, 2] {
+        link.queue_event(&genuine(&rig.facts, seq)?);
+    }
+    rig.expect_facts(&mut link, 2..=3)?;
+    // Each publisher has its own subkey.
+    link.queue_event(&genuine(&rig.facts.of_another_publisher()?, 1)?);
+    rig.expect_facts(&mut link, [1])?;
+
+    let faults: [(&str, &[u8], Mismatch); 5] = [
+        ("the seal of another number", b"\x61x", |context| {
+            context.seq += 1
+        }),
+        ("the seal of another topic", b"\x61x", |context| {
+            context.topic = "conformance/other"
+        }),
+        ("an unknown key id", b"\x61x", |context| {
+            context.key_id[7] ^= 1
+        }),
+        ("a byte after the plaintext", b"\x61x\0", |_| {}),
+        ("a long head in the plaintext", b"\x78\x01x", |_| {}),
+    ];
+    for (seq, (fault, plain, mismatch)) in (4..).step_by(2).zip(faults) {
+        link.queue_event(&seal(&rig.facts, &key, seq, plain.to_vec(), mismatch)?);
+        link.queue_event(&genuine(&rig.facts, seq + 1)?);
+        rig.expect(&mut link, &json!({ "notice": "unopened" }))
+            .context(format!("with {fault}:"))
+            .under("tag_invalid")?;
+        rig.expect_facts(&mut link, [seq + 1])?;
+    }
+    Ok(())
+}
+
+fn seal(
+    facts: &Facts,
+    key: &PeriodKey,
+    seq: u64,
+    mut text: Vec<u8>,
+    mismatch: Mismatch,
+) -> Checked<Vec<u8>> {
+    let mut draft = facts.draft(seq, &[]);
+    let mut context = SealContext {
+        realm: draft.realm,
+        topic: draft.topic,
+        publisher: draft.publisher,
+        epoch: draft.epoch,
+        seq,
+        published_at: draft.published_at,
+        key_id: *key.id(),
+    };
+    mismatch(&mut context);
+    let subkey = Subkey::derive(key, &draft.publisher);
+    let (nonce, tag) = subkey.seal(&context, &*system::seed()?, &mut text)?;
+    text.extend(tag);
+    draft.body = Body::Sealed(Sealed {
+        ct: &text,
+        nonce: &nonce,
+        key_id: &context.key_id,
+        scheme: 2,
+    });
+    facts.sign(&draft)
+}

@@ -1,0 +1,106 @@
+//! The cases that each kind of program must pass (WIRE.md, "Profiles").
+
+use crate::rig::Rig;
+use crate::wait::Case;
+use crate::{
+    batch_cases, deadline_cases, frame_cases, group, handshake_cases, link_cases,
+    node_history_cases, node_vectors, object_cases, order_cases, publisher_cases, resume_cases,
+    run_cases, stream_cases, subscriber_cases,
+};
+
+/// The cases of a subscriber that a reader of history also plays, once it has caught up.
+const AFTER_HISTORY: &[&str] = &[
+    "duplicates",
+    "forgeries",
+    "missing",
+    "station_skipped",
+    "withdrawn",
+    "epochs",
+    "publishers",
+    "conflicts",
+    "sealed",
+    "opened",
+    "malformed",
+    "signatures",
+    "large_fact",
+    "probes",
+    "unknown_frames",
+    "large_frames",
+    "unknown_ids",
+    "wrong_proof",
+    "wrong_pin",
+];
+
+/// What the program under test does.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Kind {
+    #[default]
+    Subscriber,
+    History,
+    Publisher,
+}
+
+impl Kind {
+    pub fn cases(self) -> Vec<Case<Rig>> {
+        match self {
+            Self::Subscriber => [
+                subscriber_cases::ALL,
+                stream_cases::ALL,
+                order_cases::ALL,
+                object_cases::ALL,
+                &[
+                    ("lifetimes", object_cases::lifetimes),
+                    ("opened", group::opened),
+                    ("directions", node_vectors::directions),
+                ],
+                frame_cases::ALL,
+                handshake_cases::ALL,
+                resume_cases::ALL,
+                link_cases::ALL,
+                deadline_cases::FOR_SUBSCRIBERS,
+            ]
+            .concat(),
+            Self::History => {
+                let mut shared = Self::Subscriber.cases();
+                shared.retain(|(name, _)| AFTER_HISTORY.contains(name));
+                [
+                    node_history_cases::ALL,
+                    node_history_cases::FURTHER,
+                    batch_cases::ALL,
+                    &shared,
+                ]
+                .concat()
+            }
+            Self::Publisher => [
+                publisher_cases::ALL,
+                &[link_cases::WRONG_PROOF],
+                frame_cases::ALL,
+                handshake_cases::ALL,
+                deadline_cases::FOR_PUBLISHERS,
+            ]
+            .concat(),
+        }
+    }
+}
+
+/// The cases for a subscriber's capabilities, which its profile leaves out.
+pub fn optional_cases() -> Vec<Case<Rig>> {
+    [
+        subscriber_cases::OPTIONAL,
+        run_cases::FOR_SUBSCRIBERS,
+        batch_cases::ALL,
+    ]
+    .concat()
+}
+
+/// Whether a case is a further scene of the case before its `/`. Each waits for a timer, so
+/// together they would add minutes to a run that has one case at a time.
+pub fn is_extra(name: &str) -> bool {
+    name.contains('/')
+}
+
+/// Whether a case waits for a timer of several seconds.
+pub fn is_slow(name: &str) -> bool {
+    is_extra(name) || ["silent_station", "idle_link"].contains(&name)
+}
