@@ -3,9 +3,18 @@
 Usage: on_python.py subscriber|history|publisher ADDRESS
 """
 
+import json
 import sys
 
 import tidings
+
+
+def line_of(item: tidings.Fact | tidings.Notice) -> dict[str, object]:
+    if isinstance(item, tidings.Notice):
+        return {"notice": item.notice, "first": item.first, "last": item.last}
+    payload = item.payload if isinstance(item.payload, str) else None
+    return {"seq": item.seq, "late": item.late, "payload": payload}
+
 
 profile, address = sys.argv[1:]
 with tidings.open(address) as node:
@@ -16,4 +25,4 @@ with tidings.open(address) as node:
         for item in node.read(
             "conformance/facts", sources="open", since="start" if profile == "history" else None
         ):
-            print(item.to_json(), flush=True)
+            print(json.dumps(line_of(item)), flush=True)
