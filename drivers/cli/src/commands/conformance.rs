@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args};
 use serde_json::json;
-use tidings_live_cases::profiles::{Kind, is_extra, is_slow};
+use tidings_live_cases::profiles::{Kind, is_slow, why_left_out};
 use tidings_live_cases::{Case, Seed, SetupError, Timeout, Verdict};
 use tidings_live_cases::{publisher_cases, rig, station_rig};
 
@@ -106,11 +106,10 @@ fn run_cases<R>(
     };
     let seed = args.seed.unwrap_or_else(Seed::for_new_run);
     let run = |(name, case): Case<R>| {
-        if is_extra(name) && !args.parallel && args.cases.is_empty() {
-            return Ok((
-                name,
-                Verdict::NotApplicable("it runs only with --parallel or --case"),
-            ));
+        if args.cases.is_empty()
+            && let Some(why) = why_left_out(name, args.parallel)
+        {
+            return Ok((name, Verdict::NotApplicable(why)));
         }
         let rig = |timeout| rig(Seed::new(seed, name), timeout);
         let verdict =

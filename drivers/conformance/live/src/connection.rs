@@ -52,7 +52,7 @@ pub(crate) enum Requests {
 
 pub(crate) struct Connection {
     transport: Transport<Stream>,
-    /// A second handle, for closing one half.
+    /// A second handle, for its options and for closing one half.
     socket: TcpStream,
     input: BytesMut,
     /// Output that is written before `output`, with a pause after each piece.
@@ -63,7 +63,7 @@ pub(crate) struct Connection {
     is_in_burst: bool,
     /// The unread frames for which the last run stands.
     members: VecDeque<BytesMut>,
-    pub(crate) timeout: Timeout,
+    timeout: Timeout,
     /// The capability bits that both sides announced.
     capabilities: u64,
     max_frame: u32,
@@ -276,6 +276,11 @@ impl Connection {
         }
     }
 
+    /// Lets the kernel buffer only about this much output.
+    pub(crate) fn limit_send_buffer(&self, bytes: usize) -> Checked {
+        Ok(socket2::SockRef::from(&self.socket).set_send_buffer_size(bytes)?)
+    }
+
     /// Waits until all queued bytes are written.
     pub(crate) fn drain(&mut self) -> Checked {
         wait_for("the peer to read", self.timeout, || {
@@ -410,9 +415,15 @@ impl Connection {
             }
         }
         wait_for("the connection to close", self.timeout, || {
-            Ok(self.read_body().err().map(drop))
+            Ok(self.poll_closed())
         })
         .under("goodbye")
+    }
+
+    /// Discards a frame without answering it. Returns `Some` once the connection has closed.
+    pub(crate) fn poll_closed(&mut self) -> Option<()> {
+        self.flush();
+        self.read_body().err().map(drop)
     }
 
     /// Passes over a frame. Once the link has ended, returns the reason and the detail of its

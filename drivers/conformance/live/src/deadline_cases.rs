@@ -6,9 +6,10 @@
 use std::time::{Duration, Instant};
 
 use tidings::code::CloseReason;
-use tidings::wire::Frame;
+use tidings::wire::{DEFAULT_MAX_FRAME, Frame};
 
-use crate::connection::Connection;
+use crate::connection::{Connection, Requests};
+use crate::handshake_cases::challenge;
 use crate::resume_cases::replaying;
 use crate::rig::Rig;
 use crate::rules::Blame;
@@ -30,6 +31,9 @@ const SECOND: Duration = Duration::from_secs(1);
 /// A little more than three probe intervals, after which every deadline of a link has passed.
 const IDLE: Duration = Duration::from_secs(95);
 
+/// This case alone would make a publisher's run last 90 s, so it runs only by name.
+pub(crate) const WRONG_PONGS: &str = "silent_station/pongs";
+
 pub(crate) const FOR_SUBSCRIBERS: &[Case<Rig>] = &[
     HANDSHAKE,
     ("silent_station/subscribe", unanswered_subscribe),
@@ -43,8 +47,10 @@ pub(crate) const FOR_PUBLISHERS: &[Case<Rig>] = &[
     }),
     HANDSHAKE,
     ("silent_station/frame", unfinished_frame),
+    (WRONG_PONGS, wrong_pongs),
 ];
-const HANDSHAKE: Case<Rig> = ("silent_station/handshake", unanswered_opener);
+const HANDSHAKE: Case<Rig> = ("silent_station/handshake", unfinished_handshake);
+const LONG_INTERVAL: NotApplicable = NotApplicable("the program's probe interval exceeds 30 s");
 
 pub(crate) fn silent_station(rig: &mut Rig) -> Checked {
     let mut link = rig.begin()?;
@@ -77,34 +83,70 @@ fn stalled_replay(rig: &mut Rig) -> Checked {
     expect_deadline(rig, &mut link.connection, "subscription_silent", &progress)
 }
 
-/// A publisher may give up sooner, and one with a longer probe interval later.
+/// Only the later publications get answers. A publisher may give up sooner than the deadline.
 fn unanswered_publish(rig: &mut Rig) -> Checked {
     let mut connection = rig.establish()?;
-    match await_end(deadline(rig), &mut connection, Some(&PROBE)) {
-        Err(_) if connection.probes == 0 => {
-            Err(NotApplicable("the program's probe interval exceeds 30 s").into())
-        }
+    connection.requests = Requests::Serve;
+    let ended = await_end(deadline(rig), &mut connection, |connection| {
+        rig.program.offer_line("later");
+        connection.queue(&PROBE);
+    });
+    match ended {
+        Err(_) if connection.probes == 0 => Err(LONG_INTERVAL.into()),
         ended => ended.map(drop),
     }
 }
 
-fn unanswered_opener(rig: &mut Rig) -> Checked {
+/// The deadline covers the whole handshake, so a late challenge does not restart it.
+fn unfinished_handshake(rig: &mut Rig) -> Checked {
     let mut connection = rig.await_opener()?;
-    connection.timeout = deadline(rig);
-    connection.expect_close()
+    let (start, mut late) = (Instant::now(), Some(challenge(&rig.key, DEFAULT_MAX_FRAME)));
+    wait_for("the connection to close", deadline(rig), || {
+        if let Some(challenge) = late.take_if(|_| start.elapsed() >= CHATTER) {
+            connection.queue_bytes(&challenge);
+        }
+        Ok(connection.poll_closed())
+    })
 }
 
+/// Further bytes of a frame do not restart its deadline.
 fn unfinished_frame(rig: &mut Rig) -> Checked {
-    rig.offer_lines();
-    let mut connection = rig.connect(0)?;
-    // The publications get their answers first, so that their deadline does not end the link.
-    let start = Instant::now();
-    wait_for("publications", rig.timeout.saturating_add(SECOND), || {
-        let is_open = connection.poll(|_| Some(())).is_ok();
-        Ok((!is_open || start.elapsed() > SECOND).then_some(()))
-    })?;
+    let mut connection = answered_publisher(rig)?;
     connection.queue_bytes(&connection.peer_max_frame.to_be_bytes());
-    await_end(deadline(rig), &mut connection, None).map(drop)
+    let (start, mut due) = (Instant::now(), SECOND);
+    wait_for("the connection to close", deadline(rig), || {
+        if is_chatter_due(start, &mut due) {
+            connection.queue_bytes(&[0]);
+        }
+        Ok(connection.poll_closed())
+    })
+}
+
+/// Each probe of a publisher gets a `pong` with another nonce.
+fn wrong_pongs(rig: &mut Rig) -> Checked {
+    let mut connection = answered_publisher(rig)?;
+    connection.misses_probe = |_| true;
+    let timeout = deadline(rig).saturating_add(2 * INTERVAL);
+    match await_end(timeout, &mut connection, |_| {}) {
+        // A third probe shows that the second has had its time.
+        Err(_) if connection.probes < 3 => Err(LONG_INTERVAL.into()),
+        ended => ended.map(drop),
+    }
+}
+
+/// Answers the first publications, so that their deadline does not end the link.
+fn answered_publisher(rig: &mut Rig) -> Checked<Connection> {
+    rig.offer_lines();
+    let (mut connection, start) = (rig.connect(0)?, Instant::now());
+    wait_for(
+        "publications",
+        rig.timeout.saturating_add(SECOND),
+        || match connection.poll_end()? {
+            Some(_) => Err(NotApplicable("the program does not keep its link").into()),
+            None => Ok((start.elapsed() > SECOND).then_some(())),
+        },
+    )?;
+    Ok(connection)
 }
 
 /// The subscription lives, but each probe gets a `pong` with another nonce.
@@ -170,7 +212,7 @@ fn expect_deadline(
     chatter: &Frame<'_>,
 ) -> Checked {
     let start = Instant::now();
-    let goodbye = await_end(deadline(rig), connection, Some(chatter))?;
+    let goodbye = await_end(deadline(rig), connection, |link| link.queue(chatter))?;
     if start.elapsed() < TOO_EARLY {
         return Err(format!(
             "the program ended the link after only {:.0?}",
@@ -191,14 +233,22 @@ fn expect_deadline(
 fn await_end(
     timeout: Timeout,
     connection: &mut Connection,
-    chatter: Option<&Frame<'_>>,
+    mut chatter: impl FnMut(&mut Connection),
 ) -> Checked<Option<(CloseReason, String)>> {
     let (start, mut due) = (Instant::now(), SECOND);
     wait_for("the link to end", timeout, || {
-        if let Some(frame) = chatter.filter(|_| (due..CHATTER).contains(&start.elapsed())) {
-            connection.queue(frame);
-            due += SECOND;
+        if is_chatter_due(start, &mut due) {
+            chatter(connection);
         }
         connection.poll_end()
     })
+}
+
+/// Returns true once a second, until the time for chatter is over.
+fn is_chatter_due(start: Instant, due: &mut Duration) -> bool {
+    let is_due = (*due..CHATTER).contains(&start.elapsed());
+    if is_due {
+        *due += SECOND;
+    }
+    is_due
 }

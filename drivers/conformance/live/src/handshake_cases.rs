@@ -89,7 +89,7 @@ fn expect_refusal(mut connection: Connection, bytes: &[u8]) -> Checked {
     connection.expect_close()
 }
 
-fn challenge(key: &NodeKey, max_frame: u32) -> Vec<u8> {
+pub(crate) fn challenge(key: &NodeKey, max_frame: u32) -> Vec<u8> {
     let mut bytes = Vec::new();
     Frame::Challenge(Challenge {
         key: &key.public_key(),

@@ -94,9 +94,18 @@ pub fn optional_cases() -> Vec<Case<Rig>> {
     .concat()
 }
 
+/// Why a run that names no cases leaves this one out.
+pub fn why_left_out(name: &str, is_parallel: bool) -> Option<&'static str> {
+    match name {
+        deadline_cases::WRONG_PONGS => Some("it takes 90 s, and runs only with --case"),
+        _ if is_extra(name) && !is_parallel => Some("it runs only with --parallel or --case"),
+        _ => None,
+    }
+}
+
 /// Whether a case is a further scene of the case before its `/`. Each waits for a timer, so
 /// together they would add minutes to a run that has one case at a time.
-pub fn is_extra(name: &str) -> bool {
+fn is_extra(name: &str) -> bool {
     name.contains('/')
 }
 
