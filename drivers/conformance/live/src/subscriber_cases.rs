@@ -68,7 +68,6 @@ fn duplicates(rig: &mut Rig) -> Checked {
 fn forgeries(rig: &mut Rig) -> Checked {
     use Flaw::*;
     let mut link = rig.begin()?;
-    rig.alarms.push("restarted");
     // A subscriber may have cached the check of this signature.
     let (forged, first) = (rig.facts.flawed(2, Altered)?, rig.facts.genuine(1)?);
     link.queue_event(&with_signature_of(&forged, &first));

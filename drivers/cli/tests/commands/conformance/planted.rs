@@ -22,7 +22,7 @@ const SUBSCRIBER: &[Mistake] = &[
     ("trusts_any_proof", "wrong_proof", "received Subscribe"),
     ("drops_sealed_facts", "sealed", "unopened"),
     ("drops_older_epochs", "workers", "fact 2 of sequence 1"),
-    ("reads_only_4_kib", "large_fact", "rule "),
+    ("reads_only_4_kib", "large_fact", "rule max_frame"),
     ("hides_conflicts", "conflicts", "rule conflict"),
 ];
 
