@@ -192,6 +192,8 @@ fn history_credit(rig: &mut Rig) -> Checked {
     link.confirm(ResumeOutcome::Resumed { count: 0 }, position(1, last));
     link.offset = last;
 
+    // Megabytes pass before the next line.
+    rig.timeout = rig.timeout.with_limit(rig.timeout.limit.saturating_mul(3));
     let size = link.max_object().min(60_000) - 16;
     let large = raw::Map::default()
         .with("tbs", raw::bytes(&vec![0; size]))
@@ -217,7 +219,7 @@ fn history_credit(rig: &mut Rig) -> Checked {
 fn not_kept(rig: &mut Rig) -> Checked {
     rig.scene("the refusal not_kept", |rig| {
         let link = accept(rig, None, WallMs::new(0))?;
-        stream_cases::refuse(rig, link, SubscribeRefusal::NotKept, None)
+        stream_cases::refuse_request(rig, link, SubscribeRefusal::NotKept, None)
     })?;
     // The program may give up or subscribe without history. The link refuses `subscribe_paced`.
     rig.scene("a station without capabilities", |rig| {

@@ -82,6 +82,10 @@ impl Program {
         self.has_printed_garbage || self.check_running().is_err()
     }
 
+    pub(crate) fn has_exited_with_an_error(&mut self) -> bool {
+        matches!(self.child.try_wait(), Ok(Some(status)) if !status.success())
+    }
+
     /// Whether the program exits with 0 in this time.
     pub(crate) fn succeeds_within(&mut self, time: Duration) -> bool {
         let start = Instant::now();

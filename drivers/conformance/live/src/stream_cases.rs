@@ -50,12 +50,25 @@ fn withdrawn(rig: &mut Rig) -> Checked {
     })?;
     rig.scene("`refused` as the answer", |rig| {
         let link = rig.accept(None)?;
-        refuse(rig, link, SubscribeRefusal::TooManySubscriptions, Some(8))
+        refuse_request(rig, link, SubscribeRefusal::TooManySubscriptions, Some(8))
     })
 }
 
+/// A library may report this refusal as the error of its call, with which the program then fails.
+pub(crate) fn refuse_request(
+    rig: &mut Rig,
+    link: Subscription,
+    reason: SubscribeRefusal,
+    limit: Option<u64>,
+) -> Checked {
+    match refuse(rig, link, reason, limit) {
+        Err(_) if rig.program.has_exited_with_an_error() => Ok(()),
+        reported => reported,
+    }
+}
+
 /// The program may end after its notice, so the case no longer reads the link.
-pub(crate) fn refuse(
+fn refuse(
     rig: &mut Rig,
     mut link: Subscription,
     reason: SubscribeRefusal,
