@@ -33,8 +33,8 @@ const MARGIN_MS: i64 = 45_000;
 /// The longest payload. Its line stays below the longest that the rig reads.
 const LARGE: usize = 20_000;
 
-/// Signs each invalid `tbs` of `publications.json` again, and each invalid value of `cbor.json` as a
-/// payload.
+/// Signs each invalid `tbs` of `publications.json` again, and each invalid value of `cbor.json` as
+/// a payload.
 fn malformed(rig: &mut Rig) -> Checked {
     rig.facts = Facts::new(SecretKey::from_seed(SEED), rig.facts.topic.clone());
     let entries = vectors::entries("publications")?;

@@ -175,7 +175,7 @@ fn passing_refusal(rig: &mut Rig) -> Checked {
 }
 
 /// The program is killed and started again. It must not give a number to a second publication.
-/// Of three quick runs, two begin within one second, which reveals an epoch from too coarse a clock.
+/// Of three quick runs, two begin within one second, which reveals too coarse a clock.
 fn new_epoch(rig: &mut Rig) -> Checked {
     let first_of_run = |rig: &mut Rig| -> Checked<_> {
         let mut station = Station::begin(rig)?;

@@ -430,7 +430,7 @@ impl Rig {
             .map(drop)
     }
 
-    /// Like [`Self::expect_line`], for any of several lines. Returns the index of the one that came.
+    /// Like [`Self::expect_line`], for any of several lines. Returns its index.
     pub(crate) fn expect_one_of(
         &mut self,
         wanted: &[Value],

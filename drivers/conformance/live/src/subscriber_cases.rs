@@ -15,8 +15,8 @@ use crate::wait::{Case, Checked, NotApplicable, wait_for};
 const MAX_PINGS: u128 = 200_000;
 /// The station answers no probe while it sends pings, so a slow subscriber gets fewer of them.
 const MAX_FLOOD: Duration = Duration::from_secs(20);
-/// Keeps the pings at the subscriber's pace. The kernel would take megabytes of them, and the answer
-/// to a slow subscriber's probe would wait behind those until the subscriber gave up.
+/// Keeps the pings at the subscriber's pace. The kernel would take megabytes of them, and the
+/// answer to a slow subscriber's probe would wait behind those until the subscriber gave up.
 const SEND_BUFFER: usize = 64 << 10;
 /// A subscriber that reads nothing for this long is taken to be blocked on its own output.
 const STALL: Duration = Duration::from_secs(2);
