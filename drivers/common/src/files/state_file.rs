@@ -8,6 +8,8 @@ use std::os::unix::fs::{MetadataExt, fchown, lchown};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use tidings::internal::Bulk;
+
 /// The longest chain of symbolic links that is followed, as on Linux.
 const MAX_LINKS: usize = 40;
 /// The pause between two attempts to take a lock.
@@ -123,7 +125,7 @@ impl StateFile {
     /// # Errors
     /// The file cannot be read, or [`replace`](Self::replace) fails.
     pub fn check(&self) -> Result<(), StateFileError> {
-        match fs::read(&self.path) {
+        match fs::read(&self.path).map(Bulk) {
             Ok(content) => self.replace(&content),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(self.temporary()?.close()?),
             Err(error) => Err(error.into()),
