@@ -1,9 +1,9 @@
 //! The example drivers on `Endpoint`, as members of `up` over TLS.
 
-use std::time::Duration;
-
 use crate::common::{example, numbers, setting, shifted_clock, wait_until};
 use crate::daily_use::site::{Process, Site};
+
+const HISTORY: &str = "--from invited --config bob/node.toml --since start";
 
 /// A realm in which alice has an invitation, and bob a folder.
 fn realm() -> (Site, Process) {
@@ -22,8 +22,7 @@ fn run(site: &Site, name: &str, arguments: &str) -> Process {
 }
 
 fn read_history(site: &Site, arguments: &str) -> Process {
-    let flags = "--from invited --config bob/node.toml --since start";
-    site.start(&format!("sub {arguments} {flags}")).exits(0)
+    site.start(&format!("sub {arguments} {HISTORY}")).exits(0)
 }
 
 fn payloads(reader: &Process) -> String {
@@ -93,10 +92,13 @@ fn the_facts_of_an_outbox_arrive_once_each_through_kills() {
         )
     };
     let facts = Vec::from_iter((0..kills * each).map(|number| format!("{number}\n")));
-    for (round, part) in (0..).zip(facts.chunks(each as _)) {
+    let reader = site.start(&format!("sub demo/acme/news {HISTORY}"));
+    for part in facts.chunks(each as _) {
         let mut node = start(&part.concat()).awaits("stored");
-        // Any moment is valid. These fall into the handshake, the pull of the keys and the sending.
-        std::thread::sleep(Duration::from_millis(round * 70 % 200));
+        // At that moment, the station has facts whose answers the outbox has not recorded.
+        wait_until(|| {
+            reader.out().contains(&part[0]) || node.running.0.try_wait().unwrap().is_some()
+        });
         node.running.0.kill().unwrap();
     }
     // A loaded machine can stall a run for long enough that it leaves facts to the next.
