@@ -13,6 +13,7 @@ use crate::facts::{Facts, MINUTE_MS};
 use crate::raw::{self, Map};
 use crate::rig::Rig;
 use crate::rules::Blame;
+use crate::system;
 use crate::vectors::{self, name, text};
 use crate::wait::{Case, Checked, NotApplicable};
 
@@ -289,8 +290,7 @@ pub(crate) fn lifetimes(rig: &mut Rig) -> Checked {
                 let shift =
                     limit_minutes * MINUTE_MS.cast_signed() + limit_minutes.signum() * beyond_ms;
                 facts.changed(seq, |draft| {
-                    draft.published_at =
-                        WallMs::new(facts.published_at.saturating_add_signed(shift));
+                    draft.published_at = WallMs::new(system::now().saturating_add_signed(shift));
                     draft.ttl_ms = ttl_ms;
                 })
             };

@@ -80,6 +80,8 @@ fn large_numbers(rig: &mut Rig) -> Checked {
 
 /// A publisher whose clock is almost five minutes ahead begins a numbering whose numbers are owed.
 fn owed(rig: &mut Rig) -> Checked {
+    // The program's start does not count. `begin` reports one that never dials.
+    rig.dials_within(rig.timeout.limit);
     let start = Instant::now();
     let mut link = rig.begin()?;
     let began = system::now() + SKEW_MS + 1;
