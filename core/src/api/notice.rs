@@ -181,7 +181,7 @@ pub enum Notice {
         fill: u8,
     },
     /// The stream has had the history that [`Subscribe::history`](crate::Subscribe::history) asked
-    /// for. Such a subscription gets this notice once, and no other subscription gets it.
+    /// for. It comes once, and otherwise only with [`reading`](crate::Subscribe::reading).
     CaughtUp,
     /// Facts wait for a key or a lookup whose request has failed. The node keeps asking, so nothing
     /// is lost.

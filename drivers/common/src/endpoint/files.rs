@@ -27,8 +27,8 @@ impl Files {
     }
 
     /// Starts a reader that continues from the position in `file`, and whose
-    /// [commits](Endpoint::commit) go there. The first run creates the file, and begins where the
-    /// request says.
+    /// [commits](Endpoint::commit) go there. The first run begins where the request says, and
+    /// creates the file once a station has accepted it. A run that dies earlier leaves no position.
     ///
     /// `tidings sub --resume` uses the same format. The file belongs to one filter, and is locked
     /// while the reader lives.
