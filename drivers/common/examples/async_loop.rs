@@ -4,7 +4,8 @@
 //!
 //! `cargo run -p tidings-common --features files --example async_loop -- 7400 'demo/**'`
 //!
-//! With an invitation or a `node.toml` as a third argument, it joins a private realm.
+//! With an invitation or a `node.toml` as a third argument, it joins a private realm. With
+//! `--history` as the last one, it begins with the oldest fact of a kept realm.
 
 mod print;
 
@@ -14,13 +15,18 @@ use std::net::{TcpStream, ToSocketAddrs};
 
 use async_io::{Async, Timer};
 use futures_lite::{FutureExt, future};
-use tidings::Sources;
+use tidings::{Sources, Start, Subscribe};
 use tidings_common::endpoint::{self, Step, dial_failure};
 use tidings_common::{Clock, files::NodeConfig, timeouts};
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let [_, port, filter, file @ ..] = &Vec::from_iter(std::env::args())[..] else {
-        return Err("usage: async_loop PORT FILTER [NODE_TOML]".into());
+    let mut arguments = Vec::from_iter(std::env::args());
+    let start = match arguments.pop_if(|last| last.as_str() == "--history") {
+        Some(_) => Start::Oldest,
+        None => Start::Now,
+    };
+    let [_, port, filter, file @ ..] = &arguments[..] else {
+        return Err("usage: async_loop PORT FILTER [NODE_TOML] [--history]".into());
     };
     let config = file.first().map(NodeConfig::load).transpose()?;
     let mut config = config.unwrap_or_default();
@@ -28,10 +34,10 @@ fn main() -> Result<(), Box<dyn Error>> {
     config.stations.retain(|it| it.starts_with("tls://"));
     config.stations.push(format!("tcp://127.0.0.1:{port}"));
     config.stations.truncate(1);
-    async_io::block_on(subscribe(config, filter))
+    async_io::block_on(subscribe(config, filter, start))
 }
 
-async fn subscribe(config: NodeConfig, filter: &str) -> Result<(), Box<dyn Error>> {
+async fn subscribe(config: NodeConfig, filter: &str, start: Start) -> Result<(), Box<dyn Error>> {
     let sources = match config.group {
         Some(_) => Sources::Invited,
         None => Sources::Open,
@@ -39,7 +45,8 @@ async fn subscribe(config: NodeConfig, filter: &str) -> Result<(), Box<dyn Error
     let clock = Clock::start();
     // A node that neither publishes nor resumes has nothing to store.
     let (mut node, _files) = endpoint::open(config, clock.now())?;
-    node.read(clock.now(), filter, sources)?;
+    let request = Subscribe::new(node.realm_of(filter)?, filter, sources);
+    node.read_with(clock.now(), request.history(start))?;
 
     let mut socket = None;
     let mut buffer = [0; 16_384];
