@@ -6,27 +6,23 @@ import { launch, profile, serveFiles, visit } from "../support/browser.js";
 import { monthOfValues } from "../support/past.js";
 import { eventually, range, start, TIDINGS } from "../support/processes.js";
 import { relay } from "../support/relay.js";
-import { history, opened, realm } from "../support/stations.js";
+import { opened, realm } from "../support/stations.js";
 
 import { invite as sign } from "tidings";
 
 /* global tidings, invite, losses, node, state */
 
 const VALVE = "demo/acme/valve";
-const ROUND_TRIP_MS = 600;
 const MAX_ROUND_TRIPS = 22;
 
-/** Runs in a page. Returns the milliseconds from the dial to the loaded view. */
+/** Runs in a page. */
 async function follow(sources) {
-  let dialledAt;
-  const onLinks = () => (dialledAt ??= performance.now());
-  globalThis.node = await tidings.open(invite, { onLinks });
+  globalThis.node = await tidings.open(invite);
   globalThis.state = await node.latest("demo/acme/**", { sources });
   globalThis.losses = [];
   (async () => {
     for await (const change of state) if (change.kind === "loss") losses.push(change.notice.text);
   })();
-  return performance.now() - dialledAt;
 }
 
 /** Runs in a page. */
@@ -41,10 +37,10 @@ describe("the current state on a page", () => {
   after(() => browser?.close());
 
   /** A page with passes, behind a relay. Its site fails the next `site.failures` requests. */
-  async function scene(t, { start = realm, flags = [], life, roundTripMs } = {}) {
+  async function scene(t, { start = realm, flags = [], life, quietMs } = {}) {
     const origin = await serveFiles(t);
     const team = await start(t, { flags: ["--websocket-origin", origin, ...flags] });
-    const network = await relay(t, team.webSocketPort, roundTripMs);
+    const network = await relay(t, team.webSocketPort, quietMs);
     const inviter = await team.invite("site", "--inviter", "demo/acme/**");
     const page = await (await profile(t, browser)).newPage();
     const site = { failures: 0, signedAt: 0 };
@@ -67,7 +63,7 @@ describe("the current state on a page", () => {
   }
 
   it("ends on the later of two writers' values after an outage", async (t) => {
-    const { network, load, shows, member } = await scene(t, { roundTripMs: 100 });
+    const { network, load, shows, member } = await scene(t, { quietMs: 100 });
     const [ann, controller] = [await member("ann"), await member("controller")];
     await controller.send(VALVE, "half");
     await load();
@@ -157,11 +153,11 @@ describe("the current state on a page", () => {
 
   it("loads a month's 2,000 values of 400 publishers in few round trips, or one past hour", async (t) => {
     const start = (t, { flags }) => monthOfValues(t, 400, 5, flags);
-    const options = { start, flags: ["--keep", "demo=60d"], roundTripMs: ROUND_TRIP_MS };
-    const { network, page, load, member } = await scene(t, options);
-    const millis = Math.round(await load());
+    const options = { start, flags: ["--keep", "demo=60d"], quietMs: 600 };
+    const { network, page, load } = await scene(t, options);
+    await load();
     const { roundTrips } = network;
-    t.diagnostic(`${roundTrips} round trips of ${ROUND_TRIP_MS} ms, and ${millis} ms in all`);
+    t.diagnostic(`${roundTrips} round trips`);
     const expected = range(400).flatMap((n) => range(5).map((value) => `n${n}: ${n},${value}`));
     const seen = await page.evaluate(snapshot);
     assert.deepEqual([seen.values.toSorted(), seen.losses], [expected.toSorted(), []]);
@@ -176,10 +172,8 @@ describe("the current state on a page", () => {
       }
       return topics.sort();
     };
-    const all = await history(await member("auditor"), "demo/acme/**");
-    const hour = all.filter(({ publishedAt }) => since <= publishedAt && publishedAt < until);
-    assert.equal(hour.length, 70);
-    const topics = await page.evaluate(read, { sources: "invited", since, until });
-    assert.deepEqual(topics, hour.map((fact) => fact.topic).sort());
+    const ofThatDay = range(400).filter((n) => n % 30 === 6);
+    const hour = ofThatDay.flatMap((n) => range(5).map((value) => `demo/acme/n${n}/${value}`));
+    assert.deepEqual(await page.evaluate(read, { sources: "invited", since, until }), hour.sort());
   });
 });

@@ -17,7 +17,7 @@ function daysAgo(days) {
   return { ...process.env, LD_PRELOAD: library, ...clock };
 }
 
-/** Member `nP` sets `demo/acme/nP/V` to `[P, V]`. Neighbouring members do so on different days. */
+/** Member `nP` sets `demo/acme/nP/V` to `[P, V]`, `P % 30 + 1` days ago. */
 export async function monthOfValues(t, publishers, valuesEach, flags) {
   const team = await realm(t, { flags, env: daysAgo(DAYS) });
   const { now } = Date;

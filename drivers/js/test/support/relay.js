@@ -6,12 +6,14 @@ import { connect, createServer } from "node:net";
 import { defer } from "./processes.js";
 
 /**
- * A relay to `port`, which delays the station's bytes by `roundTripMs`.
+ * A relay to `port`, which holds the station's bytes until both sides have been quiet for
+ * `quietMs`. With a fixed delay, the time in which a busy page works off one answer would count as
+ * further round trips.
  *
  * `roundTrips` is the longest chain of requests and answers on a connection, with TCP's handshake.
  * It takes every write for a reaction to all that its writer has received, so it is an upper bound.
  */
-export async function relay(t, port, roundTripMs = 0) {
+export async function relay(t, port, quietMs = 0) {
   const [sockets, silent] = [[], new Set()];
   let isCut = false;
   const server = createServer({ noDelay: true }, (near) => {
@@ -19,10 +21,16 @@ export async function relay(t, port, roundTripMs = 0) {
     const far = connect({ port, host: "127.0.0.1", noDelay: true });
     sockets.push(...[near, far].map((socket) => socket.on("error", () => {})));
     const forward = (action) => silent.has(near) || action();
-    const delay = (action) => setTimeout(forward, roundTripMs, action);
+    const held = [];
+    const release = setTimeout(() => held.splice(0).forEach(forward), quietMs);
+    const delay = (action) => {
+      held.push(action);
+      release.refresh();
+    };
     let [asked, answered] = [1, 1];
     near.on("data", (bytes) => {
       asked = answered + 1;
+      release.refresh();
       forward(() => far.write(bytes));
     });
     far.on("data", (bytes) => {
