@@ -47,7 +47,7 @@ fn duplicates_keep_the_furthest_position() {
 #[test]
 fn unsorted_lists_are_refused() {
     let unsorted = Positions {
-        lanes: vec![lane(2, "a", 1, 1), lane(1, "a", 1, 1)],
+        lanes: Bulk(vec![lane(2, "a", 1, 1), lane(1, "a", 1, 1)]),
         ..Positions::new(Vec::new(), Vec::new())
     };
     assert_eq!(
