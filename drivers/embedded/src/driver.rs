@@ -16,13 +16,14 @@ use crate::{Channel, Clock, Fault, Local, Transport};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a closing link may take to write its last output.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The least time between two reconnections whose purpose is to read the station's clock.
-const CLOCK_CHECK_EVERY: Duration = Duration::from_secs(60);
+/// For this long, a new connection vouches for the clock, so a wrong date does not end it.
+const CLOCK_TRUSTED_FOR: Duration = Duration::from_secs(60);
 
 /// Dials, reads, writes and runs the timers for one node.
 ///
 /// On a device without a wall clock, it also keeps the node on its station's time. Only a handshake
-/// shows that time, so the driver reconnects when a publication fails because of its date.
+/// shows that time, so the driver reconnects when a publication fails because of its date, unless
+/// the connection is under a minute old.
 pub struct Driver<'a, N, C, H = Local> {
     transport: N,
     clock: C,
@@ -140,7 +141,6 @@ impl<'a, N: Transport, C: Clock, H: Channel> Driver<'a, N, C, H> {
         node: &mut Node<'_, S, T, K>,
     ) {
         if now.wall.as_millis() == 0 && node.is_connected() && self.next_clock_check <= now.mono {
-            self.next_clock_check = now.mono.saturating_add(CLOCK_CHECK_EVERY);
             self.close(now, node);
         }
     }
@@ -190,7 +190,9 @@ impl<'a, N: Transport, C: Clock, H: Channel> Driver<'a, N, C, H> {
         let first = select(self.transport.connect(), sleep(&self.clock, deadline)).await;
         if let Either::First(connected) = first {
             connected.map_err(Fault::Connect)?;
-            self.channel.open(self.clock.now(), node)?;
+            let now = self.clock.now();
+            self.channel.open(now, node)?;
+            self.next_clock_check = now.mono.saturating_add(CLOCK_TRUSTED_FOR);
             self.phase = Phase::Open;
         }
         Ok(())

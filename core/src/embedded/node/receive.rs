@@ -69,8 +69,7 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
 
     #[inline(never)]
     fn handle_frame(&mut self, body: &[u8]) -> Result<(), LinkError> {
-        // The node needs no frame of its other capabilities, so their decoders stay out of flash.
-        match &Frame::decode_with(body, self.connection.capabilities() & HISTORY)? {
+        match &Frame::decode_with(body, self.connection.capabilities())? {
             frame @ (Frame::Checkpoint(wire::Checkpoint { id, .. })
             | Frame::Event(wire::Event { id, .. })
             | Frame::Progress(wire::Progress { id, .. })
@@ -90,13 +89,21 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
                 self.window
                     .handle_answer(self.connection.clock(self.now.mono), answer);
             }
+            Frame::CaughtUp(id) | Frame::Replayed(id) | Frame::SignSingly(id) => {
+                self.connection.check_id(*id)?;
+            }
             Frame::Ping(nonce) => self.connection.handle_ping(nonce),
             Frame::Pong(nonce) => self.connection.handle_pong(self.now, nonce),
             Frame::Goodbye(goodbye) => self.end_link(goodbye.reason, None, None),
-            Frame::Interest(_)
+            Frame::Credit(_)
+            | Frame::FindRecords(_)
+            | Frame::Interest(_)
+            | Frame::InterestSingle(_)
             | Frame::InterestWanted
             | Frame::Publish(_)
+            | Frame::PutRecord(_)
             | Frame::Subscribe(_)
+            | Frame::SubscribePaced(_)
             | Frame::Unsubscribe(_) => return Err(LinkError::UnexpectedFrame),
             _ => {}
         }
@@ -124,7 +131,7 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
 
     fn receive(&mut self, index: usize, object: &[u8], replayed: bool) -> Result<(), ObjectFault> {
         let publication = Publication::parse(object, self.config.link.profile)?;
-        if publication.batch.is_some() && self.config.link.capabilities & BATCH == 0 {
+        if publication.batch.is_some() && self.connection.capabilities() & BATCH == 0 {
             return Err(ObjectFault::Malformed);
         }
         self.subscriptions[index].wants(&publication)?;

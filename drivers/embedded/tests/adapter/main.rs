@@ -102,7 +102,7 @@ impl<H: Channel> Device<H> {
                     Poll::Ready(result) => return Some(result),
                     Poll::Pending => network.borrow_mut().tick(),
                 }
-                assert!(network.borrow().mono.as_micros() < 20_000_000, "time is up");
+                assert!(network.borrow().mono.as_micros() < 90_000_000, "time is up");
                 None
             })
         };
@@ -233,6 +233,7 @@ fn misled_by(skew_ms: i64) -> Device<Local> {
     let mut device = local(true, usize::MAX);
     device.network().borrow_mut().skew_ms = skew_ms;
     device.subscribe();
+    device.run_until(|device| device.port.now().mono.as_micros() > 61_000_000);
     device.network().borrow_mut().skew_ms = 0;
     device
 }
