@@ -69,8 +69,10 @@ pub(crate) fn opened(rig: &mut Rig) -> Checked {
     let genuine = |facts: &Facts, seq| seal(facts, &key, seq, raw::text(&facts::text(seq)), |_| {});
     let mut link = rig.begin()?;
     rig.alarms.push("unopened");
-    for seq in [3, 2, 2] {
-        link.queue_event(&genuine(&rig.facts, seq)?);
+    // Each seal has its own nonce, so a copy must repeat the bytes.
+    let (second, third) = (genuine(&rig.facts, 2)?, genuine(&rig.facts, 3)?);
+    for object in [&third, &second, &second] {
+        link.queue_event(object);
     }
     rig.expect_facts(&mut link, 2..=3)?;
     // Each publisher has its own subkey.
