@@ -6,7 +6,7 @@
 //! | Rule | What it requires after each round has settled |
 //! |---|---|
 //! | `live` | Every view is live. |
-//! | `fresh` | It has the last values that a new plain subscription gets from one of its stations. |
+//! | `fresh` | It has the last values that a new plain subscription gets from a station. |
 //! | `changes` | Its changes add up to its values and its status. |
 //!
 //! The plain subscription uses none of the view's rules. The retention removes nothing in a run.

@@ -8,8 +8,8 @@ use crate::{Node, NodeError};
 
 /// # Current state
 impl Node {
-    /// Loads the newest fact of each topic that matches `filter`, and keeps those values up to date.
-    /// The realm must be kept.
+    /// Loads the newest fact of each topic that matches `filter`, and keeps those values up to
+    /// date. The realm must be kept.
     ///
     /// # Errors
     /// The filter or the sources cannot be used. The stations or the distributor refuse the node,

@@ -61,8 +61,8 @@
 //! # Format version 4
 //!
 //! A log has this version only while it keeps last values beyond its entries, and then also when it
-//! is closed. It adds the summary under key 4 of `meta`, and two tables that are keyed by the number
-//! that a value had in the log: `listings` (tag 6), and `kept` (tag 7) with the values.
+//! is closed. It adds the summary under key 4 of `meta`, and two tables that are keyed by the
+//! number that a value had in the log: `listings` (tag 6), and `kept` (tag 7) with the values.
 //!
 //! ```text
 //! summary = count of listings ‖ sum of their numbers, modulo 2^64 ‖ lost (1) ‖ { filter }
@@ -71,7 +71,7 @@
 //! ```
 //!
 //! A filter is written like a topic. `lost` is 1 if damage has cost values of unknown topics. The
-//! last three fields of a listing are as in a change. A listing without a value marks a damaged one.
+//! last three fields of a listing are as in a change. A listing without a value marks damage.
 //!
 //! # Earlier versions
 //!
