@@ -1,6 +1,6 @@
 //! Opens an [`Endpoint`] for a driver of your own, and keeps its state in files.
 //!
-//! [Writing a driver](tidings::manual::driver) explains the loop. The files are those of the tokio
+//! The page `tidings::manual::driver` explains the loop. The files are those of the tokio
 //! and mio drivers and of the command, so each continues where another has stopped.
 //!
 //! ```no_run

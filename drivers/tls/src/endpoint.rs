@@ -2,7 +2,7 @@
 //!
 //! An [`Endpoint`] runs TLS, pulls its group's keys, seals, resends, reconnects and resumes. Its
 //! driver only connects, reads, writes, stores and sleeps. It needs an allocator, but no `std`,
-//! thread or clock. [Writing a driver](tidings::manual::driver) explains the loop, and
+//! thread or clock. The page `tidings::manual::driver` explains the loop, and
 //! `tidings_common::endpoint` opens an endpoint from an invitation and keeps its state in files.
 //!
 //! ```
