@@ -113,6 +113,7 @@ impl SmallLimits {
 
     pub(super) fn limit_client(&self, plan: &Plan, node: usize, limits: &mut ClientLimits) {
         limits.links = plan.nodes[node].stations.len();
+        limits.recent_facts = 64;
         apply(CLIENT, &self.nodes[node], limits);
     }
 }
@@ -190,7 +191,7 @@ mod tests {
         assert_covered(
             CLIENT,
             "links lanes resting_lanes dedup_entries held_bytes queue_capacity order_max_buffer \
-             sources batch_window lane_epochs",
+             sources batch_window lane_epochs recent_facts",
         );
     }
 }
