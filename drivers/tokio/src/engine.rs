@@ -26,9 +26,6 @@ use tokio::time::Instant as TokioInstant;
 pub(crate) use self::wake::Writer;
 use self::wake::{Caller, Entry, Writes};
 
-/// A deadline missed by this much indicates that the process was suspended.
-const STALLED: Duration = Duration::from_secs(1);
-
 /// Work that runs application code and must wait until the lock is released.
 #[derive(Debug, Default)]
 pub(crate) struct AfterUnlock {
@@ -89,10 +86,8 @@ pub(crate) trait Host: Send + Sized + 'static {
     /// Called after input, a closed link or a timeout. Each may have made room to publish.
     fn moved(&mut self) {}
 
-    /// Whether the worker threads have unfinished work.
-    fn has_pending_work(&self) -> bool {
-        false
-    }
+    /// Finishes the work of other threads that the core would now give up on.
+    fn finish_overdue_work(&mut self, _now: Now) {}
 
     /// Called at the end of every call. Returns whether a task of the driver has work to pick up.
     fn has_chore(&mut self) -> bool {
@@ -169,6 +164,7 @@ impl<H: Host> State<H> {
 
     fn handle_timeout(&mut self, now: Now) -> Turn {
         self.host.moved();
+        self.host.finish_overdue_work(now);
         self.host.machine().handle_timeout(now)
     }
 
@@ -536,16 +532,6 @@ impl<H: Host> Drop for LinkHandle<H> {
     }
 }
 
-/// After a suspend, gives the worker threads time to finish before their questions time out.
-async fn catch_up<H: Host>(engine: &Engine<H>) {
-    let answered = async {
-        while engine.lock().host.has_pending_work() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    };
-    tokio::time::timeout(STALLED, answered).await.ok();
-}
-
 /// The timer task. It sleeps until the core's deadline passes or moves earlier.
 async fn run_timer<H: Host>(engine: Arc<Engine<H>>) {
     loop {
@@ -563,9 +549,6 @@ async fn run_timer<H: Host>(engine: Arc<Engine<H>>) {
         };
         let wait = engine.clock.until(deadline);
         if wait.is_zero() {
-            if engine.clock.now().mono.saturating_since(deadline) > STALLED {
-                catch_up(&engine).await;
-            }
             while engine.with(State::handle_timeout) == Turn::More {
                 tokio::task::yield_now().await;
             }

@@ -80,10 +80,10 @@ impl Host for NodeHost {
             Action::Ask {
                 ask,
                 question: Question::Verify(job),
-                ..
+                deadline,
             } => {
                 if let Some(pool) = &mut self.pool {
-                    pool.push(ask, job);
+                    pool.push(ask, job, deadline);
                 }
             }
             Action::Ask { ask, question, .. } => {
@@ -121,8 +121,10 @@ impl Host for NodeHost {
         self.blocked = false;
     }
 
-    fn has_pending_work(&self) -> bool {
-        self.client.unverified().0 > 0
+    fn finish_overdue_work(&mut self, now: Now) {
+        if let Some((pool, client)) = verify::PoolHost::pool(self) {
+            pool.answer_due(client, now);
+        }
     }
 
     fn close(&mut self, now: Now, after: &mut AfterUnlock) {

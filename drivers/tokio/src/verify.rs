@@ -7,6 +7,9 @@
 //!
 //! Checks move in batches, because waking a thread costs as much as one verification. For the same
 //! reason, a lone check stays on the task that received it.
+//!
+//! The core also drops a fact whose check misses its deadline. On a starved or suspended host the
+//! threads can be that late, so the timer's task verifies such a signature itself.
 
 mod verdicts;
 
@@ -14,7 +17,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError, Weak};
 use std::thread::{self, JoinHandle};
 
-use tidings::{Answer, AskId, Client, ClientLimits, Now, VerifyJob};
+use tidings::{Answer, AskId, Client, ClientLimits, Instant, Now, VerifyJob};
 
 use crate::engine::{Engine, Host};
 use verdicts::Verdicts;
@@ -61,9 +64,15 @@ struct Job {
     job: VerifyJob,
 }
 
+/// A question of the core that has no answer yet.
+struct Check {
+    ask: AskId,
+    job: VerifyJob,
+    deadline: Instant,
+}
+
 /// Verifies a batch and reports the results in one call.
 fn answer(engine: &Arc<Engine<impl PoolHost>>, batch: &[Job]) {
-    // Overdue jobs run too, because the engine waits for them after a suspend.
     let verdicts = verify(batch);
     engine.with(|state, now| {
         if let Some((pool, client)) = state.host.pool() {
@@ -163,7 +172,7 @@ pub(crate) struct Pool {
     threads: Vec<JoinHandle<()>>,
     most: usize,
     backlog: Backlog,
-    verdicts: Verdicts<AskId>,
+    verdicts: Verdicts<Check>,
     /// Jobs from the current call of the core.
     asked: Vec<Job>,
 }
@@ -186,8 +195,12 @@ impl Pool {
     }
 
     /// Adds a job. Call [`Self::run`] before unlocking the engine.
-    pub(crate) fn push(&mut self, ask: AskId, job: VerifyJob) {
-        let number = self.verdicts.expect(ask);
+    pub(crate) fn push(&mut self, ask: AskId, job: VerifyJob, deadline: Instant) {
+        let number = self.verdicts.expect(Check {
+            ask,
+            job: job.clone(),
+            deadline,
+        });
         self.asked.push(Job { number, job });
     }
 
@@ -211,8 +224,14 @@ impl Pool {
         for (job, valid) in batch.iter().zip(verdicts) {
             self.verdicts.insert(job.number, valid);
         }
-        while let Some((ask, valid)) = self.verdicts.pop() {
-            client.answer(now, ask, Answer::Verified(valid)).ok();
+        self.answer_due(client, now);
+    }
+
+    /// Answers the oldest checks, as long as they have a verdict or have reached their deadline.
+    pub(crate) fn answer_due(&mut self, client: &mut Client, now: Now) {
+        let verify_overdue = |check: &Check| (check.deadline <= now.mono).then(|| check.job.run());
+        while let Some((check, valid)) = self.verdicts.pop(verify_overdue) {
+            client.answer(now, check.ask, Answer::Verified(valid)).ok();
         }
     }
 

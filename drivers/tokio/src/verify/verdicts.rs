@@ -30,14 +30,17 @@ impl<T> Verdicts<T> {
         self.first + self.len() as u64 - 1
     }
 
-    /// Records the verdict on an outstanding check.
+    /// Records the verdict on a check, unless that has been removed.
     pub(super) fn insert(&mut self, number: u64, valid: bool) {
-        self.checks[(number - self.first) as usize].1 = Some(valid);
+        if let Some(index) = number.checked_sub(self.first) {
+            self.checks[index as usize].1 = Some(valid);
+        }
     }
 
-    /// Removes the oldest check if it has a verdict.
-    pub(super) fn pop(&mut self) -> Option<(T, bool)> {
-        let valid = self.checks.front()?.1?;
+    /// Removes the oldest check if it has a verdict, or if `decide` gives one.
+    pub(super) fn pop(&mut self, decide: impl Fn(&T) -> Option<bool>) -> Option<(T, bool)> {
+        let (check, verdict) = self.checks.front()?;
+        let valid = verdict.or_else(|| decide(check))?;
         self.first += 1;
         Some((self.checks.pop_front()?.0, valid))
     }
@@ -48,14 +51,23 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_late_verdict_on_a_decided_check_changes_no_other() {
+        let mut verdicts = Verdicts::new();
+        let [a, _] = ['a', 'b'].map(|check| verdicts.expect(check));
+        assert_eq!(verdicts.pop(|_| Some(true)), Some(('a', true)));
+        verdicts.insert(a, true);
+        assert_eq!(verdicts.pop(|_| None), None);
+    }
+
+    #[test]
     fn a_verdict_waits_for_all_earlier_ones() {
         let mut verdicts = Verdicts::new();
         for _ in 0..2 {
             let [a, b] = ['a', 'b'].map(|check| verdicts.expect(check));
             verdicts.insert(b, false);
-            assert_eq!(verdicts.pop(), None);
+            assert_eq!(verdicts.pop(|_| None), None);
             verdicts.insert(a, true);
-            let popped = [(); 3].map(|()| verdicts.pop());
+            let popped = [(); 3].map(|()| verdicts.pop(|_| None));
             assert_eq!(popped, [Some(('a', true)), Some(('b', false)), None]);
         }
     }
