@@ -88,7 +88,7 @@ pub(in crate::station) struct ExternalLog {
     follower: Follower,
     read: Read,
     /// The subscribers and the scan take turns to read.
-    filled_last: bool,
+    scanned_last: bool,
     is_available: bool,
     has_room: bool,
     budget: usize,
@@ -127,7 +127,7 @@ impl ExternalLog {
             scan,
             follower: Follower::NotStarted,
             read: Read::Idle,
-            filled_last: false,
+            scanned_last: false,
             is_available: true,
             has_room: true,
             budget,
@@ -169,12 +169,12 @@ impl ExternalLog {
     }
 
     fn next_read(&mut self) -> Option<u64> {
-        let fill = self.scan.as_ref();
-        let fill = fill.and_then(|scan| scan.next_read(&self.cache));
-        let is_readers_turn = fill.is_none() || self.filled_last;
+        let scan = self.scan.as_ref();
+        let for_scan = scan.and_then(|scan| scan.next_read(&self.cache));
+        let is_readers_turn = for_scan.is_none() || self.scanned_last;
         let wanted = is_readers_turn.then(|| self.readers.poll_read()).flatten();
-        self.filled_last = wanted.is_none();
-        wanted.or(fill)
+        self.scanned_last = wanted.is_none();
+        wanted.or(for_scan)
     }
 
     pub(in crate::station) fn handle_appended(&mut self, stored: bool) {
@@ -189,7 +189,7 @@ impl ExternalLog {
         self.deadline = now.saturating_add(RETRY_FULL);
         if let Some(end) = self.cache.end() {
             self.readers
-                .handle_synced(now, (u64::MAX, end), &self.cache, &mut effects);
+                .handle_synced(now, u64::MAX, end, &self.cache, &mut effects);
         }
         self.is_available = true;
         if core::mem::take(&mut self.has_room) {
@@ -271,7 +271,7 @@ impl ExternalLog {
         if let Some(own) = own {
             self.deadline = now.saturating_add(OUTAGE);
             self.readers
-                .handle_synced(now, (own.number, live), &self.cache, &mut effects);
+                .handle_synced(now, own.number, live, &self.cache, &mut effects);
             if self.readers.is_syncing(own.number) {
                 self.appends.begin();
             }
@@ -404,7 +404,7 @@ impl ExternalLog {
             if let Some(scan) = &mut self.scan {
                 scan.handle_page(from, &page, &mut self.cache);
                 if scan.next_read(&self.cache).is_none() {
-                    self.readers.handle_filled(&mut effects);
+                    self.readers.handle_scanned(&mut effects);
                 }
             }
             let has_failed = page.is_empty();

@@ -26,7 +26,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use self::appends::Appends;
-use self::commit::Committing;
+use self::commit::{CommitResult, Committing};
 use self::format::{Notes, OWN, State};
 use self::pruning::Pruning;
 use self::reader::View;
@@ -87,7 +87,7 @@ impl Stored {
 
 /// The request that the store has not answered.
 #[derive(Debug)]
-enum Outstanding {
+enum InFlight {
     Commit(Committing),
     Locate(CursorId),
     Read(CursorId, Read),
@@ -112,7 +112,7 @@ pub(in crate::station) struct KeptLog {
     pub(in crate::station) sources: Sources,
     /// Whether a peer's cursor may wait for the last commit, to send `log_end`.
     pub(in crate::station) is_ending: bool,
-    outstanding: Option<Outstanding>,
+    in_flight: Option<InFlight>,
     /// Commits and reads take turns.
     committed_last: bool,
     /// Whether the store has the current run id.
@@ -174,7 +174,7 @@ impl KeptLog {
             readers: Readers::new(budget),
             sources,
             is_ending: false,
-            outstanding: None,
+            in_flight: None,
             committed_last: false,
             has_run_id: false,
             is_commit_due,
@@ -232,7 +232,7 @@ impl KeptLog {
                 .horizon()
                 .map(|peers| unread().fold(peers, WallMs::min)),
             sources: &self.sources,
-            is_settled: self.appends.last() == self.extent.last,
+            is_all_committed: self.appends.last() == self.extent.last,
         };
         (&mut self.readers, view)
     }
@@ -275,12 +275,12 @@ impl KeptLog {
         now: Now,
         effects: &mut Vec<Effect>,
     ) -> Option<Request> {
-        let is_settled = self.appends.last() == self.extent.last;
-        if self.sources.poll_rounds(is_settled, effects) {
+        let is_all_committed = self.appends.last() == self.extent.last;
+        if self.sources.poll_rounds(is_all_committed, effects) {
             let (readers, log) = self.readers();
             readers.watch_peers(log, effects);
         }
-        while self.outstanding.is_none() {
+        while self.in_flight.is_none() {
             let has_changes = self.appends.has_work() || self.sources.is_dirty();
             let must_commit = self.is_commit_due || has_changes && self.is_writable();
             if must_commit && !(self.committed_last && self.readers.is_waiting()) {
@@ -291,9 +291,9 @@ impl KeptLog {
             match readers.poll(now.wall, log)? {
                 Turn::Done(effect) => effects.push(effect),
                 Turn::Request(id, request) => {
-                    self.outstanding = Some(match &request {
-                        Request::Read(read) => Outstanding::Read(id, read.clone()),
-                        _ => Outstanding::Locate(id),
+                    self.in_flight = Some(match &request {
+                        Request::Read(read) => InFlight::Read(id, read.clone()),
+                        _ => InFlight::Locate(id),
                     });
                     return Some(request);
                 }
@@ -312,43 +312,41 @@ impl KeptLog {
         subscribers: impl Fn(&str) -> Vec<CursorId>,
     ) -> Vec<Effect> {
         let mut effects = Vec::new();
-        match (self.outstanding.take(), event) {
-            (Some(Outstanding::Commit(commit)), Event::Committed { is_stored, extent }) => {
-                self.end_commit(
-                    now,
-                    commit,
-                    (is_stored, extent, &[]),
-                    subscribers,
-                    &mut effects,
-                );
+        match (self.in_flight.take(), event) {
+            (Some(InFlight::Commit(commit)), Event::Committed { is_stored, extent }) => {
+                let result = CommitResult {
+                    is_stored,
+                    extent,
+                    late: &[],
+                };
+                self.end_commit(now, commit, result, subscribers, &mut effects);
             }
-            (Some(Outstanding::Commit(commit)), Event::CommittedWithLate { extent, late }) => {
-                self.end_commit(
-                    now,
-                    commit,
-                    (true, extent, &late),
-                    subscribers,
-                    &mut effects,
-                );
+            (Some(InFlight::Commit(commit)), Event::CommittedWithLate { extent, late }) => {
+                let result = CommitResult {
+                    is_stored: true,
+                    extent,
+                    late: &late,
+                };
+                self.end_commit(now, commit, result, subscribers, &mut effects);
             }
-            (Some(Outstanding::Locate(id)), Event::Located(located)) => {
+            (Some(InFlight::Locate(id)), Event::Located(located)) => {
                 let (readers, log) = self.readers();
                 effects.extend(readers.handle_located(now.wall, id, log, Some(located)));
             }
-            (Some(Outstanding::Read(id, read)), Event::Read(page)) => {
+            (Some(InFlight::Read(id, read)), Event::Read(page)) => {
                 if page.is_damaged {
                     self.status.damaged_reads += 1;
                     effects.push(Effect::Report(DeliveryGap, "log_damaged"));
                 }
                 self.readers.handle_page(id, &read, page, &mut effects);
             }
-            (Some(Outstanding::Locate(id) | Outstanding::Read(id, _)), Event::ReadFailed) => {
+            (Some(InFlight::Locate(id) | InFlight::Read(id, _)), Event::ReadFailed) => {
                 self.status.failed_reads += 1;
                 effects.push(Effect::Report(DeliveryInterrupted, "log_not_readable"));
                 let retry_at = now.mono.saturating_add(RETRY_AFTER);
                 effects.extend(self.readers.handle_failure(now.mono, id, retry_at));
             }
-            (outstanding, _) => self.outstanding = outstanding,
+            (in_flight, _) => self.in_flight = in_flight,
         }
         effects
     }

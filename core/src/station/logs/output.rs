@@ -57,7 +57,7 @@ pub(in crate::station) struct Output<'a> {
     pub(super) has_runs: bool,
     bytes: &'a mut Vec<u8>,
     /// The unfinished frame at the end of `bytes`, with its subscription's id and its `via`.
-    run: Option<((u64, Via), RunWriter)>,
+    run_frame: Option<((u64, Via), RunWriter)>,
     /// No frame may be written after this is set.
     pub(in crate::station) shared: Option<Bytes>,
     pub(super) counts: &'a mut OutputCounts,
@@ -65,7 +65,7 @@ pub(in crate::station) struct Output<'a> {
     pub(super) verifier: &'a mut Verifier,
     /// Why such publications were invalid.
     pub(in crate::station) faults: Vec<ObjectFault>,
-    before: usize,
+    initial_len: usize,
     end: usize,
 }
 
@@ -79,13 +79,13 @@ impl<'a> Output<'a> {
         counts: &'a mut OutputCounts,
         verifier: &'a mut Verifier,
     ) -> Self {
-        let before = bytes.len();
-        let room = bytes.capacity() - before;
+        let initial_len = bytes.len();
+        let room = bytes.capacity() - initial_len;
         Self {
             now,
             max_object: reader.max_object,
             has_runs: reader.has_runs,
-            run: None,
+            run_frame: None,
             is_alone: false,
             credit: Credit::UNLIMITED,
             bytes,
@@ -93,8 +93,8 @@ impl<'a> Output<'a> {
             counts,
             verifier,
             faults: Vec::new(),
-            before,
-            end: before + room.min(MAX_BYTES),
+            initial_len,
+            end: initial_len + room.min(MAX_BYTES),
         }
     }
 
@@ -102,10 +102,10 @@ impl<'a> Output<'a> {
     #[inline]
     pub(in crate::station) fn is_full(&self) -> bool {
         let finished = self
-            .run
+            .run_frame
             .as_ref()
             .map_or(self.bytes.len(), |(_, run)| run.start());
-        self.shared.is_some() || finished + MAX_COPIED > self.end && finished > self.before
+        self.shared.is_some() || finished + MAX_COPIED > self.end && finished > self.initial_len
     }
 
     /// Whether the subscription whose turn it is may write another event.
@@ -120,14 +120,14 @@ impl<'a> Output<'a> {
 
     /// Whether the last event has begun or continued a run that can take more.
     pub(in crate::station) fn is_in_run(&self) -> bool {
-        self.run.is_some()
+        self.run_frame.is_some()
     }
 
     /// Completes the current run. The caller must do that before it uses the bytes.
     #[inline]
     pub(in crate::station) fn end_run(&mut self) {
-        if self.run.is_some()
-            && let Some((_, run)) = self.run.take()
+        if self.run_frame.is_some()
+            && let Some((_, run)) = self.run_frame.take()
         {
             run.finish(self.bytes);
         }
@@ -144,14 +144,14 @@ impl<'a> Output<'a> {
     pub(super) fn event(&mut self, cursor: &Cursor, via: Via, offset: u64, object: &[u8]) {
         self.count_events(1, object.len());
         let stream = (cursor.id, via);
-        let run = self.run.as_mut().filter(|(of, _)| *of == stream);
+        let run = self.run_frame.as_mut().filter(|(of, _)| *of == stream);
         if !run.is_some_and(|(_, run)| run.push(self.bytes, offset, object)) {
             self.end_run();
             let head = (cursor.id, via, offset);
             let begin = || RunWriter::events(self.bytes, head, object, self.max_object);
-            self.run = self.has_runs.then(begin).flatten().map(|run| (stream, run));
+            self.run_frame = self.has_runs.then(begin).flatten().map(|run| (stream, run));
         }
-        match &self.run {
+        match &self.run_frame {
             Some((_, run)) if run.is_full(self.bytes) => self.end_run(),
             Some(_) => {}
             None => {

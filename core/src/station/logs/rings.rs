@@ -30,8 +30,13 @@ const MAX_WARNINGS: usize = 16;
 /// The most logs examined to find one that can give way to a new topic.
 const EVICTION_SCAN: usize = 256;
 
-/// The bytes above the budget, and then the size of the largest log and that log.
-type Excess = (usize, Option<(usize, TopicId)>);
+/// How far an append would exceed the byte budget of all rings.
+#[derive(Clone, Copy)]
+struct Excess {
+    bytes: usize,
+    /// The size and the id of the largest log. It is looked up only if `bytes` is above 0.
+    largest: Option<(usize, TopicId)>,
+}
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::station) struct RingCounts {
@@ -265,20 +270,23 @@ impl Rings {
     /// What appending `length` bytes would exceed the budget by.
     #[inline]
     fn excess(&mut self, length: usize) -> Excess {
-        let excess = (self.bytes + length).saturating_sub(self.max_bytes);
-        (excess, (excess > 0).then(|| self.largest()).flatten())
+        let bytes = (self.bytes + length).saturating_sub(self.max_bytes);
+        let largest = (bytes > 0).then(|| self.largest()).flatten();
+        Excess { bytes, largest }
     }
 
     /// Whether appending `length` bytes to a log would evict an entry that it has not sent.
     #[inline]
-    fn overruns(&mut self, topic: TopicId, length: usize, (excess, largest): Excess) -> bool {
+    fn overruns(&mut self, topic: TopicId, length: usize, excess: Excess) -> bool {
         let Some(log) = self.logs.get_mut(topic) else {
             return false;
         };
         // The byte budget evicts from the largest log only.
-        let is_largest = largest.is_none_or(|(bytes, _)| log.ring.bytes() + length >= bytes);
-        let excess = if is_largest { excess } else { 0 };
-        (excess > 0 || log.ring.len() == self.ring_items) && log.eviction_overruns(excess)
+        let is_largest = excess
+            .largest
+            .is_none_or(|(bytes, _)| log.ring.bytes() + length >= bytes);
+        let to_free = if is_largest { excess.bytes } else { 0 };
+        (to_free > 0 || log.ring.len() == self.ring_items) && log.eviction_overruns(to_free)
     }
 
     /// The ring in which appending `length` bytes to `topic` would overrun a paced subscriber of
@@ -289,18 +297,16 @@ impl Rings {
         length: usize,
         is_reading: impl Fn(Instant) -> bool,
     ) -> Option<(TopicId, CursorId)> {
-        let (excess, largest) = self.excess(length);
-        let own = self
-            .overruns(topic, length, (excess, largest))
-            .then_some(topic);
+        let excess = self.excess(length);
+        let own = self.overruns(topic, length, excess).then_some(topic);
         // The byte budget evicts from the largest ring, which the same subscriber may read.
-        let largest = largest.map(|(_, id)| id);
+        let largest = excess.largest.map(|(_, id)| id);
         own.into_iter().chain(largest).find_map(|ring| {
             let mut losers = self
                 .logs
                 .get(ring)
                 .into_iter()
-                .flat_map(|log| log.overrun_readers(excess));
+                .flat_map(|log| log.overrun_readers(excess.bytes));
             let loser = losers.find(|id| {
                 let reader = self.readers.get(*id);
                 reader.is_some_and(|reader| {

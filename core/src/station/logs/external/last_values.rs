@@ -130,27 +130,17 @@ impl LastValues {
     }
 
     fn add(&mut self, item: &Item, place: Place) {
-        let standing = item.rank.map(|new| {
-            let mut ranks = self
-                .table
-                .get(&item.topic)
-                .into_iter()
-                .flat_map(|value| &value.ranks);
-            match ranks.find(|old| old.greatest.publisher == new.rank.publisher) {
-                Some(old) => old.raise(new),
-                None => Some(Standing {
-                    greatest: new.rank,
-                    latest: new,
-                }),
-            }
-        });
-        if matches!(standing, Some(None)) {
+        let standing = item
+            .rank
+            .and_then(|new| self.standing_after(&item.topic, new));
+        let is_late_copy = item.rank.is_some() && standing.is_none();
+        if is_late_copy {
             return;
         }
         let old = self.table.remove(&item.topic);
         self.bytes -= old.as_ref().map_or(0, LastValue::weight);
         let mut ranks = old.map(|old| old.ranks).unwrap_or_default();
-        if let Some(new) = standing.flatten() {
+        if let Some(new) = standing {
             ranks.retain(|old| old.greatest.publisher != new.greatest.publisher);
             ranks.drain(..(ranks.len() + 1).saturating_sub(MAX_RANKS));
             ranks.reserve_exact(1);
@@ -168,6 +158,19 @@ impl LastValues {
                 until: place.stored_at,
             });
             dropped.add(&topic, place.stored_at);
+        }
+    }
+
+    /// The standing of a publisher on `topic` after its publication `new`. `None` for a late copy.
+    fn standing_after(&self, topic: &str, new: DatedRank) -> Option<Standing> {
+        let value = self.table.get(topic);
+        let mut ranks = value.into_iter().flat_map(|value| &value.ranks);
+        match ranks.find(|old| old.greatest.publisher == new.rank.publisher) {
+            Some(old) => old.raise(new),
+            None => Some(Standing {
+                greatest: new.rank,
+                latest: new,
+            }),
         }
     }
 

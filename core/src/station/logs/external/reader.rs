@@ -31,7 +31,7 @@ pub(super) enum Stop {
     /// The entry with this number must be read first.
     Needs(u64),
     /// The station has not found all last values yet.
-    Filling,
+    AwaitsScan,
 }
 
 #[derive(Debug, Default)]
@@ -96,7 +96,7 @@ impl Reader {
         self.last_topic = wants_last_values.then(|| "".into());
     }
 
-    pub(super) fn is_filling(&self) -> bool {
+    pub(super) fn owes_last_values(&self) -> bool {
         self.last_topic.is_some()
     }
 
@@ -145,7 +145,7 @@ impl Reader {
     ) -> Option<Stop> {
         let (after, scan) = self.last_topic.clone().zip(log.scan)?;
         if scan.next_read(log.cache).is_some() {
-            return Some(Stop::Filling);
+            return Some(Stop::AwaitsScan);
         }
         let (values, filter) = (&scan.last_values, to.selection().filter);
         let (start, oldest) = (self.place?.offset(), values.oldest(out.now.wall));
@@ -263,11 +263,11 @@ impl Reader {
     }
 
     fn write_checkpoint(&mut self, to: &Cursor, place: Place, out: &mut Output<'_>) {
-        if let Some(run) = place.check.filter(|_| to.support.checked_positions)
-            && self.announced.replace(run) != Some(run)
+        if let Some(hash) = place.check.filter(|_| to.support.checked_positions)
+            && self.announced.replace(hash) != Some(hash)
         {
             let offset = place.offset();
-            out.checkpoint(to, Position { run, offset });
+            out.checkpoint(to, Position { run: hash, offset });
         }
     }
 

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use super::cache::{Cache, Place};
 use super::reader::{Reader, Stop, View};
 use super::resume::{Replay, Resume, Verdict};
-use super::search::{Answered, Search};
+use super::search::{Answered, Finding, Search};
 use crate::RunId;
 use crate::base::time::{Instant, WallMs};
 use crate::station::cursor::Cursor;
@@ -61,7 +61,7 @@ impl Subscription {
 #[derive(Debug)]
 pub(super) struct Readers {
     /// The run of the positions that are not checked.
-    run: RunId,
+    run_id: RunId,
     /// No resume may start before the entry with this number.
     floor: u64,
     table: BTreeMap<CursorId, Subscription>,
@@ -73,9 +73,9 @@ pub(super) struct Readers {
 }
 
 impl Readers {
-    pub(super) fn new(run: RunId) -> Self {
+    pub(super) fn new(run_id: RunId) -> Self {
         Self {
-            run,
+            run_id,
             floor: 0,
             table: BTreeMap::new(),
             syncing: BTreeSet::new(),
@@ -114,7 +114,8 @@ impl Readers {
     pub(super) fn handle_synced(
         &mut self,
         now: Instant,
-        (number, live): (u64, Place),
+        number: u64,
+        live: Place,
         cache: &Cache,
         effects: &mut Vec<Effect>,
     ) {
@@ -145,7 +146,8 @@ impl Readers {
                     self.accept(
                         cursor,
                         Reader::new(live),
-                        [live; 2],
+                        live,
+                        live,
                         ResumeOutcome::None,
                         effects,
                     );
@@ -153,11 +155,11 @@ impl Readers {
                 continue;
             };
             let from = Place::at_offset(position.offset, checked.then_some(position.run));
-            if (checked || position.run == self.run) && from.sequence <= live.sequence {
+            if (checked || position.run == self.run_id) && from.sequence <= live.sequence {
                 *state = State::Resuming(Resume::new(now, from), live);
                 self.resume(now, cursor, cache, None, effects);
             } else {
-                self.expire(cursor, [from, live], cache, None, effects);
+                self.fail_resume(cursor, from, live, cache, None, effects);
             }
         }
     }
@@ -189,7 +191,7 @@ impl Readers {
                 // The log has the position, but has lost some of what followed it.
                 Verdict::Covered(Replay { from, .. }) if from.sequence < self.floor => {
                     let start = if since.is_some() { from } else { live };
-                    self.accept_after_gap(cursor, [start, live], effects);
+                    self.accept_after_gap(cursor, start, live, effects);
                 }
                 Verdict::Covered(replay) => {
                     let end = Place::at_offset(replay.until, replay.from.check);
@@ -199,12 +201,15 @@ impl Readers {
                     self.accept(
                         cursor,
                         Reader::replaying(&replay),
-                        [end, live],
+                        end,
+                        live,
                         outcome,
                         effects,
                     );
                 }
-                Verdict::Expired(from) => self.expire(cursor, [from, live], cache, read, effects),
+                Verdict::Expired(from) => {
+                    self.fail_resume(cursor, from, live, cache, read, effects)
+                }
                 Verdict::Needs(sequence) => {
                     self.blocked.insert(cursor, sequence);
                 }
@@ -223,15 +228,15 @@ impl Readers {
             && let State::Searching(ref mut search, live) = subscription.state
         {
             match search.advance(cache, read) {
-                Ok((start, _)) if search.follows_failed_resume() => {
-                    self.accept_after_gap(cursor, [start, live], effects);
+                Finding::Found { start, .. } if search.follows_failed_resume() => {
+                    self.accept_after_gap(cursor, start, live, effects);
                 }
-                Ok((start, loss)) => {
+                Finding::Found { start, loss } => {
                     let since = subscription.since.unwrap_or_default();
                     let reader = Reader::new(start).beginning_at(since).after_loss(loss);
-                    self.accept(cursor, reader, [start, live], ResumeOutcome::None, effects);
+                    self.accept(cursor, reader, start, live, ResumeOutcome::None, effects);
                 }
-                Err(sequence) => {
+                Finding::Needs(sequence) => {
                     self.blocked.insert(cursor, sequence);
                 }
             }
@@ -239,10 +244,11 @@ impl Readers {
     }
 
     /// After a failed resume, a paced subscription gets what the log still has for it.
-    fn expire(
+    fn fail_resume(
         &mut self,
         cursor: CursorId,
-        [from, live]: [Place; 2],
+        from: Place,
+        live: Place,
         cache: &Cache,
         read: Option<Answered>,
         effects: &mut Vec<Effect>,
@@ -254,7 +260,7 @@ impl Readers {
             subscription.state = State::Searching(search, live);
             self.search(cursor, cache, read, effects);
         } else {
-            self.accept_after_gap(cursor, [live; 2], effects);
+            self.accept_after_gap(cursor, live, live, effects);
         }
     }
 
@@ -262,13 +268,14 @@ impl Readers {
     fn accept_after_gap(
         &mut self,
         cursor: CursorId,
-        [start, live]: [Place; 2],
+        start: Place,
+        live: Place,
         effects: &mut Vec<Effect>,
     ) {
         let oldest = start.offset() + 1;
         let outcome = ResumeOutcome::Expired { oldest };
         let reader = Reader::new(start).beginning_at(live.stored_at.saturating_add(1));
-        self.accept(cursor, reader, [start, live], outcome, effects);
+        self.accept(cursor, reader, start, live, outcome, effects);
     }
 
     /// Answers with the position of `answered`. A history ends at `live`.
@@ -276,7 +283,8 @@ impl Readers {
         &mut self,
         cursor: CursorId,
         mut reader: Reader,
-        [answered, live]: [Place; 2],
+        answered: Place,
+        live: Place,
         resume: ResumeOutcome,
         effects: &mut Vec<Effect>,
     ) {
@@ -288,7 +296,7 @@ impl Readers {
                 run: answered
                     .check
                     .filter(|_| subscription.checked)
-                    .unwrap_or(self.run),
+                    .unwrap_or(self.run_id),
                 offset: answered.offset(),
             };
             effects.push(Effect::Attached(cursor, Attached { position, resume }));
@@ -343,9 +351,9 @@ impl Readers {
     }
 
     /// Wakes the readers that wait for the last values.
-    pub(super) fn handle_filled(&self, effects: &mut Vec<Effect>) {
+    pub(super) fn handle_scanned(&self, effects: &mut Vec<Effect>) {
         for (cursor, subscription) in &self.table {
-            if matches!(&subscription.state, State::Reading(reader) if reader.is_filling()) {
+            if matches!(&subscription.state, State::Reading(reader) if reader.owes_last_values()) {
                 effects.push(Effect::Wake(*cursor));
             }
         }
@@ -372,8 +380,8 @@ impl Readers {
     }
 
     /// Invalidates the unchecked positions, and with a `floor` all that lie before that entry.
-    pub(super) fn restart(&mut self, run: RunId, floor: Option<u64>) {
-        (self.run, self.floor) = (run, floor.unwrap_or(self.floor));
+    pub(super) fn restart(&mut self, run_id: RunId, floor: Option<u64>) {
+        (self.run_id, self.floor) = (run_id, floor.unwrap_or(self.floor));
     }
 
     /// Fills in the figures of each subscribed filter. `topics` is sorted by name.

@@ -15,6 +15,17 @@ pub(super) struct Answered {
     pub(super) has_failed: bool,
 }
 
+/// How far a search has come.
+pub(super) enum Finding {
+    /// The reader begins at `start`, after it has reported `loss`.
+    Found {
+        start: Place,
+        loss: Option<OpenLoss>,
+    },
+    /// The log must first be read from the entry with this number.
+    Needs(u64),
+}
+
 #[derive(Debug)]
 pub(super) struct Search {
     since: WallMs,
@@ -45,11 +56,7 @@ impl Search {
     }
 
     /// Returns where to start, and what is lost before that. The error is a number to read first.
-    pub(super) fn advance(
-        &mut self,
-        cache: &Cache,
-        read: Option<Answered>,
-    ) -> Result<(Place, Option<OpenLoss>), u64> {
+    pub(super) fn advance(&mut self, cache: &Cache, read: Option<Answered>) -> Finding {
         // A log that could not be read at the position is not tried again.
         let gives_up = |read: &Answered| read.has_failed && Some(read.from) == self.position;
         let read = read.filter(|read| read.from == self.next_read() || gives_up(read));
@@ -68,17 +75,23 @@ impl Search {
         }
         match read {
             Some(read) if read.has_failed => {
-                return Ok((self.after, Some(OpenLoss::unknown(self.since))));
+                return Finding::Found {
+                    start: self.after,
+                    loss: Some(OpenLoss::unknown(self.since)),
+                };
             }
             // The page has begun at or after the time.
             Some(read) if self.lower() == lower => self.upper = self.upper.min(read.from),
             _ => {}
         }
         if self.lower() < self.upper {
-            return Err(self.next_read());
+            return Finding::Needs(self.next_read());
         }
         if self.follows_failed_resume() {
-            return Ok((self.after, None));
+            return Finding::Found {
+                start: self.after,
+                loss: None,
+            };
         }
         let is_cut =
             self.before.is_none() && self.after.sequence > 1 && self.since > WallMs::new(0);
@@ -87,7 +100,10 @@ impl Search {
             reason: SkipReason::Expired,
             ..OpenLoss::unknown(self.since)
         });
-        Ok((self.before.unwrap_or(self.after), removed))
+        Finding::Found {
+            start: self.before.unwrap_or(self.after),
+            loss: removed,
+        }
     }
 
     /// The lowest number that may be the first one. Logs begin with 1.

@@ -132,8 +132,8 @@ impl Summary {
             has_loss,
         });
         block.bytes += entry.memory;
-        for run in entry.items.chunk_by(|a, b| a.topic == b.topic) {
-            let fingerprints = fingerprint::of_topic(&run[0].topic);
+        for chunk in entry.items.chunk_by(|a, b| a.topic == b.topic) {
+            let fingerprints = fingerprint::of_topic(&chunk[0].topic);
             block.fingerprints.extend(fingerprints);
         }
     }

@@ -31,8 +31,10 @@ pub(super) struct Staged {
 pub(super) struct Appends {
     open: Staged,
     in_flight: Staged,
-    /// The number and the stored time of the newest entry.
-    last: (u64, WallMs),
+    /// The number of the newest entry.
+    last: u64,
+    /// The stored time of the newest entry.
+    last_at: WallMs,
     encoder: Encoder,
 }
 
@@ -41,19 +43,20 @@ impl Appends {
         Self {
             open: Staged::default(),
             in_flight: Staged::default(),
-            last: (last, last_at),
+            last,
+            last_at,
             encoder: Encoder::default(),
         }
     }
 
     /// The number of the newest entry, committed or not.
     pub(super) fn last(&self) -> u64 {
-        self.last.0
+        self.last
     }
 
     /// The stored time of that entry.
     pub(super) fn last_at(&self) -> WallMs {
-        self.last.1
+        self.last_at
     }
 
     /// The bytes that wait for the next commit.
@@ -87,15 +90,22 @@ impl Appends {
         };
         let rank = Rank::of(publication);
         let bytes = self.encoder.publication(horizon, publication, via);
-        let entry = self.number(stamp, horizon, topic, bytes);
+        let entry = self.next_entry(stamp, horizon, topic, bytes);
         self.open.entries.push((entry, rank, origin));
     }
 
-    fn number(&mut self, stamp: WallMs, horizon: WallMs, topic: Arc<str>, bytes: Bytes) -> Entry {
-        self.last = (self.last.0 + 1, self.last.1.max(stamp));
+    fn next_entry(
+        &mut self,
+        stamp: WallMs,
+        horizon: WallMs,
+        topic: Arc<str>,
+        bytes: Bytes,
+    ) -> Entry {
+        self.last += 1;
+        self.last_at = self.last_at.max(stamp);
         let entry = Entry {
-            number: self.last.0,
-            stored_at: self.last.1,
+            number: self.last,
+            stored_at: self.last_at,
             topic,
             bytes,
         };
@@ -120,7 +130,7 @@ impl Appends {
     ) -> Vec<(Entry, Option<Rank>)> {
         for (peer, from) in holes {
             let bytes = self.encoder.hole(horizon, peer, from);
-            let entry = self.number(stamp, horizon, "".into(), bytes);
+            let entry = self.next_entry(stamp, horizon, "".into(), bytes);
             self.open.entries.push((entry, None, None));
         }
         self.in_flight = core::mem::take(&mut self.open);
@@ -137,7 +147,7 @@ impl Appends {
 
     /// Gives up all entries after a failed commit. `last` is the newest entry in the store.
     pub(super) fn abandon(&mut self, last: u64) -> [Staged; 2] {
-        self.last.0 = last;
+        self.last = last;
         [&mut self.in_flight, &mut self.open].map(core::mem::take)
     }
 

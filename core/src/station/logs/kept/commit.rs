@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use super::appends::Staged;
 use super::format::{Content, Kind, LOST, Notes, State};
-use super::{KeptLog, Outstanding};
+use super::{InFlight, KeptLog};
 use crate::WallMs;
 use crate::base::settled_clock::EXPIRY_HELD;
 use crate::base::time::{Duration, Instant, Now};
@@ -23,6 +23,15 @@ pub(super) struct Committing {
     remove_before: WallMs,
     /// The notes in the commit's state, if it has one.
     notes: Option<Notes>,
+}
+
+/// The store's answer to a commit.
+pub(super) struct CommitResult<'a> {
+    pub(super) is_stored: bool,
+    /// What the log contains now.
+    pub(super) extent: Extent,
+    /// The ascending numbers of the new entries that did not replace their topic's kept value.
+    pub(super) late: &'a [u64],
 }
 
 impl KeptLog {
@@ -60,7 +69,7 @@ impl KeptLog {
                 (commit.state, new_notes) = (Some(state.encode()), Some(state.notes));
             }
         }
-        self.outstanding = Some(Outstanding::Commit(Committing {
+        self.in_flight = Some(InFlight::Commit(Committing {
             began: now.mono,
             remove_before: commit.remove_before,
             notes: new_notes,
@@ -72,10 +81,11 @@ impl KeptLog {
         &mut self,
         now: Now,
         commit: Committing,
-        (is_stored, extent, late): (bool, Extent, &[u64]),
+        result: CommitResult<'_>,
         subscribers: impl Fn(&str) -> Vec<CursorId>,
         effects: &mut Vec<Effect>,
     ) {
+        let extent = result.extent;
         let removed = extent.removed.saturating_sub(self.extent.removed);
         if removed > 0 && extent.removed_at >= commit.remove_before {
             self.status.evicted += removed;
@@ -86,16 +96,14 @@ impl KeptLog {
         }
         self.set_extent(extent);
         let is_full = self.pruning.is_full(&extent, 0);
-        match (
-            core::mem::replace(&mut self.status.is_full, is_full),
-            is_full,
-        ) {
+        let was_full = core::mem::replace(&mut self.status.is_full, is_full);
+        match (was_full, is_full) {
             (false, true) => effects.push(self.usage.report(DeliveryInterrupted, "log_full")),
             (true, false) => effects.push(Effect::Report(DeliveryResumed, "log_writable")),
             _ => {}
         }
-        if is_stored {
-            self.values.finish(extent.last, late);
+        if result.is_stored {
+            self.values.finish(extent.last, result.late);
             let staged = self.finish_commit(now.mono, commit, effects);
             self.announce(staged, subscribers, effects);
         } else {

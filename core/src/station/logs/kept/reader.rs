@@ -34,7 +34,7 @@ pub(super) struct View<'a> {
     pub(super) horizon: Option<WallMs>,
     pub(super) sources: &'a Sources,
     /// Whether no entry waits for a commit.
-    pub(super) is_settled: bool,
+    pub(super) is_all_committed: bool,
 }
 
 /// Where a reader begins.
@@ -68,7 +68,7 @@ pub(super) struct Reader {
     /// No unsent entry is older than this.
     since: WallMs,
     /// The run id in the subscriber's position.
-    run: RunId,
+    run_id: RunId,
     milestones: Milestones,
     losses: Losses,
     /// When a live subscription began, and otherwise 0. Earlier holes do not concern it.
@@ -93,7 +93,7 @@ impl Reader {
             pages: Pages::default(),
             tallies: Tallies::default(),
             since: beginning.since,
-            run: beginning.position.run,
+            run_id: beginning.position.run,
             milestones: Milestones {
                 counted: beginning.counted,
                 replay_end: beginning.history.map(|_| last),
@@ -244,7 +244,7 @@ impl Reader {
         if to.progress_due {
             self.write_progress(to, log, out);
         }
-        if to.owes_end && is_caught_up && log.is_settled {
+        if to.owes_end && is_caught_up && log.is_all_committed {
             to.owes_end = false;
             out.log_end(to);
         }
@@ -323,7 +323,8 @@ impl Reader {
     fn write_fetched(&mut self, to: &mut Cursor, log: View<'_>, out: &mut Output<'_>) {
         let (after, loss) = match self.pages.pop() {
             Some(Fetched::Entry(entry)) if to.support.has_tallies && !self.matches(&entry) => {
-                return self.after = self.after.max(entry.number);
+                self.after = self.after.max(entry.number);
+                return;
             }
             Some(Fetched::Entry(entry)) => return self.write_entry(to, &entry, log, out),
             Some(Fetched::Damaged(last)) => (last, OpenLoss::unknown(self.since)),
@@ -437,12 +438,12 @@ impl Reader {
         // Only another station can raise a floor above the entries that follow a position.
         let is_only_source = self.is_peer() || log.horizon.is_none();
         // After a start under such a clock, the stored times are too early as well.
-        let follows_start = |run| is_only_source && log.run_ids.of(entry.number) != run;
+        let follows_start = |run_id| is_only_source && log.run_ids.of(entry.number) != run_id;
         let is_estimate = stored <= now && Freshness::at(stored).is_expired(publication.expires_at);
         let is_later = (floor..=now).contains(&stored)
             || self
                 .resumed_in
-                .is_some_and(|run| is_estimate || follows_start(run));
+                .is_some_and(|run_id| is_estimate || follows_start(run_id));
         publication.via == Via::Direct && is_later
     }
 
@@ -526,9 +527,15 @@ impl Reader {
     }
 
     #[inline]
-    fn write_checkpoint(&mut self, to: &Cursor, run: RunId, offset: u64, out: &mut Output<'_>) {
-        if to.support.history && core::mem::replace(&mut self.run, run) != run {
-            out.checkpoint(to, Position { run, offset });
+    fn write_checkpoint(&mut self, to: &Cursor, run_id: RunId, offset: u64, out: &mut Output<'_>) {
+        if to.support.history && core::mem::replace(&mut self.run_id, run_id) != run_id {
+            out.checkpoint(
+                to,
+                Position {
+                    run: run_id,
+                    offset,
+                },
+            );
         }
     }
 }

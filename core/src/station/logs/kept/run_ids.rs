@@ -39,14 +39,14 @@ impl RunIds {
     #[inline]
     pub(super) fn of(&self, number: u64) -> RunId {
         let later = self.all.partition_point(|(first, _)| *first <= number);
-        let run = self.all.get(later.saturating_sub(1));
-        run.map_or(self.current, |(_, run)| *run)
+        let found = self.all.get(later.saturating_sub(1));
+        found.map_or(self.current, |(_, id)| *id)
     }
 
     /// The greatest offset up to which this log equals the one that `position` belongs to. `None`
     /// if the log knows nothing of that id.
     pub(super) fn shared_until(&self, position: Position, last: u64) -> Option<u64> {
-        let index = self.all.iter().position(|(_, run)| *run == position.run)?;
+        let index = self.all.iter().position(|(_, id)| *id == position.run)?;
         let end = self.all.get(index + 1).map_or(last, |(next, _)| next - 1);
         Some(position.offset.min(end))
     }

@@ -198,8 +198,8 @@ impl Sources {
 
     /// The round that the peers must answer for a new cursor. `None` if it is not told of them.
     pub(super) fn round_for(&mut self, cursor: &Cursor) -> Option<u64> {
-        let is_told = cursor.support.peer_logs && !cursor.support.is_peer;
-        is_told.then(|| match cursor.pacing.and_then(|pacing| pacing.history) {
+        let gets_outstanding = cursor.support.peer_logs && !cursor.support.is_peer;
+        gets_outstanding.then(|| match cursor.pacing.and_then(|pacing| pacing.history) {
             Some(History::Since | History::Last) => self.begin_round(),
             _ => 1,
         })
@@ -218,13 +218,17 @@ impl Sources {
     }
 
     /// Asks the peers for the latest round, and returns whether the outstanding ones may have
-    /// changed. `is_settled` says that no entry waits for a commit.
+    /// changed. `is_all_committed` says that no entry waits for a commit.
     #[inline]
-    pub(super) fn poll_rounds(&mut self, is_settled: bool, effects: &mut Vec<Effect>) -> bool {
+    pub(super) fn poll_rounds(
+        &mut self,
+        is_all_committed: bool,
+        effects: &mut Vec<Effect>,
+    ) -> bool {
         if !core::mem::take(&mut self.has_news) {
             return false;
         }
-        let is_stored = is_settled && !self.is_dirty();
+        let is_stored = is_all_committed && !self.is_dirty();
         for peer in self.peers.values_mut() {
             if is_stored {
                 peer.rounds.stored = peer.rounds.answered;

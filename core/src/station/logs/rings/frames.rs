@@ -8,7 +8,7 @@ use core::ops::Range;
 
 use bytes::Bytes;
 
-use super::topic_log::{LogEntry, ReaderOffset};
+use super::topic_log::{LogEntry, ReaderPosition};
 use crate::base::time::{Now, WallMs};
 use crate::ring::HeapRing;
 use crate::station::cursor::Cursor;
@@ -112,7 +112,7 @@ impl FrameCache {
     pub(super) fn write(
         &mut self,
         id: TopicId,
-        (reader, ring): (&mut ReaderOffset, &HeapRing<LogEntry>),
+        (reader, ring): (&mut ReaderPosition, &HeapRing<LogEntry>),
         cursor: &Cursor,
         until: u64,
         out: &mut Output<'_>,
@@ -145,7 +145,7 @@ impl FrameCache {
     fn write_many(
         &mut self,
         id: TopicId,
-        (reader, ring): (&mut ReaderOffset, &HeapRing<LogEntry>),
+        (reader, ring): (&mut ReaderPosition, &HeapRing<LogEntry>),
         start: &EventStart,
         until: u64,
         out: &mut Output<'_>,

@@ -73,7 +73,7 @@ impl LogEntry {
 
 /// The position of one cursor in one topic.
 #[derive(Debug)]
-pub(super) struct ReaderOffset {
+pub(super) struct ReaderPosition {
     pub(super) cursor: CursorId,
     /// The next position to read.
     pub(super) next: u64,
@@ -86,7 +86,7 @@ pub(super) struct ReaderOffset {
     since: Now,
 }
 
-impl ReaderOffset {
+impl ReaderPosition {
     /// The next entry, unless it is evicted, expired, unreadable or longer than `max_object`.
     #[inline]
     pub(super) fn entry<'r>(
@@ -140,7 +140,7 @@ pub(in crate::station) struct TopicLog {
     /// The publisher whose share this log counts against, and when it opened the log.
     pub(super) opened: (NodeId, Instant),
     pub(super) ring: HeapRing<LogEntry>,
-    pub(super) readers: Vec<ReaderOffset>,
+    pub(super) readers: Vec<ReaderPosition>,
     /// The offset of the last batch-signed entry.
     pub(super) last_batch_offset: u64,
     /// The offset of the last evicted entry.
@@ -188,7 +188,7 @@ impl TopicLog {
         if live {
             self.slowest = self.slowest.min(next);
         }
-        self.readers.push(ReaderOffset {
+        self.readers.push(ReaderPosition {
             cursor: id,
             next,
             live,
@@ -220,7 +220,7 @@ impl TopicLog {
         self.readers.get(slot as usize).map(|moved| moved.cursor)
     }
 
-    pub(super) fn reader(&mut self, slot: u32) -> (&mut ReaderOffset, &HeapRing<LogEntry>) {
+    pub(super) fn reader(&mut self, slot: u32) -> (&mut ReaderPosition, &HeapRing<LogEntry>) {
         (&mut self.readers[slot as usize], &self.ring)
     }
 
@@ -411,7 +411,7 @@ impl TopicLog {
     pub(super) fn memory(&self) -> usize {
         self.ring.memory()
             + self.ring.len() * EVENT_REST
-            + self.readers.capacity() * size_of::<ReaderOffset>()
+            + self.readers.capacity() * size_of::<ReaderPosition>()
             + self.name.capacity()
     }
 }

@@ -11,7 +11,7 @@ type Peers = Vec<[u8; 32]>;
 pub(in crate::station::logs::kept) struct Watch {
     /// The round that the peers must have answered.
     round: u64,
-    told: Peers,
+    sent: Peers,
     /// A newer list, and the entry after which it holds.
     next: Option<(u64, Peers)>,
 }
@@ -20,7 +20,7 @@ impl Watch {
     pub(in crate::station::logs::kept) fn new(round: u64) -> Self {
         Self {
             round,
-            told: Peers::new(),
+            sent: Peers::new(),
             next: None,
         }
     }
@@ -29,7 +29,7 @@ impl Watch {
     pub(in crate::station::logs::kept) fn update(&mut self, sources: &Sources, last: u64) -> bool {
         let peers = sources.outstanding(self.round).take(Outstanding::MAX_PEERS);
         let peers: Peers = peers.map(|peer| *peer.as_bytes()).collect();
-        let has_changed = peers != *self.next.as_ref().map_or(&self.told, |(_, next)| next);
+        let has_changed = peers != *self.next.as_ref().map_or(&self.sent, |(_, next)| next);
         if has_changed {
             self.next = Some((last, peers));
         }
@@ -40,6 +40,6 @@ impl Watch {
     #[inline]
     pub(in crate::station::logs::kept) fn reach(&mut self, offset: u64) -> Option<Peers> {
         let (_, peers) = self.next.take_if(|(last, _)| offset >= *last)?;
-        (core::mem::replace(&mut self.told, peers) != self.told).then(|| self.told.clone())
+        (core::mem::replace(&mut self.sent, peers) != self.sent).then(|| self.sent.clone())
     }
 }
