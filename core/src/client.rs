@@ -2,6 +2,14 @@
 //!
 //! [`Client`] coordinates the other modules here. Each of those parts owns its state and its
 //! timers, and knows neither the client nor another part.
+//!
+//! `links` connects to the stations, and `publishing` sends on those links. `upstream` subscribes
+//! at the stations. An incoming publication passes through `duplicates`, `signature_checks` and
+//! `admission`, and `subscriptions` then orders and queues it. `groups` has the keys of sealed
+//! topics, `records` looks up membership, and `calls` implements requests and replies.
+//!
+//! In these modules, a *reader* is a local subscription, and a *lane* orders the facts of one
+//! publisher on one topic for one reader.
 
 mod admission;
 mod calls;

@@ -1,7 +1,16 @@
-//! Decides which publishers each subscription accepts.
+//! Decides which publishers each subscription (a *reader*) accepts.
 //!
-//! A list of nodes is checked directly. Membership of a realm or an organisation is looked up,
-//! and the verdict is cached. Only a verified publication can start a lookup.
+//! A signature proves who published a fact, but the reader's sources decide whether it wants that
+//! publisher. A list of nodes is checked directly. Membership of a realm or an organisation needs a
+//! lookup, which the coordinator performs and whose verdict is cached here. Only a verified
+//! publication can start a lookup, and each realm has a rate limit for them. A publisher's facts
+//! wait during its lookup, and are released in arrival order.
+//!
+//! A refusal is counted, but is not a loss. If a lookup fails or cannot start, the facts are
+//! dropped and the reader gets a notice. A reader that withholds credit is *patient* instead: it
+//! keeps the facts in a *hold* and retries, for as long as `postpone` allows. A publisher that the
+//! reader has never admitted is a *stranger*. Strangers must not block the reader, so the time, the
+//! memory and the credit that their holds take are limited.
 //!
 //! `policies` has each subscription's sources. `deferred` stores the facts that wait. `holds` lets
 //! them outlast a lookup, for a reader that withholds credit. `tenures` has the terms by which the
@@ -41,8 +50,8 @@ use crate::record::Record;
 use crate::rules::patience::{Delay, Patience, RETRY_AFTER};
 use crate::{AskId, LinkId, NodeId, Notice, SubscriptionId};
 
-/// The most facts of new strangers that take no credit. A fresh reader of a fleet would otherwise
-/// read far ahead of its lookups.
+/// Once this many facts of new strangers wait, they count in full against the reader's credit. A
+/// reader that starts on a large fleet would otherwise read far ahead of its lookups.
 const MAX_SPARED: usize = 2048;
 
 /// The readers that do not get a fact at once.
@@ -160,10 +169,12 @@ impl Admission {
                 None => Some(Rejection::Dropped(DropReason::OutOfDate)),
             };
         }
-        // Only a verified publication can name its publisher.
+        // A refusal would cause a notice that names the publisher. The signature must be checked
+        // first, or a forger could put any name into that notice.
         if policy.would_name(&publisher) {
             return None;
         }
+        // A patient reader waits until a lookup can start, so only a cached refusal stops the fact.
         if policy.patience != Patience::None {
             return self
                 .verdicts
@@ -244,6 +255,7 @@ impl Admission {
     ) -> Option<(Decision, bool)> {
         let (policy, rate) = self.policies.with_rate(reader)?;
         let key = policy.key(publisher)?;
+        // Readers with the same source share one decision, so that the cache counts the fact once.
         if let Some((_, decision)) = self.decisions.iter().find(|(id, _)| *id == key.source) {
             return Some((*decision, false));
         }
@@ -281,6 +293,7 @@ impl Admission {
         let lookup = match lookup_of(decision) {
             Ok(lookup) if !is_patient => return Ok(Wait::Lookup(lookup)),
             Err(rejection) if !is_patient || rejection.loss().is_none() => return Err(rejection),
+            // A patient reader opens a hold, even if no lookup could start.
             lookup => lookup.ok(),
         };
         let standing = match is_known() {
@@ -298,6 +311,8 @@ impl Admission {
         Ok(Wait::Hold(key))
     }
 
+    /// Lets a fact wait in an existing hold, unless its publisher is an undecided stranger and the
+    /// reader already keeps `max_undecided` bytes for such publishers.
     fn join_hold(&self, key: HoldKey, standing: Standing) -> Result<Wait, Rejection> {
         let undecided = self.holds.strangers(key.0).undecided;
         match standing == Standing::Undecided && undecided.bytes >= self.max_undecided {
@@ -306,13 +321,15 @@ impl Admission {
         }
     }
 
-    /// Credit limits a hold, so its facts do not count towards `held_per_key`.
+    /// Makes a hold wait for a lookup. Credit already limits a hold, so this returns the slot that
+    /// the cache has counted towards `held_per_key`.
     fn await_lookup(&mut self, key: HoldKey, lookup: LookupId) {
         self.verdicts.leave(lookup);
         self.holds.await_lookup(key, lookup);
     }
 
-    /// When a lookup that found no room may have some. All holds then try at once, oldest first.
+    /// When to retry a lookup that could not start: at the end of the rate limit's window, or after
+    /// `RETRY_AFTER` if that is sooner.
     fn next_window(&mut self, now: Now, reader: SubscriptionId) -> Instant {
         let limits = self.verdicts.limits();
         let rate = self.policies.with_rate(reader);
@@ -429,6 +446,7 @@ impl Admission {
         Some(self.release(now, id, result))
     }
 
+    /// Applies the result of a lookup to the facts and the holds that have waited for it.
     fn release(&mut self, now: Now, id: LookupId, result: LookupResult) -> Released {
         let mut released = Released {
             waiters: self.deferred.take_all(Wait::Lookup(id)),
@@ -463,7 +481,8 @@ impl Admission {
         Some(released)
     }
 
-    /// Applies `released.rejection` to a hold. Its facts leave, unless the reader waits out a loss.
+    /// Releases the facts of a hold with the result in `released`. If that result is a loss and the
+    /// reader can wait for another lookup, the facts stay and a delay is reported instead.
     fn conclude_hold(&mut self, now: Now, key: HoldKey, was_asked: bool, released: &mut Released) {
         let loss = released.rejection.and_then(Rejection::loss);
         match loss.and_then(|reason| Some((reason.text(), self.postpone(now, key, was_asked)?))) {
@@ -485,7 +504,8 @@ impl Admission {
         let since = hold.since.unwrap_or(now.mono);
         let (patience, since, standing) = match hold.standing {
             Standing::Known => (policy.patience, since, Standing::Known),
-            // Without a link, a stranger blocks nothing, so its time does not run.
+            // Without a link, no other facts arrive that a stranger could block. Its time limit
+            // therefore starts again.
             _ if !self.is_connected && policy.patience == Patience::Unlimited => {
                 (Patience::Limited, now.mono, Standing::New)
             }

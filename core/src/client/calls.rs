@@ -1,7 +1,12 @@
-//! The state of a client's calls and services.
+//! The state of a client's calls and services. A *call* is an encrypted request to one node, its
+//! *target*, and that node's reply.
 //!
 //! Call messages are anycast publications on system topics. They bypass `Publishing` and the local
 //! subscriptions, because they need neither order nor replay.
+//!
+//! `caller` and `responder` are the two ends of a call, and `keys` has the responder's decryption
+//! keys. `sender` publishes the messages of both ends, and `mailboxes` subscribes to them.
+//! `coordinator/calls.rs` passes values between these parts.
 
 mod caller;
 mod keys;

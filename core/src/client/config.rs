@@ -1,4 +1,7 @@
 //! The settings of a [`crate::Client`] and their validation.
+//!
+//! An application or driver fills in a `ClientConfig`. Its setters never fail. `build` checks all
+//! values together, and returns the `ValidClientConfig` from which a client is created.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -164,7 +167,7 @@ impl ClientConfig {
     #[doc(hidden)]
     #[must_use]
     pub fn retry_promptly(mut self) -> Self {
-        // The rest is for the connection and the handshakes.
+        // This leaves 2 of the 10 s for the connection and the handshakes.
         self.max_retry_wait = Duration::from_secs(8);
         self
     }
@@ -294,6 +297,8 @@ impl ClientConfig {
         self
     }
 
+    /// Raises the default limits for lookups if the client trusts a realm key, because it then
+    /// looks publishers up at its stations.
     pub(super) fn fit_to_resolver(mut self) -> Self {
         if self.realm_keys.is_empty() {
             return self;

@@ -1,5 +1,13 @@
 //! The client itself. It owns the parts, and passes the results of one to the next.
 //!
+//! The parts do not call each other, so every step that involves two of them is here or in a child
+//! module. An input advances the clock, goes to the part that owns its subject, and leaves actions,
+//! frames and items for the driver to poll. The monotonic time that the parts see never goes back.
+//!
+//! A refused command returns its reason at once. A protocol error or a silent station ends only
+//! that link, and the client dials again. An invalid publication is counted and leaves its link up.
+//! Readers learn of a loss from a notice, and publishers from an outcome.
+//!
 //! This file holds the methods for publishing, subscribing and driving. `receive` is the path of an
 //! incoming publication, and `dispatch` routes frames and timers. `credit` paces the stations by
 //! the readers, `reading` serves the drivers' `read` and `submit`, and `stored` serves the outbox.
@@ -81,7 +89,8 @@ pub struct Client {
     readers: Vec<SubscriptionId>,
     /// Counts the items that readers take, so that not each of them renews credit.
     taken: usize,
-    /// Whether a station's position covers an event that has not been received yet.
+    /// True while `upstream` has moved a station's position past an event that `receive` has not
+    /// handled yet. That position must not be saved meanwhile, or a later run would skip the event.
     is_within_event: bool,
 
     links: Links,

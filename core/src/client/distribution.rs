@@ -1,4 +1,8 @@
 //! The distributor that a client hosts, and the calls of its own key pulls.
+//!
+//! A distributor serves group keys, and a member *pulls* them by calling it. This file only records
+//! which services and calls belong to those two roles, so that the coordinator can tell them from
+//! the application's. `coordinator/distribution.rs` and `coordinator/pulls.rs` do the work.
 
 use alloc::boxed::Box;
 
@@ -10,12 +14,13 @@ use crate::{GroupId, Instant};
 
 #[derive(Debug)]
 pub(super) struct Distribution<P> {
-    /// What performs a distributor's duties, once one has started. Only the start names that code,
-    /// so the linker leaves it out of a program that hosts none.
+    /// The function that performs a distributor's duties. Only the code that starts a distributor
+    /// refers to it, so the linker leaves it out of a program that hosts none.
     pub(super) perform: Option<P>,
     pub(super) hosted: Option<(ServiceId, Box<Distributor>)>,
     /// The hosted distributor's second service, if it keeps keys for history.
     pub(super) history: Option<ServiceId>,
+    /// The open calls by which this client pulls keys.
     pub(super) attempts: BTreeMap<CallId, (GroupId, AttemptId)>,
 }
 

@@ -1,15 +1,20 @@
 //! Recognises copies of publications that were already accepted.
 //!
+//! A node subscribes at all its stations, so most publications arrive more than once. This table
+//! rejects the copies before their signatures are checked. Only verified publications enter it, so
+//! a forgery cannot suppress the real one. An exclusive subscription, which has its own stream from
+//! the stations, judges copies for itself, so the keys of its entries are salted.
+//!
 //! A publication is remembered until it expires. When the table is full, an entry is evicted early
-//! if the lanes would recognise a copy by its sequence number. A publication that is dated later
-//! than all evicted entries of its sequence is no copy of one. If it reuses a number, its lane
-//! reports the conflict.
+//! if the readers' *lanes*, which order each sequence, would recognise a copy by its number. A
+//! publication that is dated later than all evicted entries of its sequence is no copy of one. If
+//! it reuses a number, its lane reports the conflict. If no entry can be evicted, the coordinator
+//! drops the new fact with `DedupFull`, unless it is history that `leave_to_lanes` accepts. Readers
+//! get a `Warning` before the table is full.
 //!
-//! Each exclusive subscription judges copies for itself, so the keys of its entries are salted.
-//!
-//! A fast batch-signed stream would fill the table within minutes. Its entries are evicted in that
-//! way much sooner, which keeps the table small enough for the processor's cache. So are those of a
-//! large fleet, which would otherwise take half of a reader's memory.
+//! A fast batch-signed stream would fill the table within minutes. Its entries are therefore
+//! evicted much sooner, which keeps the table small enough for the processor's cache. So are those
+//! of a large fleet, which would otherwise take half of a reader's memory.
 
 use alloc::collections::VecDeque;
 
@@ -84,7 +89,8 @@ pub(super) struct Duplicates {
     burst: VecDeque<(Instant, EntryRef)>,
     /// A wrapping count of those entries.
     batched: usize,
-    /// The publisher of the latest batch. It signs singly whenever a publication is ready alone.
+    /// The publisher of the latest batch. Its singly signed facts count as part of the burst too,
+    /// because it signs singly whenever only one publication is ready.
     batcher: Option<NodeId>,
     /// The latest `published_at` of any remembered publication.
     newest: WallMs,

@@ -1,11 +1,17 @@
 //! Warns readers before a table is full.
+//!
+//! The duplicate table and the other tables that warn each own a `FillWarning`, and pass it their
+//! fill level. It returns one `Notice::Warning` at `WARN_AT`, so that an operator can raise the
+//! limit before facts are dropped. A level that hovers around that threshold causes no further
+//! notices.
 
 use crate::api::notice::Notice;
 
 /// The fill level at which readers get a warning, in percent.
 const WARN_AT: u8 = 80;
 
-/// One burst fills a smaller table of a fleet, so a warning would leave no time to act.
+/// `poll_fleet` does not warn below this limit. One burst fills such a small table, so a warning
+/// would leave no time to act.
 const MIN_LIMIT: usize = 1024;
 
 /// Warns once when a table is nearly full, and again only after its fill level has halved.

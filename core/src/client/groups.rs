@@ -1,4 +1,16 @@
 //! The sealed groups that a client has joined: key requests, decryption and the seal policy.
+//!
+//! A group is the set of topics under one prefix, which share rotating keys. This part finds a
+//! topic's group, seals and opens with its keyring, and passes the keyring's requests on. Those go
+//! to the driver as `Action::Ask`, unless the client *pulls* the keys from a distributor itself.
+//! After a change to a group, `refresh` sends its requests and sets its timer.
+//!
+//! Nothing is published unsealed under a joined prefix: without a key, the publication is refused.
+//! An incoming fact waits in its lane (its reader's queue for that publisher and topic) while its
+//! key is unknown. An unsealed fact waits for the group's policy, and is refused if that requires a
+//! seal. When a request ends, a `KeyUpdate` wakes the lanes. After a failure, their facts are
+//! reported as `Unopened`, unless `wait_out` lets them wait for a retry. The driver learns the
+//! state of a group from `Action::Keys`.
 
 mod activity;
 mod archive;
@@ -319,8 +331,8 @@ impl Groups {
         reason.is_passing() || self.expects_token && reason.refuses_token()
     }
 
-    /// Lets `lane` wait for a distributor whose failure may pass, as far as its `patience` goes.
-    /// Returns since when lanes have been waiting.
+    /// Schedules a retry after a temporary failure of a distributor, and lets `lane` wait for it.
+    /// Returns the start of the outage, or `None` if the lane may not wait.
     pub(super) fn wait_out(
         &mut self,
         now: Now,
@@ -400,6 +412,7 @@ impl Groups {
         Some((update, in_time))
     }
 
+    /// Passes the result of a request to the keyring, from either the driver or a pull.
     fn apply_answer(
         &mut self,
         now: Now,

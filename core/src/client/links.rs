@@ -1,4 +1,15 @@
 //! The links to the configured stations: dialling, the handshake and each link's output queue.
+//!
+//! Each station has at most one link, on which the other parts send. Frames leave in the order in
+//! which they were queued, except that the connection's own frames and those of `send_urgent` go
+//! first. A publication is queued only as a ticket, so that it can still be signed in a batch or
+//! withdrawn. Consecutive members of a batch may leave in one frame, called a *run*. A publication
+//! counts as written only when the driver has reported its last byte.
+//!
+//! If a handshake, the keepalive or the answer to a publication times out, `handle_timeout` returns
+//! the link for the coordinator to end. A link ends in two steps. `stop` discards its queue and
+//! returns the unanswered publications, which `Publishing` resends or settles. `remove` follows
+//! when the driver has closed the transport, and schedules the next dial.
 
 mod window;
 
@@ -112,6 +123,7 @@ fn held_until(connection: &Connection<ClientLink>, resend_for: Duration) -> Opti
     (bits == capability::CREDIT).then(|| alive.min(since.saturating_add(resend_for)))
 }
 
+/// The link's clock, with the bytes that must cross the link before an answer can be expected.
 #[inline]
 fn clock_of(connection: &Connection<ClientLink>, now: Instant) -> LinkClock {
     let (state, clock) = (&connection.state, LinkClock::of(connection, now));
@@ -331,6 +343,8 @@ impl Links {
                     let peer = link.peer().filter(|_| link.capabilities() & RUNS != 0);
                     let paced = state.unanswered.run_bytes(object.len());
                     let max_len = peer.map(|peer| max_object(peer.max_frame).min(paced));
+                    // The end of the frame is not known yet, so the entries from here on get it
+                    // below.
                     let first = state.writing.len();
                     state.writing.push_back((0, ticket));
                     match max_len
@@ -478,7 +492,8 @@ impl PublishSink for Links {
         });
         loads.clear();
         loads.extend(live);
-        // A log can hold up one station's appends for seconds, so changing stations would reorder.
+        // On a backbone, keep to the oldest link. The shared log can delay one station's appends
+        // for seconds, so changing stations would reorder the publications.
         if loads.iter().all(|load| load.on_backbone_since.is_some()) {
             loads.sort_by_key(|load| (load.is_overdue, load.on_backbone_since));
         } else {

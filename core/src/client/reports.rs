@@ -1,4 +1,9 @@
 //! A client's counters and rate-limited diagnostics.
+//!
+//! A fault can recur with every publication, and must not flood the driver's log. The coordinator
+//! records each occurrence here, and queues the `Action::Report` that it gets back. If the rate
+//! limit delays a report, `handle_timeout` returns it later. The totals count every occurrence, and
+//! appear in the client's status.
 
 use crate::StationRef;
 use crate::api::action::Action;

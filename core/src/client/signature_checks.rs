@@ -1,13 +1,17 @@
 //! Verifies signatures, either at once or by asking the driver.
 //!
-//! Anyone can send an unverified publication, so the pending checks are limited in number and to a
-//! quarter of `ClientLimits::held_bytes`.
+//! With `Verification::Asked`, the driver verifies on other threads or in hardware, and the
+//! publication waits here for its answer. Anyone can send an unverified publication, so the pending
+//! checks are limited in number and to a quarter of `ClientLimits::held_bytes`. Without room, the
+//! client verifies a member of a batch itself, and drops any other publication with `VerifyFull`. A
+//! check without an answer after `TIMEOUT` drops its publication with `Unanswered`. Readers get a
+//! notice of both drops, whereas an invalid signature is only counted.
 //!
 //! Members of a batch share a check only if each one's own path leads to the same signed root. A
 //! copy with a corrupted path therefore cannot decide the fate of the real publication.
 //!
-//! History leaves in the order of its arrival, however the driver answers. Its lanes start at their
-//! first fact, so an overtaken one would be late.
+//! History leaves in the order of its arrival, however the driver answers. A reader starts each
+//! sequence at the first fact that it sees, so an overtaken one would be late.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -104,7 +108,8 @@ impl SignatureChecks {
         self.pending.len() == 0
     }
 
-    /// Whether a run must wait until the driver has answered.
+    /// Whether a run, which is a frame with many members of a batch, must wait until the driver has
+    /// answered.
     ///
     /// One read can hold thousands of members. Those without room would overtake the pending ones,
     /// and overflow their lane. The other half of the room is for frames that cannot wait.
@@ -128,6 +133,7 @@ impl SignatureChecks {
         fingerprint.keyed as usize & (self.buckets.len() - 1)
     }
 
+    /// The pending checks in the hash bucket of a publication, newest first.
     fn chain(&self, fingerprint: &Fingerprint) -> impl Iterator<Item = (AskId, &Pending)> {
         let get = |ask: Option<AskId>| Some((ask?, self.pending.get(ask?)?));
         let first = get(self.buckets[self.bucket(fingerprint)]);

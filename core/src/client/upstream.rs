@@ -1,8 +1,15 @@
 //! The subscriptions at the stations, and the interruptions, replays and gaps of each.
 //!
-//! Local subscriptions with the same realm and filter share one upstream subscription, which is
-//! requested on every link. An exclusive subscription has one of its own. Inputs queue
-//! [`UpstreamEvent`]s, which the caller drains afterwards.
+//! Local subscriptions (*readers*) with the same realm and filter share one upstream subscription,
+//! which is requested on every link. A reader that withholds credit, reads history or resumes is
+//! *exclusive*, and has one of its own. Inputs queue [`UpstreamEvent`]s, which the coordinator
+//! drains afterwards.
+//!
+//! A *carrier* is a link whose station has accepted the subscription. `Continuity` keeps each
+//! carrier's position beyond the end of its link, so that the next link can ask for a replay. It
+//! also decides when the readers get `Interrupted`, `Resumed` or `Gap`. A refused request is
+//! reported and retried with a backoff. If a station does not answer a request, or falls silent
+//! about an accepted one, the coordinator ends its link.
 //!
 //! `request` asks a station, `frames` handles what it sends, and `pacing` grants credit. `history`
 //! decides which station replays what, and `peers` whose part of a kept realm is outstanding.
@@ -113,7 +120,8 @@ impl UpstreamSubscription {
         self.pacing.is_starved || self.continuity.is_replaying() && !self.is_finishing()
     }
 
-    /// Whether the stations' positions already lie behind last values that are still to come.
+    /// Whether last values are still to come. The stations' positions are already past them, and so
+    /// must not be saved yet.
     fn awaits_last_values(&self) -> bool {
         self.history
             .as_ref()
@@ -261,6 +269,7 @@ impl Upstream {
             let imported = continuity.import(now, at.station, at.mesh, at.position, at.from);
             debug_assert!(imported, "each saved position has a slot");
         }
+        // A saved position takes precedence over the requested start of the history.
         let saved_wins = |start| {
             if request.has_saved_stations() {
                 Start::Now
@@ -381,6 +390,7 @@ impl Upstream {
             let deadline = subscription.continuity.poll_timeout();
             self.timers
                 .set(Timer::Continuity(id), &mut subscription.timer, deadline);
+            // A gap that begins after all the facts that the reader wants is no loss.
             if matches!(event, Some(ContinuityEvent::Gap { from, .. }) if subscription.is_over_at(from))
             {
                 return;

@@ -1,7 +1,14 @@
-//! Facts that wait for a verdict on their publisher.
+//! Stores the verified facts that wait for a verdict on their publisher.
 //!
-//! All facts of a publisher wait for the same lookup and leave in arrival order. A fact enters its
-//! lane only when it leaves. If the lane has skipped its number by then, it is delivered late.
+//! A fact is stored once, but its readers may have different sources and so wait for different
+//! lookups. It therefore has one `Waiter` in the queue of each lookup or hold. A queue is released
+//! in arrival order. The coordinator then calls `get` and `finish` for each waiter, and the last
+//! `finish` frees the fact. A fact enters its lane, which orders its publisher's facts, only at its
+//! release. If the lane has skipped its number by then, it is delivered late.
+//!
+//! The facts take at most `max_bytes`. The coordinator checks `has_room` first, and reports a fact
+//! without room as dropped with `BytesFull`. A fact that expires while it waits is released early,
+//! and reported with `HoldExpired`.
 
 use alloc::vec::Vec;
 use core::ops::Range;

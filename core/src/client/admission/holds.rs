@@ -1,10 +1,14 @@
-//! The publishers for which a reader that withholds credit keeps facts until there is a verdict.
+//! Tracks the publishers whose facts a reader keeps across several membership lookups.
 //!
-//! Credit limits what such a reader gets, so it need not drop facts when a lookup fails or cannot
-//! start. Its hold outlasts the lookup, and asks again.
+//! A reader that withholds credit limits what its stations send, so it need not drop facts when a
+//! lookup fails or cannot start. It opens a *hold* for the publisher instead. A hold always waits
+//! either for a running lookup or for the time of its retry. It only counts its facts, which
+//! `deferred` stores, and it closes when the last one leaves.
 //!
 //! A *stranger* is a publisher that the reader has never admitted. Strangers must not use up the
-//! credit, so this part also keeps their load.
+//! credit, so this part keeps the total load of their holds for each reader. It enforces no limit
+//! itself: `Admission` uses those totals and the time of the first failure to decide when facts are
+//! dropped.
 
 use alloc::vec::Vec;
 
@@ -15,6 +19,7 @@ use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::inbound::verdicts::LookupId;
 use crate::{LinkId, NodeId, SubscriptionId};
 
+/// A reader and a publisher.
 pub(crate) type HoldKey = (SubscriptionId, NodeId);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -150,7 +155,8 @@ impl Holds {
         }
     }
 
-    /// Makes every retry due. Undecided strangers count as new again, but their time runs on.
+    /// Makes every retry due. Undecided strangers count as new again, but keep the time of their
+    /// first failure, so that new links do not extend their time limit.
     pub(super) fn retry_all(&mut self, now: Instant) {
         let waiting = self.holds.iter().filter(|(_, hold)| hold.lookup.is_none());
         for (key, hold) in waiting.map(|(key, hold)| (*key, *hold)).collect::<Vec<_>>() {

@@ -1,4 +1,12 @@
 //! The sources of each subscription, and the lookups that each realm may still start.
+//!
+//! `Admission` consults a subscription's `Policy` for each incoming publication. A subscription
+//! that accepts every publisher has none. Subscriptions with the same realm and source have the
+//! same `SourceId`, and so share their cached verdicts. A realm's rate limit exists for as long as
+//! one of its subscriptions needs lookups.
+//!
+//! A subscription from `read` gets one `SourceRefused` notice for each publisher that a lookup
+//! refuses. After `MAX_NAMED` publishers, further refusals are only counted.
 
 use alloc::vec::Vec;
 
@@ -13,7 +21,7 @@ use crate::inbound::verdicts::{LinkShare, LookupRateLimit};
 use crate::rules::patience::Patience;
 use crate::{LinkId, NodeId, Notice, RealmId, SubscriptionId};
 
-/// The most refused publishers that a reader is told of.
+/// The most publishers for which one reader gets a `SourceRefused` notice.
 const MAX_NAMED: usize = 64;
 
 /// Half of the hash of a realm and a source. Only local subscriptions determine its input.
@@ -43,7 +51,7 @@ pub(super) struct Policy {
     /// Whether a failed lookup is repeated. A driver's resolver may mean its answer to be final.
     pub(super) retries: bool,
     refused: u64,
-    /// The refused publishers that the reader was told of. `None` if it is told of none.
+    /// The publishers that a notice has named so far. `None` if the reader gets no such notices.
     named: Option<Vec<NodeId>>,
 }
 
@@ -56,7 +64,7 @@ impl Policy {
         matches!(self.sources, Sources::Invited)
     }
 
-    /// Whether the reader would be told of a refusal of this publisher.
+    /// Whether a refusal of this publisher would cause a notice.
     pub(super) fn would_name(&self, publisher: &NodeId) -> bool {
         let named = self.named.as_ref();
         named.is_some_and(|named| named.len() < MAX_NAMED && !named.contains(publisher))
@@ -95,7 +103,8 @@ impl Policies {
         }
     }
 
-    /// `has_realm_key` means that the client looks publishers up itself.
+    /// Stores the sources of a new subscription. With `has_realm_key`, the client looks publishers
+    /// up itself instead of asking its driver.
     pub(crate) fn add(&mut self, reader: SubscriptionId, request: Subscribe, has_realm_key: bool) {
         let (realm, patience, mut sources) = (request.realm, request.patience(), request.sources);
         let source = match &mut sources {

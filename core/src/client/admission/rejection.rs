@@ -1,4 +1,7 @@
 //! Why a subscription does not get a publication, and how often that has happened.
+//!
+//! `Admission` turns the decisions of its verdict cache into a `Rejection`. The counts appear in
+//! the client's `SourceStatus`.
 
 use alloc::vec::Vec;
 
@@ -30,7 +33,8 @@ impl Rejection {
     }
 }
 
-/// The lookup that a decision waits for. An admission has none, and must be handled before.
+/// Returns the lookup for which a fact must wait, or the reason why it is rejected. The caller must
+/// have handled `Decision::Admit` already.
 pub(super) fn lookup_of(decision: Decision) -> Result<LookupId, Rejection> {
     match decision {
         Decision::Ask(lookup) => Ok(lookup.id),

@@ -1,6 +1,12 @@
-//! The terms behind the verdicts of the source `invited`.
+//! Caches the terms of the publishers that the source `invited` has admitted.
 //!
-//! A verdict says that a publisher has a term. Each fact's date must also lie within that term.
+//! A *term* records when a node was a member. A cached verdict says only that a publisher has one,
+//! but each fact's date must also lie within it, so `Admission` keeps the term here as a `Tenure`.
+//! A fact outside the term is refused. If the cached term is old, the publisher is looked up again
+//! first, because it may have been invited again.
+//!
+//! A term stays for as long as its admission is cached, so the limit of the verdict cache bounds
+//! this table too. Beyond `MAX_DECODED` terms, some are compressed, but none is dropped.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -122,8 +128,8 @@ impl Tenures {
         }
     }
 
-    /// Adds an absent key. At the limit, the next greater one makes way. Keys are hashes, so that
-    /// is as good as a random choice.
+    /// Adds a term that is not in `decoded`. At the limit, it first compresses the term with the
+    /// next greater key. Keys are hashes, so that is as good as a random choice.
     fn insert(&mut self, key: VerdictKey, tenure: Arc<Tenure>) {
         if self.decoded.len() >= MAX_DECODED {
             let next = self.decoded.extract_if(key.., |_, _| true).next();
@@ -139,8 +145,8 @@ impl Tenures {
         self.decoded.insert(key, tenure);
     }
 
-    /// Whether a term refuses this date, and is too old for that. The publisher may have been
-    /// invited again.
+    /// Whether the cached term refuses this date and was found at least `ttl_ms` ago. The publisher
+    /// may have been invited again since then.
     pub(super) fn is_in_doubt(
         &mut self,
         now: Now,
@@ -153,7 +159,8 @@ impl Tenures {
         })
     }
 
-    /// Drops the entries whose verdict has left the cache, once they outnumber the `verdicts`.
+    /// Drops the entries whose verdict has left the cache, once there are more than two entries for
+    /// each of the cached `verdicts`.
     pub(super) fn prune(&mut self, verdicts: usize, is_cached: impl Fn(&VerdictKey) -> bool) {
         if self.decoded.len() + self.encoded.len() > 2 * verdicts {
             self.decoded.retain(|key, _| is_cached(key));
@@ -162,7 +169,7 @@ impl Tenures {
     }
 
     pub(super) fn memory(&self) -> usize {
-        // A term stands encoded, decoded and updated.
+        // A decoded tenure holds its term up to three times: as bytes, parsed and updated.
         let one = |tenure: &Arc<Tenure>| 512 + 3 * tenure.signed.as_bytes().len();
         let encoded = self.encoded.values().map(|it| 128 + it.signed.memory());
         self.decoded.values().map(one).chain(encoded).sum::<usize>() + self.templates.memory()

@@ -1,4 +1,14 @@
 //! Outgoing calls: fetching the target's key, sealing the request and awaiting the reply.
+//!
+//! A request is encrypted to a short-lived key of the node that it calls, the *target*. Unless that
+//! key is cached, a call begins with a request for it. A target that no longer has the key answers
+//! with its current one, and the caller seals the request again. Each of these messages is an
+//! *attempt*, of which every station gets a copy. A call awaits one attempt at a time, accepts only
+//! an answer that its target has signed, and gets one result, which stays until it is taken.
+//!
+//! A call fails when every copy of a message has failed, and with `TimedOut` at its deadline. It
+//! fails with `BadReply` if the target's key or reply is unusable, or after `MAX_ATTEMPTS`
+//! messages. The client also uses calls itself, to *pull* group keys from a distributor.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -58,7 +68,8 @@ pub(in crate::client) struct Caller {
 }
 
 impl Caller {
-    /// Distinguishes this run from other processes that use the same key.
+    /// The random id in the topic on which answers arrive. It distinguishes this run from other
+    /// processes that use the same key.
     pub(in crate::client) fn inbox(&mut self, entropy: &mut Entropy) -> [u8; 8] {
         *self.inbox.get_or_insert_with(|| call::draw(entropy))
     }
@@ -121,6 +132,7 @@ impl Caller {
         }
         open.attempts += 1;
         open.message = call::draw(entropy);
+        // The target derives the topic of its answer from the start of the message id.
         open.message[..inbox.len()].copy_from_slice(&inbox);
         let (id, procedure) = (&open.message, &*open.call.procedure);
         let ttl_ms = ttl_until(now, open.deadline);
@@ -185,7 +197,8 @@ impl Caller {
         open.is_some_and(|open| open.call.is_pull)
     }
 
-    /// Handles a message in the inbox. `verify` checks its signature.
+    /// Handles a message in the inbox, or returns `None` if it ignores it. `verify` checks the
+    /// signature, and runs only for an awaited answer.
     pub(in crate::client) fn handle_answer(
         &mut self,
         now: Instant,
@@ -234,7 +247,8 @@ impl Caller {
         let Some(attempt) = self.attempts.get_mut(id) else {
             return;
         };
-        // A station that failed in another way might have reached the target.
+        // Report `NoResponder` only if every station says so. A station that failed in another way
+        // might have reached the target.
         if attempt.failure == CallError::NoResponder {
             attempt.failure = error;
         }

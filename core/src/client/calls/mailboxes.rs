@@ -1,7 +1,15 @@
 //! The subscriptions through which call messages reach this node.
 //!
-//! A target reads its requests with credit, so that a crowd of callers waits at the station. In the
-//! socket, their requests would delay the answers to the target's own lookups and replies.
+//! In each realm, a node has one *mailbox* for requests while it serves a procedure, and one for
+//! answers while it makes calls. The coordinator calls `sync` after each change, which keeps every
+//! open mailbox subscribed on every link that carries calls.
+//!
+//! A serving node reads its requests with credit, so that a crowd of callers waits at the station.
+//! In the socket, their requests would delay the answers to the node's own lookups and replies.
+//!
+//! If a station refuses a mailbox, `status` returns that refusal to the calls and services that
+//! need it. The subscription is requested again after `RETRY_AFTER`, or at once if the node has
+//! shown a new pass. Opening more than `MAX_MAILBOXES` fails with `Busy`.
 
 use alloc::string::String;
 use core::task::Poll;
@@ -94,13 +102,15 @@ impl Mailboxes {
         Ok(())
     }
 
+    /// Lets `sync` close a mailbox from the given time on, which may lie in the future.
     pub(in crate::client) fn close(&mut self, now: Instant, address: Address) {
         if let Some(mailbox) = self.open.get_mut(&address) {
             mailbox.close_at = Some(now);
         }
     }
 
-    /// Lets `sync` ask again at once after a refusal of an earlier request, even one on its way.
+    /// Marks all subscriptions as requested under an earlier pass. If a station has refused one, or
+    /// refuses it later, `sync` requests it again at once.
     pub(in crate::client) fn handle_new_pass(&mut self) {
         for mailbox in self.open.values_mut() {
             for subscription in mailbox.links.values_mut() {
@@ -113,7 +123,8 @@ impl Mailboxes {
         }
     }
 
-    /// Notes a new link whose station holds the requests that lack credit. Others refuse them.
+    /// Enables credit on a new link whose station queues requests while they lack credit. Other
+    /// stations would refuse such requests, so their links are read without credit.
     pub(in crate::client) fn pace(&mut self, link: LinkId) {
         self.paced.insert(link);
     }

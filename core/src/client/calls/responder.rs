@@ -1,7 +1,14 @@
 //! Incoming calls: the served procedures, and the requests that await a reply.
 //!
+//! The responder answers a request for its key at once. It verifies and decrypts any other request,
+//! and queues it for its *service*, from which the application reads. A request stays open until
+//! its one reply or its deadline, at which it is discarded without an answer. Copies and invalid
+//! messages are ignored. The caller gets `NoProcedure` if no service matches, and `Busy` once
+//! `MAX_OPEN` requests are open.
+//!
 //! Callers take turns: a service reads one request of each in every *round*. A caller with a long
-//! backlog therefore delays another by one request, and it cannot take all the room either.
+//! backlog therefore delays another by one request. It cannot take all the room either, because the
+//! others may then use `RESERVED_REQUESTS`.
 
 use alloc::collections::VecDeque;
 use alloc::string::String;
@@ -31,10 +38,11 @@ struct Service {
     procedure: String,
     /// Each request with its round, by which they are sorted.
     unread: VecDeque<(u64, Request)>,
-    /// Whether the driver has been told of requests, and has not drained them since.
+    /// Whether the service was announced as ready, and has not been drained since.
     announced: bool,
 }
 
+/// One caller's use of the responder.
 #[derive(Debug, Default)]
 struct Share {
     open: usize,
@@ -80,6 +88,7 @@ impl OpenRequest {
 
 /// The effect of an incoming message.
 pub(in crate::client) enum Received {
+    /// The coordinator must send this key or refusal to the caller.
     Answer(Envelope),
     /// The service had no requests, and now has one.
     Ready(ServiceId),
@@ -191,6 +200,7 @@ impl Responder {
                 Err(OpenFailure::UnknownKey) => {}
             }
         }
+        // The caller has asked for the key, or has used one that is gone.
         let key = self.keys.hand_out(now.mono, (caller, *id), suite, entropy);
         Some(Received::Answer(
             to.envelope(now, Message::Key { id, suite, key }),

@@ -1,4 +1,14 @@
 //! Sends each call message to every station, and retries while a station's queue is full.
+//!
+//! A node does not know which station reaches the other end of a call, so each link gets its own
+//! signed copy. At most `WINDOW` copies are unanswered on a link, and the others wait here. If a
+//! station refuses a copy because a queue is full, it is sent again with a backoff, up to
+//! `MAX_RETRIES` times. A copy that may have arrived is never sent again.
+//!
+//! A copy fails if `MAX_QUEUED` others wait, if its link ends before it is sent, or if the station
+//! refuses it or has no subscriber. The coordinator takes these failures from `poll_failure`. It
+//! passes those of a *question*, which is a caller's message, to its call, and only counts those of
+//! answers.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

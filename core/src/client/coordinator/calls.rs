@@ -1,4 +1,9 @@
 //! The client's methods for calls, and the coordination of the parts behind them.
+//!
+//! A *call* is an encrypted request to one node, and a *service* answers the calls of one
+//! procedure. Their state is in `client/calls`, whose parts only queue their work. `update_calls`
+//! sends what they have queued, announces results and sets the timer. The client's own key pulls
+//! and its hosted distributor use calls too, and those are not announced to the driver.
 
 use alloc::vec::Vec;
 use core::task::Poll;
@@ -42,7 +47,7 @@ impl Client {
             .inspect(|_| self.update_calls())
     }
 
-    /// The caller must then run `update_calls`.
+    /// Checks and opens a call. The caller must then run `update_calls` to send it.
     pub(super) fn start_call(&mut self, call: Call) -> Result<CallId, CallError> {
         call.check()?;
         self.check_open().or(Err(CallError::Closed))?;
@@ -71,7 +76,8 @@ impl Client {
             .open(Address::Answers(realm), close_at, topic)
     }
 
-    /// Lets an inbox linger from now on if no call is open. The deadline of a pull is far away.
+    /// Closes an inbox after `INBOX_LINGER` if no call is open. Otherwise it would stay subscribed
+    /// beyond the deadline of a finished key pull, which is far away.
     pub(super) fn release_inbox(&mut self, realm: RealmId) {
         if self.calls.caller.len() == 0 {
             let close_at = self.now.mono.saturating_add(INBOX_LINGER);
@@ -252,6 +258,7 @@ impl Client {
         verified
     }
 
+    /// Starts to use an established link for calls, if its station supports them.
     pub(super) fn add_call_link(&mut self, link: LinkId) {
         let peer = self
             .links
@@ -336,6 +343,7 @@ impl Client {
             &*self.config.signer.0,
             sink,
             |link, envelope| match &envelope.question {
+                // A question waits until the station has accepted the inbox for its answer.
                 Some(id) if caller.awaits(id) => {
                     mailboxes.status(Address::Answers(envelope.realm), link)
                 }

@@ -1,5 +1,9 @@
 //! Turns the room of the readers into credit at the stations (WIRE.md section 9.10).
 //!
+//! Credit is the number of events and bytes that a station may still send for a subscription. This
+//! file computes a reader's room from what all parts hold for it, and `upstream/pacing.rs` decides
+//! when to grant that room. Credit is renewed after input, as readers take items, and on a timer.
+//!
 //! A publication uses credit while it waits for its signature, a verdict, a key or the reader. A
 //! copy, or a fact behind a missing number, takes no room and so returns its credit at once.
 
@@ -31,7 +35,8 @@ impl Client {
         }
     }
 
-    /// Follows each `poll_item`. A reader that has found its queue empty is about to sleep.
+    /// Renews credit after some calls of `poll_item`: every `RENEW_EVERY` calls, and when the
+    /// reader has found its queue empty, because it is then about to sleep.
     #[inline]
     pub(super) fn handle_taken(&mut self, reader: SubscriptionId, is_empty: bool) {
         self.taken = self.taken.wrapping_add(1);

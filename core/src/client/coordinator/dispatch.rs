@@ -1,4 +1,12 @@
 //! Routes frames and timers to the parts of a client, and passes their results on.
+//!
+//! Input enters at `read_frames`, and timers at `fire`. `handle_handshake` and `stop_link` inform
+//! the parts when a link begins and ends. A `LinkError` from a frame ends its link, whereas an
+//! `ObjectFault` of a publication is only counted.
+//!
+//! A *run* here is one frame that packs several others, such as the events of a signed batch. If
+//! the link must pause in the middle of a run, the frame stays in the driver's buffer, and the
+//! connection remembers how much of it was handled.
 
 use bytes::Buf;
 
@@ -45,7 +53,8 @@ pub(super) enum Timer {
 }
 
 impl Client {
-    /// Calls the subscriptions with their host.
+    /// Calls `Subscriptions` with a `Host`, through which it uses the other parts. Afterwards,
+    /// detaches the subscriptions that have ended during the call.
     pub(super) fn with_subscriptions<R>(
         &mut self,
         call: impl FnOnce(&mut Subscriptions, &mut dyn Host) -> R,
@@ -348,7 +357,8 @@ impl Client {
             let expected = self.upstream.handle_frame(self.now, id, &from, frame);
             self.reports.unasked_frames += u64::from(!expected);
             self.drain_upstream();
-            // Otherwise, the notice's place among the facts would depend on where a read ends.
+            // Check for `CaughtUp` right after this frame. Otherwise, its place among the facts
+            // would depend on how many frames the driver has read at once.
             self.announce_caught_up(id);
         }
     }

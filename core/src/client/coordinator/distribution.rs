@@ -1,4 +1,10 @@
 //! Connects a hosted distributor to the calls and the records of its client.
+//!
+//! A distributor gives group keys to members. Its rules are in `crate::distributor`, and this file
+//! carries out its two jobs. When a member calls to *pull* keys, the distributor checks the
+//! request, the client looks up the caller's membership, and the reply has the keys or a refusal.
+//! In a *renewal*, the client looks up its own delegation and stores the advertisement by which
+//! members find it. `distributor_status` shows why a renewal has failed.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -175,6 +181,8 @@ impl Client {
         }
     }
 
+    /// Performs a duty if a distributor was ever started. The call goes through a pointer, so that
+    /// the linker can leave the distributor out of a program that hosts none.
     fn assign(&mut self, duty: Duty) {
         if let Some(perform) = self.distribution.perform {
             perform(self, duty);
@@ -217,6 +225,7 @@ impl Client {
         }
     }
 
+    /// Starts a lookup. Its result reaches `distribution_found` later, even if it fails at once.
     pub(super) fn look_up(&mut self, query: Query, waiter: Waiter) {
         let purpose = Purpose::Distribution(Box::new(waiter));
         if let Err(error) = self.records.find(self.now, purpose.clone(), query) {
@@ -238,6 +247,7 @@ impl Client {
     fn distributor_found(&mut self, waiter: Waiter, found: Found) {
         match waiter {
             Waiter::Member(..) => {}
+            // The request has timed out during the lookup.
             Waiter::Membership(_, request, _)
                 if !self.calls.responder.is_open(self.now.mono, request) => {}
             Waiter::Membership(service, request, pull) => {

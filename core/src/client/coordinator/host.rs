@@ -1,4 +1,8 @@
 //! Lends the local subscriptions the services of the other parts for the length of one call.
+//!
+//! A subscription needs group keys to decrypt facts, and the stations' positions to commit, but a
+//! part may not name its siblings. It uses the trait `Host` instead. `Client::with_subscriptions`
+//! builds a `ClientHost` from borrowed parts for each call.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -96,11 +100,12 @@ impl Host for ClientHost<'_> {
             Ok(false) => return Opening::Pending,
             Err(reason) => reason,
         };
+        // After a temporary failure, the fact may wait for a retry. Otherwise it stays unopened.
         let waiter = (lane, keys.patience);
         if let Some(group) = group.filter(|_| self.groups.may_pass(reason))
             && let Some(since) = self.groups.wait_out(now, group, waiter, self.actions)
         {
-            // A node with a wrong clock reaches no distributor, and would blame that.
+            // A node with a wrong clock reaches no distributor, so name the clock as the cause.
             let reason = match self.groups.conditions.has_wrong_clock {
                 true => "wrong_clock",
                 false => reason.text(),

@@ -27,7 +27,8 @@ impl Client {
         self.update_views();
     }
 
-    /// While a new token is on its way, facts wait out a distributor's refusal of the present one.
+    /// Says whether the driver is fetching a new token. If so, a distributor's refusal of the
+    /// present token counts as temporary, so that facts can wait for their keys.
     #[doc(hidden)]
     pub fn expect_token(&mut self, is_expected: bool) {
         self.groups.expects_token = is_expected;
@@ -63,6 +64,7 @@ impl Client {
         self.links.clock_error(self.now)
     }
 
+    /// Records how far the driver has come with a dial.
     pub(crate) fn handle_dial_stage(&mut self, station: StationRef, stage: u8) {
         if let Some(dialled) = self.links.dialler.get_mut(station) {
             dialled.dial_stages = dialled.dial_stages.max(stage);

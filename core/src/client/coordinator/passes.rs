@@ -1,4 +1,8 @@
 //! Shows the node's pass to its stations.
+//!
+//! A pass is the signed permission by which a station admits a guest. It reaches the client at the
+//! start of the token in `join_group`. The client keeps the latest pass, sends it on its present
+//! links, and sends it on each new link before any subscription.
 
 use super::Client;
 use crate::pass::Pass;

@@ -1,4 +1,8 @@
 //! Connects a member's key pulls to the calls and the records of its client.
+//!
+//! A *pull* fetches a group's keys from a distributor, and each of its calls is an *attempt*.
+//! `groups/pulls.rs` makes the decisions and returns them as `Task`s. This file starts the lookups
+//! and calls that they ask for, and passes the results of the calls back.
 
 use super::Client;
 use super::purpose::Waiter;
@@ -48,6 +52,7 @@ impl Client {
         self.groups.pulls_due = None;
     }
 
+    /// Performs one task. `None` means only that it ended early, as when its group is gone.
     fn perform_task(&mut self, group: GroupId, task: Task) -> Option<()> {
         let (now, realm) = (self.now, self.groups.realm(group)?);
         match task {

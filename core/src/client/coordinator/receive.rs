@@ -6,6 +6,10 @@
 //!
 //! A publication can wait at two points: for the driver to verify its signature, and for a verdict
 //! on its publisher. Until it is verified, it starts no lookup and changes no lane.
+//!
+//! Each step narrows `readers`, the local subscriptions that may still get the publication. A
+//! *lane* orders one publisher's facts on one topic for one reader. A copy or an invalid
+//! publication is only counted. If a limit or a timeout drops one, its readers get a notice.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -278,6 +282,8 @@ impl Client {
         (fact.scope, fact.is_last) = (origin.scope, origin.is_last);
         // An expired fact still ends its topic's value, so a view gets it too.
         let is_for_view = is_history && self.upstream.is_for_view(origin.upstream);
+        // A view's facts do not expire while they wait, and neither does history unless its
+        // publisher chose a time to live.
         if is_for_view || is_history && !fact.delivery.has_ttl {
             fact.deadline = WallMs::new(u64::MAX);
         }
@@ -484,7 +490,8 @@ impl Client {
         if fact.delivery.term.is_none() || readers.iter().all(wants_term) {
             return self.offer_to(fact, readers);
         }
-        // What a reader gets must not depend on the sources of another.
+        // Only readers of the source `invited` get the term. What a reader gets must not depend on
+        // the sources of another.
         let (invited, others): (Readers, Readers) = readers.iter().copied().partition(wants_term);
         let mut nameless = fact.clone();
         nameless.delivery.term = None;
@@ -529,6 +536,7 @@ impl Client {
         }
     }
 
+    /// Accounts for a verified fact that the readers' sources have refused or could not judge.
     fn reject(&mut self, fact: &Fact, readers: &[SubscriptionId], rejection: Rejection) -> Fate {
         let loss = rejection
             .loss()
@@ -557,7 +565,8 @@ impl Client {
         }
     }
 
-    /// Returns false if every reader had already counted a copy of the publication.
+    /// Reports a drop to the readers. Returns false if every reader had already counted a copy of
+    /// the publication.
     fn drop_unverified(
         &mut self,
         publisher: &NodeId,

@@ -1,4 +1,9 @@
 //! The client's methods for records, and the built-in resolver for sources.
+//!
+//! Records are signed statements about membership, which stations store. `client/records.rs` tracks
+//! the requests for them, and `flush_records` sends its frames and routes its results. If the
+//! client trusts a realm's key, `resolve_source` uses such a lookup to decide whether a
+//! subscription accepts a publisher. A lookup that fails gives `Unknown`, not a refusal.
 
 use super::Client;
 use super::purpose::Purpose;

@@ -1,4 +1,8 @@
 //! The client's share of the [outbox](crate::outbox).
+//!
+//! An outbox keeps numbered facts on disk until a station accepts them. Its sender stands beside
+//! the client, and calls these methods to seal, sign and send the stored facts and to collect their
+//! outcomes.
 
 use alloc::vec::Vec;
 use core::task::Waker;
@@ -82,7 +86,8 @@ impl Client {
         self.with_publishing(|publishing, cx| publishing.recall_stored(cx, None));
     }
 
-    /// Takes their outcomes. `waker` is woken at the next one, and when a link begins or ends.
+    /// Takes the outcomes of the outbox's publications. `waker` is woken at the next outcome, when
+    /// a link begins, and when the last link ends.
     pub(crate) fn take_settled_stored(&mut self, waker: &Waker) -> Vec<Settled> {
         self.publishing.stored.take(waker)
     }

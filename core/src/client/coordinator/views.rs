@@ -1,4 +1,8 @@
 //! Opens views, and lends them the client's links, subscriptions and groups.
+//!
+//! A view keeps the newest fact of each topic, and its rules are in `crate::latest`. It reads
+//! through subscriptions that the driver does not see, and which it starts, drains and stops
+//! through the trait `Surroundings`.
 
 use alloc::vec::Vec;
 use core::mem;
@@ -62,6 +66,7 @@ impl Client {
 
     pub(super) fn update_views(&mut self) {
         (self.views.due, self.views.has_items) = (None, false);
+        // Each view borrows the whole client, so the list is moved out during the update.
         let mut views = mem::take(&mut self.views.open);
         for view in &mut views {
             let due = view.update(self.now, self);

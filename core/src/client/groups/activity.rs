@@ -1,7 +1,10 @@
-//! How an application uses a group, which decides whether the member may be quiet.
+//! Records how an application publishes to a group, so that an idle member can avoid traffic.
 //!
-//! A call that cannot wait needs a checked key at any moment, so the member polls its distributor
-//! and refreshes its keys. A waiting call can do both when it comes.
+//! A publishing call that cannot wait needs a current key at any moment, so the member must check
+//! its distributor and refresh its keys on timers. A call that can wait does both on demand, so the
+//! member may be *quiet* in between. One non-blocking call ends that for as long as the group is
+//! joined, and a member whose kind of calls is unknown is not quiet either. `joined/upkeep.rs`
+//! makes those decisions from this record.
 
 use crate::{Duration, Instant};
 
@@ -26,7 +29,7 @@ pub(super) struct Activity {
 }
 
 impl Activity {
-    /// Records a call. Returns whether it is the first of its kind that counts.
+    /// Records a call. Returns whether its kind is greater than that of every earlier one.
     #[inline]
     pub(super) fn record(&mut self, kind: Calls) -> bool {
         let is_new = kind > self.calls;
@@ -40,6 +43,7 @@ impl Activity {
         self.calls == Calls::Waiting
     }
 
+    /// Whether a publication has asked for the key within `ACTIVE_FOR`.
     #[inline]
     pub(super) fn is_sealing(&self, now: Instant) -> bool {
         self.sealed_at

@@ -1,4 +1,15 @@
-//! One joined group: its keys, and the lanes that wait for them.
+//! One joined group: its keys, and the readers that wait for them.
+//!
+//! The keyring holds the rotating keys and decides when to request one. `JoinedGroup` adds what a
+//! client needs around it: `pulls` fetches keys from distributors, `archive` keeps *ranges* of old
+//! keys for history, and `upkeep` decides when to check for new keys and when to *rest*, which
+//! means to stop refreshing them.
+//!
+//! If a fact's key is on its way, its lane (the reader's queue for that publisher and topic) is
+//! noted in `waiting`. `update` returns all those lanes after a success or a failure, so that each
+//! tries again and gets the key or an `UnopenedReason`. A publication does not wait here. It is
+//! refused with `GroupPending` while a key or a check is outstanding, and with the keyring's reason
+//! after a failure. `poll_report` supplies the `Action::Keys` after which the driver can retry.
 
 mod upkeep;
 
@@ -237,6 +248,7 @@ impl JoinedGroup {
         self.pulls.start(now, Wish { procedure, which });
     }
 
+    /// Whether a request has failed since the lanes were last woken.
     pub(super) fn has_new_failure(&self) -> bool {
         self.keyring.stats().failures > self.seen_failures
     }
@@ -299,6 +311,7 @@ impl JoinedGroup {
         Some(keys)
     }
 
+    /// Takes the waiting lanes, which the coordinator must wake.
     pub(super) fn update(&mut self, group: GroupId, failure: Option<&'static str>) -> KeyUpdate {
         self.seen_failures = self.keyring.stats().failures;
         KeyUpdate {

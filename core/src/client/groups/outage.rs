@@ -1,10 +1,16 @@
 //! Times the requests to a failing distributor while a fact or a publication waits for it.
+//!
+//! The keyring's own backoff grows too long for a waiting reader or publisher. Each time one of
+//! them meets a temporary failure, it calls `retry_soon`. At most one retry is scheduled, with a
+//! jittered backoff up to `LONGEST_RETRY`, and these retries stop when nothing asks for another.
+//! `Outage` never gives up by itself. It records when the failures began, from which
+//! `Groups::wait_out` decides whether a reader still waits.
 
 use crate::base::rng::Rng;
 use crate::rules::patience::{LONGEST_RETRY, PullRetries};
 use crate::{Duration, Instant};
 
-/// The longest time between two requests while the clock is wrong, so that they cannot succeed.
+/// The longest time between two requests while the clock is wrong. They cannot succeed then.
 const LONGEST_WITH_WRONG_CLOCK: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]

@@ -1,4 +1,8 @@
 //! The methods of `Groups` for the groups whose keys the client fetches itself.
+//!
+//! Such a fetch is a *pull*, and each group's `Pulls` decides its steps. The coordinator takes them
+//! from `poll_task`, builds their lookups and calls with `query` and `call`, and passes the result
+//! to the group's keyring with `finish_pull`.
 
 use super::activity::Calls;
 use super::pulls::{Lookup, Pulls, Reply, Task, Wish};
@@ -12,7 +16,8 @@ use crate::record::{Found, Query};
 use crate::{GroupId, NodeId, Now, RealmId};
 
 impl Groups {
-    /// Lets the joined groups be quiet, except those that have seen a non-blocking call.
+    /// Declares that publications can wait for their keys, so that idle groups need not refresh
+    /// them. This has no effect on a group that has seen a non-blocking call.
     pub(crate) fn expect_waiting_calls(&mut self) {
         for (_, joined) in self.joined.iter_mut() {
             joined.activity.record(Calls::Waiting);

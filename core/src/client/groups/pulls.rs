@@ -1,10 +1,15 @@
 //! Fetches a group's keys from its distributors (WIRE.md section 13.4).
 //!
-//! A *pull* serves one request of the keyring. It calls the distributors in turn, and each call is
-//! an *attempt*. The member confirms a distributor beside the call, and holds the reply until then.
+//! A *pull* serves one request of the keyring. It searches for the distributors unless it remembers
+//! them, and calls them in turn. Each call is an *attempt*, and the called node is its *target*.
+//! During the call, the member *confirms* by a lookup that the target is still a distributor, and
+//! it uses no reply before that. The coordinator takes the lookups and calls from `poll_task`.
 //!
-//! Each step of a pull has its own timeout. When that passes, the pull fails, but its attempts stay
-//! open. The first answer then ends all attempts for the same keys.
+//! A pull moves on from a target that is unreachable, or silent for `FAIL_OVER_AFTER`. It fails
+//! with `NoDistributor` when no target is left or a step times out, and the keyring gets that
+//! result. A timeout while a link is up doubles the time for the next pull, up to `LONGEST_STEP`.
+//! The attempts of a failed pull stay open as *late* ones, because a busy distributor may still
+//! answer. The first answer ends all attempts for the same keys.
 
 mod attempts;
 mod distributors;
@@ -282,6 +287,8 @@ impl Pulls {
         }
     }
 
+    /// Applies a reply that can be trusted. Keys or a lasting refusal end all attempts for its
+    /// wish.
     fn accept(&mut self, attempt: Attempt, reply: Reply) {
         let wish = attempt.wish;
         match reply {
@@ -291,6 +298,7 @@ impl Pulls {
                     pull.repeat(attempt.target);
                 }
             }
+            // The attempt's pull has already failed, and a newer pull must not fail with it.
             Err(reason) if reason.is_passing() && attempt.is_late => {}
             Err(reason) if reason.is_passing() => {
                 self.distributors.doubt();

@@ -1,4 +1,8 @@
 //! The requests for keys that the driver has yet to answer, by the id that its answer names.
+//!
+//! `Groups` adds one for each `Action::Ask` about a group whose keys the driver supplies. It
+//! removes the request at its answer or its deadline, or when the client leaves the group. A later
+//! answer finds no request, and the driver gets `Misuse::DeadHandle`.
 
 use crate::base::id::Asked;
 use crate::collections::arena::{Arena, inner_handle};

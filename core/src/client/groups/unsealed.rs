@@ -1,4 +1,9 @@
 //! The latest facts that were refused for lack of a seal.
+//!
+//! If a group requires encryption, the client discards its unsealed facts without a notice. It
+//! lists their numbers in `ClientStatus::refused_in_clear`, so that an application can tell these
+//! refusals from losses. Consecutive numbers share a span, and the oldest span is forgotten when
+//! there are more than `CLEAR_SPANS`. Anycasts are not listed.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

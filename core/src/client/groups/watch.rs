@@ -3,11 +3,16 @@
 //! Either changes the version of the distributor's advertisement. A check looks up that record at
 //! the stations, which costs the distributor nothing, and pulls the current key after a change.
 //! A member checks on a timer, or only when it seals (see `activity`).
+//!
+//! A check counts for `CHECK_EVERY`. If the last one is older and publications can wait, they are
+//! held back during the next check, so that they do not use a replaced key. That wait ends after
+//! `PULL_PATIENCE`, and a failed check counts like a successful one. An unreachable distributor
+//! therefore does not stop a publisher whose key is still valid.
 
 use crate::keyring::PULL_PATIENCE;
 use crate::{Duration, Instant};
 
-/// Leaves the timeout of one pull before a minute has passed.
+/// The interval between checks. A check and the pull that follows it fit into a minute.
 const CHECK_EVERY: Duration = Duration::from_secs(45);
 /// A publication starts a check this early, so that a busy publisher never waits for one.
 const LEAD: Duration = Duration::from_secs(5);
@@ -49,7 +54,7 @@ impl DistributorWatch {
         self.short_wait.is_some()
     }
 
-    /// Makes the last check count no longer.
+    /// Marks the last check as stale.
     pub(super) fn outdate(&mut self) {
         self.stale_at = Instant::ORIGIN;
     }
@@ -60,7 +65,7 @@ impl DistributorWatch {
         self.stale_at <= now.saturating_add(LEAD) && !self.is_running()
     }
 
-    /// Starts a check. If it `may_hold` publications, it does so unless the last one still counts.
+    /// Starts a check. With `may_hold`, publications wait for it if the last check is stale.
     pub(super) fn begin(&mut self, now: Instant, may_hold: bool) {
         self.check_at = None;
         if may_hold && self.stale_at <= now {

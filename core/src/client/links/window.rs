@@ -1,6 +1,13 @@
 //! The unanswered publications of one link, and the deadline for the oldest.
 //!
-//! A station handles publications in order, so each is timed from when it becomes the oldest.
+//! The window maps a station's answers to tickets, and detects a station that keeps its link alive
+//! but does not answer publications. A station handles publications in order, so each is timed from
+//! when it becomes the oldest, and a long backlog alone causes no timeout.
+//!
+//! After `OVERDUE_AFTER`, the client prefers other links. After `station_timeout`, the link must
+//! end, unless it is slow but advancing, or the station may be waiting for a subscriber. The rate
+//! of answers also sizes the next *run*, which is a frame with several publications. `Publishing`
+//! limits the number of entries.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

@@ -1,4 +1,12 @@
 //! Follows the records from the realm key to the answer of a query.
+//!
+//! The realm key signs memberships, terms and each organisation's *directory*, which names the
+//! organisation's key. That key signs *delegations* to nodes, and a delegated distributor signs its
+//! own *advertisement*. `Chain` keeps no state: it evaluates a query against the records fetched so
+//! far, and returns `Halt::Fetch` if it needs more. `Records` fetches those and asks again.
+//!
+//! Stations are not trusted, so `Evidence` takes only records that verify and belong under the
+//! requested key. The lack of a valid record is a denial only if every asked station has answered.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -126,6 +134,7 @@ impl Chain<'_> {
                 .into_iter()
                 .chain(member.records.values().cloned())
                 .collect()),
+            // Without a valid term, the membership alone decides.
             Err(RecordError::Denied(_)) => valid(member),
             Err(failure) => valid(member).or(Err(failure)),
         }

@@ -1,4 +1,13 @@
-//! The frames that a station sends about a subscription.
+//! Handles the frames that a station sends about a subscription.
+//!
+//! `subscribed` makes the link a *carrier* of the subscription. Each event then advances the
+//! carrier's position, and `progress` its *level*: the time up to which everything that the station
+//! accepted has been received. `Continuity` keeps both, and decides on the readers' notices.
+//!
+//! If a station skips publications, or replays fewer than it announced, the readers get a `Gap`
+//! unless another station covers the loss. A refusal ends the request and schedules a retry. A
+//! handler returns `None` for a frame that does not fit the state of its request, and the
+//! coordinator only counts such a frame.
 
 use super::{Sender, Timer, Upstream, UpstreamEvent, UpstreamRefusal, offset};
 use crate::base::time::{Duration, Now, WallMs};
@@ -72,8 +81,9 @@ impl Upstream {
         let starts_at_level = replays_since.is_some()
             && accepted.resume == Resume::None
             && continuity.latest_level(now, Some(&accepted.mesh)).is_some();
-        // That level, and the position of another station of a backbone, lie beyond what earlier
-        // checkpoints cover.
+        // A stream that starts at its mesh's level, or at the position of another station of a
+        // backbone, starts beyond what earlier checkpoints cover. The readers do not get that
+        // start.
         let starts_ahead = starts_at_level || predecessor.is_some();
         let meshes = &mut subscription.meshes;
         let previous = meshes
@@ -115,6 +125,7 @@ impl Upstream {
         Some(())
     }
 
+    /// Ends a refused request, and schedules the next one on that link.
     pub(super) fn handle_refused(
         &mut self,
         now: Now,
@@ -215,8 +226,8 @@ impl Upstream {
         Some(())
     }
 
-    /// Moves a link's position past an event, whatever becomes of its publication. Returns `None`
-    /// if the station has not accepted the subscription.
+    /// Moves a link's position past an event, even if its publication is rejected later. Returns
+    /// `None` if the station has not accepted the subscription.
     #[inline]
     pub(crate) fn handle_event(
         &mut self,
@@ -281,6 +292,7 @@ impl Upstream {
         }
     }
 
+    /// Announces to the readers that a replay continues or has ended, after a position has moved.
     #[inline]
     fn advanced(&mut self, now: Now, id: UpstreamId, link: LinkId, advance: Advance) {
         if advance != Advance::Live
@@ -299,7 +311,8 @@ impl Upstream {
         }
     }
 
-    /// A station has sent all that it counted. Without history, that may be all that it had.
+    /// Handles the end of the events that a station announced in `subscribed`. That completes the
+    /// replay, except for history and for a paced replay that can exceed its count.
     fn handle_count_reached(&mut self, now: Now, id: UpstreamId, link: LinkId, resume: Resume) {
         let request = self
             .subscriptions
@@ -314,7 +327,8 @@ impl Upstream {
         }
     }
 
-    /// A station has sent what it had when it was asked, or with `is_caught_up` all that it has.
+    /// Records that a station has sent everything that it had at the time of the request. With
+    /// `is_caught_up`, it has also sent everything that has arrived since.
     fn handle_replayed(
         &mut self,
         now: Now,

@@ -1,8 +1,14 @@
 //! Decides what a subscription that asks for history requests from each station (WIRE.md 9.11).
 //!
-//! Only the lanes recognise copies of expired publications, and a long replay can evict sequences.
-//! One station at a time therefore replays such publications. The others wait, and then continue
-//! from the level that their mesh has reached.
+//! The duplicate table does not hold expired publications. A reader recognises their copies only by
+//! sequence number, and a long replay can make it forget sequences. One station at a time therefore
+//! replays such publications. The others wait, and then continue from their mesh's *level*, the
+//! time up to which everything has been received. If the replaying link ends, a waiting one takes
+//! over. The reader gets `CaughtUp` once, when every mesh that was asked has sent its history and
+//! no replay is running.
+//!
+//! If a station does not keep the realm, it gets a plain subscription where that can serve the
+//! reader. Otherwise the reader learns of the refusal `NotKept`.
 
 use super::{Target, Timer, Upstream, UpstreamEvent, UpstreamSubscription};
 use crate::api::request::Start;
@@ -57,8 +63,9 @@ pub(super) struct HistoryPlan {
     /// Where a mesh starts that has not carried the subscription.
     start: Start,
     progress: Progress,
-    /// The meshes that have sent their history, until the reader is told.
+    /// The meshes that have sent their history. It is emptied when the history is complete.
     served: BTreeSet<MeshId>,
+    /// The links that wait for another station's replay to finish.
     waiting: BTreeMap<LinkId, MeshId>,
     /// The links whose stations do not keep the realm.
     not_kept: BTreeSet<LinkId>,
@@ -87,6 +94,7 @@ impl HistoryPlan {
         self.progress == Progress::Reading
     }
 
+    /// Notes the end of a replay. Last values are needed once, so later requests omit them.
     pub(super) fn handle_replayed(&mut self) {
         if self.wants_last_values() {
             self.start = Start::Now;
@@ -107,6 +115,7 @@ impl UpstreamSubscription {
             .is_some_and(|end| end.saturating_add(MAX_STORED_LATE_MS) <= time)
     }
 
+    /// Chooses what to request from a station, and notes its link if it has to wait.
     pub(super) fn decide(&mut self, now: Now, to: &Target) -> Decision {
         let Some(plan) = &mut self.history else {
             return Decision::Plain;
@@ -218,6 +227,7 @@ impl Upstream {
         subscription.scope
     }
 
+    /// Records that `CaughtUp` is in the reader's queue.
     pub(crate) fn handle_told(&mut self, id: UpstreamId) {
         let subscription = self.subscriptions.get_mut(id);
         if let Some(plan) = subscription.and_then(|s| s.history.as_mut()) {

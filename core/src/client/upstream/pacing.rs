@@ -1,4 +1,14 @@
 //! The credit that a subscription grants to each of its stations.
+//!
+//! Credit limits the events and bytes that a station may send, so that a slow reader's backlog
+//! stays at the station and does not block the link. The coordinator computes the readers' `Room`,
+//! and calls `renew` for each *watched* subscription: one that uses credit or is about to report
+//! `CaughtUp`. To save frames, `renew` grants only when a station gains half a window, or on the
+//! `TICK` timer. It grants nothing while the readers have no room.
+//!
+//! A station that has used up its credit is *starved*. It may hold a missing fact, so the readers
+//! suspend their gap timers as during a replay. A station that sends beyond its credit no longer
+//! counts as paced, and its link pauses when the reader's queue is full.
 
 use super::frames::REPLAY_HEARTBEAT;
 use super::{Timer, Upstream, UpstreamSubscription};
@@ -81,7 +91,7 @@ impl UpstreamSubscription {
         self.history.as_ref().is_some_and(|plan| plan.is_due())
     }
 
-    /// Returns whether the state has changed.
+    /// Recomputes whether a station has used up its credit, and returns whether that has changed.
     pub(super) fn update_starved(&mut self) -> bool {
         let is_starved =
             !self.is_finishing() && self.requests.values().any(|request| request.is_starved());
@@ -195,7 +205,8 @@ impl Upstream {
         if !is_watched {
             self.watched.remove(&id);
         }
-        // The gap timers must not resume in the past. The next input or tick resumes them.
+        // After `Taken`, the client's clock may be old, so the gap timers would resume in the past.
+        // The next input or tick resumes them instead.
         if cause == Renewal::Taken && subscription.pacing.is_starved {
             return;
         }

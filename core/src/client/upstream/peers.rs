@@ -2,6 +2,10 @@
 //!
 //! Each station names the peers whose publications it may lack. A peer's part is outstanding for
 //! the subscription unless another of its stations is that peer, or has that part.
+//!
+//! A history without that part would be incomplete, so `has_served` holds `CaughtUp` back until it
+//! has arrived. The wait has no timeout here. After `LASTING`, the readers get an `Outstanding`
+//! notice, which repeats while `CaughtUp` waits, so that the application can decide to give up.
 
 use alloc::vec::Vec;
 
@@ -44,7 +48,8 @@ impl Request {
 }
 
 impl UpstreamSubscription {
-    /// The peers that a request names, and for which no request that `counts` stands in.
+    /// The peers that `request` names as outstanding, and whose part no other station supplies.
+    /// `counts` selects the requests that may supply one.
     fn lacks<'a>(
         &'a self,
         request: &'a Request,

@@ -1,4 +1,14 @@
 //! One subscription on one link, and the frame that requests it.
+//!
+//! A link has at most one `Request` for a subscription. It is pending until the station accepts it,
+//! may then replay, and is removed at a refusal or with its link. `frames.rs` makes the changes
+//! that the station's frames cause. The request resumes from the station's saved position, or on a
+//! backbone from that of another station. If the station supports credit, the request uses it for a
+//! replay, for history and for a reader that withholds credit.
+//!
+//! If a station cannot supply the history or the tallies that the reader needs, the client sends
+//! nothing and treats that as the station's refusal. If a request gets no answer in time,
+//! `Timer::Answer` ends its link.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -24,7 +34,7 @@ pub(super) struct Request {
     pub(super) wait: Wait,
     pub(super) station: NodeId,
     pub(super) mesh: [u8; 32],
-    /// The peers that the station has named as outstanding. `None` if it names none ever.
+    /// The peers that the station has named as outstanding. `None` if it lacks that capability.
     pub(super) outstanding: Option<Vec<NodeId>>,
     /// The mesh id of the station, if it is on a backbone.
     pub(super) backbone: Option<[u8; 32]>,
@@ -43,7 +53,7 @@ pub(super) struct Request {
     pub(super) is_replayed: bool,
     /// Whether it has skipped publications that another station is to bring.
     pub(super) has_skipped: bool,
-    /// Whether it has once had nothing more to send.
+    /// Whether the station has sent `caught_up`, which means that it had nothing more to send.
     pub(super) is_caught_up: bool,
 }
 

@@ -1,4 +1,8 @@
 //! What an upstream subscription needs to know about a station.
+//!
+//! `Upstream` has no access to the links. The coordinator therefore copies a station's identity,
+//! clock and capabilities from its connection, for each request and for each frame that it passes
+//! on.
 
 use crate::base::time::Now;
 use crate::link::Peer;

@@ -1,4 +1,14 @@
 //! Decides when a member that pulls its keys checks its distributor, retries, and rests.
+//!
+//! A distributor can replace its keys before they expire, and a publisher must then stop sealing
+//! with the old ones. A *check* looks up the distributors' advertisements, and pulls (fetches) the
+//! current key if they have changed. If the group is *pinned* to one distributor, the check is
+//! simply a pull. A member checks on a timer, or before a publication if its publications can wait.
+//! In the second case it also *rests* while it neither reads nor publishes: its keyring then
+//! requests nothing.
+//!
+//! A failed check ends like any other, so the member continues with the keys that it has. A new
+//! link or a jump of the clock brings the retries forward, because their cause may be gone.
 
 use super::JoinedGroup;
 use crate::client::groups::activity::Calls;
@@ -30,7 +40,8 @@ impl JoinedGroup {
         if waits {
             self.activity.record(Calls::Waiting);
         }
-        // The first non-blocking call of a quiet member needs the check as well.
+        // Decide before recording a non-blocking call. Until the first such call, no timer has
+        // checked the distributor, so that call needs the check too.
         let checks = self.activity.can_wait() && client.has_link && self.watch.is_wanted(now.mono);
         if checks {
             self.begin_check(now, client);

@@ -1,4 +1,12 @@
-//! The open calls to distributors. A call outlives its pull, because it may still be in a queue.
+//! The open calls by which a member asks distributors for a group's keys.
+//!
+//! Each call is an *attempt* of a *pull*, which is one request for keys. When a pull fails, its
+//! calls may still be in a busy distributor's queue, and starting again would lose their place.
+//! They therefore stay open as *late* attempts, whose answers still count.
+//!
+//! An attempt is cancelled after `MAX_TIMEOUT`, and the oldest late ones are cancelled when there
+//! are more than `MAX_LATE`. Every cancelled attempt appears in `poll_cancelled`, so that the
+//! coordinator frees its call too.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -70,7 +78,7 @@ pub(super) struct Attempt {
     pub(super) target: Advertised,
     /// The advertisements at its start. The answer is at least as new as they are.
     pub(super) advertised: Vec<Advertised>,
-    /// An earlier confirmation of the target does not count.
+    /// The reply counts only if the target was confirmed as a distributor at this time or later.
     pub(super) confirm_since: Instant,
     /// Whether its pull has failed.
     pub(super) is_late: bool,

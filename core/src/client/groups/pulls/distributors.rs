@@ -3,6 +3,12 @@
 //! A *search* finds the advertisements. They say whom to call, but prove nothing, because the
 //! records that they carry may have been withdrawn. A *confirmation* therefore looks up the
 //! directory and one distributor's delegation.
+//!
+//! The pulls (key requests) of a group share these results, so only one search runs at a time, and
+//! one confirmation for each node. A failed search yields no targets. If the records deny a node,
+//! `Finding::Denied` makes the pulls discard its replies. If a confirmation gets no answer,
+//! `confirm` may repeat it after a backoff. A distributor that the application has *pinned* is
+//! trusted without lookups.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

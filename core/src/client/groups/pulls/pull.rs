@@ -1,4 +1,10 @@
 //! One request for keys: the distributors that it has yet to try, and its deadlines.
+//!
+//! `Pulls` drives each `Pull` through the steps in `Stage`. Every completed step restarts the
+//! timeout, so that a pull succeeds on a slow link, but no pull lasts beyond `MAX_TIMEOUT`. A
+//! *target* is a distributor with one version of its advertisement. The pull tries each target
+//! once, unless `retry_later` or `repeat` puts it back. At `waits_until` it may try the next one,
+//! and at `deadline`, `Pulls` fails it with `NoDistributor`.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -22,6 +28,7 @@ pub(crate) struct Wish {
 }
 
 impl Wish {
+    /// How old a list of distributors may be for this pull to use it without a search.
     pub(super) fn trust(self) -> Trust {
         match (self.procedure, self.which) {
             (Procedure::History, _) => Trust::Recent,
@@ -44,6 +51,7 @@ pub(crate) enum Stage {
     Keys,
 }
 
+/// The state of the one search for distributors that a pull may start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Search {
     NotYet,
@@ -88,7 +96,8 @@ impl Pull {
         }
     }
 
-    /// The earliest confirmation that counts. Old keys never seal, so they need no new one.
+    /// The earliest time at which a lookup may have confirmed a target as a distributor. Keys for
+    /// history never seal anything, so a confirmation from before the pull is enough for them.
     pub(super) fn confirm_since(&self) -> Instant {
         match self.wish.procedure {
             Procedure::Keys => self.started_at,
