@@ -21,6 +21,11 @@
 //! | `Rotation` | the anycast pointers of each topic |
 //! | `DeadLetters` | input that reached nobody |
 //! | `Reports` | diagnostics for the operator |
+//!
+//! A *peer* is another station of the mesh, and a *cursor* is the station's state for one
+//! subscription. A *run id* names one unbroken series of offsets, such as those of a realm or of
+//! the feed to a peer. A position is valid only under its run id. A *run frame* is unrelated: it
+//! packs several `publish`, `published` or `event` frames into one.
 
 mod config;
 mod coordinator;

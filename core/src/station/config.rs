@@ -1,4 +1,7 @@
 //! The configuration of a [`crate::Station`] and its validation.
+//!
+//! `StationConfig` only collects settings. Its `build` checks them together and returns the
+//! `ValidStationConfig` that a station needs, so the parts can rely on the ranges checked here.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};

@@ -1,7 +1,14 @@
 //! Who holds the subscriptions of a crowded filter, so that one user cannot shut the others out.
 //!
-//! A *user* is a node, or all holders of passes that have the same inviter and name. A page draws a
-//! new key for each node that it opens, so only that name connects the readers that it has leaked.
+//! A filter has at most `subscribers_per_topic` subscriptions. Once it has `threshold` of them, it
+//! is *crowded*, and each one is charged to its user. When the filter is full, `giving_way` chooses
+//! a subscription of a much larger user, which the station withdraws in favour of the new one. If
+//! there is no such user, the station refuses the new one. Either subscriber gets
+//! `too_many_subscriptions`.
+//!
+//! A *user* is a node, or all holders of passes that have the same inviter and name. A web page
+//! draws a new key for each node that it opens. If it fails to close them, only the name in their
+//! passes shows that they belong together.
 
 use alloc::collections::BTreeMap;
 

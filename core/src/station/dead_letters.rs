@@ -1,4 +1,9 @@
 //! A bounded record of the input that a station could pass to nobody.
+//!
+//! Dead letters help an operator to find a wrong topic or a missing subscriber. The driver polls
+//! them, and the station never delivers them again. A full queue discards its oldest letter, and
+//! the sweep discards those older than `RETENTION`. Counters record every letter and every discard.
+//! With a capacity of 0, letters are only counted.
 
 use alloc::collections::VecDeque;
 use alloc::string::String;

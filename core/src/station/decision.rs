@@ -1,7 +1,7 @@
-//! The moment at which a station accepts or refuses a publication.
+//! Shows the simulator the moment at which a station accepts or refuses a publication.
 //!
-//! The wire does not show it. The station may park the publication first, and its answer may be
-//! delayed or lost.
+//! The wire does not show that moment. The station may park the publication first, and its answer
+//! may be delayed or lost.
 
 use alloc::vec::Vec;
 

@@ -1,11 +1,19 @@
 //! Recognises publications that the station has already admitted.
 //!
-//! An entry normally stays until its publication expires. It is evicted early if its sequence
-//! number still keeps copies out:
+//! Copies are normal, because publishers resend, and because they send to several stations of a
+//! mesh. The table has an entry for each admitted publication, found by its signature or its hash.
+//! The entry also holds the number of subscribers, so that the station can answer a copy as it
+//! answered the original. Only a verified publication changes the table.
+//!
+//! An entry normally stays until its publication expires. It is evicted early only if the range of
+//! admitted numbers of its sequence still keeps copies out:
 //!
 //! - Above a quarter of its capacity, the table evicts entries that lie far behind in their
 //!   sequence. Fast streams therefore never fill it.
 //! - A full table also evicts entries in a contiguous range of numbers.
+//!
+//! If no entry can be evicted, or if a publication's own entry may have been, the station refuses
+//! the publication as `dedup_full`. It makes an exception for the entries of a peer's kept log.
 
 use alloc::string::String;
 use core::num::NonZeroU64;

@@ -2,6 +2,13 @@
 //!
 //! A station cannot sign a publication again. It therefore *turns back* a batch-signed publication
 //! that such a reader wants, and the publisher returns it with a single signature.
+//!
+//! A filter has a *need* while it has such a reader, and for `LINGER` afterwards, so that the
+//! reader can resume. If more than `limits.topics` needs linger, the oldest ends early. The station
+//! passes each change on to its peers. If a peer still forwards a batch-signed publication, it
+//! cannot be turned back, and the reader must skip it. Up to `limits.ring_items` of those are
+//! remembered as *missed*, so that a singly signed copy is delivered instead of being dropped as a
+//! duplicate.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 

@@ -1,16 +1,21 @@
 //! Flow control: which publishers wait, for what, and for how long.
 //!
-//! A queue is the ring of a topic or the feed of a peer. Its publishers slow down to the pace of
-//! its slowest live reader in two steps:
+//! A *queue* is the ring of a topic or the feed of a peer. It overwrites its oldest publications,
+//! so a fast publisher could make a reader lose some. Publishers therefore slow down to the pace of
+//! the slowest live reader in two steps:
 //!
 //! 1. While a reader is more than half a ring behind, answers are *delayed*. Publishers then stop
 //!    when their windows are full.
 //! 2. The windows together can exceed the ring. A publication that would overwrite an unsent one
 //!    is therefore *deferred*.
 //!
-//! Both steps are limited. If a reader stalls, the queue is exempt for a while, and that reader
-//! receives `skipped`. [`Wait`] lists everything else that a publication can wait for. A waiting
-//! publication is parked, or it stays in the read buffer of its link.
+//! Both steps have time limits, which `patience` lists. If a reader stalls, the queue is *exempt*
+//! from them for a while. The operator then gets a warning, and that reader learns what it has
+//! lost.
+//!
+//! [`Wait`] lists everything else that a publication can wait for, and each link has at most one
+//! wait. A waiting publication is *parked* here, or it stays in the read buffer of its link. `Flow`
+//! sends nothing itself: it returns the links to retry and the answers to send.
 
 mod congestion;
 mod fences;

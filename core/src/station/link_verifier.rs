@@ -1,4 +1,9 @@
 //! Verifies the signatures in a link's read buffer without access to the station.
+//!
+//! Signatures are expensive to check, and this lets a driver check them outside the station's lock.
+//! The verifier keeps a copy of each valid publication, and the station skips its own check only
+//! for exactly those bytes. The verifier refuses nothing. It stops at `MAX_BYTES` or at the first
+//! publication that it cannot verify, and leaves the rest to the station.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;

@@ -1,4 +1,14 @@
 //! The links of a station: their connections, their output queues and the driver's actions.
+//!
+//! `Connections`, which the client uses too, handles handshakes, framing and keepalive. `Links`
+//! adds what a station knows about each link: its subscriptions, its unanswered publications, and
+//! what it has to send. Answers go first, then queued anycast, then events. Other events are not
+//! queued here, but read from their log or feed when the driver can write. A `Ready` action
+//! announces new output.
+//!
+//! At a link's limit on publications, subscriptions or anycast, a check returns a `Rejection`, and
+//! the link stays up. A timeout, or a request id that does not increase, gives a `LinkError`. The
+//! station then ends the link, and `stop` returns the diagnosis for the operator.
 
 mod read_budget;
 

@@ -1,6 +1,8 @@
-//! The other stations of the mesh.
+//! The other stations of the mesh, called *peers*.
 //!
-//! Each [`Peer`] has two parts per direction:
+//! A station *claims* its subscribers' filters at every peer. The peer sends the matching
+//! publications of its own nodes in a *feed*, so a publication makes one hop. Each [`Peer`] has two
+//! parts per direction:
 //!
 //! | Direction | Interest | Publications |
 //! |---|---|---|
@@ -8,6 +10,12 @@
 //! | to this station's subscribers | `announcer` | `reader` |
 //!
 //! Kept realms bypass the feeds, through the peer's `exchange`.
+//!
+//! `Mesh` dials the peers, and uses one link to each. If both stations dial at once, the link of
+//! the lower id wins. Any other second link from a peer waits as a *rival* until the first proves
+//! dead or alive. After an outage, the mesh dials again and the feed resumes. What it cannot replay
+//! becomes a *hole*, which subscribers see as a gap. A peer's *horizon* is the time up to which it
+//! has caused no unreported loss.
 //!
 //! Inputs queue [`MeshEvent`]s, which the station drains before it handles anything else.
 

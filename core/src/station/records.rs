@@ -1,7 +1,15 @@
 //! The station's record store, and the access of nodes that depends on it.
 //!
+//! Records are signed statements about membership. The station verifies them, holds them in
+//! `table`, answers lookups, and passes them to its peers (`sharing`) and to the driver
+//! (`storage`). `access` decides from them and from the operator's rules who may publish and
+//! subscribe. A *holder*, which is a link that has shown a pass, is judged by that pass instead.
+//!
 //! An accepted record takes effect at once, so a slow or broken disk cannot delay a revocation.
-//! Only the acknowledgement waits for storage.
+//! Only the acknowledgement waits for storage. A submitter gets a refusal if its record is invalid
+//! or superseded, if it exceeds `RATE_LIMIT`, or if the table or the queue of writes is full. While
+//! the store is not `available`, it may lack a revocation. It then refuses lookups and admits no
+//! further members, with reasons that make nodes try again.
 
 mod access;
 mod admission;

@@ -1,5 +1,12 @@
-//! Anycast through the driver: publications on their way to a station, and the filters that attract
-//! them here.
+//! Anycast on a backbone, where the driver carries each publication to a station with a subscriber.
+//!
+//! Stations on a backbone have no links to each other, and their shared log would deliver to all of
+//! them. The relay therefore tells the driver which filters have subscribers here, and hands it the
+//! anycast publications of this station's nodes. It keeps each one until the driver reports a
+//! result, with which the station answers the publisher.
+//!
+//! The relay has no timer, so the driver must also report when no station has answered. At
+//! `MAX_UNANSWERED` publications or beyond `max_bytes`, the links of further publishers pause.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 

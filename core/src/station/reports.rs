@@ -1,4 +1,11 @@
 //! Rate-limited diagnostics for the operator of a station.
+//!
+//! A faulty node can cause an error with every frame, which must not flood the operator's log.
+//! `Diagnostics` therefore reports the first occurrence of a code at once, and then one count for
+//! each window of time. `Reports` queues those for the driver, and remembers which node and topic
+//! caused the latest occurrence. If the driver does not poll, reports with the same code merge.
+//! Their counts add up, but only the latest reason remains. All limits share the code `NearLimit`,
+//! so warnings about different limits take turns, one in each window.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;

@@ -1,8 +1,12 @@
-//! The two anycast pointers of each topic.
+//! Remembers, for each topic, which candidate is next in turn for an anycast publication.
 //!
-//! Anycasts from nodes rotate over local subscriptions and peers. Anycasts from peers rotate over
-//! the local subscriptions only. A shared pointer would wrap at the shorter list, so the longer
-//! rotation might never reach the peers.
+//! A topic has two *pointers*, which are indexes into its list of candidates. Anycasts from nodes
+//! rotate over local subscriptions and peers. Anycasts from peers rotate over the local
+//! subscriptions only. A shared pointer would wrap at the shorter list, so the longer rotation
+//! might never reach the peers.
+//!
+//! At its limit, the table forgets an arbitrary topic. That only disturbs the order of that topic's
+//! turns, so it is not reported.
 
 use alloc::collections::BTreeMap;
 

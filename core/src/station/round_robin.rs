@@ -1,4 +1,8 @@
 //! The order in which the subscriptions of one link send their frames.
+//!
+//! `poll_transmit` lets the first subscription write, and then moves it to the back or removes it,
+//! so a long replay cannot starve the others. `Cursor::queued` keeps a subscription from being
+//! added twice.
 
 use alloc::collections::VecDeque;
 

@@ -1,4 +1,7 @@
 //! Tracks which node uses how much of a shared limit, so that the largest user gives way first.
+//!
+//! The station uses this for lingering filters and for the subscriptions of a crowded filter, among
+//! others. `Shares` only counts and sorts. Its owner enforces the limit.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 

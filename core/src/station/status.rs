@@ -1,4 +1,4 @@
-//! The snapshots that a station returns.
+//! The snapshots that a station returns for monitoring, from `status`, `realms` and `topics`.
 
 use alloc::string::String;
 use alloc::vec::Vec;

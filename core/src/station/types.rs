@@ -1,4 +1,7 @@
 //! Handles and values that the parts of a station exchange.
+//!
+//! A part never names a sibling. Where it needs one, the station passes that in behind a trait from
+//! this file: `RealmIndex`, `PeerLinks` or `SubscriberLag`.
 
 use alloc::string::String;
 use alloc::sync::Arc;

@@ -1,4 +1,10 @@
-//! How access rules and passes change and end subscriptions, and how peers compare their rules.
+//! Enforces the access decisions of `Records` on publications and on existing subscriptions.
+//!
+//! A subscription can lose its permission when the rules, a membership or a pass change. The
+//! station then *reviews* it: it checks the access again, and sends `refused` if the check fails. A
+//! *holder* is a link that has shown a pass, with which an inviter lets a node read without a
+//! membership. Peers exchange a digest of their rules, but only so that the status can show a
+//! difference.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,13 @@
-//! Chooses the one recipient of an anycast publication.
+//! Chooses the one recipient of an anycast publication, much as a NATS queue group does.
+//!
+//! The candidates are the *workers*, which are the matching subscriptions that may take anycast,
+//! and the peers that have a subscriber. They take turns, and a candidate without room is passed
+//! over. If none has room, the station refuses the publication as `queue_full`, in some cases after
+//! a short wait. An anycast from a peer goes only to a worker. On a backbone, the driver first
+//! chooses a station through the `Relay`.
+//!
+//! Calls travel as anycast too. If the target of a call is here but has no credit, the station
+//! holds the request in `flow/requests.rs` instead of refusing it.
 
 use alloc::vec::Vec;
 

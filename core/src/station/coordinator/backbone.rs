@@ -1,4 +1,9 @@
-//! The driver's side of the external logs and of the relay for anycast.
+//! The methods with which a driver connects a station to a backbone, such as NATS JetStream.
+//!
+//! The driver polls requests, carries them out, and passes the results back as events. Most events
+//! go to the external log of their realm, which returns effects for `apply`. Anycast is not stored:
+//! the `Relay` hands it to the driver, which offers it to a station through `accept_anycast` and
+//! then reports the result to the station that must answer the publisher.
 
 use alloc::vec::Vec;
 

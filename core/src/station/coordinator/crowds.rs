@@ -1,4 +1,9 @@
-//! How a crowded filter makes room for further users, and what the operator learns of it.
+//! Keeps one user from taking all the `subscribers_per_topic` places of a filter.
+//!
+//! `subscribe.rs` calls `make_room_for_subscriber` before it checks that limit, and
+//! `count_subscriber` after it has added a subscription. A *user* is a node, or all holders of
+//! passes with the same inviter and name. The part `Crowds` keeps the counts and chooses the
+//! subscription to withdraw.
 
 use super::Station;
 use crate::base::time::Now;

@@ -1,4 +1,14 @@
-//! Connects the mesh's exchange of kept logs to the logs, the subscriptions and the admission.
+//! Copies kept realms between peers: requests their logs, serves this station's, and admits
+//! entries.
+//!
+//! The feed between two peers is in memory, so a restart or a long outage leaves a gap in it. For a
+//! kept realm, each station therefore subscribes to the other's log on disk, from the position that
+//! it has stored. If the peer cannot serve that log, the station falls back to the feed and reports
+//! `not_kept`.
+//!
+//! A peer's entry is verified and deduplicated before it is appended. While the local log must
+//! first commit earlier entries, the link pauses. A refused entry is reported to the operator and
+//! to the log's `sources`, which track how much of each peer's log has arrived.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,12 @@
-//! Appends publications to their logs, serves the driver's stores, and carries out the effects.
+//! Appends publications to their logs, serves the driver's stores, and carries out the logs'
+//! effects.
+//!
+//! In memory, a topic gets a ring with the first publication that a filter wants. At
+//! `limits.topics`, the station tries to close other rings, and otherwise refuses the publication
+//! as `topics_full`. A *durable* log, on disk or on a backbone, takes every topic but can refuse at
+//! its size or a quota. It learns only later whether an entry is stored, and it cannot call the
+//! other parts. It therefore returns `Effect`s, which `apply` turns into answers, wake-ups and
+//! diagnostics.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,14 @@
-//! Connects the mesh to the other parts: membership, peers' frames and holes.
+//! Connects the mesh to the other parts: adds and removes peers, and handles their links and
+//! frames.
+//!
+//! A station *claims* its subscribers' filters at each peer, and the peer sends the matching
+//! publications in its *feed*. The station verifies and deduplicates those, and does not forward
+//! them again. A *hole* is a time for which a peer's publications may be missing, because the feed
+//! lost them or this station refused one. The affected subscribers learn of it as a gap.
+//!
+//! Inputs end with `update_mesh`. It passes changed filters to the mesh, holes to the
+//! subscriptions, and the *horizon* to the logs. That is the time up to which the feeds have no
+//! unreported loss.
 
 use alloc::vec::Vec;
 

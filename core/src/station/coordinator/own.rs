@@ -1,4 +1,8 @@
 //! Publications that the station signs itself.
+//!
+//! A program that embeds a station can publish through it without a client or a link. The station
+//! numbers and signs the publication, and passes it to `admit`. Access rules and flow control do
+//! not apply.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,7 @@
-//! Calls that inspect and pin the realms of a station.
+//! The methods with which an operator's program inspects and pins the realms of a station.
+//!
+//! A realm is normally *open* only while it has a filter, subscribed or lingering. A *pinned* realm
+//! stays open without one.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

@@ -1,4 +1,9 @@
-//! How records reach the store, the peers and the driver, and how a membership ends.
+//! Connects the record store to the links, the subscriptions and the driver's storage.
+//!
+//! Records are signed statements about membership. Nodes and peers submit them with `put_record`,
+//! nodes look them up with `find_records`, and the driver writes and restores them. After each
+//! change, `apply_records` withdraws the subscriptions that have lost their permission, and sends
+//! new records to the peers. A refused record is reported to its submitter and to the operator.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;

@@ -1,4 +1,8 @@
 //! What the operator learns about refused publications and subscriptions, and about wrong clocks.
+//!
+//! A diagnostic has a code and a reason, but does not name a node. These methods store the node,
+//! its address and its topic in `Reports`, so that the driver can add them when it logs the
+//! diagnostic.
 
 use core::net::SocketAddr;
 

@@ -1,4 +1,7 @@
-//! The status and the memory report of a station.
+//! Collects the status and the memory report of a station from its parts.
+//!
+//! A driver calls these methods for monitoring, and they change nothing. The byte counts are
+//! estimates.
 
 use alloc::vec::Vec;
 

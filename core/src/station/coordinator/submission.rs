@@ -1,4 +1,8 @@
 //! A publication on its way through the station.
+//!
+//! Publications from nodes, from peers and from the station itself all become a `Submission`, so
+//! that the steps of `publish.rs` share one lookup of the log, the ring and the *claimants*. Those
+//! are the peers that have asked for the topic. Routing then chooses a `Destination`.
 
 use alloc::vec::Vec;
 

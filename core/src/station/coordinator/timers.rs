@@ -1,4 +1,7 @@
 //! Merges the deadlines of the parts, and dispatches the ones that are due.
+//!
+//! The driver therefore needs only one timer for a station. The *sweep* frees expired entries in
+//! the tables that have no timer of their own. It stops once nothing is left to expire.
 
 use super::Station;
 use crate::api::action::Turn;

@@ -1,4 +1,10 @@
-//! Serves the subscriptions of a link in turn.
+//! Produces the output of a link when the driver can write.
+//!
+//! Apart from anycast, events are not queued for a link. A subscription with something to send is
+//! *woken*, which puts its cursor into the link's round robin. In its turn, the cursor encodes
+//! frames directly from its log. It leaves the round robin when it has nothing more, or no credit.
+//! On a peer's link, the feed goes before the cursors. Once the driver reports the write, the
+//! station retries the publishers that waited for these readers.
 
 use alloc::vec::Vec;
 

@@ -1,7 +1,14 @@
 //! When a publication waits, where it waits, and how it continues.
 //!
-//! On a link with the capability `credit`, it is parked. On any other link it stays in the read
-//! buffer, and the link pauses.
+//! `obstacle` finds the reason to wait: a slow reader that would lose a publication, a log or a
+//! relay with too much unfinished work, or an anycast without a free subscriber. The part `Flow`
+//! records the wait and limits its time. A *queue* is the ring of a topic or the feed of a peer,
+//! and a *paced* subscriber is one that grants credit.
+//!
+//! If a node's link has the capability `credit`, the station *parks* the publication: it keeps a
+//! copy and reads on, because the credit that ends the wait may arrive on the same link. Otherwise,
+//! or if the log or the relay is the obstacle, the frame stays in the read buffer and the link
+//! pauses. In both cases, a retry checks the publication again from the start.
 
 use super::Station;
 use super::submission::Submission;

@@ -1,4 +1,10 @@
 //! One queue whose readers slow publishers down: its delayed answers, and whether it has stalled.
+//!
+//! `Flow` creates a `Congestion` when a topic's ring or a peer's feed first makes a publisher wait.
+//! Answers leave it in their original order, each after at most `MAX_DELAY`. At each deadline,
+//! `Flow` asks whether the queue has *stalled*, which means that a wait has reached its time limit.
+//! If so, it releases all publishers and lets the queue overflow, so that one reader cannot block
+//! them for long.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

@@ -1,11 +1,16 @@
 //! Keeps a sequence in order while one of its publications is back at the publisher.
 //!
 //! A station sends a publication back to get a single signature (WIRE.md section 9.7), or with a
-//! passing refusal (section 9.9). It then *fences* that sequence on that link: it sends the later
-//! publications back too, until one of them returns.
+//! temporary refusal (section 9.9). Later publications are already in flight, and would overtake
+//! it. The station therefore *fences* that sequence on that link: it sends the later publications
+//! back too, until one of those that went back returns.
 //!
 //! An outbox sends several epochs of a topic together. So on a link with the capability
-//! `slow_links`, a passing refusal also fences the whole topic, in the order of epochs and numbers.
+//! `slow_links`, a temporary refusal also fences the whole topic, in the order of epochs and
+//! numbers.
+//!
+//! A fence has no timeout, but it ends with its link. At `max_per_link`, a new fence replaces an
+//! arbitrary one without a report.
 
 use alloc::collections::BTreeMap;
 

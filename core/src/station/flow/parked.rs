@@ -1,7 +1,13 @@
 //! Publications that wait while the station keeps reading their links (WIRE.md section 9.10).
 //!
-//! Each link has one *line*, and only its first publication is tried. When room appears, the lines
-//! take turns with one publication each.
+//! Pausing a link for one slow topic would also hold up its other topics and its `credit` frames.
+//! The station therefore *parks* a copy of the unanswered publication here. Each link has one
+//! *line*, and only its first publication is tried. When room appears, the lines take turns with
+//! one publication each. A new publication may overtake the line only if none of its topic is
+//! parked there.
+//!
+//! All lines share `max_bytes`. Beyond that, `push` fails and the station pauses the link after
+//! all. When a link ends, its line is dropped without answers.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -1,4 +1,8 @@
 //! How long a station lets publishers wait for a reader.
+//!
+//! These are the time limits of flow control. The station *delays* the answer to a publication that
+//! it has admitted, and *defers* a publication that it cannot admit yet. A *paced* subscriber
+//! grants credit, which shows that it is still reading, so publishers can wait longer for it.
 
 use crate::base::time::{Duration, Instant};
 

@@ -6,6 +6,11 @@
 //! The earliest deadline goes first. Both messages of a call have the same deadline, so a caller
 //! queues only once. Under a lasting overload, that order alone would spend the target's time on
 //! calls that are about to end. A request that has become *late* therefore gives way to all others.
+//!
+//! All requests share `max_bytes`. If `has_room` fails, the station refuses the request as
+//! `queue_full`. A held request that expires, or whose target unsubscribes, is dropped and counted,
+//! and its caller gets no reply. The operator learns of a backlog that lasts for
+//! `REPORTED_BACKLOG`.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;

@@ -1,4 +1,9 @@
 //! What the first unanswered publication of each link waits for.
+//!
+//! `Flow` looks a wait up by its link when the link is retried or ends, and by its cause when room
+//! appears. `Waiters` keeps both indexes in step, and orders the links of one cause by how long
+//! they have waited. A link has at most one wait, so the limit on links bounds the table. `Flow`
+//! owns the timers, and decides what happens when a wait runs out.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 

@@ -1,7 +1,13 @@
 //! The memory budget for long incoming frames, which drivers buffer until they are complete.
 //!
-//! Links receive the budget in the order in which they asked for it. A slow link may keep its share
-//! for many minutes, so while other links wait, slow frames may hold only half of the budget.
+//! Without it, every link could make the driver buffer `max_frame` bytes at once. A link reserves
+//! all of a frame beyond `FREE_BYTES` as soon as the length is known, so a frame that has its
+//! budget never waits for more. If there is no room, the link pauses. Links receive the budget in
+//! the order in which they asked for it.
+//!
+//! A slow link may keep its share for many minutes, so while other links wait, slow frames may hold
+//! only half of the budget. Beyond that, the slowest link ends with `FrameTimeout`. So does a link
+//! that holds budget and is paused for `MAX_STALL`.
 
 use alloc::collections::BTreeMap;
 

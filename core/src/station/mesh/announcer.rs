@@ -1,7 +1,14 @@
 //! Sends this station's claims to one peer, and tracks which of them the peer holds.
 //!
+//! A *claim* asks the peer to forward the publications that match a filter. Each link begins with
+//! the full set, and then carries changes in `interest` frames with rising versions. At most
+//! `WINDOW` frames are unacknowledged, and further changes are merged while they wait. The peer's
+//! `interest_ack` says which claims it has accepted. Those that it has dropped at its limit are
+//! repeated after `RETRY_INTERVAL`.
+//!
 //! A claim is *exposed* while a subscriber relies on it and the peer does not hold it. The peer
-//! retains nothing for such a claim, so every exposure ends in a hole.
+//! retains nothing for such a claim. The announcer therefore remembers when the exposure began, so
+//! that the station can report that time as a *hole*, which subscribers see as a gap.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;

@@ -1,7 +1,12 @@
 //! Finds the point in a peer's feed after which a claim gets only single signatures.
 //!
-//! An `interest_ack` overtakes the feed, so batch-signed publications can still follow it. The
-//! answer to a later `feed_sync` comes after all of them.
+//! When a subscriber cannot read batch signatures, the station asks its peers for single ones in
+//! the *claim* of that filter. A peer's `interest_ack` overtakes its feed, so batch-signed
+//! publications can still follow it. The answer to a later `feed_sync` comes after all of them.
+//!
+//! A claim stays in the barrier from the acknowledgement until that answer. Meanwhile it counts as
+//! unconfirmed, so the station holds `subscribed` back. The barrier has no timer, because
+//! `PendingAnswers` limits the subscriber's wait.
 
 use alloc::collections::BTreeSet;
 

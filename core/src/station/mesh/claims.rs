@@ -1,4 +1,12 @@
-//! The topics and filters that one peer has asked for.
+//! The *claims* of one peer: the topics and filters that it has asked this station to forward.
+//!
+//! The station looks up each publication of its own nodes here, to decide whether it goes into the
+//! peer's feed. The peer sends its full set on each link, ends that with an empty frame, and then
+//! sends changes. Old claims stay until the new set is complete, so a reconnect leaves no gap.
+//!
+//! Each frame names the version on which it builds. An old frame is ignored. A frame that builds on
+//! another version changes nothing, and the caller asks for the full set again. Claims beyond the
+//! limit are dropped, and the bitmap in the `interest_ack` tells the peer which ones.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

@@ -1,6 +1,13 @@
 //! The exchange of kept logs on one link to a peer (WIRE.md section 9.12).
 //!
-//! The station's place in a peer's log is not here, because it is committed with the entries.
+//! A station copies a peer's kept realm by subscribing to its whole history, with the highest
+//! possible credit. These subscriptions share the link with the *feed*, which carries the other
+//! realms, so each gets an id above `FEED_ID`. A frame with an id that was never requested ends the
+//! link. `Exchange` also lists the realms that the peer copies from here, so that the feed does not
+//! repeat them.
+//!
+//! Each link starts with an empty `Exchange`. The station's position in a peer's log is not here,
+//! because it is committed with the entries.
 
 use alloc::collections::BTreeSet;
 

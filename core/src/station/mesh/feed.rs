@@ -1,6 +1,14 @@
 //! The publications for one peer, retained until the peer confirms them.
 //!
-//! The publication at ring position `n` has the offset `n + 1`.
+//! The feed outlives its link, so that the peer can resume after a short outage. The publication at
+//! ring position `n` has the offset `n + 1`, and a *run id* names this series of offsets. If the
+//! peer's position is not in the series, the feed starts empty under a new run id. The peer
+//! confirms an offset with `feed_sync`. The answer is a `progress`, which follows everything that
+//! was queued before.
+//!
+//! The operator gets a warning when the unsent backlog reaches `WARN_PERCENT` of the ring. A full
+//! ring evicts its oldest publications, and one that is too long for the peer is omitted. In both
+//! cases, the peer sees the offsets jump and reports a gap to its subscribers.
 
 use alloc::vec::Vec;
 

@@ -1,7 +1,13 @@
 //! The station's position in a peer's feed, and the time up to which that feed is complete.
 //!
-//! The peer answers `feed_sync` after everything that it had admitted by then. The answer therefore
-//! proves completeness up to a time on this station's own clocks, however long the frames travel.
+//! A *feed* is the stream of publications that a peer forwards. Silence on it does not show whether
+//! anything is missing, so the reader regularly sends a `feed_sync`, one at a time. The peer
+//! answers after everything that it had admitted by then. The answer therefore proves completeness
+//! up to a time on this station's own clocks, the *horizon*, however long the frames travel.
+//!
+//! The position outlives the link, so that the next link can resume. If the offsets jump ahead, the
+//! caller reports a gap since the horizon. An offset that goes back, or an answer without a
+//! `feed_sync`, ends the link.
 
 use crate::api::error::LinkError;
 use crate::base::time::{Duration, Instant, Now};

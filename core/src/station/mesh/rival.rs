@@ -3,6 +3,10 @@
 //! It comes from a restart, from a peer that has lost the first link, or from a copy of the peer.
 //! A copy must not replace the original, because the two logs would then report each other's
 //! entries as lost. So the new link stays unread until the old one proves dead or alive.
+//!
+//! The new link, the *rival*, wins if the old one ends or is silent for `SILENCE`. It loses if the
+//! peer answers a fresh `feed_sync` on the old link, and the operator then gets `key_in_use`. If
+//! neither happens within `MAX_WAIT`, the station closes the rival, and the peer can dial again.
 
 use crate::LinkId;
 use crate::base::time::{Duration, Instant};

@@ -1,4 +1,7 @@
 //! A list of subscriptions in the order of their arrival, from which any one leaves cheaply.
+//!
+//! `Realms` keeps one for each filter. It gives every subscription a rising *arrival* number, by
+//! which the list finds it again.
 
 use alloc::vec::Vec;
 

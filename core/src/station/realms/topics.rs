@@ -1,4 +1,7 @@
 //! The topics of one realm that have a ring, by name and by prefix.
+//!
+//! `Realms` uses this index to find the ring for a publication, the rings that a new subscription
+//! reads, and those that may close when a filter ends.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};

@@ -1,4 +1,10 @@
 //! The members and delegates on whose records a station relies, and when to check each again.
+//!
+//! This cache saves a lookup of records for each publication, and lets the station notice when a
+//! silent subscriber's membership ends. An entry is valid until its records expire on either clock,
+//! and for at most `CHECK_INTERVAL_MS`. A change of those records or of the rules makes its check
+//! due at once. `pop_due` removes the entry, and `Access` inserts it again if the records still
+//! endorse the node. Otherwise the station reviews that node's subscriptions.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;

@@ -1,4 +1,4 @@
-//! The settings for records and access.
+//! The settings for records and access. `StationConfig` collects them for `Records::new`.
 
 use alloc::vec::Vec;
 

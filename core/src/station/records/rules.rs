@@ -1,4 +1,7 @@
 //! What an operator allows: the rules, their validation and their digest (WIRE.md section 12.3).
+//!
+//! The rules are plain data, which `access.rs` applies to each request. Peers compare digests, so
+//! that the operator can see whether all stations have the same rules.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};

@@ -1,7 +1,12 @@
-//! Tracks which records each peer has received.
+//! Tracks which records each peer has received, so that a revocation reaches the whole mesh.
 //!
-//! Each link has a cursor over the records' serial numbers. A new link starts at the beginning,
+//! The table gives each new record the next *serial* number, and each peer's link goes through
+//! those in order, with at most `WINDOW` records unanswered. A new link starts at the beginning,
 //! which reconciles two stores after a partition or a restart.
+//!
+//! If the peer refuses a record for a temporary reason, the station offers it again after
+//! `RETRY_INTERVAL_MS`, unless it has been replaced by then. Other refusals are final on that link.
+//! The operator learns of a refusal unless the record was merely superseded or expired.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 

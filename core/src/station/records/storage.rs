@@ -1,4 +1,11 @@
 //! Tracks the slots that the driver has yet to store, and the answers that wait for them.
+//!
+//! A *slot* holds one signer's record under one key. The queue lists slots rather than records, so
+//! repeated changes need only one write, of the latest record. The driver writes one batch at a
+//! time, and a `put_record` is acknowledged only after its slot is stored. If a write fails, the
+//! submitters get `not_stored`, and the slots are offered again after `RETRY_INTERVAL_MS`. While
+//! too much waits, the station refuses records as `unavailable`. If the driver stores no records,
+//! nothing waits.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;

@@ -1,4 +1,14 @@
 //! The records that a station holds, one per slot.
+//!
+//! A *slot* is a record's lookup key together with its signer. A record replaces the one in its
+//! slot only if it supersedes it, so replaying an old record cannot undo a revocation. The caller
+//! has verified the signatures. A record stops being valid when either clock says so, but it is
+//! removed only when both say that its retention has ended. A jump of the wall clock must first
+//! settle, so that a wrong clock does not delete a tombstone.
+//!
+//! The table never evicts a record to make room, and refuses the new one as `StoreFull` instead. A
+//! lower `Priority` reaches that point sooner, so strangers cannot take the room of a trusted
+//! realm.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 

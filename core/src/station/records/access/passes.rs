@@ -1,4 +1,10 @@
 //! What the holder of a pass may do (WIRE.md section 16.3). Everything else is refused.
+//!
+//! With a pass, a member whom the realm has made an *inviter* lets another node read. The pass
+//! counts only while it, the inviter's term and the inviter's membership are all valid. Its holder
+//! may subscribe to its own inbox for calls, and to filters that the pass, the inviter's term and
+//! the station's rules for the inviter all allow. It may publish only calls that ask a distributor
+//! for keys.
 
 use alloc::string::String;
 
