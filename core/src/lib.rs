@@ -12,26 +12,17 @@
 //! |---|---|
 //! | Send and read facts in async Rust | `tidings-tokio` |
 //! | Send and read facts in blocking Rust | `tidings-mio` |
-//! | Run a node on your own runtime or transport | `Endpoint` in `tidings-tls`, and [`manual::driver`] |
+//! | Run a node on your own runtime or transport | [`Endpoint`](manual::driver) in `tidings-tls` |
 //! | Run a node without a heap | [`embedded`] |
 //! | Run a station in your own loop | [`Station`] and [the loop below](#the-driver-loop) |
 //! | Judge the security of a deployment | [`manual::threats`] |
 //!
 //! A *driver* passes in bytes and timestamps, and carries out the resulting [`Action`]s.
 //!
-//! # Glossary
-//!
-//! - **Node**: a publisher or subscriber, identified by its key. A driver's `Node` runs a
-//!   [`Client`].
-//! - **Station**: a relay between nodes. A driver's `StationServer` runs a [`Station`].
-//! - **Link**: an authenticated connection to a station.
-//! - **Mesh**: a set of stations that carry the same publications.
-//! - **Realm**: a namespace of topics, usually named by a topic's first segment.
-//! - **Publication**: a signed message. An **event** is the frame that carries it to a subscriber.
-//! - **Fact**: a publication that was verified and delivered ([`Delivery`]).
-//! - **Epoch**: the start time of a publisher's sequence numbers. A restart begins a new epoch.
-//! - **Lane**: a subscription's ordering state for one publisher on one topic.
-//! - **Carrier**: a station that has accepted a subscription and currently serves it.
+//! A [`Client`] is the state machine of a *node*, which publishes and subscribes. A [`Station`] is
+//! that of the server which relays between nodes. The drivers wrap them as `Node` and
+//! `StationServer`. A signed message is a *publication*, and a subscriber gets it as a *fact*
+//! ([`Delivery`]). The glossary in the repository's `docs/concepts.md` explains the other terms.
 //!
 //! # Four kinds of methods
 //!
@@ -173,7 +164,7 @@
 //! | `alloc` | [`Client`], [`Station`] and growable storage |
 //! | `fast` | precomputed tables for faster signing (30 KB) |
 //! | `simd` | hashing of four publications at once in optimised builds with AVX2; implies `std` |
-//! | `aws-lc` | sealing with AWS-LC, about five times as fast; needs a C compiler, and implies `std` |
+//! | `aws-lc` | sealing with AWS-LC, about five times as fast; needs a C compiler; implies `std` |
 //! | `sim` | a simulated network and fake signatures for tests |
 //! | `aes-gcm` | decryption of payloads sealed with AES-256-GCM (scheme 1) |
 //! | `defmt` | `defmt::Format` for the events and refusals of [`embedded`] |
