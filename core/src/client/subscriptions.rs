@@ -6,6 +6,7 @@
 mod active_lane;
 mod budget;
 mod checkpoint;
+mod commits;
 mod crowding;
 mod delays;
 mod discarded;
@@ -183,7 +184,10 @@ impl Subscriptions {
     #[inline]
     pub(crate) fn mark_committed(&mut self, id: SubscriptionId) -> Result<(), Misuse> {
         let subscriber = self.subscribers.get_mut(id);
-        subscriber.ok_or(Misuse::DeadHandle)?.mark_committed()
+        subscriber
+            .ok_or(Misuse::DeadHandle)?
+            .commits
+            .mark_committed()
     }
 
     /// Encodes the positions of the last `mark_committed`.

@@ -6,24 +6,22 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
 
-use super::checkpoint::{Checkpoints, must_be_read_first};
+use super::checkpoint::must_be_read_first;
+use super::commits::Commits;
 use super::delays::DelayNotices;
 use super::discarded::DiscardedNumbers;
 use super::holes::Holes;
 use super::lanes::Lanes;
-use super::marks::Marks;
-use super::proofs::{Had, Proofs};
 use super::repeats::Repeats;
 use super::shared::{Context, Shared};
 use super::status::SubscriptionStatus;
 use super::stream::Stream;
 use super::types::{Backlog, Fact, KeyAccess, LaneId, Load, Opening, Paced, Scope, StationOffset};
-use super::withheld::Withheld;
 use crate::api::delivery::Delivery;
 use crate::api::error::Misuse;
 use crate::api::notice::{Item, Notice};
 use crate::api::request::Subscribe;
-use crate::base::time::{Instant, Now, WallMs};
+use crate::base::time::{Instant, Now};
 use crate::client::fill_warning::FillWarning;
 use crate::code::{DropReason, EndReason, ObjectFault, SubscribeRefusal};
 use crate::inbound::lane::{Mode, Offer, OfferResult};
@@ -43,15 +41,9 @@ pub(crate) struct Subscriber {
     repeats: Repeats,
     /// Lanes with output for which a pausing stream has no room.
     blocked: VecDeque<LaneId>,
-    /// Present if the application commits positions.
-    checkpoints: Option<Box<Checkpoints>>,
-    /// Present if the positions follow the reader instead of the lanes.
-    marks: Option<Box<Marks>>,
+    pub(super) commits: Commits,
     /// Present if the subscription asks for history and has every number delivered.
     holes: Option<Holes>,
-    /// Present if the subscription asks for tallies. It then has marks too.
-    proofs: Option<Box<Proofs>>,
-    withheld: Withheld,
     delays: DelayNotices,
     lanes_warning: FillWarning,
     sequences_warning: FillWarning,
@@ -73,8 +65,6 @@ impl Subscriber {
         shared: &mut Shared,
     ) -> Self {
         let saved = request.resume.as_ref();
-        let marked = saved.filter(|_| request.is_reading && request.mode == Mode::Ordered);
-        let max_marks = shared.limits.position_sequences();
         let has_holes = request.history.is_some() && request.mode != Mode::LatestOnly;
         Self {
             id,
@@ -91,12 +81,8 @@ impl Subscriber {
             discarded: DiscardedNumbers::default(),
             repeats: Repeats::new(shared.limits.recent_facts, &mut shared.rng),
             blocked: VecDeque::new(),
-            checkpoints: saved.map(|saved| Box::new(Checkpoints::new(now, saved))),
-            marks: marked
-                .map(|saved| Box::new(Marks::new(now, saved, request.wants_tallies, max_marks))),
-            proofs: (request.wants_tallies).then(|| Box::new(Proofs::new(id, request))),
+            commits: Commits::new(now, id, request, shared),
             holes: has_holes.then(|| Holes::new(saved.map_or(&[], |saved| saved.lanes()))),
-            withheld: Withheld::new(request.history.is_some()),
             delays: DelayNotices::default(),
             lanes_warning: FillWarning::default(),
             sequences_warning: FillWarning::default(),
@@ -109,24 +95,19 @@ impl Subscriber {
     }
 
     pub(super) fn matches(&self, realm: &RealmId, name: &str) -> bool {
-        let is_tally = || self.proofs.is_some() && topic::is_tally(name);
+        let is_tally = || self.commits.proofs.is_some() && topic::is_tally(name);
         self.realm == *realm && (topic::matches(&self.filter, name) || is_tally())
     }
 
     pub(super) fn handle_accepted(&mut self, now: Now, offset: Option<StationOffset>) {
         self.lanes.start.handle_accepted(now.wall);
         self.refused = None;
-        if let Some(proofs) = &mut self.proofs {
-            proofs.handle_accepted(now.wall);
-        }
-        if let (Some(checkpoints), Some(offset)) = (&mut self.checkpoints, offset) {
-            checkpoints.add_station(offset);
-        }
+        self.commits.handle_accepted(now, offset);
     }
 
     /// Passes a fact to its lane. Returns false if the fact was dropped.
     pub(super) fn offer(&mut self, cx: &mut Context<'_>, fact: &Fact) -> bool {
-        if self.proofs.is_some() && fact.delivery.is_tally() {
+        if self.commits.proofs.is_some() && fact.delivery.is_tally() {
             self.queue_tally(cx, fact);
             return true;
         }
@@ -234,8 +215,7 @@ impl Subscriber {
             resting,
             ..
         } = &*cx.shared;
-        let marks = self.marks.as_ref().map_or(0, |marks| marks.len());
-        let sequences = marks.max(resting.len());
+        let sequences = self.commits.marked_sequences().max(resting.len());
         let warnings = [
             self.lanes_warning.poll_fleet("lanes", *lanes, limits.lanes),
             self.sequences_warning
@@ -255,7 +235,7 @@ impl Subscriber {
     /// A tally needs no lane, because its chain puts it in order.
     fn queue_tally(&mut self, cx: &mut Context<'_>, tally: &Fact) {
         self.stream.drops.settle(tally.id);
-        self.withheld.remove(&tally.delivery);
+        self.commits.stop_withholding(&tally.delivery);
         // The facts after a last value are not replayed, so such a tally cannot start a proof.
         if !tally.is_last {
             self.stream.push(cx, Item::Fact(tally.delivery.clone()));
@@ -278,7 +258,7 @@ impl Subscriber {
             return false;
         };
         self.stream.drops.settle(fact.id);
-        self.withheld.remove(&delivery);
+        self.commits.stop_withholding(&delivery);
         self.repeats.insert(fact, &delivery);
         self.stream.push(cx, Item::Fact(delivery));
         self.sync(cx, id);
@@ -320,9 +300,8 @@ impl Subscriber {
             return false;
         }
         // A copy of a fact that is already done must not move the position back.
-        if reason.is_some_and(DropReason::is_passing) && self.checkpoints.is_some() && !is_reported
-        {
-            self.withheld.insert(cx.now.wall, &fact.delivery);
+        if reason.is_some_and(DropReason::is_passing) && !is_reported {
+            self.commits.withhold(cx.now.wall, &fact.delivery);
         }
         let skipped = !fact.offer.anycast && self.mark_dropped(cx, fact);
         let Some(reason) = reason.filter(|_| !skipped) else {
@@ -337,9 +316,9 @@ impl Subscriber {
     /// must not miss its number either.
     pub(super) fn expire(&mut self, cx: &mut Context<'_>, fact: &Fact) {
         self.lanes.start.handle_fact(fact);
-        if let Some(marks) = &mut self.marks {
+        if self.commits.has_marks() {
             let has_lane = self.lanes.contains(&cx.shared.resting, &fact.key);
-            marks.pass_over(&fact.delivery, has_lane);
+            self.commits.pass_over(&fact.delivery, has_lane);
         }
         self.expired += u64::from(self.discard(cx, fact, None));
     }
@@ -374,9 +353,7 @@ impl Subscriber {
         self.drain(cx, id);
         self.lanes.store(cx, id);
         let end = self.stream.queue().places().end;
-        if self.checkpoints.as_ref().is_some_and(|c| c.is_due(end))
-            || self.stream.has_deferred_gap()
-        {
+        if self.commits.is_checkpoint_due(end) || self.stream.has_deferred_gap() {
             self.checkpoint(cx);
         }
     }
@@ -402,16 +379,14 @@ impl Subscriber {
                     Opening::Pending => return,
                     Opening::Delayed(delay) => return self.handle_delay(cx, delay),
                 }
-                if self.checkpoints.is_some() && sealed.repeat.is_none() {
-                    self.withheld.insert_unopened(cx.now.wall, sealed);
-                }
+                self.commits.withhold_if_unopened(cx.now.wall, sealed);
             }
             let Some(item) = lane.poll(cx.now, key, &cx.shared.topics, &mut self.repeats) else {
                 continue;
             };
             if !matches!(&item, Item::Fact(fact) if fact.is_conflicting()) {
                 if let Item::Fact(fact) = &item {
-                    self.withheld.remove(fact);
+                    self.commits.stop_withholding(fact);
                 }
                 if let Some(holes) = &mut self.holes {
                     holes.handle_item(&item);
@@ -435,7 +410,7 @@ impl Subscriber {
     /// not report the gap again. The notice therefore waits briefly for earlier facts.
     pub(super) fn notify(&mut self, cx: &mut Context<'_>, notice: Notice) {
         self.stream.release_gap(cx);
-        if self.marks.is_some() && matches!(notice, Notice::Gap { .. }) {
+        if self.commits.has_marks() && matches!(notice, Notice::Gap { .. }) {
             self.stream.defer_gap(cx, notice);
             self.checkpoint(cx);
         } else {
@@ -447,13 +422,13 @@ impl Subscriber {
     pub(super) fn report_losses(&mut self, cx: &mut Context<'_>) {
         self.stream.release_gap(cx);
         self.stream.flush_drops(cx, Some(cx.now.mono));
-        if self.marks.is_some() {
+        if self.commits.has_marks() {
             self.checkpoint(cx);
         }
     }
 
     pub(super) fn poll_item(&mut self, cx: &mut Context<'_>) -> Option<Item> {
-        match self.proofs.is_some() {
+        match self.commits.proofs.is_some() {
             true => self.poll_proven(cx),
             false => self.take_item(cx),
         }
@@ -463,18 +438,27 @@ impl Subscriber {
     fn poll_proven(&mut self, cx: &mut Context<'_>) -> Option<Item> {
         loop {
             let next = self.stream.queue().places().start;
-            if let Some(notice) = self.with_proofs(cx, |proofs, had| proofs.poll(next, had))? {
+            let notice =
+                self.commits
+                    .with_proofs(cx, &self.realm, &self.lanes, |proofs, had| {
+                        proofs.poll(next, had)
+                    })?;
+            if let Some(notice) = notice {
                 let item = Item::Notice(Box::new(notice));
-                (self.marks.as_mut()?).handle_taken(cx.now, &item, next, &self.withheld);
+                self.commits.handle_taken(cx.now, &item, next);
                 return Some(item);
             }
             let item = self.take_item(cx)?;
             let Item::Fact(fact) = &item else {
                 return Some(item);
             };
-            let is_wanted = self.with_proofs(cx, |proofs, had| proofs.handle_taken(fact, had))?;
+            let is_wanted =
+                self.commits
+                    .with_proofs(cx, &self.realm, &self.lanes, |proofs, had| {
+                        proofs.handle_taken(fact, had)
+                    })?;
             if fact.is_tally() {
-                self.proofs.as_mut()?.schedule(cx);
+                self.commits.proofs.as_mut()?.schedule(cx);
             }
             if is_wanted {
                 return Some(item);
@@ -482,30 +466,10 @@ impl Subscriber {
         }
     }
 
-    /// Changes the proofs. The change is committed if every item so far is.
-    fn with_proofs<R>(
-        &mut self,
-        cx: &Context<'_>,
-        change: impl FnOnce(&mut Proofs, &Had<'_>) -> R,
-    ) -> Option<R> {
-        let (proofs, marks) = self.proofs.as_mut().zip(self.marks.as_ref())?;
-        let had = Had {
-            realm: &self.realm,
-            marks,
-            lanes: &self.lanes,
-            shared: cx.shared,
-        };
-        let result = change(proofs, &had);
-        if marks.is_committed() {
-            proofs.checker.commit();
-        }
-        Some(result)
-    }
-
     /// Plans a review of the proofs, if they need one and nothing is on its way to the queue.
     pub(super) fn review_proofs(&mut self, cx: &mut Context<'_>) {
         let is_busy = self.is_catching_up || self.is_behind || self.lanes.holds_facts();
-        if let Some(proofs) = &mut self.proofs
+        if let Some(proofs) = &mut self.commits.proofs
             && !self.stream.is_closed()
             && proofs.handle_timeout(cx)
             && !is_busy
@@ -518,13 +482,8 @@ impl Subscriber {
     #[inline]
     fn take_item(&mut self, cx: &mut Context<'_>) -> Option<Item> {
         let item = self.stream.poll(cx)?;
-        if let Some(marks) = &mut self.marks {
-            let end = self.stream.queue().places().start;
-            match self.proofs.as_ref().is_some_and(|it| it.absorbs(&item)) {
-                true => marks.handle_passed(end),
-                false => marks.handle_taken(cx.now, &item, end, &self.withheld),
-            }
-        }
+        let end = self.stream.queue().places().start;
+        self.commits.handle_taken(cx.now, &item, end);
         self.unblock(cx);
         if self.stream.queue().is_empty() {
             self.checkpoint(cx);
@@ -600,7 +559,7 @@ impl Subscriber {
         self.flush_conflicts(cx);
         // After last values, this is the first moment with a position.
         self.checkpoint(cx);
-        if let Some(proofs) = &mut self.proofs {
+        if let Some(proofs) = &mut self.commits.proofs {
             proofs.plan_review(cx, self.stream.queue().places().end, true);
         }
         self.stream.notify(cx, Notice::CaughtUp);
@@ -637,7 +596,7 @@ impl Subscriber {
     pub(super) fn end(&mut self, cx: &mut Context<'_>, reason: EndReason) {
         self.end_grace(cx);
         // The gaps of a committing subscription are not lost, because its next run replays them.
-        if self.checkpoints.is_none() || self.stream.has_overflowed() {
+        if !self.commits.is_enabled() || self.stream.has_overflowed() {
             for id in self.lanes.busy_ids() {
                 if let Some((_, lane)) = self.lanes.get_mut(id) {
                     lane.expire_all(cx.now);
@@ -646,52 +605,50 @@ impl Subscriber {
             }
         }
         self.flush_conflicts(cx);
-        if self.marks.is_some() {
+        if self.commits.has_marks() {
             self.checkpoint(cx);
         }
-        if let Some(checkpoints) = &mut self.checkpoints {
-            checkpoints.fix_times(wall_time(cx, self.id));
-        }
-        let keeps_positions = self.checkpoints.is_some() && self.marks.is_none();
+        self.commits.fix_times(cx);
+        let keeps_positions = self.commits.is_enabled() && !self.commits.has_marks();
         self.lanes.clear(cx, keeps_positions);
         self.stream.close(cx, reason);
     }
 
     /// Records the station offsets, provided that everything before them has reached the queue.
     fn checkpoint(&mut self, cx: &mut Context<'_>) {
-        let Some(checkpoints) = &mut self.checkpoints else {
-            return;
-        };
-        self.withheld.expire(cx.now.wall);
-        if !self.stream.is_closed()
-            && self.withheld.is_empty()
+        if self.commits.prepare_checkpoint(cx.now.wall)
+            && !self.stream.is_closed()
             && !self.lanes.holds_facts()
             && self.blocked.is_empty()
             && !self.stream.has_unreported_loss()
             && let Some(offsets) = cx.host.offsets(self.id)
         {
-            match cx.host.deferred(self.id) {
-                None => {
-                    self.stream.release_gap(cx);
-                    checkpoints.record(self.stream.queue().places().end, offsets);
-                }
-                // The offsets lie beyond a gap that the queue does not have yet.
-                Some(_) if self.stream.has_deferred_gap() => {}
-                Some(deferred) => {
-                    checkpoints.record_behind(deferred, self.stream.queue().places().end, offsets);
-                }
+            let deferred = cx.host.deferred(self.id);
+            if deferred.is_none() {
+                self.stream.release_gap(cx);
+            }
+            // The offsets lie beyond the gap, so its notice must be in the queue first.
+            if !self.stream.has_deferred_gap() {
+                let end = self.stream.queue().places().end;
+                self.commits.record_checkpoint(end, offsets, deferred);
             }
         }
     }
 
+    /// Commits the items that the reader has taken, and encodes its position.
+    ///
+    /// Fails with `NotCommittable` if `last` is not the last fact taken. Without marks, it also
+    /// fails while the lanes have passed an unread item that a position cannot exclude.
     pub(super) fn commit(
         &mut self,
         cx: &mut Context<'_>,
         last: Option<&Delivery>,
     ) -> Result<Vec<u8>, Misuse> {
-        self.checkpoints.as_ref().ok_or(Misuse::NotCommitting)?;
+        if !self.commits.is_enabled() {
+            return Err(Misuse::NotCommitting);
+        }
         let is_earlier = last.is_some_and(|last| self.stream.last_read != Some(last.place));
-        if !is_earlier && self.mark_committed().is_ok() {
+        if !is_earlier && self.commits.mark_committed().is_ok() {
             return self.committed(cx);
         }
         if self.stream.queue().is_empty() {
@@ -713,25 +670,9 @@ impl Subscriber {
         cx.host
             .wall_time(self.id, cx.now)
             .ok_or(Misuse::DeadHandle)?;
-        let checkpoints = self.checkpoints.as_mut().ok_or(Misuse::NotCommitting)?;
-        let stations = checkpoints.stations_before(queue.places().start, wall_time(cx, self.id));
         let mut lanes = self.lanes.positions(cx.shared, self.holes.as_ref());
         queue.held().for_each(|item| lanes.exclude(item));
-        self.withheld.exclude_from(&mut lanes);
-        let limits = &cx.shared.limits;
-        lanes.truncate(limits.position_sequences().max(limits.lanes));
-        Ok(lanes.encode(stations, &[]))
-    }
-
-    /// Commits all items that were taken, if the subscription has marks.
-    #[inline]
-    pub(super) fn mark_committed(&mut self) -> Result<(), Misuse> {
-        let marks = self.marks.as_mut().ok_or(Misuse::NotCommitting)?;
-        marks.commit();
-        if let Some(proofs) = &mut self.proofs {
-            proofs.checker.commit();
-        }
-        Ok(())
+        self.commits.encode_lanes(cx, queue.places().start, lanes)
     }
 
     /// Encodes the positions of the last `mark_committed`.
@@ -739,11 +680,7 @@ impl Subscriber {
         if self.stream.queue().is_empty() {
             self.checkpoint(cx);
         }
-        let parts = self.marks.as_mut().zip(self.checkpoints.as_mut());
-        let (marks, checkpoints) = parts.ok_or(Misuse::NotCommitting)?;
-        let stations = checkpoints.stations_before(marks.committed(), wall_time(cx, self.id));
-        let proofs = self.proofs.as_ref().map(|it| it.checker.encode_committed());
-        Ok(marks.encode(stations, &proofs.unwrap_or_default()))
+        self.commits.encode_marks(cx)
     }
 
     /// Whether `Ended` is the only item left.
@@ -780,17 +717,9 @@ impl Subscriber {
         self.stream.memory()
             + self.discarded.memory()
             + self.repeats.memory()
-            + self.withheld.memory()
+            + self.commits.memory()
             + self.holes.as_ref().map_or(0, Holes::memory)
-            + self.marks.as_ref().map_or(0, |marks| marks.memory())
-            + self.proofs.as_ref().map_or(0, |it| it.checker.memory())
             + self.blocked.capacity() * size_of::<LaneId>()
             + self.filter.capacity()
-            + self.checkpoints.as_ref().map_or(0, |c| c.memory())
     }
-}
-
-/// Converts the read time of an offset. After the end of the stream, that time is already fixed.
-fn wall_time(cx: &Context<'_>, id: SubscriptionId) -> impl Fn(Now) -> WallMs {
-    move |moment| cx.host.wall_time(id, moment).unwrap_or(moment.wall)
 }
