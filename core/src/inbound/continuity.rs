@@ -339,7 +339,7 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         let due = self.overdue();
         let mesh = due.map(|(_, mesh)| mesh);
         let is_lost = |carrier: &Carrier<L>| match mesh {
-            Some(mesh) => carrier.is_overdue() && carrier.mesh == mesh,
+            Some(mesh) => carrier.has_unreported_gap() && carrier.mesh == mesh,
             None => carrier.is_waited_for(),
         };
         let since = self.interruption.map(|interruption| interruption.since);
@@ -394,7 +394,10 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         if self.interruption.is_some() || self.live().next().is_none() {
             return None;
         }
-        let with_gaps = || self.carriers().filter(|carrier| carrier.is_overdue());
+        let with_gaps = || {
+            self.carriers()
+                .filter(|carrier| carrier.has_unreported_gap())
+        };
         let ends = |mesh: [u8; 32]| {
             let belongs = with_gaps().filter(move |carrier| carrier.mesh == mesh);
             belongs

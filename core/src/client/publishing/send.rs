@@ -25,6 +25,14 @@ pub(super) const SMALL_PAYLOAD: usize = 16 * 1024;
 /// The id of a group key and this node's subkey for it.
 pub(super) type SealingKey<'a> = ([u8; 8], &'a Subkey);
 
+/// When a new publication goes to its links.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Departure {
+    Now,
+    /// It waits in `needs_link` until `reassign` sends it.
+    Later,
+}
+
 impl Publishing {
     /// Checks everything about a request that depends on neither keys nor links.
     pub(crate) fn check(&self, now: Now, request: &Publish) -> Result<(), Refusal> {
@@ -54,7 +62,7 @@ impl Publishing {
             && self.loads.iter().all(|load| load.carries_batches)
             && !self.singly.contains(cx.now.mono, number.epoch);
         let is_small_member = may_batch && request.payload.len() <= SMALL_PAYLOAD;
-        let must_wait = self.check_room(cx, number.epoch, is_small_member)?;
+        let departure = self.check_room(cx, number.epoch, is_small_member)?;
         self.sequences.check(number)?;
         let outgoing = self.encode(cx, request, number, key, may_batch)?;
         if let Some(publisher) = request.publisher.and_then(|id| self.publishers.get_mut(id))
@@ -66,17 +74,17 @@ impl Publishing {
         if request.is_submitted {
             unsettled.audience = Audience::Flush(self.submissions.add());
         }
-        Ok(self.send(cx, unsettled, must_wait))
+        Ok(self.send(cx, unsettled, departure))
     }
 
-    /// Fails if the chosen links have no room. Otherwise it returns [`must_wait`](Self::must_wait).
+    /// Fails if the chosen links have no room. Otherwise it says when the publication can leave.
     #[inline]
     pub(super) fn check_room(
         &self,
         cx: &SendContext<'_>,
         epoch: u64,
         is_small_member: bool,
-    ) -> Result<bool, Refusal> {
+    ) -> Result<Departure, Refusal> {
         let limits = &cx.config.limits;
         // Publications that have lost a link use the plain window, and new ones must not starve
         // them.
@@ -88,22 +96,26 @@ impl Publishing {
         if busiest.is_none() && cx.config.resend_for.is_none() {
             return Err(Refusal::NoStation);
         }
-        let must_wait = self.must_wait(cx, epoch);
+        let departure = self.departure(cx, epoch);
         if busiest.unwrap_or(0) >= window
             || self.len() >= limits.tickets
-            || must_wait && self.len() >= limits.publish_window
+            || departure == Departure::Later && self.len() >= limits.publish_window
         {
             return Err(Refusal::WouldBlock);
         }
-        Ok(must_wait)
+        Ok(departure)
     }
 
-    /// Whether a resending client must queue a new publication of this sequence, because none of
-    /// the chosen links can take it in order.
-    fn must_wait(&self, cx: &SendContext<'_>, epoch: u64) -> bool {
+    /// A resending client holds a new publication of this sequence back if none of the chosen
+    /// links can take it in order. That includes the case that there is no link.
+    fn departure(&self, cx: &SendContext<'_>, epoch: u64) -> Departure {
         let is_paused = |load: &LinkLoad| self.pauses.contains(load.link, epoch);
-        cx.config.resend_for.is_some()
-            && (self.loads.iter().all(is_paused) || self.would_overtake(epoch))
+        let must_wait = cx.config.resend_for.is_some()
+            && (self.loads.iter().all(is_paused) || self.would_overtake(epoch));
+        match must_wait {
+            true => Departure::Later,
+            false => Departure::Now,
+        }
     }
 
     fn track(&mut self, cx: &SendContext<'_>, request: &Publish, outgoing: Outgoing) -> Unsettled {
@@ -150,8 +162,8 @@ impl Publishing {
         {
             let mut unsettled = self.track(cx, request, outgoing);
             unsettled.audience = Audience::Nobody;
-            let must_wait = self.must_wait(cx, number.epoch);
-            self.send(cx, unsettled, must_wait);
+            let departure = self.departure(cx, number.epoch);
+            self.send(cx, unsettled, departure);
         } else {
             self.announcements_dropped += 1;
         }
@@ -210,14 +222,15 @@ impl Publishing {
         })
     }
 
-    /// Queues a publication on the chosen links. If it `must_wait`, or a carrier cannot take it
+    /// Queues a publication on the chosen links. If it must wait, or a carrier cannot take it
     /// now, `reassign` sends it later.
     pub(super) fn send(
         &mut self,
         cx: &mut SendContext<'_>,
         mut unsettled: Unsettled,
-        must_wait: bool,
+        departure: Departure,
     ) -> Ticket {
+        let must_wait = departure == Departure::Later;
         let (epoch, is_ordered) = (unsettled.outgoing.epoch, unsettled.is_ordered());
         let mut sent = 0;
         let ticket = self.unsettled.insert_with(|ticket| {

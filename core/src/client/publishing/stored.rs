@@ -6,7 +6,7 @@ use core::task::Waker;
 
 use bytes::Bytes;
 
-use super::send::{SMALL_PAYLOAD, SealingKey, draft, limit_without_link, object_len};
+use super::send::{Departure, SMALL_PAYLOAD, SealingKey, draft, limit_without_link, object_len};
 use super::signing::{MAX_MEMBER_BYTES, Outgoing, PendingBatch, sign_draft};
 use super::unsettled::{Audience, Resend, Unsettled};
 use super::{Publishing, SendContext};
@@ -150,7 +150,7 @@ impl Publishing {
             && object.is_batch_signed()
             && self.loads.iter().all(|load| load.fits_batched(len))
             && !self.singly.contains(cx.now.mono, epoch);
-        let must_wait = self.check_room(cx, epoch, is_batched && len <= SMALL_PAYLOAD)?;
+        let departure = self.check_room(cx, epoch, is_batched && len <= SMALL_PAYLOAD)?;
         let mut outgoing = Outgoing {
             object: Some(stored.object),
             single_len: len,
@@ -172,8 +172,10 @@ impl Publishing {
         unsettled.is_repeat = stored.is_repeat;
         // `reassign` finds a link that can read it, or refuses it.
         let fits = self.loads.iter().all(|load| len <= load.max_len);
-        self.send(cx, unsettled, must_wait || !fits);
-        if !fits {
+        if fits {
+            self.send(cx, unsettled, departure);
+        } else {
+            self.send(cx, unsettled, Departure::Later);
             self.reassign(cx);
         }
         Ok(())

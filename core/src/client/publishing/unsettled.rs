@@ -217,7 +217,7 @@ impl Unsettled {
     /// Ends resending, and keeps the more informative outcome.
     pub(super) fn decide(&mut self, outcome: Outcome) {
         self.is_decided = true;
-        self.outcome = core::cmp::max_by_key(outcome, self.outcome, rank);
+        self.outcome = core::cmp::max_by_key(outcome, self.outcome, precedence);
     }
 
     /// Forgets a link that has ended without an answer. Returns whether another link replaces it.
@@ -293,7 +293,7 @@ impl Unsettled {
     fn best_answer(&self) -> Outcome {
         let passing = self.attempts().filter_map(|attempt| attempt.refusal);
         let answers = passing.map(Outcome::Refused).chain([self.outcome]);
-        answers.max_by_key(rank).unwrap_or(self.outcome)
+        answers.max_by_key(precedence).unwrap_or(self.outcome)
     }
 
     /// Whether a station may have got it without answering.
@@ -303,7 +303,7 @@ impl Unsettled {
 }
 
 /// Orders the answers of several stations. The greatest becomes the outcome.
-fn rank(outcome: &Outcome) -> (u8, u64) {
+fn precedence(outcome: &Outcome) -> (u8, u64) {
     match *outcome {
         Outcome::Routed { subscribers } => (4, subscribers),
         // These refusals mean that there is a subscriber, so `NoSubscriber` would be untrue.

@@ -22,7 +22,7 @@ pub(super) struct ActiveLane {
     /// The value of `bytes` when the budget was last updated.
     pub(super) charged: usize,
     /// What the lane had ready at that time.
-    pub(super) waiting: Load,
+    pub(super) counted_ready: Load,
     /// The number of facts in the machine that arrived sealed, or before their seal policy.
     sealed: usize,
     /// Whether the lane is on its subscriber's list of lanes that wait for room in the queue.
@@ -49,7 +49,7 @@ impl ActiveLane {
             machine: Lane::growing(config),
             bytes: 0,
             charged: 0,
-            waiting: Load::default(),
+            counted_ready: Load::default(),
             sealed: 0,
             blocked: false,
             is_waiting: false,

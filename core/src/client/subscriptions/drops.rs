@@ -33,7 +33,7 @@ enum State {
 
 /// The current report for one reason.
 #[derive(Clone, Copy, Debug, Default)]
-struct Tally {
+struct CurrentReport {
     serial: u32,
     withdrawn: u64,
 }
@@ -42,7 +42,7 @@ struct Tally {
 #[derive(Debug)]
 pub(super) struct Drops {
     reports: DropReports<DropReason, [ReportSlot<DropReason>; REASONS]>,
-    tallies: [Tally; REASONS],
+    current: [CurrentReport; REASONS],
     /// A ring of the most recent drops.
     recent: Vec<Entry>,
     index: HashIndex,
@@ -54,7 +54,7 @@ impl Drops {
     pub(super) fn new(capacity: usize, rng: &mut Rng) -> Self {
         Self {
             reports: DropReports::new([None; REASONS]),
-            tallies: [Tally::default(); REASONS],
+            current: [CurrentReport::default(); REASONS],
             recent: Vec::new(),
             index: HashIndex::new(capacity, rng),
             next_slot: 0,
@@ -111,7 +111,7 @@ impl Drops {
         let slot = self
             .find(publication)
             .unwrap_or_else(|| self.insert(publication));
-        self.recent[slot].state = State::Counted(reason, self.tallies[reason as usize].serial);
+        self.recent[slot].state = State::Counted(reason, self.current[reason as usize].serial);
         notice
     }
 
@@ -119,9 +119,9 @@ impl Drops {
     pub(super) fn withdraw(&mut self, publication: u64) {
         if let Some(slot) = self.find(publication)
             && let State::Counted(reason, serial) = self.recent[slot].state
-            && self.tallies[reason as usize].serial == serial
+            && self.current[reason as usize].serial == serial
         {
-            self.tallies[reason as usize].withdrawn += 1;
+            self.current[reason as usize].withdrawn += 1;
             self.recent[slot].state = State::Withdrawn;
         }
     }
@@ -153,9 +153,9 @@ impl Drops {
 
     /// Closes a report. Returns `None` if all its drops were withdrawn.
     fn issue(&mut self, report: Dropped<DropReason>) -> Option<Notice> {
-        let tally = &mut self.tallies[report.reason as usize];
-        let count = report.count - core::mem::take(&mut tally.withdrawn);
-        tally.serial = tally.serial.wrapping_add(1);
+        let current = &mut self.current[report.reason as usize];
+        let count = report.count - core::mem::take(&mut current.withdrawn);
+        current.serial = current.serial.wrapping_add(1);
         (count > 0).then(|| Notice::Dropped {
             reason: report.reason,
             count,

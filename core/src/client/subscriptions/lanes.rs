@@ -106,7 +106,7 @@ pub(super) struct Lanes {
     /// The size of the facts in all lanes.
     bytes: usize,
     /// The facts that could leave their lanes.
-    waiting: Load,
+    ready: Load,
 }
 
 impl Lanes {
@@ -130,7 +130,7 @@ impl Lanes {
             busy: BTreeSet::new(),
             start: StreamStart::new(request),
             bytes: 0,
-            waiting: Load::default(),
+            ready: Load::default(),
         }
     }
 
@@ -162,8 +162,8 @@ impl Lanes {
         self.bytes > 0
     }
 
-    pub(super) fn waiting(&self) -> Load {
-        self.waiting
+    pub(super) fn ready(&self) -> Load {
+        self.ready
     }
 
     pub(super) fn gives_way(&self) -> bool {
@@ -173,7 +173,7 @@ impl Lanes {
     /// Whether the facts behind gaps take so much room that further history could be dropped. They
     /// take no credit, and a replay pauses their timers.
     pub(super) fn holds_too_much(&self, shared: &Shared) -> bool {
-        self.reads_history() && self.bytes - self.waiting.bytes > shared.limits.held_bytes / 8
+        self.reads_history() && self.bytes - self.ready.bytes > shared.limits.held_bytes / 8
     }
 
     fn reads_history(&self) -> bool {
@@ -378,16 +378,16 @@ impl Lanes {
 
     /// Returns the active form of a lane, which tracks the epoch of `fact`. Then call `store`.
     ///
-    /// The flag is false if the lane is too full to begin that epoch.
+    /// Fails with `Busy` if the lane is too full to begin that epoch. `None` if there is no lane.
     pub(super) fn follow(
         &mut self,
         cx: &mut Context<'_>,
         id: LaneId,
         fact: &Fact,
-    ) -> Option<(&mut ActiveLane, bool)> {
+    ) -> Option<Result<&mut ActiveLane, Busy>> {
         let (owner, epoch) = (self.owner(&fact.key), fact.offer.epoch);
         if fact.offer.anycast || !self.activate(cx, id)?.machine.lacks(epoch) {
-            return Some((self.activate(cx, id)?, true));
+            return self.activate(cx, id).map(Ok);
         }
         let Shared {
             resting,
@@ -410,9 +410,9 @@ impl Lanes {
                 if let Some(replaced) = replaced {
                     resting.insert(topics, owner, replaced, false);
                 }
-                Some((lane, true))
+                Some(Ok(lane))
             }
-            Err(Busy) => Some((lane, false)),
+            Err(Busy) => Some(Err(Busy)),
         }
     }
 
@@ -428,8 +428,8 @@ impl Lanes {
         let before = mem::replace(&mut lane.charged, lane.bytes);
         self.bytes = self.bytes + lane.bytes - before;
         let ready = lane.ready();
-        self.waiting += ready;
-        self.waiting -= mem::replace(&mut lane.waiting, ready);
+        self.ready += ready;
+        self.ready -= mem::replace(&mut lane.counted_ready, ready);
         cx.shared
             .bytes
             .resize(Some(key.publisher), before, lane.bytes);
@@ -461,7 +461,9 @@ impl Lanes {
         }
         // A smaller table of resting sequences would forget what the lanes have room for.
         let limits = &cx.shared.limits;
-        if must_shrink && limits.resting_lanes >= limits.lanes && !lane.machine.has_passing_state()
+        if must_shrink
+            && limits.resting_lanes >= limits.lanes
+            && !lane.machine.has_transient_state()
         {
             return self.rest(cx, id, false);
         }
@@ -539,7 +541,7 @@ impl Lanes {
             cx.shared.crowding.active -= 1;
             cx.shared.crowding.waiting -= usize::from(lane.is_waiting);
             self.bytes -= lane.charged;
-            self.waiting -= lane.waiting;
+            self.ready -= lane.counted_ready;
             cx.shared.bytes.resize(Some(key.publisher), lane.charged, 0);
             cx.shared.timers.set(timer, &mut lane.timer, None);
         }

@@ -126,18 +126,17 @@ impl Subscriber {
         }
         let (gives_way, holds_too_much) =
             (self.lanes.gives_way(), self.lanes.holds_too_much(cx.shared));
-        let Some((id, (lane, has_room))) =
-            id.and_then(|id| Some((id, self.lanes.follow(cx, id, fact)?)))
+        let Some((id, followed)) = id.and_then(|id| Some((id, self.lanes.follow(cx, id, fact)?)))
         else {
             self.discard(cx, fact, Some(DropReason::LanesFull));
             return false;
         };
-        if !has_room {
+        let Ok(lane) = followed else {
             self.stream
                 .record_drop(cx, DropReason::BytesFull, publisher, fact.id);
             self.sync(cx, id);
             return false;
-        }
+        };
         if self.is_behind || cx.host.is_replaying(self.id) {
             lane.machine.replay_progress(cx.now);
         }
@@ -329,8 +328,7 @@ impl Subscriber {
         let Offer { epoch, seq, .. } = fact.offer;
         let has_lane = self.lanes.contains(&cx.shared.resting, &fact.key);
         let id = has_lane.then(|| self.lanes.open(cx, fact)).flatten();
-        let Some((id, (lane, true))) =
-            id.and_then(|id| Some((id, self.lanes.follow(cx, id, fact)?)))
+        let Some((id, Ok(lane))) = id.and_then(|id| Some((id, self.lanes.follow(cx, id, fact)?)))
         else {
             self.discarded.insert(fact);
             if let Some(id) = id {
@@ -543,7 +541,7 @@ impl Subscriber {
                 items: queue.len(),
                 bytes: queue.bytes(),
             },
-            waiting: self.lanes.waiting(),
+            waiting: self.lanes.ready(),
             is_stalled: self.stream.is_stalled(now),
         }
     }
@@ -707,7 +705,7 @@ impl Subscriber {
             interrupted_since: None,
             replaying: false,
             expired: self.expired,
-            waiting: self.lanes.waiting().items,
+            waiting: self.lanes.ready().items,
             outstanding: 0,
         }
     }

@@ -239,7 +239,7 @@ impl<L> Carrier<L> {
     }
 
     /// Whether the carrier has ended and left an unreported gap.
-    pub(super) fn is_overdue(&self) -> bool {
+    pub(super) fn has_unreported_gap(&self) -> bool {
         self.link.is_none() && self.has_gap && !self.gap_reported
     }
 }

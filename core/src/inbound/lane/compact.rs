@@ -158,9 +158,13 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
                 history.delivered_before,
             )
         };
-        let seen_live = self
+        if !self
             .duplicate_publisher
-            .is_only(self.last_seen, epoch, edge)?;
+            .knows_only(self.last_seen, epoch, edge)
+        {
+            return None;
+        }
+        let seen_live = self.duplicate_publisher.has_seen_live();
         flags |= if seen_live { SEEN_LIVE } else { 0 };
         flags |= if self.config.sparse { SPARSE } else { 0 };
         Some(CompactLane {

@@ -63,17 +63,17 @@ impl DuplicatePublisher {
         (!self.reported && a.active && b.active).then(|| a.epoch.max(b.epoch))
     }
 
-    /// Returns `Some(true)` if the arguments describe the only counter, `Some(false)` if there is
-    /// no counter, and `None` otherwise.
+    /// Whether any live fact has been recorded.
     #[cfg(feature = "alloc")]
-    pub(super) fn is_only(&self, last_seen: Instant, epoch: u64, highest: u64) -> Option<bool> {
+    pub(super) fn has_seen_live(&self) -> bool {
+        self.counters.iter().any(Option::is_some)
+    }
+
+    /// Whether there is no counter other than the one that the arguments describe.
+    #[cfg(feature = "alloc")]
+    pub(super) fn knows_only(&self, last_seen: Instant, epoch: u64, highest: u64) -> bool {
         let mut known = self.counters.iter().flatten();
-        let Some(one) = known.next() else {
-            return Some(false);
-        };
-        let known_as = (one.last_seen, one.epoch, one.highest);
-        let only = known_as == (last_seen, epoch, highest) && known.next().is_none();
-        only.then_some(true)
+        known.all(|one| (one.last_seen, one.epoch, one.highest) == (last_seen, epoch, highest))
     }
 
     pub(super) fn mark_reported(&mut self) {

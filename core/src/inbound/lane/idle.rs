@@ -139,7 +139,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             unreported: [0; 2],
         };
         let latest_only = self.config.mode == Mode::LatestOnly;
-        if self.has_passing_state() && must_fit {
+        if self.has_transient_state() && must_fit {
             self.stay_active(now);
             return None;
         }
@@ -191,7 +191,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
 
     /// Whether the lane has state that no record keeps, and that matters until its publications
     /// have expired.
-    pub(crate) fn has_passing_state(&self) -> bool {
+    pub(crate) fn has_transient_state(&self) -> bool {
         self.restart.is_pending() || self.latest.has_three_epochs() || self.replaced.is_some()
     }
 

@@ -65,7 +65,7 @@ impl RestartEvidence {
             (streak.count + 1, streak.expiry_before)
         });
         if offer.until <= expiry_before && !(reused && is_first_sighting(offer)) {
-            self.end_run(epoch, offer);
+            self.end_streak(epoch, offer);
             return None;
         }
         self.streak = Some(Streak {
@@ -78,7 +78,7 @@ impl RestartEvidence {
     }
 
     /// Records a fact that continues `epoch` in the ordinary way.
-    fn end_run(&mut self, epoch: u64, offer: &Offer) {
+    fn end_streak(&mut self, epoch: u64, offer: &Offer) {
         self.streak
             .take_if(|streak| streak.epoch == epoch && is_first_sighting(offer));
     }
@@ -95,7 +95,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         self.mark_outdated();
         let reused = self.was_delivered(epoch, offer.seq);
         if !self.covers(epoch, offer.seq) {
-            self.restart.end_run(epoch, &offer);
+            self.restart.end_streak(epoch, &offer);
         } else if let Some(streak) = self.restart.count(epoch, &offer, reused, self.until) {
             offer.copy_possible = false;
             if streak.count == RESTART_FACTS {

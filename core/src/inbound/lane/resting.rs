@@ -205,7 +205,7 @@ impl<T> Lane<T, Vec<Option<OrderSlot<T>>>> {
         if self.rest_at().is_none_or(|at| at > now.mono) {
             return false;
         }
-        let must_stay = now.wall <= self.until && self.has_passing_state();
+        let must_stay = now.wall <= self.until && self.has_transient_state();
         if must_stay {
             self.stay_active(now);
         }
