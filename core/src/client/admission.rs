@@ -89,6 +89,22 @@ pub(super) struct Released {
     pub(super) lookups: Vec<NewLookup>,
 }
 
+/// What the verdict cache says about a publisher.
+struct Judgement {
+    decision: Decision,
+    /// Whether the cache remembers an expired admission.
+    was_admitted: bool,
+}
+
+/// Where the result for a hold comes from.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Basis {
+    /// A lookup has ended.
+    Lookup,
+    /// No lookup ran, because the cache had a verdict or could not start one.
+    Cache,
+}
+
 #[derive(Debug)]
 pub(super) struct Admission {
     pub(super) policies: Policies,
@@ -211,14 +227,20 @@ impl Admission {
                 Some(hold) => self.join_hold(key, hold.standing),
                 None => match self.judge(now, key, link, Some(date), &mut withheld.lookups) {
                     None => return true,
-                    Some((Decision::Admit(_), _)) => match self.check_term(key, date) {
+                    Some(Judgement {
+                        decision: Decision::Admit(_),
+                        ..
+                    }) => match self.check_term(key, date) {
                         Ok(term) => {
                             withheld.term = term.or_else(|| withheld.term.take());
                             return true;
                         }
                         Err(reason) => Err(Rejection::Refused(reason)),
                     },
-                    Some((decision, was_admitted)) => {
+                    Some(Judgement {
+                        decision,
+                        was_admitted,
+                    }) => {
                         self.wait_for(now, (key, link), decision, || was_admitted || knows(reader))
                     }
                 },
@@ -243,8 +265,8 @@ impl Admission {
         self.tenures.get(&policy.key(publisher)?)
     }
 
-    /// Consults the cache about a fact of this `date`, or about a whole hold. Also returns whether
-    /// it remembers an expired admission.
+    /// Consults the cache about a fact of this `date`, or about a whole hold. Returns `None` if
+    /// the reader's sources need no lookup.
     fn judge(
         &mut self,
         now: Now,
@@ -252,12 +274,15 @@ impl Admission {
         link: LinkId,
         date: Option<WallMs>,
         lookups: &mut Vec<NewLookup>,
-    ) -> Option<(Decision, bool)> {
+    ) -> Option<Judgement> {
         let (policy, rate) = self.policies.with_rate(reader)?;
         let key = policy.key(publisher)?;
         // Readers with the same source share one decision, so that the cache counts the fact once.
         if let Some((_, decision)) = self.decisions.iter().find(|(id, _)| *id == key.source) {
-            return Some((*decision, false));
+            return Some(Judgement {
+                decision: *decision,
+                was_admitted: false,
+            });
         }
         let (limits, mut was_admitted) = (*self.verdicts.limits(), false);
         let is_in_doubt = |date| (self.tenures).is_in_doubt(now, &key, date, limits.refusal_ttl_ms);
@@ -278,7 +303,10 @@ impl Admission {
             });
         }
         self.decisions.push((key.source, decision));
-        Some((decision, was_admitted))
+        Some(Judgement {
+            decision,
+            was_admitted,
+        })
     }
 
     /// Finds the queue for a fact whose publisher is not admitted now.
@@ -458,7 +486,7 @@ impl Admission {
             ..Released::default()
         };
         for key in self.holds.end_lookup(id) {
-            self.conclude_hold(now, key, true, &mut released);
+            self.conclude_hold(now, key, Basis::Lookup, &mut released);
         }
         released
     }
@@ -467,7 +495,10 @@ impl Admission {
     fn retry(&mut self, now: Now, key: HoldKey) -> Option<Released> {
         let (mut released, link) = (Released::default(), self.holds.get(key)?.link);
         self.decisions.clear();
-        match self.judge(now, key, link, None, &mut released.lookups)?.0 {
+        match self
+            .judge(now, key, link, None, &mut released.lookups)?
+            .decision
+        {
             Decision::Admit(_) => released.tenure = self.tenure(key).cloned(),
             other => match lookup_of(other) {
                 Ok(lookup) => {
@@ -477,15 +508,15 @@ impl Admission {
                 Err(rejection) => released.rejection = Some(rejection),
             },
         }
-        self.conclude_hold(now, key, false, &mut released);
+        self.conclude_hold(now, key, Basis::Cache, &mut released);
         Some(released)
     }
 
     /// Releases the facts of a hold with the result in `released`. If that result is a loss and the
     /// reader can wait for another lookup, the facts stay and a delay is reported instead.
-    fn conclude_hold(&mut self, now: Now, key: HoldKey, was_asked: bool, released: &mut Released) {
+    fn conclude_hold(&mut self, now: Now, key: HoldKey, basis: Basis, released: &mut Released) {
         let loss = released.rejection.and_then(Rejection::loss);
-        match loss.and_then(|reason| Some((reason.text(), self.postpone(now, key, was_asked)?))) {
+        match loss.and_then(|reason| Some((reason.text(), self.postpone(now, key, basis)?))) {
             Some((reason, since)) => released.delays.push((key.0, Delay { reason, since })),
             None => {
                 self.holds.close(key);
@@ -497,9 +528,9 @@ impl Admission {
 
     /// Schedules another lookup for a hold, and returns when its failures began. Returns `None` if
     /// the wait is over.
-    fn postpone(&mut self, now: Now, key: HoldKey, was_asked: bool) -> Option<Instant> {
+    fn postpone(&mut self, now: Now, key: HoldKey, basis: Basis) -> Option<Instant> {
         let policy = self.policies.get(key.0);
-        let policy = policy.filter(|policy| policy.retries || !was_asked)?;
+        let policy = policy.filter(|policy| policy.retries || basis == Basis::Cache)?;
         let hold = self.holds.get(key)?;
         let since = hold.since.unwrap_or(now.mono);
         let (patience, since, standing) = match hold.standing {
@@ -509,12 +540,12 @@ impl Admission {
             _ if !self.is_connected && policy.patience == Patience::Unlimited => {
                 (Patience::Limited, now.mono, Standing::New)
             }
-            _ if was_asked => (Patience::Limited, since, Standing::Undecided),
+            _ if basis == Basis::Lookup => (Patience::Limited, since, Standing::Undecided),
             standing => (Patience::Limited, since, standing),
         };
-        let at = match was_asked {
-            true => now.mono.saturating_add(RETRY_AFTER),
-            false => self.next_window(now, key.0),
+        let at = match basis {
+            Basis::Lookup => now.mono.saturating_add(RETRY_AFTER),
+            Basis::Cache => self.next_window(now, key.0),
         };
         patience.lasts(now.mono, since).then(|| {
             self.holds.retry_at(key, at, Some(since), standing);

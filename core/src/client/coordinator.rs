@@ -46,7 +46,7 @@ use super::links::Links;
 use super::publishing::Publishing;
 use super::records::Records;
 use super::reports::Reports;
-use super::signature_checks::SignatureChecks;
+use super::signature_checks::{CheckResult, SignatureChecks};
 use super::types::Actions;
 use super::upstream::Upstream;
 use super::views::Views;
@@ -388,7 +388,7 @@ impl Client {
         let (now, request) = (self.advance_clock(now), group);
         self.check_open()
             .and_then(|()| self.groups.join(now, &request, &self.config.limits))
-            .inspect(|_| self.take_pass(&request))
+            .inspect(|_| self.adopt_pass(&request))
             .inspect(|id| self.groups.refresh(now, *id, &mut self.actions))
             .inspect(|_| self.show_token_to_views())
             .map_err(|reason| Refused { reason, request })
@@ -427,8 +427,8 @@ impl Client {
     pub fn answer(&mut self, now: Now, ask: AskId, answer: Answer) -> Result<(), Misuse> {
         let now = self.advance_clock(now);
         match (ask.parts_of(), answer) {
-            ((Asked::Signature, ..), Answer::Verified(valid)) => {
-                self.finish_check(ask, Some(valid))
+            ((Asked::Signature, ..), Answer::Verified(is_valid)) => {
+                self.finish_check(ask, CheckResult::Answered { is_valid })
                     .ok_or(Misuse::DeadHandle)?;
             }
             ((Asked::Source, slot, turn), Answer::Source(answer)) => {

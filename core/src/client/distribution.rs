@@ -41,7 +41,7 @@ impl<P> Distribution<P> {
     }
 
     /// The distributor, unless it was stopped or replaced since `service` was its service.
-    pub(super) fn behind(&mut self, service: ServiceId) -> Option<&mut Distributor> {
+    pub(super) fn distributor_of(&mut self, service: ServiceId) -> Option<&mut Distributor> {
         self.procedure(service)?;
         self.distributor()
     }

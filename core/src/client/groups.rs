@@ -26,8 +26,8 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-pub(super) use self::joined::KeyUpdate;
 use self::joined::{Conditions, JoinedGroup};
+pub(super) use self::joined::{KeyUpdate, Readiness};
 pub(super) use self::pulls::{AttemptId, Lookup, Task};
 use self::requests::{KeyRequest, Requests};
 use self::unsealed::Unsealed;
@@ -245,11 +245,13 @@ impl Groups {
 
     #[inline]
     fn sealing_group(&self, request: &Publish) -> Result<Option<GroupId>, Refusal> {
-        let covering = || self.covering(&request.realm, &request.topic);
-        match request.group.ok_or_else(covering) {
-            Ok(named) => Ok(Some(named)),
-            Err(Some(group)) if !request.finds_group => Err(Refusal::GroupHeld { group }),
-            Err(covering) => Ok(covering),
+        if request.group.is_some() {
+            return Ok(request.group);
+        }
+        match self.covering(&request.realm, &request.topic) {
+            // The publication would leave unsealed, although a joined group covers its topic.
+            Some(group) if !request.finds_group => Err(Refusal::GroupHeld { group }),
+            covering => Ok(covering),
         }
     }
 
@@ -273,7 +275,7 @@ impl Groups {
         }
     }
 
-    /// Decrypts a sealed fact. Returns false if `lane` has to wait for the key.
+    /// Decrypts a sealed fact, or makes `lane` wait for the key.
     pub(super) fn open(
         &mut self,
         now: Now,
@@ -281,7 +283,7 @@ impl Groups {
         lane: LaneRef,
         fact: &mut Delivery,
         actions: &mut Actions,
-    ) -> Result<bool, UnopenedReason> {
+    ) -> Result<Readiness, UnopenedReason> {
         let id = id.ok_or(UnopenedReason::NoGroup)?;
         let joined = self.joined.get_mut(id).ok_or(UnopenedReason::NoGroup)?;
         let wanted = joined
@@ -327,7 +329,7 @@ impl Groups {
     }
 
     /// Whether a later pull may succeed where one has failed for this reason.
-    pub(super) fn may_pass(&self, reason: UnopenedReason) -> bool {
+    pub(super) fn is_temporary(&self, reason: UnopenedReason) -> bool {
         reason.is_passing() || self.expects_token && reason.refuses_token()
     }
 
@@ -370,13 +372,12 @@ impl Groups {
         }
     }
 
-    /// Applies the policy to an unsealed fact that arrived before it. Returns false if `lane` still
-    /// has to wait.
+    /// Applies the policy to an unsealed fact that arrived before it, or makes `lane` wait.
     pub(super) fn await_policy(
         &mut self,
         lane: LaneRef,
         fact: &mut Delivery,
-    ) -> Result<bool, UnopenedReason> {
+    ) -> Result<Readiness, UnopenedReason> {
         let (check, id) = (
             self.check_policy(fact),
             self.covering(&fact.realm(), fact.topic()),
@@ -386,7 +387,7 @@ impl Groups {
             .ok_or(UnopenedReason::NoGroup)?;
         if check != PolicyCheck::Pending {
             fact.policy_check = Some(check);
-            return Ok(true);
+            return Ok(Readiness::Ready);
         }
         if !joined.keyring.is_pending() {
             return Err(joined
@@ -395,7 +396,7 @@ impl Groups {
                 .unwrap_or(UnopenedReason::NoDistributor));
         }
         joined.waiting.insert(lane);
-        Ok(false)
+        Ok(Readiness::Waiting)
     }
 
     /// Applies the driver's answer to an open request. Also returns whether it came in time.
@@ -420,7 +421,9 @@ impl Groups {
         which: KeySelector,
         answer: Result<KeyPeriods, UnopenedReason>,
     ) -> Option<KeyUpdate> {
-        let may_pass = answer.as_ref().is_err_and(|reason| self.may_pass(*reason));
+        let is_temporary = answer
+            .as_ref()
+            .is_err_and(|reason| self.is_temporary(*reason));
         let joined = self.joined.get_mut(id)?;
         let keyring = &mut joined.keyring;
         let failure = match &answer {
@@ -438,7 +441,7 @@ impl Groups {
         {
             keyring.prefer(now, &keys.periods);
         }
-        if failure.is_none() || answer.is_err() && !may_pass {
+        if failure.is_none() || answer.is_err() && !is_temporary {
             joined.outage.end();
         }
         Some(joined.update(id, failure))

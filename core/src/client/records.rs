@@ -458,15 +458,19 @@ impl<P> Records<P> {
         for known in &mut self.links {
             known.paused = paused(known.link);
         }
-        if let Some(id) = self.deadlines.pop_due(now.mono)
-            && self.extend_for_pause(now.mono, id, paused).is_none()
-            && self.extend_for_traffic(id, &clock).is_none()
-        {
+        let Some(id) = self.deadlines.pop_due(now.mono) else {
+            return;
+        };
+        let new_deadline = self
+            .extend_for_pause(now.mono, id, paused)
+            .or_else(|| self.extend_for_traffic(id, &clock));
+        if new_deadline.is_none() {
             self.finish_exchange(now, id);
         }
     }
 
-    /// Gives an exchange back the time in which a slow reader kept its answers unread.
+    /// Gives an exchange back the time in which a slow reader kept its answers unread. Returns
+    /// the new deadline, if there is one.
     ///
     /// The application's own lookups are not extended, because it may be that reader.
     fn extend_for_pause(
@@ -474,7 +478,7 @@ impl<P> Records<P> {
         now: Instant,
         id: u64,
         paused: impl Fn(LinkId) -> Duration,
-    ) -> Option<()> {
+    ) -> Option<Instant> {
         let exchange = self.exchanges.get_mut(&id)?;
         let Request::Finding(Some(_), _) = self.requests.get(&exchange.request)? else {
             return None;
@@ -484,18 +488,19 @@ impl<P> Records<P> {
             to.paused.saturating_sub(before)
         });
         let pause = pauses.max().filter(|pause| *pause >= MIN_PAUSE)?;
-        let pause = pause.min(exchange.timeout);
+        let deadline = now.saturating_add(pause.min(exchange.timeout));
         self.deadlines
-            .set(id, &mut exchange.deadline, Some(now.saturating_add(pause)));
-        Some(())
+            .set(id, &mut exchange.deadline, Some(deadline));
+        Some(deadline)
     }
 
-    /// Keeps an exchange open while its frame or an answer may be crossing a slow link.
+    /// Keeps an exchange open while its frame or an answer may be crossing a slow link. Returns
+    /// the new deadline, if there is one.
     fn extend_for_traffic(
         &mut self,
         id: u64,
         clock: impl Fn(LinkId) -> Option<LinkClock>,
-    ) -> Option<()> {
+    ) -> Option<Instant> {
         let exchange = self.exchanges.get_mut(&id)?;
         let deadlines = exchange.unanswered.iter_mut().filter_map(|asked| {
             let wait = asked.wait.as_mut()?;
@@ -503,7 +508,7 @@ impl<P> Records<P> {
         });
         let latest = deadlines.max()?;
         self.deadlines.set(id, &mut exchange.deadline, Some(latest));
-        Some(())
+        Some(latest)
     }
 
     pub(super) fn report_memory(&self, report: &mut MemoryReport) {

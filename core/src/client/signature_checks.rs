@@ -46,14 +46,22 @@ const LARGE_BATCH: u8 = 8;
 /// The number of answered checks that may stay in the deadline queue, beyond one per pending check.
 const DEADLINE_SLACK: usize = 64;
 
+/// How a check has ended.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum CheckResult {
+    Answered { is_valid: bool },
+    TimedOut,
+}
+
+/// A publication that waits for its own check, or behind earlier ones of a history.
 #[derive(Debug)]
 struct Pending {
     incoming: Incoming,
     root: Option<SignedRoot>,
     /// The next check in the same bucket.
     next: Option<AskId>,
-    /// Set when the check has ended: whether the signature is valid, or `None` after a timeout.
-    result: Option<Option<bool>>,
+    /// `None` while the check is open.
+    result: Option<CheckResult>,
 }
 
 #[derive(Debug)]
@@ -237,14 +245,15 @@ impl SignatureChecks {
 
     /// Holds a verified publication that would overtake others.
     pub(super) fn queue_verified(&mut self, incoming: Incoming) {
-        self.insert(incoming, None, Some(Some(true)));
+        let result = CheckResult::Answered { is_valid: true };
+        self.insert(incoming, None, Some(result));
     }
 
     fn insert(
         &mut self,
         incoming: Incoming,
         root: Option<SignedRoot>,
-        result: Option<Option<bool>>,
+        result: Option<CheckResult>,
     ) -> AskId {
         let (origin, bucket) = (incoming.origin, self.bucket(&incoming.fingerprint));
         self.bytes += incoming.delivery.bytes().len();
@@ -263,16 +272,16 @@ impl SignatureChecks {
     }
 
     /// Records the result of an open check, for all members of its batch. The caller then drains
-    /// `take_ready`.
-    pub(super) fn finish(&mut self, ask: AskId, valid: Option<bool>) -> Option<()> {
+    /// `take_ready`. Returns `None` if the check is not open.
+    pub(super) fn finish(&mut self, ask: AskId, result: CheckResult) -> Option<()> {
         let root = self.pending.get(ask).filter(|p| p.result.is_none())?.root;
-        if let (Some(root), Some(true)) = (root, valid) {
+        if let (Some(root), CheckResult::Answered { is_valid: true }) = (root, result) {
             self.verifier.cache_root(root);
         }
         let followers = root.and_then(|root| self.followers.remove(&root));
         for ask in core::iter::once(ask).chain(followers.unwrap_or_default()) {
             let pending = self.pending.get_mut(ask)?;
-            pending.result = Some(valid);
+            pending.result = Some(result);
             match pending.incoming.origin {
                 Origin { floor: None, .. } => self.ready.push_back(ask),
                 Origin { upstream, .. } => self.release_in_order(upstream),
@@ -304,7 +313,7 @@ impl SignatureChecks {
     }
 
     /// Removes the next ended check. Returns its publication and its result.
-    pub(super) fn take_ready(&mut self) -> Option<(Incoming, Option<bool>)> {
+    pub(super) fn take_ready(&mut self) -> Option<(Incoming, CheckResult)> {
         let ask = self.ready.pop_front()?;
         let Pending {
             incoming,
@@ -324,7 +333,7 @@ impl SignatureChecks {
             None => self.buckets[bucket] = next,
         }
         self.bytes -= incoming.delivery.bytes().len();
-        Some((incoming, result.flatten()))
+        Some((incoming, result.unwrap_or(CheckResult::TimedOut)))
     }
 
     /// Completes the driver's check by confirming that the signing key belongs to the publisher.

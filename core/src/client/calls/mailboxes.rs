@@ -103,9 +103,9 @@ impl Mailboxes {
     }
 
     /// Lets `sync` close a mailbox from the given time on, which may lie in the future.
-    pub(in crate::client) fn close(&mut self, now: Instant, address: Address) {
+    pub(in crate::client) fn close(&mut self, at: Instant, address: Address) {
         if let Some(mailbox) = self.open.get_mut(&address) {
-            mailbox.close_at = Some(now);
+            mailbox.close_at = Some(at);
         }
     }
 

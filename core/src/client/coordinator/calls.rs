@@ -308,9 +308,12 @@ impl Client {
         self.report_call_keys();
         self.send_call_messages();
         while let Some(call) = self.calls.caller.poll_finished() {
-            match self.finish_attempt(call) {
-                // The pull may have moved on to another distributor.
-                Some(()) => self.send_call_messages(),
+            match self.distribution.attempts.remove(&call) {
+                Some((group, attempt)) => {
+                    self.finish_attempt(call, group, attempt);
+                    // The pull may have moved on to another distributor.
+                    self.send_call_messages();
+                }
                 None => self.actions.push_back(Action::Ready(Ready::Call(call))),
             }
         }

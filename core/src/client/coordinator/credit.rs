@@ -78,7 +78,7 @@ impl Client {
             && self.admission.deferred.load_of(reader).items == 0
             && self.with_subscriptions(|all, host| all.catch_up(host, reader))
         {
-            self.upstream.handle_told(id);
+            self.upstream.mark_caught_up_announced(id);
         }
     }
 

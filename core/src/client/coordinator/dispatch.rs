@@ -17,6 +17,7 @@ use crate::api::error::LinkError;
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::client::groups::{Groups, KeyUpdate};
 use crate::client::publishing::{Publishing, SendContext};
+use crate::client::signature_checks::CheckResult;
 use crate::client::subscriptions::Subscriptions;
 use crate::client::subscriptions::types::Host;
 use crate::client::types::{Salt, UpstreamId};
@@ -533,7 +534,7 @@ impl Client {
         match timer {
             Timer::Checks => {
                 if let Some(ask) = self.checks.handle_timeout(now) {
-                    self.finish_check(ask, None);
+                    self.finish_check(ask, CheckResult::TimedOut);
                 }
             }
             Timer::Groups => {

@@ -77,7 +77,7 @@ impl Client {
     /// Confirms that a snapshot is stored durably, and sends the answers that have waited for it.
     pub fn keys_stored(&mut self, now: Now, snapshot: &KeySnapshot) {
         self.advance_clock(now);
-        if let Some(distributor) = self.distribution.behind(snapshot.service) {
+        if let Some(distributor) = self.distribution.distributor_of(snapshot.service) {
             for (request, answer) in distributor.handle_stored(snapshot) {
                 self.queue_reply(request, Response::Success(&answer));
             }
@@ -251,7 +251,7 @@ impl Client {
             Waiter::Membership(_, request, _)
                 if !self.calls.responder.is_open(self.now.mono, request) => {}
             Waiter::Membership(service, request, pull) => {
-                let answer = match self.distribution.behind(service) {
+                let answer = match self.distribution.distributor_of(service) {
                     Some(own) => {
                         let (now, entropy) = (self.now, &mut self.entropy);
                         own.handle_membership(now, request, &pull, found, entropy)
@@ -267,7 +267,8 @@ impl Client {
             Waiter::Renewal(service) => {
                 let (now, signer) = (self.now, &*self.config.signer.0);
                 let purpose = Purpose::Distribution(Box::new(waiter));
-                if let Some(Distributor { authority, .. }) = self.distribution.behind(service)
+                if let Some(Distributor { authority, .. }) =
+                    self.distribution.distributor_of(service)
                     && let Some(advertisement) = authority.handle_lookup(now, found, signer)
                     && let Err(error) = self.records.put(now, purpose, &advertisement)
                 {
@@ -275,7 +276,7 @@ impl Client {
                 }
             }
             Waiter::Superseded(service) => {
-                if let (Some(own), Ok(held)) = (self.distribution.behind(service), found) {
+                if let (Some(own), Ok(held)) = (self.distribution.distributor_of(service), found) {
                     own.authority.outrank(self.now.mono, self.id, &held);
                 }
             }
@@ -283,7 +284,7 @@ impl Client {
     }
 
     fn advertisement_stored(&mut self, service: ServiceId, stored: Stored) {
-        if let Some(Distributor { authority, .. }) = self.distribution.behind(service) {
+        if let Some(Distributor { authority, .. }) = self.distribution.distributor_of(service) {
             let has = |reason| {
                 let refusal = Err(RecordError::Refused(reason));
                 stored.iter().any(|(_, result)| *result == refusal)

@@ -11,7 +11,7 @@ use crate::api::action::{Action, Ready};
 use crate::api::delivery::{Delivery, PolicyCheck};
 use crate::base::time::{Now, WallMs};
 use crate::client::admission::Admission;
-use crate::client::groups::Groups;
+use crate::client::groups::{Groups, Readiness};
 use crate::client::reports::Reports;
 use crate::client::signature_checks::SignatureChecks;
 use crate::client::subscriptions::types::{Host, KeyAccess, Opening};
@@ -96,13 +96,13 @@ impl Host for ClientHost<'_> {
             self.actions.extend(self.reports.record_unsealed(now, 1));
         }
         let reason = match opened {
-            Ok(true) => return Opening::Done,
-            Ok(false) => return Opening::Pending,
+            Ok(Readiness::Ready) => return Opening::Done,
+            Ok(Readiness::Waiting) => return Opening::Pending,
             Err(reason) => reason,
         };
         // After a temporary failure, the fact may wait for a retry. Otherwise it stays unopened.
         let waiter = (lane, keys.patience);
-        if let Some(group) = group.filter(|_| self.groups.may_pass(reason))
+        if let Some(group) = group.filter(|_| self.groups.is_temporary(reason))
             && let Some(since) = self.groups.wait_out(now, group, waiter, self.actions)
         {
             // A node with a wrong clock reaches no distributor, so name the clock as the cause.

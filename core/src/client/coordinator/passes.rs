@@ -1,8 +1,8 @@
 //! Shows the node's pass to its stations.
 //!
-//! A pass is the signed permission by which a station admits a guest. It reaches the client at the
-//! start of the token in `join_group`. The client keeps the latest pass, sends it on its present
-//! links, and sends it on each new link before any subscription.
+//! A pass is a short-lived permission to read, for a node that is not a member. It reaches the
+//! client at the start of the token in `join_group`. The client keeps the latest pass, sends it on
+//! its present links, and sends it on each new link before any subscription.
 
 use super::Client;
 use crate::pass::Pass;
@@ -11,7 +11,7 @@ use crate::{Group, LinkId};
 
 impl Client {
     /// Adopts the pass with which a group's token begins, if there is one.
-    pub(super) fn take_pass(&mut self, group: &Group) {
+    pub(super) fn adopt_pass(&mut self, group: &Group) {
         let (profile, token) = (self.config.signer.0.profile(), group.token.as_ref());
         let Some((pass, _)) = token.and_then(|token| Pass::of_token(profile, token.as_bytes()))
         else {

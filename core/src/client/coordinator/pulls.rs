@@ -108,13 +108,11 @@ impl Client {
         }
     }
 
-    /// Handles a finished call. Returns `None` if it belongs to the application.
-    pub(super) fn finish_attempt(&mut self, call: CallId) -> Option<()> {
-        let (group, attempt) = self.distribution.attempts.remove(&call)?;
+    /// Passes the result of a finished call to the pull that has made it.
+    pub(super) fn finish_attempt(&mut self, call: CallId, group: GroupId, attempt: AttemptId) {
         if let (Some(result), Some(pulls)) = (self.poll_reply(call), self.groups.pulls(group)) {
             pulls.handle_result(self.now.mono, attempt, result);
             self.run_pulls();
         }
-        Some(())
     }
 }

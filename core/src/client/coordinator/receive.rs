@@ -20,6 +20,7 @@ use crate::api::action::{Action, Question};
 use crate::api::delivery::{Delivery, PolicyCheck, ViewPart};
 use crate::client::admission::{Fate, NewLookup, Rejection, Released, Waiting, Withheld};
 use crate::client::duplicates::Probe;
+use crate::client::signature_checks::CheckResult;
 use crate::client::types::{
     Fact, Fingerprint, Incoming, LaneKey, Load, Origin, Salt, Scope, TopicId,
 };
@@ -149,23 +150,23 @@ impl Client {
             origin,
         };
         let bytes = publication.bytes.len();
-        let is_valid = self
+        let is_verified = self
             .checks
             .verify(publication, &fingerprint, root.as_ref())?;
-        if (!is_valid || self.checks.would_overtake(&origin))
+        if (!is_verified || self.checks.would_overtake(&origin))
             && self.checks.has_room(&fingerprint, bytes)
             && self.with_subscriptions(|all, host| all.make_room(host, bytes))
         {
             self.subscriptions.charge(bytes, None);
             self.upstream
                 .add_unverified(origin.upstream, Load::one(bytes));
-            match is_valid {
+            match is_verified {
                 true => self.checks.queue_verified(incoming()),
                 false => self
                     .actions
                     .extend(self.checks.ask(self.now, incoming(), root)),
             }
-        } else if is_valid {
+        } else if is_verified {
             self.accept(incoming(), dates, topic, readers);
         } else {
             self.drop_unverified(&publisher, &fingerprint, readers, DropReason::VerifyFull);
@@ -216,20 +217,20 @@ impl Client {
         dates.and(result)
     }
 
-    /// Continues after the driver's signature check. `valid` is `None` if the check timed out.
-    pub(super) fn finish_check(&mut self, ask: AskId, valid: Option<bool>) -> Option<()> {
-        self.checks.finish(ask, valid)?;
-        while let Some((incoming, valid)) = self.checks.take_ready() {
+    /// Continues after the driver's signature check. Returns `None` if the check is not open.
+    pub(super) fn finish_check(&mut self, ask: AskId, result: CheckResult) -> Option<()> {
+        self.checks.finish(ask, result)?;
+        while let Some((incoming, result)) = self.checks.take_ready() {
             let upstream = incoming.origin.upstream;
             self.upstream
                 .remove_unverified(upstream, Load::one(incoming.delivery.bytes().len()));
-            self.resume_verified(incoming, valid);
+            self.resume_verified(incoming, result);
             self.renew_credit(upstream, Renewal::Input);
         }
         Some(())
     }
 
-    fn resume_verified(&mut self, incoming: Incoming, valid: Option<bool>) {
+    fn resume_verified(&mut self, incoming: Incoming, result: CheckResult) {
         let (delivery, mut readers) = (&incoming.delivery, mem::take(&mut self.readers));
         let publisher = delivery.publisher();
         self.subscriptions.refund(delivery.bytes().len(), None);
@@ -241,17 +242,21 @@ impl Client {
             &mut readers,
         );
         readers.retain(|id| self.admission.policies.passes_list(*id, &publisher));
-        match valid.map(|valid| self.checks.confirm(&incoming, valid)) {
-            Some(Err(fault)) => self.reports.faults.add(fault),
+        let fault = match result {
+            CheckResult::Answered { is_valid } => self.checks.confirm(&incoming, is_valid).err(),
+            CheckResult::TimedOut => None,
+        };
+        match (result, fault) {
+            (_, Some(fault)) => self.reports.faults.add(fault),
             _ if self.duplicates.contains(&incoming.fingerprint) => {
                 self.reports.faults.add(ObjectFault::Duplicate);
             }
-            None => {
+            (CheckResult::TimedOut, None) => {
                 let reason = DropReason::Unanswered;
                 self.drop_unverified(&publisher, &incoming.fingerprint, &readers, reason);
             }
-            Some(Ok(())) if readers.is_empty() => {}
-            Some(Ok(())) => {
+            _ if readers.is_empty() => {}
+            (CheckResult::Answered { .. }, None) => {
                 let dates =
                     delivery.check_dates(self.freshness_for(incoming.origin, delivery.anycast()));
                 self.accept(incoming, dates, topic, &mut readers);
@@ -439,12 +444,12 @@ impl Client {
             self.with_subscriptions(|all, host| all.handle_delay(host, id, delay));
         }
         for waiter in released.waiters {
-            let Some((mut fact, is_last)) = self.admission.deferred.get(&waiter) else {
+            let Some((mut fact, is_last_waiter)) = self.admission.deferred.get(&waiter) else {
                 continue;
             };
             let (bytes, publisher) = (fact.delivery.weight(), Some(fact.key.publisher));
             // The lanes need the room that the fact has occupied.
-            if is_last {
+            if is_last_waiter {
                 self.subscriptions.refund(bytes, publisher);
             }
             let expired = self.freshness().is_expired(fact.deadline);

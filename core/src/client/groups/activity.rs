@@ -14,7 +14,7 @@ const ACTIVE_FOR: Duration = Duration::from_secs(300);
 
 /// The kinds of calls that an application has made. The greatest one counts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Calls {
+pub(super) enum CallKind {
     #[default]
     Unknown,
     Waiting,
@@ -23,7 +23,7 @@ pub(super) enum Calls {
 
 #[derive(Debug, Default)]
 pub(super) struct Activity {
-    calls: Calls,
+    calls: CallKind,
     /// When a publication last asked for the key.
     pub(super) sealed_at: Option<Instant>,
 }
@@ -31,7 +31,7 @@ pub(super) struct Activity {
 impl Activity {
     /// Records a call. Returns whether its kind is greater than that of every earlier one.
     #[inline]
-    pub(super) fn record(&mut self, kind: Calls) -> bool {
+    pub(super) fn record(&mut self, kind: CallKind) -> bool {
         let is_new = kind > self.calls;
         self.calls = self.calls.max(kind);
         is_new
@@ -40,7 +40,7 @@ impl Activity {
     /// Whether every publication can wait for a check and for its key.
     #[inline]
     pub(super) fn can_wait(&self) -> bool {
-        self.calls == Calls::Waiting
+        self.calls == CallKind::Waiting
     }
 
     /// Whether a publication has asked for the key within `ACTIVE_FOR`.

@@ -56,6 +56,15 @@ pub(crate) struct KeyUpdate {
     pub(crate) lanes: BTreeSet<LaneRef>,
 }
 
+/// Whether a fact can leave its lane.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Readiness {
+    /// The fact is decrypted, or the seal policy has been applied to it.
+    Ready,
+    /// The key or the policy is on its way, and a `KeyUpdate` will wake the lane.
+    Waiting,
+}
+
 #[derive(Debug)]
 pub(super) struct JoinedGroup {
     pub(super) group: Group,
@@ -155,7 +164,7 @@ impl JoinedGroup {
         }
     }
 
-    /// Decrypts a sealed fact. Returns false if `lane` has to wait for the key.
+    /// Decrypts a sealed fact, or makes `lane` wait for the key.
     pub(super) fn open(
         &mut self,
         now: Now,
@@ -163,14 +172,15 @@ impl JoinedGroup {
         lane: LaneRef,
         fact: &mut Delivery,
         profile: Profile,
-    ) -> Result<bool, UnopenedReason> {
+    ) -> Result<Readiness, UnopenedReason> {
         let publisher = fact.publisher();
         let open = |subkey: &Subkey, period: &PeriodKey| fact.open(subkey, period, profile);
         let opened = self.with_key(now, wanted, publisher, open)?.transpose()?;
         if opened.is_none() {
             self.waiting.insert(lane);
+            return Ok(Readiness::Waiting);
         }
-        Ok(opened.is_some())
+        Ok(Readiness::Ready)
     }
 
     /// Passes a key to `apply`, or requests it and returns `None`.

@@ -1,9 +1,9 @@
 //! Times the requests to a failing distributor while a fact or a publication waits for it.
 //!
 //! The keyring's own backoff grows too long for a waiting reader or publisher. Each time one of
-//! them meets a temporary failure, it calls `retry_soon`. At most one retry is scheduled, with a
-//! jittered backoff up to `LONGEST_RETRY`, and these retries stop when nothing asks for another.
-//! `Outage` never gives up by itself. It records when the failures began, from which
+//! them meets a temporary failure, the group calls `retry_soon`. At most one retry is scheduled,
+//! with a jittered backoff up to `LONGEST_RETRY`, and these retries stop when nothing asks for
+//! another. `Outage` never gives up by itself. It records when the failures began, from which
 //! `Groups::wait_out` decides whether a reader still waits.
 
 use crate::base::rng::Rng;

@@ -4,7 +4,7 @@
 //! from `poll_task`, builds their lookups and calls with `query` and `call`, and passes the result
 //! to the group's keyring with `finish_pull`.
 
-use super::activity::Calls;
+use super::activity::CallKind;
 use super::pulls::{Lookup, Pulls, Reply, Task, Wish};
 use super::{Groups, KeyUpdate, soon, token_bytes};
 use crate::call::{Call, MAX_TIMEOUT};
@@ -20,7 +20,7 @@ impl Groups {
     /// them. This has no effect on a group that has seen a non-blocking call.
     pub(crate) fn expect_waiting_calls(&mut self) {
         for (_, joined) in self.joined.iter_mut() {
-            joined.activity.record(Calls::Waiting);
+            joined.activity.record(CallKind::Waiting);
         }
     }
 

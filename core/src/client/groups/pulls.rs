@@ -18,7 +18,7 @@ mod pull;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
-use self::attempts::{Attempt, Attempts, Verdict};
+use self::attempts::{Attempt, Attempts, CallOutcome};
 pub(crate) use self::attempts::{AttemptId, Reply};
 pub(crate) use self::distributors::Lookup;
 use self::distributors::{Advertised, Distributors, Finding};
@@ -255,22 +255,25 @@ impl Pulls {
         self.has_work = true;
         let mut attempt = self.attempts.open.remove(at);
         let (wish, target) = (attempt.wish, attempt.target);
-        match (Verdict::of(result), pull_of(&mut self.running, &attempt)) {
-            (Verdict::Replied(reply), _) => {
+        match (
+            CallOutcome::of(result),
+            pull_of(&mut self.running, &attempt),
+        ) {
+            (CallOutcome::Replied(reply), _) => {
                 attempt.reply = Some(reply);
                 self.attempts.open.insert(at, attempt);
                 self.handle_progress(now, (id, wish, target), Stage::Reply);
             }
-            (Verdict::NotAdmitted, _) => self.accept(attempt, Err(UnopenedReason::NotAMember)),
-            (Verdict::Later, Some(pull)) => pull.retry_later(now, target, &mut self.rng),
-            (Verdict::Unreachable, Some(pull)) => {
+            (CallOutcome::NotAdmitted, _) => self.accept(attempt, Err(UnopenedReason::NotAMember)),
+            (CallOutcome::Later, Some(pull)) => pull.retry_later(now, target, &mut self.rng),
+            (CallOutcome::Unreachable, Some(pull)) => {
                 // A station drops the queue of a target that has left.
                 self.attempts
                     .cancel(|other| other.asks(target, wish) && other.reply.is_none());
                 pull.waits_until = None;
                 self.distributors.doubt();
             }
-            (Verdict::Later | Verdict::Unreachable, None) => {}
+            (CallOutcome::Later | CallOutcome::Unreachable, None) => {}
         }
     }
 

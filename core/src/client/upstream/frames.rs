@@ -70,9 +70,9 @@ impl Upstream {
         request.start_offset = frame.position.offset;
         subscription.refusals.remove(&from.link);
         // The level of history starts where it was requested, and rises with each `progress`.
-        let replays_since = request.history.filter(|terms| terms.is_replay);
+        let replays_since = request.history.filter(|asked| asked.is_replay);
         let since = match request.history {
-            Some(terms) => read_by(now, terms.level),
+            Some(asked) => read_by(now, asked.level),
             None => core::cmp::max_by_key(requested_at, from.sent_after, |at| at.mono),
         };
         let accepted = Accepted::from_frame(from.link, from.peer, since, frame);
@@ -187,16 +187,16 @@ impl Upstream {
         if advance != Advance::Replayed || request.is_starved() || request.history.is_some() {
             request.wait = Wait::for_frame(&from.clock);
         }
-        if let Some((terms, carrier)) = request.history.as_mut().zip(continuity.carrier(link)) {
+        if let Some((asked, carrier)) = request.history.as_mut().zip(continuity.carrier(link)) {
             let proven = now
                 .earliest_wall(from.sent_after)
                 .saturating_sub(frame.behind_ms);
-            terms.floor = terms
+            asked.floor = asked
                 .floor
                 .max(continuity.shown(carrier.level(), now).min(proven));
         }
         let replay = request.history.filter(|_| !request.is_replayed);
-        let is_over = replay.is_some_and(|terms| subscription.is_over_at(terms.floor));
+        let is_over = replay.is_some_and(|asked| subscription.is_over_at(asked.floor));
         if let Some(skip) = owed.and_then(|owed| owed.shortfall(now, advance)) {
             self.skip(now, id, link, &skip, None);
         }
@@ -244,7 +244,7 @@ impl Upstream {
         request.wait = Wait::for_frame(clock);
         request.spend(event.publication.len());
         let history = request.history.as_ref();
-        let is_last = history.is_some_and(|terms| terms.start == History::Last)
+        let is_last = history.is_some_and(|asked| asked.start == History::Last)
             && event.offset == 0
             && !request.is_replayed;
         let origin = Origin {
@@ -252,7 +252,7 @@ impl Upstream {
             link,
             replayed: matches!(advance, Advance::Replayed | Advance::ReplayEnds),
             scope: subscription.scope,
-            floor: history.map(|terms| if is_last { WallMs::new(0) } else { terms.floor }),
+            floor: history.map(|asked| if is_last { WallMs::new(0) } else { asked.floor }),
             is_last,
             offset: if is_last {
                 request.start_offset

@@ -25,7 +25,7 @@ const MAX_STORED_LATE_MS: u64 = MAX_TTL_MS as u64 + 2 * SKEW_MS;
 
 /// The history that one station is asked for.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Terms {
+pub(super) struct HistoryRequest {
     pub(super) start: History,
     /// The `since` of the request, by the station's clock.
     pub(super) since: WallMs,
@@ -41,7 +41,7 @@ pub(super) struct Terms {
 
 /// What to request on one link.
 pub(super) enum Decision {
-    Ask(Terms),
+    Ask(HistoryRequest),
     /// A subscription without history.
     Plain,
     /// Nothing, until another station has finished.
@@ -55,7 +55,7 @@ enum Progress {
     Reading,
     /// The stations have sent the history, and the reader is owed `CaughtUp`.
     Due,
-    Told,
+    Announced,
 }
 
 #[derive(Debug)]
@@ -161,7 +161,7 @@ impl UpstreamSubscription {
             plan.waiting.insert(to.link, to.mesh);
             return Decision::Wait;
         }
-        Decision::Ask(Terms {
+        Decision::Ask(HistoryRequest {
             start,
             since,
             level: floor,
@@ -179,9 +179,9 @@ impl UpstreamSubscription {
 
     /// Handles the refusal `not_kept`. Returns whether to ask that station again without history.
     pub(super) fn fall_back(&mut self, link: LinkId) -> bool {
-        let terms = self.requests.get(&link).and_then(|request| request.history);
+        let asked = self.requests.get(&link).and_then(|request| request.history);
         let plan = self.history.as_mut();
-        plan.filter(|_| terms.is_some_and(|terms| terms.may_fall_back))
+        plan.filter(|_| asked.is_some_and(|asked| asked.may_fall_back))
             .is_some_and(|plan| plan.not_kept.insert(link))
     }
 }
@@ -228,10 +228,10 @@ impl Upstream {
     }
 
     /// Records that `CaughtUp` is in the reader's queue.
-    pub(crate) fn handle_told(&mut self, id: UpstreamId) {
+    pub(crate) fn mark_caught_up_announced(&mut self, id: UpstreamId) {
         let subscription = self.subscriptions.get_mut(id);
         if let Some(plan) = subscription.and_then(|s| s.history.as_mut()) {
-            plan.progress = Progress::Told;
+            plan.progress = Progress::Announced;
         }
     }
 }

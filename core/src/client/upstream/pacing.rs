@@ -8,7 +8,7 @@
 //!
 //! A station that has used up its credit is *starved*. It may hold a missing fact, so the readers
 //! suspend their gap timers as during a replay. A station that sends beyond its credit no longer
-//! counts as paced, and its link pauses when the reader's queue is full.
+//! counts as paced, so the client stops reading its link while a pausing reader's queue is full.
 
 use super::frames::REPLAY_HEARTBEAT;
 use super::{Timer, Upstream, UpstreamSubscription};

@@ -13,7 +13,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use super::history::{Decision, Terms};
+use super::history::{Decision, HistoryRequest};
 use super::{Room, Target, Timer, Upstream};
 use crate::base::time::{Now, WallMs};
 use crate::client::types::UpstreamId;
@@ -44,7 +44,7 @@ pub(super) struct Request {
     pub(super) credit: Option<Credit>,
     /// Whether the station has sent an event without credit.
     pub(super) is_overdrawn: bool,
-    pub(super) history: Option<Terms>,
+    pub(super) history: Option<HistoryRequest>,
     /// The offset of the station's acceptance.
     pub(super) start_offset: u64,
     /// Whether a replay that ends short of its count has lost something.
@@ -91,7 +91,7 @@ impl Upstream {
         let wants_tallies = subscription.wants_tallies;
         let decided = match subscription.decide(now, to) {
             Decision::Wait => return None,
-            Decision::Ask(terms) if !wants_tallies || to.has_tallies() => Ok(Some(terms)),
+            Decision::Ask(asked) if !wants_tallies || to.has_tallies() => Ok(Some(asked)),
             _ if wants_tallies => Err(SubscribeRefusal::NoTallies),
             Decision::Plain => Ok(None),
             _ => Err(SubscribeRefusal::NotKept),
@@ -158,8 +158,8 @@ impl Upstream {
             } else {
                 Pace::Replay
             },
-            since: history.map_or(since, |terms| terms.since),
-            history: history.map(|terms| terms.start),
+            since: history.map_or(since, |asked| asked.since),
+            history: history.map(|asked| asked.start),
         }))
     }
 }

@@ -11,7 +11,7 @@
 //! link or a jump of the clock brings the retries forward, because their cause may be gone.
 
 use super::JoinedGroup;
-use crate::client::groups::activity::Calls;
+use crate::client::groups::activity::CallKind;
 use crate::client::groups::pulls::{Lookup, Stage};
 use crate::code::UnopenedReason;
 use crate::record::Found;
@@ -38,7 +38,7 @@ impl JoinedGroup {
             self.update_rest(now, client);
         }
         if waits {
-            self.activity.record(Calls::Waiting);
+            self.activity.record(CallKind::Waiting);
         }
         // Decide before recording a non-blocking call. Until the first such call, no timer has
         // checked the distributor, so that call needs the check too.
@@ -46,7 +46,7 @@ impl JoinedGroup {
         if checks {
             self.begin_check(now, client);
         }
-        let starts_polling = !waits && self.activity.record(Calls::NonBlocking);
+        let starts_polling = !waits && self.activity.record(CallKind::NonBlocking);
         ends_pause || checks || starts_polling
     }
 

@@ -39,7 +39,7 @@ pub(crate) type Reply = Result<Encoded, UnopenedReason>;
 
 /// What the result of a call means for its pull.
 #[derive(Debug)]
-pub(super) enum Verdict {
+pub(super) enum CallOutcome {
     /// The target has replied. That counts only if it is a distributor.
     Replied(Reply),
     /// The stations do not admit this node.
@@ -50,7 +50,7 @@ pub(super) enum Verdict {
     Unreachable,
 }
 
-impl Verdict {
+impl CallOutcome {
     pub(super) fn of(result: Result<Vec<u8>, CallError>) -> Self {
         use PublishRefusal::{NotAllowed, QueueFull, WindowFull};
         use UnopenedReason::{NoDistributor, NoGroup, TagInvalid};
