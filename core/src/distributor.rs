@@ -106,6 +106,14 @@ impl fmt::Display for NotReady {
 
 impl core::error::Error for NotReady {}
 
+/// The result of a successful check of a caller's grants.
+struct Permission {
+    /// The outcome to count if the pull succeeds.
+    outcome: &'static str,
+    /// Whether the caller may have the derived keys of a restricted group.
+    has_realm_grant: bool,
+}
+
 /// A pull with a sufficient grant. It waits for the lookup of the caller's membership.
 #[derive(Clone, Debug)]
 pub(crate) struct AuthorizedPull {
@@ -242,7 +250,10 @@ impl Distributor {
             Some(inviter) => (inviter, Query::Term(realm, inviter)),
             None => (caller, Query::Member(realm, caller)),
         };
-        let (outcome, has_realm_grant) = self
+        let Permission {
+            outcome,
+            has_realm_grant,
+        } = self
             .check_access(now, member, &Pull { token, ..pull })
             .map_err(|reason| self.count(pull.prefix, reason.text()))?;
         let (which, prefix) = (pull.which, pull.prefix.into());
@@ -258,13 +269,13 @@ impl Distributor {
         Ok((query, pull))
     }
 
-    /// Returns the outcome to count, and whether the caller has shown the realm's grant.
+    /// Checks that the grants in the pull's token entitle `caller` to the group's keys.
     fn check_access(
         &self,
         now: Now,
         caller: NodeId,
         pull: &Pull<'_>,
-    ) -> Result<(&'static str, bool), UnopenedReason> {
+    ) -> Result<Permission, UnopenedReason> {
         let org_key = self
             .authority
             .org_key(now)
@@ -289,9 +300,18 @@ impl Distributor {
         // An ordinary group may have been restricted in the period that a pull names.
         let names_derived = pull.which != KeySelector::Current && self.derived.secrets() > 0;
         match self.config.restriction(prefix) {
-            None if has_org_grant() => Ok(("admitted", names_derived && has_realm_grant())),
-            Some(_) if has_realm_grant() => Ok(("admitted", true)),
-            Some((_, Restriction::Counting)) if has_org_grant() => Ok(("would_refuse", false)),
+            None if has_org_grant() => Ok(Permission {
+                outcome: "admitted",
+                has_realm_grant: names_derived && has_realm_grant(),
+            }),
+            Some(_) if has_realm_grant() => Ok(Permission {
+                outcome: "admitted",
+                has_realm_grant: true,
+            }),
+            Some((_, Restriction::Counting)) if has_org_grant() => Ok(Permission {
+                outcome: "would_refuse",
+                has_realm_grant: false,
+            }),
             _ => Err(UnopenedReason::NotAuthorized),
         }
     }

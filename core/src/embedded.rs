@@ -56,7 +56,7 @@ mod inbox;
 #[cfg(feature = "defmt")]
 mod logging;
 mod node;
-mod outbox;
+mod publishing;
 mod refusal;
 mod subscription;
 mod window;

@@ -446,7 +446,7 @@ impl Link {
         let due = |deadline: Option<Instant>| deadline.is_some_and(|deadline| deadline <= now);
         self.clock = now;
         self.writes.start_if_pending(now);
-        let over = due(self.keepalive.deadline());
+        let is_keepalive_due = due(self.keepalive.deadline());
         if let Some(error) = self.error() {
             return Err(error);
         } else if due(self.deadline) {
@@ -455,7 +455,7 @@ impl Link {
             return Err(self.fail(LinkError::FrameTimeout));
         } else if due(self.write_deadline()) {
             return Err(self.fail(LinkError::WriteStalled));
-        } else if over {
+        } else if is_keepalive_due {
             if !self.keepalive.expire(now) {
                 return Err(self.fail(LinkError::LivenessLost));
             }

@@ -10,10 +10,10 @@ mod cause;
 mod holds;
 mod pace;
 mod requests;
-mod run;
 mod sender;
 mod signatures;
 mod tallying;
+mod topic_window;
 
 pub use self::cause::{Cause, Unsendable};
 pub use self::requests::{Answer, Commit, Held, Load, Queue, QueueId, Request, Row, SetAside};

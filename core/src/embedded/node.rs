@@ -13,7 +13,7 @@ use super::connection::Connection;
 use super::framing::FrameReader;
 use super::group::Group;
 use super::inbox::Inbox;
-use super::outbox::{self, Outbox};
+use super::publishing::{self, Numbering};
 use super::refusal::check_name;
 use super::subscription::Subscription;
 use super::window::Window;
@@ -57,7 +57,7 @@ pub struct Node<
     subscriptions: Vec<Subscription<'a>, SUBSCRIPTIONS>,
     next_subscription: u32,
     inbox: Inbox<'a>,
-    outbox: Outbox<TOPICS>,
+    numbering: Numbering<TOPICS>,
     window: Window<'a>,
     group: Group<'a>,
     /// Holds a decrypted payload or a freshly signed publication.
@@ -90,7 +90,7 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
             subscriptions: Vec::new(),
             next_subscription: 0,
             inbox: Inbox::new(&mut storage.lanes, &mut storage.held, buffers),
-            outbox: Outbox::new(config.stored_epoch),
+            numbering: Numbering::new(config.stored_epoch),
             window: Window::default(),
             group: Group::new(seed.fork("keyring")),
             scratch: &mut storage.scratch,
@@ -228,8 +228,8 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
             return Err(Refusal::WouldBlock);
         }
         let spare = self.connection.spare().ok_or(Refusal::WouldBlock)?;
-        let sequence = outbox::sequence_of(realm, topic);
-        let (epoch, seq) = self.outbox.next_number(now.wall, sequence)?;
+        let sequence = publishing::sequence_of(realm, topic);
+        let (epoch, seq) = self.numbering.next_number(now.wall, sequence)?;
         let draft = Draft {
             realm,
             topic,
@@ -253,7 +253,7 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
         }
         let object = &mut self.scratch[..limit];
         let (signer, room) = (self.config.signer(), self.window.room());
-        let publication = outbox::sign(&draft, seal.as_ref(), signer, spare, object, room)?;
+        let publication = publishing::sign(&draft, seal.as_ref(), signer, spare, object, room)?;
         let ticket = Ticket(self.connection.next_id());
         if self.window.resends() {
             self.window.queue(now.mono, ticket, publication)?;
@@ -262,14 +262,14 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
             self.window.sent(self.connection.clock(now.mono), ticket);
             self.connection.send(&publish_frame(ticket.0, publication));
         }
-        self.outbox.commit(sequence, (epoch, seq));
+        self.numbering.commit(sequence, (epoch, seq));
         self.flush();
         Ok(ticket)
     }
 
     /// Confirms that the device has durably stored the epoch from [`Refusal::EpochNotKept`].
     pub fn epochs_kept(&mut self, epoch: u64) {
-        self.outbox.keep(epoch);
+        self.numbering.keep(epoch);
     }
 
     /// Joins the sealed group of the topics under `prefix`, and leaves any other group.

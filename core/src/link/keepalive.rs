@@ -128,7 +128,7 @@ impl Keepalive {
     pub(super) fn pause(&mut self, now: Instant, paused: bool) {
         self.paused = paused;
         if let State::Running { clock, .. } = &mut self.state {
-            clock.stop(now, paused);
+            clock.set_stopped(now, paused);
         }
     }
 

@@ -21,7 +21,7 @@ impl Countdown {
         }
     }
 
-    pub(super) fn stop(&mut self, now: Instant, stopped: bool) {
+    pub(super) fn set_stopped(&mut self, now: Instant, stopped: bool) {
         if !stopped {
             self.since.get_or_insert(now);
         } else if let Some(since) = self.since.take() {
@@ -64,7 +64,7 @@ impl FrameTimeout {
     pub(super) fn handle_paused(&mut self, now: Instant, paused: bool) {
         self.paused = paused;
         if let Some(partial) = &mut self.partial {
-            partial.stop(now, paused);
+            partial.set_stopped(now, paused);
         }
     }
 

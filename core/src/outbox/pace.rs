@@ -14,9 +14,25 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// What a publication needs beside its payload, roughly.
 pub(super) const ROW_BYTES: usize = 256;
 
-/// The bytes on the wire for a number of rows and the bytes of their payloads.
-pub(super) fn wire_bytes((rows, payloads): (usize, usize)) -> usize {
-    rows * ROW_BYTES + payloads
+/// The size of a set of rows.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Size {
+    pub(super) rows: usize,
+    pub(super) payload_bytes: usize,
+}
+
+impl Size {
+    pub(super) fn plus(self, other: Self) -> Self {
+        Self {
+            rows: self.rows + other.rows,
+            payload_bytes: self.payload_bytes + other.payload_bytes,
+        }
+    }
+
+    /// Estimates the bytes that the rows take on the wire.
+    pub(super) fn wire_bytes(self) -> usize {
+        self.rows * ROW_BYTES + self.payload_bytes
+    }
 }
 
 #[derive(Debug)]
@@ -48,7 +64,7 @@ impl Pace {
     /// Counts an accepted row. One that `took` several intervals counts with its share of one.
     pub(super) fn handle_accepted(&mut self, payload: usize, took: Duration) {
         let intervals = (took.as_secs() / INTERVAL.as_secs()).max(1);
-        let share = wire_bytes((1, payload)) as u64 / intervals;
+        let share = (ROW_BYTES + payload) as u64 / intervals;
         self.current = self.current.saturating_add(share as usize);
     }
 

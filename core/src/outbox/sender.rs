@@ -14,10 +14,10 @@ use core::task::Waker;
 
 use super::cause::Cause;
 use super::holds::{Allowed, Holds};
-use super::pace::{Pace, ROW_BYTES, wire_bytes};
+use super::pace::{Pace, ROW_BYTES, Size};
 use super::requests::{Answer, Commit, Load, Queue, QueueId, Request};
-use super::run::Run;
 use super::tallying::{Step, Tallying};
+use super::topic_window::TopicWindow;
 use crate::{Client, Duration, Instant, Now, soonest};
 
 /// The most rows in memory. The client sends about half of them while the others are signed and
@@ -52,11 +52,11 @@ enum Asked {
 #[derive(Debug)]
 pub struct Sender {
     now: Now,
-    runs: BTreeMap<QueueId, Run>,
-    /// The rows in the window, and the bytes of their payloads.
-    size: (usize, usize),
+    topics: BTreeMap<QueueId, TopicWindow>,
+    /// The size of all rows in the window.
+    size: Size,
     /// The most rows at present. A disk that is nearly full may still take the signatures of a few.
-    window: usize,
+    max_rows: usize,
     pace: Pace,
     /// The bytes of the window that count against the budget of `pace`.
     in_transit: usize,
@@ -89,9 +89,9 @@ impl Sender {
     pub fn new(now: Now) -> Self {
         Self {
             now,
-            runs: BTreeMap::new(),
-            size: (0, 0),
-            window: WINDOW_ROWS,
+            topics: BTreeMap::new(),
+            size: Size::default(),
+            max_rows: WINDOW_ROWS,
             pace: Pace::new(now.mono),
             in_transit: 0,
             is_put_off: false,
@@ -140,7 +140,7 @@ impl Sender {
 
     /// Whether rows are on their way that no station has refused.
     pub fn is_sending(&self) -> bool {
-        !self.is_put_off && self.runs.values().any(Run::is_flowing)
+        !self.is_put_off && self.topics.values().any(TopicWindow::is_flowing)
     }
 
     /// Takes the client's answers, passes it the synced rows, and signs the loaded ones. Top up the
@@ -156,12 +156,12 @@ impl Sender {
             self.pace = Pace::new(now.mono);
         }
         self.pace.advance(now.mono);
-        if take(&mut self.must_recall) || !self.has_link && !self.runs.is_empty() {
+        if take(&mut self.must_recall) || !self.has_link && !self.topics.is_empty() {
             client.recall_stored(now);
         }
         for settled in client.take_settled_stored(waker) {
-            if let Some(run) = self.runs.get_mut(&settled.row.0) {
-                run.handle_settled(now.mono, settled, &mut self.pace);
+            if let Some(topic) = self.topics.get_mut(&settled.row.0) {
+                topic.handle_settled(now.mono, settled, &mut self.pace);
                 self.is_put_off = false;
             }
         }
@@ -173,8 +173,8 @@ impl Sender {
             self.send(client);
             self.sign(client);
         } else {
-            let runs = self.runs.values_mut();
-            runs.for_each(|run| run.return_unsent(0, Cause::Unanswered));
+            let topics = self.topics.values_mut();
+            topics.for_each(|topic| topic.return_unsent(0, Cause::Unanswered));
         }
         self.advance(client);
     }
@@ -182,8 +182,8 @@ impl Sender {
     fn send(&mut self, client: &mut Client) {
         while let Some(&(queue, index)) = self.ready.front() {
             let send = |publication| client.send_stored(self.now, publication);
-            let run = self.runs.get_mut(&queue);
-            if run.is_some_and(|run| !run.send(self.now, index, send)) {
+            let topic = self.topics.get_mut(&queue);
+            if topic.is_some_and(|topic| !topic.send(self.now, index, send)) {
                 return;
             }
             self.ready.pop_front();
@@ -192,26 +192,26 @@ impl Sender {
 
     fn sign(&mut self, client: &mut Client) {
         let wall = self.now.wall;
-        for run in self.runs.values_mut() {
-            run.prepare(wall, client.stations_order_epochs());
+        for topic in self.topics.values_mut() {
+            topic.prepare(wall, client.stations_order_epochs());
         }
-        let unsigned = self.runs.values().flat_map(Run::unsigned);
+        let unsigned = self.topics.values().flat_map(TopicWindow::unsigned);
         let mut results = client.sign_stored(self.now, unsigned).into_iter();
-        for run in self.runs.values_mut() {
-            let was_flowing = run.is_flowing();
-            run.handle_signed(wall, &mut results, &mut self.commit, &mut self.signed);
-            self.needs_round |= run.is_flowing() && !was_flowing;
+        for topic in self.topics.values_mut() {
+            let was_flowing = topic.is_flowing();
+            topic.handle_signed(wall, &mut results, &mut self.commit, &mut self.signed);
+            self.needs_round |= topic.is_flowing() && !was_flowing;
         }
     }
 
     /// Removes the finished rows from the window, and the topics that cannot go on.
     fn advance(&mut self, client: &Client) {
-        let runs = self.runs.values_mut();
-        runs.for_each(|run| run.advance(&mut self.commit));
-        for (queue, run) in self.runs.extract_if(.., |_, run| run.is_over()) {
+        let topics = self.topics.values_mut();
+        topics.for_each(|topic| topic.advance(&mut self.commit));
+        for (queue, topic) in self.topics.extract_if(.., |_, topic| topic.is_over()) {
             self.needs_round = true;
             // The next link starts at once with the rows that the last one has left.
-            let ended = run.end(&mut self.commit);
+            let ended = topic.end(&mut self.commit);
             let ended = ended.filter(|(_, held)| self.has_link || held.cause != Cause::Unanswered);
             let Some((row, mut held)) = ended else {
                 continue;
@@ -222,16 +222,16 @@ impl Sender {
                 self.commit.held.push(held);
             }
         }
-        let is_in_window = |(queue, _): &(QueueId, u64)| self.runs.contains_key(queue);
+        let is_in_window = |(queue, _): &(QueueId, u64)| self.topics.contains_key(queue);
         self.signed.retain(is_in_window);
         self.ready.retain(is_in_window);
-        let sizes = self.runs.values().map(Run::size);
-        self.size = sizes.fold((0, 0), |sum, run| (sum.0 + run.0, sum.1 + run.1));
+        let sizes = self.topics.values().map(TopicWindow::size);
+        self.size = sizes.fold(Size::default(), Size::plus);
         // Rows that wait out a passing refusal leave the link to other topics.
         let has_offered_all = self.signed.is_empty() && self.commit.is_empty();
-        let is_idle = !self.runs.is_empty() && has_offered_all && !client.awaits_answers();
+        let is_idle = !self.topics.is_empty() && has_offered_all && !client.awaits_answers();
         self.is_put_off |= is_idle;
-        self.in_transit = if is_idle { 0 } else { wire_bytes(self.size) };
+        self.in_transit = if is_idle { 0 } else { self.size.wire_bytes() };
     }
 
     /// Returns the next request. Each must be answered before there is another.
@@ -246,7 +246,7 @@ impl Sender {
             (Asked::Commit, Request::Commit(take(&mut self.commit)))
         } else if let Some(next) = self.fill_window() {
             next
-        } else if self.has_lock && self.runs.is_empty() {
+        } else if self.has_lock && self.topics.is_empty() {
             (Asked::Unlock, Request::Unlock)
         } else {
             return None;
@@ -258,14 +258,14 @@ impl Sender {
     /// The request for the next tally, or else for further facts.
     fn fill_window(&mut self) -> Option<(Asked, Request)> {
         while self.has_link && self.paused_until.is_none() {
-            match self.tallying.step(self.runs.is_empty()) {
-                Step::Facts => {
+            match self.tallying.step(self.topics.is_empty()) {
+                Step::LoadFacts => {
                     let from = self.continue_round()?;
                     return Some((Asked::Find(from), Request::Find(from)));
                 }
-                Step::Load(queue) => self.admit(queue),
-                Step::Tally => return Some((Asked::Tally, Request::Tally)),
-                Step::Wait => break,
+                Step::LoadTallies(queue) => self.plan_load(queue),
+                Step::MakeTally => return Some((Asked::Tally, Request::Tally)),
+                Step::AwaitEmptyWindow => break,
             }
             if let Some(load) = self.load.take() {
                 return Some((Asked::Load(load.queue), Request::Load(load)));
@@ -276,8 +276,8 @@ impl Sender {
 
     /// Loading resumes when a quarter of the window is free, so that many rows share a sync.
     fn continue_round(&mut self) -> Option<QueueId> {
-        let has_room = self.size.0 <= self.window * 3 / 4
-            && self.size.1 <= WINDOW_BYTES / 4 * 3
+        let has_room = self.size.rows <= self.max_rows * 3 / 4
+            && self.size.payload_bytes <= WINDOW_BYTES / 4 * 3
             && self.in_transit <= self.pace.budget() / 4 * 3;
         if !has_room {
             return None;
@@ -303,25 +303,27 @@ impl Sender {
             }
             (Some(Asked::Load(queue)), Answer::Loaded(rows)) => {
                 let payloads = rows.iter().flatten().map(|row| row.payload.len());
-                let bytes = payloads.sum::<usize>();
-                self.size.0 += rows.len();
-                self.size.1 += bytes;
-                self.in_transit += wire_bytes((rows.len(), bytes));
-                self.runs.entry(queue).and_modify(|run| run.add(rows));
+                let loaded = Size {
+                    rows: rows.len(),
+                    payload_bytes: payloads.sum(),
+                };
+                self.size = self.size.plus(loaded);
+                self.in_transit += loaded.wire_bytes();
+                self.topics.entry(queue).and_modify(|topic| topic.add(rows));
             }
             (Some(Asked::Commit), Answer::Done) => {
                 self.ready.extend(self.signed.drain(..));
-                self.window = (self.window + self.window.div_ceil(32)).min(WINDOW_ROWS);
+                self.max_rows = (self.max_rows + self.max_rows.div_ceil(32)).min(WINDOW_ROWS);
             }
             (Some(Asked::Unlock), _) => self.has_lock = false,
             // The store has the truth, so the window is loaded again.
             (Some(_), _) => {
-                (self.runs, self.size) = (BTreeMap::new(), (0, 0));
+                (self.topics, self.size) = (BTreeMap::new(), Size::default());
                 (self.signed, self.ready) = (Vec::new(), VecDeque::new());
                 (self.must_recall, self.has_lock) = (true, true);
                 self.tallying.handle_failed(self.now.mono);
-                self.window = self.window.div_ceil(4);
-                self.pause(if self.window > 1 {
+                self.max_rows = self.max_rows.div_ceil(4);
+                self.pause(if self.max_rows > 1 {
                     BUSY_PAUSE
                 } else {
                     FAILURE_PAUSE
@@ -339,18 +341,18 @@ impl Sender {
             return self.holds.remove(from..);
         };
         self.holds.remove(from..queue.id.max(from));
-        self.admit(queue);
+        self.plan_load(queue);
     }
 
     /// Plans to load as many rows of a queue as may enter the window.
-    fn admit(&mut self, queue: Queue) {
+    fn plan_load(&mut self, queue: Queue) {
         let (id, end) = (queue.id, queue.rows.end);
         // The payloads may take one half of what is left, and the rest of their rows the other.
         let share = (self.pace.budget().saturating_sub(self.in_transit) / 2).max(ROW_BYTES);
-        let room = (self.window - self.size.0).min(self.window.div_ceil(2));
+        let room = (self.max_rows - self.size.rows).min(self.max_rows.div_ceil(2));
         let room = room.min(share / ROW_BYTES) as u64;
-        let (first, count) = match self.runs.get(&id) {
-            Some(run) => (run.next_row(&queue), room),
+        let (first, count) = match self.topics.get(&id) {
+            Some(topic) => (topic.next_row(&queue), room),
             None => match self.holds.check(self.now, &queue) {
                 Allowed::None => {
                     self.passed_over += 1;
@@ -358,7 +360,7 @@ impl Sender {
                 }
                 allowed => {
                     let (first, is_probe) = (queue.rows.start, allowed != Allowed::All);
-                    self.runs.insert(id, Run::new(queue, allowed));
+                    self.topics.insert(id, TopicWindow::new(queue, allowed));
                     (Some(first), if is_probe { 1 } else { room })
                 }
             },
@@ -368,7 +370,7 @@ impl Sender {
             self.load = Some(Load {
                 queue: id,
                 rows: first..end.min(first + count),
-                bytes: (WINDOW_BYTES - self.size.1)
+                bytes: (WINDOW_BYTES - self.size.payload_bytes)
                     .min(WINDOW_BYTES / 2)
                     .min(share),
             });

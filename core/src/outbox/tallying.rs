@@ -23,11 +23,10 @@ enum Phase {
 
 /// What the sender does next.
 pub(super) enum Step {
-    /// It may load facts.
-    Facts,
-    Load(Queue),
-    Tally,
-    Wait,
+    LoadFacts,
+    LoadTallies(Queue),
+    MakeTally,
+    AwaitEmptyWindow,
 }
 
 #[derive(Debug, Default)]
@@ -75,15 +74,15 @@ impl Tallying {
 
     pub(super) fn step(&mut self, is_window_empty: bool) -> Step {
         match &mut self.phase {
-            Phase::Idle => Step::Facts,
-            _ if !is_window_empty => Step::Wait,
-            Phase::Draining => Step::Tally,
+            Phase::Idle => Step::LoadFacts,
+            _ if !is_window_empty => Step::AwaitEmptyWindow,
+            Phase::Draining => Step::MakeTally,
             Phase::Sending(queues) => queues.pop().map_or_else(
                 || {
                     self.phase = Phase::Idle;
-                    Step::Facts
+                    Step::LoadFacts
                 },
-                Step::Load,
+                Step::LoadTallies,
             ),
         }
     }

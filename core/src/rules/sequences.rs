@@ -136,9 +136,9 @@ impl Sequences {
         wall: WallMs,
         realm: RealmId,
         topic: &str,
-        one: bool,
+        is_anycast: bool,
     ) -> SequenceNumber {
-        let topics = self.by_topic.get(&(realm, one));
+        let topics = self.by_topic.get(&(realm, is_anycast));
         match topics.and_then(|topics| topics.get(topic)) {
             Some(sequence) => SequenceNumber {
                 epoch: sequence.epoch,
@@ -177,7 +177,7 @@ impl Sequences {
         &mut self,
         realm: RealmId,
         topic: &str,
-        one: bool,
+        is_anycast: bool,
         number: SequenceNumber,
     ) {
         self.last_epoch = self.last_epoch.max(number.epoch);
@@ -187,14 +187,14 @@ impl Sequences {
             last: number.seq,
             used: self.uses,
         };
-        let topics = self.by_topic.entry((realm, one)).or_default();
+        let topics = self.by_topic.entry((realm, is_anycast)).or_default();
         if let Some(known) = topics.get_mut(topic) {
             *known = sequence;
             return;
         }
         topics.insert(topic, sequence);
         self.by_use
-            .insert(self.uses, ((realm, one), topic.to_owned()));
+            .insert(self.uses, ((realm, is_anycast), topic.to_owned()));
         if self.len() > self.capacity {
             self.evict_oldest();
         }

@@ -40,7 +40,7 @@ pub enum Fate {
 
 /// Listed numbers of which the reader lacks some.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Numbers {
+struct MissingNumbers {
     range: Range,
     date: WallMs,
     /// Whether they may have come before the reader began.
@@ -49,7 +49,7 @@ struct Numbers {
 
 /// The tally of `date` names `wanted` as its `prev`, but the last one before it is `have`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Link {
+struct MissingTallies {
     have: Id,
     wanted: Option<Id>,
     date: WallMs,
@@ -85,8 +85,8 @@ pub(super) struct Chain {
     head: Head,
     /// Whether later tallies may still list facts from before the reader's first tally.
     is_young: bool,
-    links: Vec<Link>,
-    numbers: VecDeque<Numbers>,
+    holes: Vec<MissingTallies>,
+    numbers: VecDeque<MissingNumbers>,
     age: Age,
     /// Whether the reader has had the notice for `head`.
     is_told: bool,
@@ -110,7 +110,7 @@ impl Chain {
             proof,
             head,
             is_young,
-            links: Vec::new(),
+            holes: Vec::new(),
             numbers: VecDeque::new(),
             age: Age::New,
             is_told: false,
@@ -123,12 +123,12 @@ impl Chain {
     }
 
     pub(super) fn debts(&self) -> usize {
-        self.links.len() + self.numbers.len()
+        self.holes.len() + self.numbers.len()
     }
 
     /// Whether a tally is neither a copy, nor from before the start of the proof.
     pub(super) fn wants(&self, id: Id) -> bool {
-        id > self.head.id || self.links.iter().any(|link| link.spans(id))
+        id > self.head.id || self.holes.iter().any(|hole| hole.spans(id))
     }
 
     /// Adds a tally that the chain [wants](Self::wants). `lacking` has those of its ranges in which
@@ -138,20 +138,20 @@ impl Chain {
         if self.debts() == 0 {
             self.age = Age::New;
         }
-        let (have, above) = match self.links.iter().position(|link| link.spans(id)) {
+        let (have, above) = match self.holes.iter().position(|hole| hole.spans(id)) {
             Some(at) => {
-                let link = self.links.remove(at);
-                (link.have, Some(Link { have: id, ..link }))
+                let hole = self.holes.remove(at);
+                (hole.have, Some(MissingTallies { have: id, ..hole }))
             }
             None => (replace(&mut self.head, Head::of(signed)).id, None),
         };
         let wanted = signed.tally.prev;
-        let links = [Some(Link { have, wanted, date }), above].into_iter();
-        let is_open = |link: &Link| link.wanted != Some(link.have);
-        self.links.extend(links.flatten().filter(is_open));
+        let holes = [Some(MissingTallies { have, wanted, date }), above].into_iter();
+        let is_open = |hole: &MissingTallies| hole.wanted != Some(hole.have);
+        self.holes.extend(holes.flatten().filter(is_open));
         self.is_young &= signed.tally.is_early;
         let is_excused = self.is_young;
-        self.numbers.extend(lacking.map(|range| Numbers {
+        self.numbers.extend(lacking.map(|range| MissingNumbers {
             range,
             date,
             is_excused,
@@ -213,7 +213,7 @@ impl Chain {
         }
         if !replace(&mut self.is_told, true) {
             // In a fleet, the room of paid debts would take more memory than the chains.
-            (self.links, self.numbers) = Default::default();
+            (self.holes, self.numbers) = Default::default();
             if self.head.until > self.proof.until && self.overdue == Overdue::Told {
                 self.overdue = Overdue::No;
             }
@@ -235,8 +235,8 @@ impl Chain {
             reason,
             proof,
         };
-        if let Some(link) = self.links.pop() {
-            self.restart(link.date);
+        if let Some(hole) = self.holes.pop() {
+            self.restart(hole.date);
             return Some(unproven(UnprovenReason::BrokenChain));
         }
         while let Some(mut debt) = self.numbers.pop_front() {
@@ -273,7 +273,9 @@ impl Chain {
 
     pub(super) fn memory(&self) -> usize {
         let topics = self.numbers.iter().map(|debt| debt.range.topic.len());
-        2 * size_of::<Self>() + self.debts() * 2 * size_of::<Numbers>() + topics.sum::<usize>()
+        2 * size_of::<Self>()
+            + self.debts() * 2 * size_of::<MissingNumbers>()
+            + topics.sum::<usize>()
     }
 
     /// Writes the chain for a position (WIRE.md section 15.5).
@@ -286,11 +288,11 @@ impl Chain {
         write_id(w, Some(head.id));
         w.unsigned(head.every).unsigned(head.until.as_millis());
         w.unsigned(head.is_closed.into());
-        w.unsigned(self.is_young.into()).array(self.links.len());
-        for link in &self.links {
-            write_id(w.array(3), Some(link.have));
-            write_id(w, link.wanted);
-            w.unsigned(link.date.as_millis());
+        w.unsigned(self.is_young.into()).array(self.holes.len());
+        for hole in &self.holes {
+            write_id(w.array(3), Some(hole.have));
+            write_id(w, hole.wanted);
+            w.unsigned(hole.date.as_millis());
         }
         w.array(self.numbers.len());
         for debt in &self.numbers {
@@ -315,9 +317,9 @@ impl Chain {
             is_closed: read_flag(r)?,
         };
         let mut chain = Self::with(proof, head, read_flag(r)?);
-        chain.links = read_all(r, |r| {
+        chain.holes = read_all(r, |r| {
             r.array().filter(|items| *items == 3)?;
-            Some(Link {
+            Some(MissingTallies {
                 have: read_id(r)??,
                 wanted: read_id(r)?,
                 date: read_time(r)?,
@@ -325,7 +327,7 @@ impl Chain {
         })?;
         chain.numbers = read_all(r, |r| {
             r.array().filter(|items| *items == 3)?;
-            Some(Numbers {
+            Some(MissingNumbers {
                 range: Range::read(r)?,
                 date: read_time(r)?,
                 is_excused: read_flag(r)?,
@@ -351,7 +353,7 @@ impl Head {
     }
 }
 
-impl Link {
+impl MissingTallies {
     fn spans(&self, id: Id) -> bool {
         self.have < id && Some(id) <= self.wanted
     }

@@ -18,7 +18,7 @@ pub(super) fn sequence_of(realm: RealmId, topic: &str) -> Topic {
     hash.chain_update(topic).finalize().into()
 }
 
-pub(super) struct Outbox<const TOPICS: usize> {
+pub(super) struct Numbering<const TOPICS: usize> {
     /// The last `(epoch, seq)` of each topic.
     sequences: LinearMap<Topic, (u64, u64), TOPICS>,
     last_epoch: u64,
@@ -26,7 +26,7 @@ pub(super) struct Outbox<const TOPICS: usize> {
     kept: u64,
 }
 
-impl<const TOPICS: usize> Outbox<TOPICS> {
+impl<const TOPICS: usize> Numbering<TOPICS> {
     pub(super) fn new(stored_epoch: Option<u64>) -> Self {
         Self {
             sequences: LinearMap::new(),

@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::cause::{Cause, Unsendable};
 use super::holds::Allowed;
-use super::pace::Pace;
+use super::pace::{Pace, Size};
 use super::requests::{Commit, Held, Queue, QueueId, Row, SetAside};
 use super::signatures::{self, Choice, Signature};
 use crate::client::{Numbered, Settled, StoredPublication};
@@ -52,7 +52,7 @@ struct Slot {
 }
 
 #[derive(Debug)]
-pub(super) struct Run {
+pub(super) struct TopicWindow {
     queue: QueueId,
     realm: RealmId,
     topic: String,
@@ -68,7 +68,7 @@ pub(super) struct Run {
     expires_at: WallMs,
 }
 
-impl Run {
+impl TopicWindow {
     pub(super) fn new(queue: Queue, allowed: Allowed) -> Self {
         Self {
             queue: queue.id,
@@ -98,10 +98,12 @@ impl Run {
         self.slots.extend(rows.into_iter().map(Slot::new));
     }
 
-    /// The number of rows, and the bytes of their payloads.
-    pub(super) fn size(&self) -> (usize, usize) {
+    pub(super) fn size(&self) -> Size {
         let payloads = self.slots.iter().map(|slot| slot.row.payload.len());
-        (self.slots.len(), payloads.sum())
+        Size {
+            rows: self.slots.len(),
+            payload_bytes: payloads.sum(),
+        }
     }
 
     /// Decides how the loaded rows are sent.
