@@ -2,6 +2,11 @@
 //!
 //! Each machine can be used on its own, with storage that the caller provides. `Client` combines
 //! them.
+//!
+//! A publication meets them in this order: `dedup` drops copies, `verdicts` says whether the
+//! publisher is admitted, a `lane` restores the publisher's order with one `order` for each epoch,
+//! and `queue` holds the result for the reader. Beside that path, `continuity` reports outages of
+//! the stations, and `drop_report` counts what the node itself has dropped.
 
 pub mod continuity;
 pub mod dedup;

@@ -1,7 +1,17 @@
 //! Outgoing publications, from numbering and signing until their outcome is known.
 //!
-//! `send` takes a request up to the links. This file follows the answers. `reassign` finds
-//! another link after a lost one, or after a passing refusal. `stored` serves the outbox.
+//! A publication may go to several stations, and each of them may answer, refuse or fall silent.
+//! `Publishing` keeps it as an `Unsettled` under its ticket, and *settles* it exactly once: it
+//! removes the publication and reports one outcome to its `Audience`. That happens when the answers
+//! are complete, at its deadline, or when the application cancels it. Without any answer by the
+//! deadline, the outcome is `Unknown`. When the tickets or a link's window are used up, a new
+//! request is refused with `WouldBlock`.
+//!
+//! A client with `resend_for` is *resending*: it also retries after a *passing* refusal, which is a
+//! temporary one such as `draining`, and it keeps each sequence in order while it does.
+//!
+//! `send` takes a request up to the links, and this file follows the answers. `reassign` finds
+//! another link after a lost link or a passing refusal. `stored` serves the outbox.
 
 mod buffers;
 mod carriers;
@@ -64,7 +74,8 @@ pub(super) struct Publishing {
     /// One entry for each link that a publication waits for, by rank and then by insertion. An
     /// ordered publication has one entry for all its carriers. Without resending, all ranks are 0.
     needs_link: VecDeque<(u64, Ticket)>,
-    /// The rank of the newest publication.
+    /// The rank of the newest publication. Ranks number the publications of all sequences in the
+    /// order in which they were made.
     last_rank: u64,
     pauses: Pauses,
     carriers: Carriers,
@@ -312,8 +323,8 @@ impl Publishing {
         soonest(deadline, self.pauses.poll_timeout())
     }
 
-    /// Settles one publication whose deadline has passed, or extends that deadline. If none has
-    /// passed, the pauses are over.
+    /// Settles one publication whose deadline has passed, or extends that deadline. If no deadline
+    /// has passed, the timeout was that of the pauses, and it ends those.
     pub(super) fn handle_timeout(&mut self, cx: &mut SendContext<'_>) {
         let Some((due, ticket)) = self.timers.first().filter(|(at, _)| *at <= cx.now.mono) else {
             return self.end_pauses(cx);

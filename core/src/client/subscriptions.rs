@@ -1,7 +1,15 @@
 //! All local subscriptions: which of them want a topic, and the limits that they share.
 //!
-//! Each [`Subscriber`] owns its lanes and its stream. The owner of [`Subscriptions`] supplies keys
-//! and station offsets through [`Host`], so this module knows nothing about links.
+//! Each [`Subscriber`] owns its *lanes*, which order the facts of one publisher on one topic, and
+//! its *stream*, which is the queue that its reader takes from. The owner of [`Subscriptions`]
+//! offers each verified fact to the matching subscribers. It supplies keys and station offsets
+//! through [`Host`], so this module knows nothing about links.
+//!
+//! All subscribers share `ClientLimits::held_bytes` and `ClientLimits::lanes`. When the bytes run
+//! out, the largest queue that does not pause loses its oldest items, and its reader gets `Lagged`.
+//! When the lanes run out, an idle one rests early if its subscription allows that. If there is
+//! still no room, the new fact is dropped and its reader gets a notice. A subscription that has
+//! ended stays here until its reader has taken `Ended`.
 
 mod active_lane;
 mod budget;
@@ -61,7 +69,8 @@ pub(crate) struct Subscriptions {
     open: Vec<SubscriptionId>,
     /// The subscriptions with `OnFull::Pause`.
     pausing: Vec<SubscriptionId>,
-    /// The number of exclusive subscriptions.
+    /// The number of exclusive subscriptions. Each has a subscription of its own at the stations,
+    /// and takes events only from that.
     exclusive: usize,
     /// Ended subscriptions that `poll_ended` has not returned yet.
     ended: Vec<SubscriptionId>,
@@ -106,7 +115,7 @@ impl Subscriptions {
         id
     }
 
-    /// Lets the sequences of an earlier run rest until they continue.
+    /// Puts the sequences of a saved position into the resting table, where their lanes find them.
     fn restore(&mut self, now: Now, id: SubscriptionId, realm: RealmId, saved: &Positions) {
         let sequences = Restored::new(saved_sequences(now.wall, saved).map(|(lane, until)| {
             let (publisher, topic) = (lane.publisher, self.intern(realm, &lane.topic));

@@ -8,6 +8,11 @@
 //!
 //! An entry expires when both clocks agree. Entries wait in a timer wheel with 16 s of monotonic
 //! time per list. If a list is due before an entry's wall time, that entry moves to a later list.
+//!
+//! The table never forgets an unexpired entry on its own, because a copy would then pass as new.
+//! When it is full, or a publisher has used up its quota, a commit fails with [`DedupFull`]. The
+//! caller can then evict entries whose copies it recognises by other means, or reject the
+//! publication.
 
 mod entry;
 mod expiry;

@@ -2,6 +2,15 @@
 //!
 //! A lane assigns facts to epochs, orders two epochs side by side, and reports gaps, restarts and
 //! conflicts. The lanes of a `Client` follow more epochs. Timers use the monotonic clock.
+//!
+//! Facts arrive from several stations, so they can be out of order, and a restarted publisher's new
+//! epoch can overtake its old one. Each epoch therefore has its own `Order`, with an *edge* up to
+//! which every number is decided. The caller offers facts, and polls facts and notices in the order
+//! in which the lane decided them.
+//!
+//! A number that stays missing for the order timeout is reported as `Skipped`. A lane that may have
+//! forgotten an epoch reports `Resynced`. A full lane evicts nothing: it returns the fact as
+//! `Busy`, and the caller must poll, or give that number up.
 
 #[cfg(feature = "alloc")]
 mod compact;
@@ -136,15 +145,18 @@ pub struct Lane<T, S> {
     conflicts: Conflicts,
     notices: NoticeQueue,
     gap_clock: GapClock,
+    /// Counts the decisions. Each output carries its count, by which `poll` merges the queues.
     rank: u64,
     clock: Instant,
     last_seen: Instant,
     /// The lane stays active until then, because its state does not fit in an [`IdleLane`].
     active_until: Instant,
     until: WallMs,
+    /// The lane may have forgotten its past, so its next epoch begins with `Resynced`.
     resync: bool,
     knowledge: Knowledge,
     stats: LaneStats,
+    /// The next deadline. `refresh` computes it together with `front`.
     due: Option<Instant>,
     front: Option<Source>,
 }

@@ -3,6 +3,12 @@
 //! The *edge* is the highest sequence number up to which everything has been decided: delivered,
 //! skipped or closed. Facts above the edge are held until the gap before them fills or times out.
 //! Memory and work do not depend on the numbers that a publisher chooses.
+//!
+//! A gap that times out is reported as `Skipped`, and so is the first gap when `max_held` facts
+//! wait. A skipped fact that still arrives is released as late. The caller *closes* the number of a
+//! fact that it has dropped itself, so that nothing waits for it. An order that joins in
+//! mid-sequence holds its first facts for one timeout, in case earlier ones follow. When its slots
+//! are full, it returns a fact as `Busy`.
 
 mod buffer;
 mod history;
@@ -192,7 +198,8 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Order<
             return true;
         }
         let Err(at) = self.find(seq) else { return true };
-        // After a tail even the next number needs a slot, or the tail could grow over it.
+        // The next number normally needs no slot. After a range from `give_up` it does, because
+        // that range could otherwise grow over it and report it as skipped.
         if self.free() == 0 && (self.output.has_tail() || !self.history.is_next(seq)) {
             return false;
         }

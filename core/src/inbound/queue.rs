@@ -5,6 +5,9 @@
 //!
 //! An overflow right after the reader took a `Lagged` evicts a quarter of the queue. A reader that
 //! is always too slow thus sees one `Lagged` per quarter instead of one per fact.
+//!
+//! The other policies of [`OnFull`] end the queue, or ask the caller to pause its input. With each
+//! of them, the reader gets every accepted item in order, or a `Lagged` in its place.
 
 use crate::base::time::WallMs;
 use crate::code::EndReason;

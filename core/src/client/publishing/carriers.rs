@@ -3,6 +3,11 @@
 //! The first `replication_factor` links are the *carriers*. Each carrier gets every publication
 //! that still lacks a final answer, oldest first. A link keeps its place until it fails, because a
 //! station that joins in the middle of a sequence depends on its peers for the beginning.
+//!
+//! A link has failed if it is overdue, has owed an answer for `SILENT_AFTER`, or has given a
+//! temporary refusal. The next review moves it behind the healthy links, but it remains a carrier
+//! if there are too few of those. When a review finds a new carrier, `reassign` sends it the
+//! backlog.
 
 use alloc::vec::Vec;
 

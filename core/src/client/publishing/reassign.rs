@@ -1,7 +1,13 @@
 //! Finds links for the publications that have lost one, were refused by one, or never had one.
 //!
-//! An *ordered* publication goes to every carrier, so that none of them gets a newer one first. Any
-//! other publication gets one link for each that it has lost.
+//! They wait in `needs_link`, and `reassign` runs whenever a link may have gained room. A
+//! publication is *ordered* if the client resends and it is no anycast. It then goes to every
+//! *carrier*, which is one of the `replication_factor` preferred links, so that none of them gets a
+//! newer one first. Any other publication gets one link for each that it has lost.
+//!
+//! A publication that must be resent and is on no link is *stranded*, and holds back the rest of
+//! its sequence. It waits until its deadline, or is refused as `TooLarge` if it is too long for
+//! every link.
 
 use super::pauses::Pauses;
 use super::unsettled::Unsettled;
@@ -92,6 +98,7 @@ impl Publishing {
             if is_served {
                 unsettled.links_needed -= 1;
             } else if unsettled.is_stranded() && fits_no_link(unsettled, &self.loads) {
+                // The next timeout settles it, because settling here would change `needs_link`.
                 unsettled.decide(Outcome::Refused(PublishRefusal::TooLarge));
                 self.timers.cancel(unsettled.deadline, ticket);
                 unsettled.deadline = cx.now.mono;

@@ -1,6 +1,11 @@
 //! The path of a request to the links: choose links, number, encode, queue and sign.
 //!
-//! A publication that does not fit is refused before it uses a sequence number.
+//! Every check comes before the sequence number is marked as used, so a refused request leaves no
+//! gap for subscribers to report. `choose_links` leaves its choice in `loads`, where the later
+//! steps read it.
+//!
+//! A *member* of a batch is queued on its links without a signature. `sign_batch` adds that when
+//! the batch is full or a link needs the bytes, so no publication waits for a batch to fill.
 
 use alloc::vec::Vec;
 

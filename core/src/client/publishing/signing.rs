@@ -1,4 +1,13 @@
 //! Encodes publications and signs them, singly or in batches.
+//!
+//! A signature costs far more than a hash, so `PendingBatch` collects the bytes to be signed
+//! (`tbs`) of several publications and signs one hash tree over them. Each *member* still becomes
+//! an object that can be verified alone. A batch has one realm and a limited size: the caller
+//! checks `has_room`, and signs the batch first if there is none. If the signer fails, no member
+//! gets an object.
+//!
+//! A station asks for single signatures when a subscriber does not accept batches. `SinglySigned`
+//! remembers that for `SINGLY_FOR`, after which the sequence tries batches again.
 
 use alloc::vec::Vec;
 use core::ops::Range;

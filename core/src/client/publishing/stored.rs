@@ -1,5 +1,11 @@
 //! Publications from an outbox. They bring their numbers, and are signed before they are sent,
 //! because the outbox stores their bytes in between.
+//!
+//! The outbox first has a series of facts signed by `Signing`, which returns the bytes or a refusal
+//! for each. It later passes the bytes to `send_stored`, and collects the results from
+//! `StoredOutcomes`, which wakes it. A *row* names a publication by its queue in the outbox and its
+//! index there. If the time for resending one row runs out, all unsettled rows of its queue go back
+//! to the outbox, so that none of them overtakes it.
 
 use alloc::vec::Vec;
 use core::task::Waker;
@@ -73,7 +79,8 @@ impl Signing {
         self.results.push(result);
     }
 
-    /// A member of the batch counts as failed until the batch is signed.
+    /// Signs a fact singly, or adds it to the batch. In that case the returned error is a
+    /// placeholder, which `sign_batch` replaces with the object.
     fn sign(
         &mut self,
         cx: &mut SendContext<'_>,

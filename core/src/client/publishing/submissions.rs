@@ -1,4 +1,9 @@
 //! The publications whose outcomes the application collects together, with a flush.
+//!
+//! Each submission gets a rising number. A flush notes `count` when it begins, and is ready once
+//! all submissions up to that number have settled, so later ones cannot delay it. Failures merge
+//! into one `NotAccepted`. The next flush that is ready takes it, even if it includes failures of
+//! later submissions, and so each failure is returned once.
 
 use alloc::collections::VecDeque;
 use core::task::Poll;

@@ -1,4 +1,16 @@
 //! One publication that waits for its outcome.
+//!
+//! It keeps an `Attempt` for each link that was given the publication, and merges the stations'
+//! answers into the most informative one. From that state, `Publishing` learns whether to find
+//! another link, to extend the deadline, or to report the outcome.
+//!
+//! If the client resends, a *passing* (temporary) refusal leads to a retry, and any other answer
+//! *decides* the publication, which ends resending. Such a client reports `Unknown` instead of a
+//! refusal if an unanswered attempt may have been delivered. An anycast that may have arrived is
+//! never sent again.
+//!
+//! The deadline is extended while a link makes progress or resending lasts. After that, the outcome
+//! is the best answer so far, or `Unknown` without one.
 
 use alloc::vec::Vec;
 
@@ -164,15 +176,16 @@ impl Unsettled {
         Some(self.resend.map_or(0, |resend| resend.rank))
     }
 
-    /// A link whose station still holds the sequence, although resending has ended. The station
-    /// would refuse every later publication if this one did not return (WIRE.md section 9.9).
+    /// A link that must get the publication once more, although resending has ended. Its station
+    /// gave a passing refusal, and refuses the rest of the sequence until this publication returns
+    /// (WIRE.md section 9.9).
     pub(super) fn owed_return(&self) -> Option<LinkId> {
         let is_owed = |attempt: &&Attempt| attempt.refusal.is_some() && !attempt.has_returned;
         let attempt = self.is_decided.then(|| self.attempts().find(is_owed))??;
         Some(attempt.link)
     }
 
-    /// Records that a link has ended, and with it any hold of its station.
+    /// Records that a link has ended, so that its station no longer waits for the publication.
     pub(super) fn waive_return(&mut self, link: LinkId) {
         if let Some(attempt) = self.attempt(link) {
             attempt.has_returned = true;
@@ -254,8 +267,9 @@ impl Unsettled {
         backlog.max(answer).max(step)
     }
 
-    /// After a lost link, a publication that no station has accepted waits for another link. With
-    /// resending, that wait is long, so a final refusal ends it too.
+    /// Whether the publication can settle before its deadline. No link may owe an answer. If it
+    /// still waits for another link, a station must have accepted it, or with resending have given
+    /// any final answer.
     pub(super) fn is_answered(&self) -> bool {
         let accepted = matches!(self.outcome, Outcome::Routed { .. } | Outcome::NoSubscriber)
             || self.resend.is_some() && self.is_decided;

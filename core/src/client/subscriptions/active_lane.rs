@@ -1,4 +1,13 @@
 //! A lane in its full form, and the conversion of its output to stream items.
+//!
+//! A lane orders the facts of one publisher on one topic. `inbound::lane::Lane` does that for any
+//! type of item, and this wrapper adds what depends on a `Delivery`. It counts the bytes that the
+//! lane holds, exposes the next sealed fact for decryption, and asks `Repeats` whether a reused
+//! number is a copy or a conflict. For a sealed repeat, that answer may have to wait until `poll`.
+//!
+//! A full lane returns `Busy`, and the subscriber reports the loss. A fact that could not be
+//! decrypted leaves as an `Unopened` notice in its place. After each change, `Lanes::store` brings
+//! the shared counts up to date with the fields here.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -90,7 +99,7 @@ impl ActiveLane {
                     repeat: Some(Repeat::Undecided),
                     ..knowledge
                 };
-                // Without room, the notice stands alone.
+                // If the lane has no room for the fact, the reader gets only the `Conflict` notice.
                 drop(self.offer_as(now, fact, knowledge, Some(Repeat::Conflict)));
             }
             _ => {}

@@ -1,4 +1,9 @@
 //! Accounting for `ClientLimits::held_bytes`.
+//!
+//! All subscriptions share this budget. Each publisher may use only a share of it for facts that
+//! have not reached a queue, so that one publisher's gaps or missing keys cannot block the others.
+//! The budget only counts. `Subscriptions` asks it before it takes a fact, and then evicts queued
+//! items or drops the fact as `BytesFull`.
 
 use crate::NodeId;
 use crate::collections::btree::BTreeMap;

@@ -7,6 +7,9 @@
 //!
 //! In a large fleet, some fact always waits for a verdict. Offsets are then kept back until the
 //! facts that were waiting at their time have reached the queue.
+//!
+//! There is always one usable checkpoint, at first that of the earlier run. At `MAX_CHECKPOINTS`,
+//! every second one is discarded, which loses no fact and needs no notice.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

@@ -2,6 +2,11 @@
 //!
 //! An active lane takes about eighty times the memory of a compact one, so a fleet's lanes cannot
 //! all be active. Withholding credit would not help, because only further input closes a gap.
+//!
+//! `Lanes` keeps the counts here, and saves memory in three steps as they grow. First, lanes with
+//! nothing pending shrink at once. Then a new lane starts at its first fact instead of waiting for
+//! earlier ones, which are delivered as late if they come. Finally, a lane with a new gap reports
+//! it as `Skipped` without waiting for the order timeout.
 
 use crate::api::limits::ClientLimits;
 

@@ -1,4 +1,9 @@
 //! Decides when a reader learns that its facts wait for a key or a lookup.
+//!
+//! The node repeats a failed request while the facts wait, and to the reader that looks like
+//! silence. The subscriber passes each failure here, and gets a `Delayed` notice once the wait has
+//! reached `LASTING`, and again after each `PATIENCE`. Overlapping waits share their notices, so
+//! many blocked lanes do not flood the queue. This type never ends a wait or drops a fact.
 
 use crate::api::notice::Notice;
 use crate::base::time::{Duration, Instant};
@@ -7,7 +12,8 @@ use crate::rules::patience::{Delay, PATIENCE};
 /// A shorter delay is not reported.
 const LASTING: Duration = Duration::from_secs(1);
 
-/// When the last notices were issued. Each failed request asks for another, so there is no timer.
+/// When the last notice of each kind was issued. Every failed retry calls `handle`, so no timer is
+/// needed.
 #[derive(Debug, Default)]
 pub(super) struct DelayNotices {
     lasting: Option<Instant>,

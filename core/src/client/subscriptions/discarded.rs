@@ -2,6 +2,10 @@
 //!
 //! A later lane must not report these numbers as `Skipped`. They get no lane of their own, because
 //! anyone can create keys, and refused publishers would then use up `ClientLimits::lanes`.
+//!
+//! When a later fact of the sequence does reach a lane, the subscriber takes the numbers from here
+//! and tells the lane not to wait for them. Beyond `DISCARDED_SPANS`, the oldest span is forgotten.
+//! That can cause a needless `Skipped`, but never hides a loss.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;

@@ -2,6 +2,11 @@
 //!
 //! A publication counts once, however many copies are dropped. Its count is withdrawn if another
 //! copy is accepted before the notice is issued.
+//!
+//! That matters because each station sends its own copy. `DropReports` merges the counts into one
+//! `Dropped` notice per reason, and this type adds a ring of the latest dropped publications, by
+//! which it recognises their copies. Once a publication has left the ring, its count stands and a
+//! further copy counts again. A notice can therefore overstate a loss, but not understate it.
 
 use alloc::vec::Vec;
 

@@ -61,6 +61,7 @@ impl Candidate {
         self.epoch < other && (self.seen() <= other / 1000 || EpochGuess::made_up(self.epoch))
     }
 
+    /// The estimated date of its last publication in ms. An epoch is a time in µs.
     fn seen(&self) -> u64 {
         self.until.as_millis().saturating_sub(LIFETIME_MS)
     }

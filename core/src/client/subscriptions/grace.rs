@@ -2,6 +2,11 @@
 //!
 //! Batch-signed facts can fill a queue within one time slice of the scheduler. A reader that does
 //! not empty its queue in time gets no further pause until it has done so.
+//!
+//! The pause serves streams that credit does not protect. While it is `Running`, the client stops
+//! reading the links that feed the subscription. If its timer fires first, it becomes `Used` and
+//! the queue's `OnFull` policy applies, so a stuck reader cannot block the other subscriptions. The
+//! stream makes it `Available` again whenever the reader empties the queue.
 
 use super::shared::{Context, Timer};
 use crate::SubscriptionId;

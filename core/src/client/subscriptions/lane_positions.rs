@@ -1,4 +1,9 @@
 //! The sequences of a position: collecting them for a commit, and reading them for the next run.
+//!
+//! A subscription without marks takes its position from its lanes, which are ahead of the reader.
+//! `LanePositions` is a snapshot of them for one commit. The caller moves it back before each
+//! unread or withheld fact, and cuts it to the size limit. Marks share only `encode` and the
+//! functions above it.
 
 use alloc::vec::Vec;
 

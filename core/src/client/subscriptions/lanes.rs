@@ -7,6 +7,11 @@
 //! History brings the publishers of days within seconds. The lanes of such a subscription therefore
 //! also rest when their limit is reached, oldest first. Among many active lanes, one that has
 //! nothing pending but cannot become compact rests at once.
+//!
+//! A lane keeps its place in each sequence through all three forms, so a missing number shows after
+//! any silence. If `Resting` has had to forget the sequence, the lane reports `Resynced`. At
+//! `ClientLimits::lanes`, `open` fails and the subscriber drops the fact as `LanesFull`. The caller
+//! must follow each change of a lane with `store`, which updates the shared counts and its timer.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -340,7 +345,8 @@ impl Lanes {
             Some((epoch, resting.remove(topics, owner, epoch)?))
         };
         let leading = take_leading();
-        // These lanes have no use for `follow`, so they need their second epoch at once.
+        // `follow` does not restore epochs in `latest_only` or for a publisher without epochs, so
+        // such a lane needs its second epoch now.
         let is_on_its_own = epoch == 0 || self.is_latest_only();
         let next = is_on_its_own.then(take_leading).flatten();
         if let Some((leading, _)) = &leading {
@@ -370,7 +376,8 @@ impl Lanes {
 
     /// Whether a fact whose epoch is unknown may continue a sequence that was evicted.
     fn may_be_evicted(&self, resting: &Resting, fact: &Fact) -> bool {
-        // The table of copies knows whether it has left an unexpired fact to the lanes.
+        // For a live fact, `copy_possible` says that deduplication may have evicted it early. Even
+        // number 1 may then have been delivered before.
         let may_be_copy = fact.offer.copy_possible && !fact.delivery.historic;
         let evicted = resting.evicted(self.subscription);
         (fact.offer.seq > 1 || may_be_copy) && evicted.may_include(fact.offer.epoch)
@@ -459,7 +466,8 @@ impl Lanes {
             }
             return;
         }
-        // A smaller table of resting sequences would forget what the lanes have room for.
+        // Rest early only if the resting table is at least as large as the table of lanes.
+        // Otherwise it would evict sequences for which the lanes still have room.
         let limits = &cx.shared.limits;
         if must_shrink
             && limits.resting_lanes >= limits.lanes
@@ -501,6 +509,8 @@ impl Lanes {
         }
     }
 
+    /// Moves a lane's epochs to the resting table. With `is_saved`, they are part of the position
+    /// of an ended subscription, and are never evicted.
     fn rest(&mut self, cx: &mut Context<'_>, id: LaneId, is_saved: bool) {
         if let Some((&key, state)) = self.live.get_mut(id) {
             let (owner, shared) = ((self.subscription, key), &mut *cx.shared);

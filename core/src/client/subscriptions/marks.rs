@@ -3,6 +3,12 @@
 //! The lanes run ahead of the reader. These marks follow the reader itself, so they are exact after
 //! every item. A commit only starts a new generation: each mark keeps its committed value when it
 //! first changes after that.
+//!
+//! A commit therefore takes constant time, and `encode` can produce the committed position later. A
+//! mark is an *edge*, the highest number reached, and the *holes* below it, which a later run still
+//! delivers. Beyond the limit on sequences, some are evicted. The position records the range of
+//! their epochs, so that a later run reports `Resynced` if one continues. Beyond the limit on
+//! holes, neighbours merge, which can repeat a fact but not lose one.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -171,7 +177,7 @@ impl Marks {
         self.committed == self.taken
     }
 
-    /// The lowest run of the numbers from `first` to `last` that the reader has not had.
+    /// The lowest range within `first..=last` that the reader has not had.
     pub(super) fn lacking(&self, key: Key<'_>, first: u64, last: u64) -> Option<(u64, u64)> {
         let Some(sequence) = self.sequences.get(|of| of.compare(&key)) else {
             return Some((first, last));

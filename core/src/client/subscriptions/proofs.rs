@@ -1,8 +1,14 @@
 //! The proofs of a subscription that asks for tallies.
 //!
-//! A tally passes through the queue, and is judged against the [`Marks`] when the reader reaches
-//! it. A position therefore covers both alike. A *review* gives up on what is still missing. It
-//! waits in the queue, behind everything that had arrived when nothing else was under way.
+//! A *tally* is a publisher's signed list of what it has sent, and a *proof* shows that the reader
+//! has had all of it. The `Checker` holds those rules, and this type decides when it runs. A tally
+//! passes through the reader's queue, and is compared with the [`Marks`] when the reader reaches
+//! it. A position therefore covers facts and tallies up to the same point.
+//!
+//! A fact that a tally lists may still be on its way. The checker gives up on it, and reports that
+//! to the reader, only at the second *review* or at the final one that ends the history. The
+//! subscriber plans a review when nothing is on its way to the queue. The review takes place once
+//! the reader has taken all that was queued at that time, so a slow reader causes no false alarm.
 
 use alloc::vec::Vec;
 
@@ -39,8 +45,8 @@ pub(super) struct Proofs {
     listed: Vec<NodeId>,
     /// Whether the reader gets the tallies themselves, for an export.
     shows_tallies: bool,
-    /// An earlier tally starts no proof, because the reader may have got it without the facts that
-    /// followed it. This is `None` until a live stream is accepted.
+    /// When the stream began, or `None` until a live stream is accepted. An earlier tally starts no
+    /// proof, because the reader may have got it without the facts that followed it.
     began: Option<WallMs>,
     /// Whether the reader starts at a time. An earlier closing tally then starts a proof.
     starts_at_time: bool,

@@ -3,6 +3,10 @@
 //!
 //! A sequence stays until it continues or the table is full, so a hole shows after any silence. All
 //! subscriptions share the table, so that one with many brief runs cannot crowd out the others.
+//!
+//! Beyond `ClientLimits::resting_lanes`, `eviction` chooses the sequences to forget. The table
+//! keeps only the range of their epochs for each subscription, and a lane reports `Resynced` when a
+//! fact may continue one of them. The sequences of a position do not count against the limit.
 
 use alloc::borrow::Cow;
 use alloc::vec::Vec;
@@ -156,7 +160,8 @@ impl Resting {
         Some(removed)
     }
 
-    /// Notes that the epoch `leading` has left the table, where it ranked the lane's other epochs.
+    /// Marks the epochs of a lane that `leading` has superseded. `leading` has returned to its
+    /// lane, so an eviction can no longer find that out by comparing the entries.
     pub(super) fn mark_superseded(&mut self, lane: Owner, leading: u64) {
         let mark = |(_, epoch): &Key, entry: &mut Entry| {
             entry.is_superseded |= entry.candidate(*epoch).ends_before(leading);

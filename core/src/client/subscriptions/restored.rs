@@ -2,6 +2,9 @@
 //!
 //! Nothing joins them after the start, so they stand in one sorted vector. It shrinks as they leave
 //! for their lanes, and a reader that resumes a fleet therefore never pays for both forms at once.
+//!
+//! `Resting` keeps one of these for each subscription that resumes from a position. Nothing is
+//! evicted from it, because the position already had a limit.
 
 use alloc::vec::Vec;
 
@@ -19,6 +22,7 @@ const VACANCY: usize = 8;
 #[derive(Debug)]
 struct Saved {
     edge: u64,
+    /// The numbers up to `edge` that the earlier run left for this one to deliver.
     untold: Ranges,
     until: WallMs,
 }

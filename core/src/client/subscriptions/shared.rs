@@ -1,4 +1,7 @@
 //! The resources that all subscribers draw on.
+//!
+//! `Subscriptions` owns them, and lends them to one subscriber at a time in a `Context`. A
+//! subscriber can thus set timers and count against the common limits without knowing the others.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -1,4 +1,11 @@
-//! The time from which a stream is complete. A run that began after it is owed from number 1.
+//! Decides whether the numbers before the first fact of a sequence count as missing.
+//!
+//! If the first fact has number 5, then 1 to 4 were either lost or published before the stream
+//! began. This type keeps the time from which the stream is complete: the first acceptance by a
+//! station, or the start of its history if that is earlier. An epoch that began after that time, by
+//! more than the allowed clock skew, is *owed* from number 1. Its lane waits for the earlier
+//! numbers, and reports them as `Skipped` if they do not come. In any other case, the lane joins
+//! the sequence where it finds it, without a notice.
 
 use super::types::Fact;
 use crate::api::request::{Start, Subscribe};
@@ -52,7 +59,8 @@ impl StreamStart {
         }
     }
 
-    /// Whether the stream is owed every number of the run that `fact` is the first sign of.
+    /// Whether the stream is owed the epoch of `fact` from number 1. The epoch is new to the
+    /// stream.
     pub(super) fn owes_from_one(&self, now: WallMs, fact: &Fact) -> bool {
         let live = self.accepted_at.unwrap_or(now);
         let since = match self.replay {

@@ -1,4 +1,15 @@
 //! One local subscription. It moves facts through its lanes into its stream.
+//!
+//! A *lane* orders the facts of one publisher on one topic, and the *stream* is the reader's queue.
+//! `offer` passes a verified fact to its lane. `sync` follows every change of a lane: it decrypts
+//! what the lane has released, and pushes it to the stream. A lane keeps its output while a key is
+//! pending or the stream is full. `poll_item` hands the next item to the reader, records that in
+//! `Commits`, and lets the blocked lanes continue.
+//!
+//! A fact that finds no lane or no room is reported as `Dropped` or as `Skipped`. After a drop,
+//! `discard` tells the lane not to wait for the number, so that the reader does not get both.
+//! Station offsets are recorded only when everything before them is in the queue, as a fact or as a
+//! notice, so a later run cannot resume beyond a loss that the reader has not seen.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -140,7 +151,8 @@ impl Subscriber {
         if self.is_behind || cx.host.is_replaying(self.id) {
             lane.machine.replay_progress(cx.now);
         }
-        // A small reorder buffer skips a gap at once, so discarded numbers go first if possible.
+        // Close the discarded numbers before the offer. A small reorder buffer would otherwise
+        // report them as `Skipped` as soon as it gets this fact.
         if !fact.offer.anycast && lane.has_gap_before(epoch, seq) {
             lane.pass_over(cx.now, epoch, self.discarded.take_before(fact));
         }
@@ -175,13 +187,15 @@ impl Subscriber {
         let Shared {
             crowding, limits, ..
         } = &*cx.shared;
-        // A log has each sequence in order, and waiting would fill the table of lanes.
+        // Start a new sequence at this fact, without waiting for earlier ones. History arrives in
+        // order anyway, and too many waiting lanes would fill their table.
         if lane.machine.poll_timeout().is_some()
             && (self.is_catching_up || was_new && crowding.must_join(limits, gives_way))
         {
             lane.machine.join();
         }
-        // In a new sequence, the gap shows only now, as a timer.
+        // A new sequence had no edge before the offer, so only its timer shows that it waits. It
+        // must not wait for discarded numbers either.
         if !fact.offer.anycast && lane.machine.poll_timeout().is_some() {
             if lane.has_position(epoch) || !was_new {
                 lane.pass_over(cx.now, epoch, self.discarded.take_before(fact));

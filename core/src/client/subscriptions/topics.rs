@@ -1,4 +1,9 @@
 //! The topics in use, each with the subscriptions that match it.
+//!
+//! A lane names its topic by a small `TopicId`, so each name is stored once, and a fact on a known
+//! topic needs no matching of filters. `Subscriptions` updates the lists of readers when a
+//! subscription starts or ends. A topic is removed with its last reference. Its id then finds
+//! nothing, even if another topic takes the slot.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -17,7 +22,7 @@ use crate::{RealmId, SubscriptionId};
 /// The number of audiences that a new topic can share.
 const RECENT_AUDIENCES: usize = 8;
 
-/// What most of a node's topics have in common.
+/// A realm and the subscriptions that match a topic. Most topics have the same, and share it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Audience {
     realm: RealmId,

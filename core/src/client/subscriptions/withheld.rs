@@ -1,5 +1,13 @@
-//! The facts that a later run could deliver, with a new grant or after a passing failure. A commit
-//! stays before them.
+//! The facts that this run has lost, but that a later run could deliver.
+//!
+//! A fact may be dropped or stay encrypted because of a temporary failure or a missing grant. The
+//! reader gets a notice and reads on, but its position must stay before that fact. While this table
+//! has any entry, no new station offsets are recorded, and a position that is taken from the lanes
+//! is moved back.
+//!
+//! An entry ends when another copy of its fact is delivered. All entries end once the last of them
+//! has expired, so that the position does not stand still for ever. At its limits, the table errs
+//! towards an earlier position, and the next run repeats facts.
 
 use alloc::string::String;
 

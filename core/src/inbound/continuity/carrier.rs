@@ -1,4 +1,12 @@
 //! The read position and replay state of one subscription at one station.
+//!
+//! `Continuity` keeps one `Carrier` for each station, and compares them to decide what an outage
+//! has cost. A carrier is *live* while it has a link. Afterwards it remains as the position from
+//! which to resume. Its *level* is the time up to which it has received everything. The level
+//! stands still during a replay, so if the replay breaks off, the rest still counts as missing.
+//!
+//! A station continues a position only with the same `Position::run` and an offset that is not
+//! lower. Otherwise a new carrier begins, and `Continuity` decides whether the readers get a gap.
 
 use crate::NodeId;
 use crate::base::time::{Instant, Now};

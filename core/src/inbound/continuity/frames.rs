@@ -1,4 +1,8 @@
 //! Translates a station's frames into the inputs of a [`Continuity`].
+//!
+//! A station promises a number of publications when it starts a replay. `ReplayOwed` turns a replay
+//! that ends short of that number into a `Skip`, so that the loss is handled like one that the
+//! station has reported.
 
 use super::{Accepted, Advance, CarrierSlot, Continuity, Resume, Skip};
 use crate::base::time::Now;
@@ -42,7 +46,7 @@ impl Skip {
         let may_keep_on_disk = station.capabilities & (HISTORY | CHECKED_POSITIONS) == HISTORY;
         match frame.reason {
             SkipReason::Expired if reads_history => Some(GapReason::Expired),
-            // A ring counts what it overwrites.
+            // A ring in memory counts what it overwrites, so a loss without a count is from a disk.
             SkipReason::Overrun if may_keep_on_disk && frame.count == 0 => Some(GapReason::Damaged),
             _ => None,
         }

@@ -2,6 +2,9 @@
 //!
 //! A mesh cannot return once other meshes answer at all addresses. A station without a stored key
 //! is another mesh after each restart.
+//!
+//! `Continuity` normally waits for a lost mesh before it reports a gap. For a replaced mesh it
+//! reports the gap at once, and forgets the positions.
 
 use super::{Accepted, Carrier, CarrierSlot, Continuity, ContinuityEvent, earliest};
 use crate::base::time::Now;
@@ -18,7 +21,8 @@ impl<L: Copy + Eq, S: AsRef<[CarrierSlot<L>]> + AsMut<[CarrierSlot<L>]>> Continu
         let is_known = |old: &Carrier<L>| {
             old.station == accepted.station || (old.mesh == accepted.mesh && !old.is_live())
         };
-        // An interruption has no level only if imported positions have opened it.
+        // `latest_level` is set when a carrier ends. An interruption without it was therefore
+        // opened by the positions of an earlier run.
         let is_new = self.latest_level.is_none() && !self.carriers().any(is_known);
         match (self.free_slot(), &mut self.interruption) {
             (Some(index), Some(interruption)) if is_new => {

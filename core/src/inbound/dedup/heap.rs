@@ -1,4 +1,7 @@
 //! The operations of the growing table that clients and stations use.
+//!
+//! When the table is full, `commit_evicting` looks for *covered* entries, whose copies the caller
+//! would recognise without the table. The search is bounded, and fails with `DedupFull`.
 
 use super::quota::PublisherQuota;
 use super::{BY_ID, DedupFull, EntryRef, HeapDedup, NewEntry, SignatureKey};

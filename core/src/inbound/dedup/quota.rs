@@ -2,6 +2,9 @@
 //!
 //! The low 16 bits of a signature key select the counter. Publishers with the same counter share a
 //! quota. With 4096 counters that affects one pair in 4096, and the pairs depend on the seed.
+//!
+//! `Dedup` consults the counts once it is more than half full, so that one publisher cannot fill
+//! it.
 
 use crate::collections::growth::Growth;
 

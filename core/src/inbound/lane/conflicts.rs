@@ -1,4 +1,9 @@
 //! Merges repeated conflicts into one notice per epoch.
+//!
+//! A *conflict* is a different publication under a number that was already used. A publisher that
+//! has lost its counter causes one with every fact, so the lane counts them in a report. It ends
+//! the report after `QUIET` without a conflict, or at the latest after `LONGEST`. Two reports can
+//! be open. A third epoch ends the older one early, so no count is lost.
 
 use super::notices::LaneNotice;
 use crate::base::time::Instant;

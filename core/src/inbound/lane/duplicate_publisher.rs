@@ -1,4 +1,11 @@
 //! Detects two processes that publish on one topic with the same key.
+//!
+//! Each process has its own epoch. After an ordinary restart the old epoch soon falls silent, so
+//! two epochs that both still advance after `MAX_OVERLAP` show two processes. The lane then reports
+//! `TwoCounters` once for that pair, which has no effect on delivery. Only live facts count.
+//!
+//! A third epoch replaces the one seen least recently and restarts the wait. Three processes that
+//! publish in turn can therefore go unreported.
 
 use crate::base::time::{Duration, Instant};
 

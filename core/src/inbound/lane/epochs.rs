@@ -2,6 +2,12 @@
 //!
 //! On its own, a lane orders two epochs and keeps a summary of a third. Of older epochs it
 //! remembers only the greatest.
+//!
+//! An epoch labels one run of the publisher. A further epoch takes the place of a tracked one,
+//! which first releases its facts and reports its gaps as `Skipped`. The reader then gets
+//! `Restarted`, or `Resynced` if the lane may have known the epoch and forgotten it. Facts of any
+//! epoch but the greatest are marked late. Without room for the notices, `track` changes nothing
+//! and the caller must poll.
 
 use super::{
     EpochGuess, History, Lane, LaneNotice, Mode, NOTICES_PER_CALL, OrderSlot, RangeSet,
@@ -124,7 +130,8 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
 
     /// The index for a new epoch: a free one, or that of the epoch seen least recently.
     ///
-    /// History keeps the greatest epoch. Its order alone shows that an old fact is late.
+    /// A fact from a station's history never displaces the greatest epoch, because the lane needs
+    /// that one to see that older facts are late.
     pub(super) fn next_index(&self) -> usize {
         if self.knowledge.by_number
             && let Some(greatest) = self.greatest()

@@ -1,4 +1,10 @@
 //! The clock for gap timeouts. It pauses while a replay may still fill the gaps.
+//!
+//! Live facts from one station can be far ahead of another station's replay. On the monotonic
+//! clock, the lane would report the numbers between them as `Skipped` while they are still coming.
+//! It therefore gives its orders *gap time*, which stands still during a pause and never goes back.
+//! A pause ends by itself after `MAX_PAUSE` without progress, so a stalled replay cannot hold facts
+//! back for ever.
 
 use crate::base::time::{Duration, Instant};
 
@@ -9,6 +15,7 @@ pub(super) const MAX_PAUSE: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct GapClock {
     total_paused: Duration,
+    /// When the current pause began, and when it times out.
     pause: Option<(Instant, Instant)>,
 }
 

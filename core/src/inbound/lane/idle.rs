@@ -3,6 +3,11 @@
 //! The record holds two edges, one missing range, and one unreported range from 1 per edge. A lane
 //! with more state stays active until all its publications have expired. A `Client` keeps resting
 //! epochs instead, which lose nothing.
+//!
+//! `rest` makes the record and `wake` restores the lane from it, so that a missing number still
+//! shows after the silence. An *edge* is the number up to which an epoch is decided, and the
+//! *unreported* numbers are those from before the lane joined. If the record could not hold the
+//! lane's state, the woken lane reports `Resynced`.
 
 use super::{EpochGuess, EpochSummary, History, Lane, LatestFilter, Mode, OrderSlot, Unreported};
 use crate::base::time::{Duration, Instant, Now, WallMs};

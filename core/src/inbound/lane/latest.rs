@@ -1,4 +1,13 @@
 //! The mode `latest_only`: a fact is delivered only if it is newer than all earlier ones.
+//!
+//! Newer means a higher number in the current epoch, or a greater epoch. Nothing waits and no gap
+//! is reported. An older fact is only counted as superseded.
+//!
+//! An epoch comes from the publisher's clock, so a publisher that restarts with its clock set back
+//! would be ignored from then on. A lower epoch therefore *takes over* once it has sent
+//! `TAKEOVER_FACTS` live facts and the current one has been silent for `TAKEOVER_SILENCE`. The lane
+//! reports each change of epoch as `Restarted`. The filter remembers the last numbers of three
+//! epochs, and never goes back within those.
 
 use super::{Lane, LaneNotice, NOTICES_PER_CALL, Offer, OfferResult, OrderSlot};
 use crate::base::time::{Duration, Instant};

@@ -2,6 +2,9 @@
 //!
 //! A conflict report ends by a timeout, which cannot be refused. Each open report therefore
 //! reserves a slot.
+//!
+//! The lane checks `free` before it takes a fact that may cause a notice, and returns the fact as
+//! `Busy` if there is no room. The queue thus never has to drop a notice.
 
 #[cfg(feature = "alloc")]
 use alloc::collections::VecDeque;

@@ -3,6 +3,10 @@
 //! The owner calls [`Lane::follow`] before it offers a fact of an epoch that the lane does not
 //! track. The lane hands back an epoch that has nothing to wait for. It grows only while all of its
 //! epochs hold facts, so it never skips a gap to make room below its limit.
+//!
+//! A `RestingEpoch` keeps which numbers were delivered, so the epoch later continues without a
+//! notice. If the owner may have evicted it, the lane reports `Resynced`. If the lane has no room
+//! for another epoch or its notices, `follow` fails with `Busy`.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

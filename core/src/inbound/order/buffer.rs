@@ -1,4 +1,7 @@
 //! A bounded queue that also supports insertion in the middle.
+//!
+//! An `Order` has two: one for the facts behind a gap, sorted by number, and one for those that
+//! wait for `poll`. It checks for room before it inserts.
 
 use crate::collections::growth::Growth;
 

@@ -1,4 +1,13 @@
 //! Records which sequence numbers of an epoch were delivered.
+//!
+//! An `Order` needs this for a fact at or below its *edge*, the number up to which all is decided.
+//! If the number was delivered, the fact is a copy or a conflict, and otherwise it is late. The
+//! history stores only the exceptions: *missing* numbers, which were skipped or dropped, and
+//! *unreported* ones, which precede the point where the order joined.
+//!
+//! Both sets are bounded. One that overflows forgets its lowest ranges and raises its *floor*.
+//! Below the floor, the history calls a number neither delivered nor missing, and the order
+//! delivers such a fact as late unless it may be a copy.
 
 use super::EpochSummary;
 use crate::collections::RangeSet;

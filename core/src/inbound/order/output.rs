@@ -1,4 +1,11 @@
 //! The released facts and skipped ranges that wait for `poll`.
+//!
+//! An `Order` appends its decisions here. A skipped range shares the slot of the entry after it,
+//! and `pop` returns the range first. Each entry has a rising *rank*, by which a lane merges the
+//! outputs of its epochs.
+//!
+//! A loss must be reported even when all slots are taken. Such a range goes to the *tail*, which
+//! needs no slot and grows with each further loss.
 
 use core::mem;
 

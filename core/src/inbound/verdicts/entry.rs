@@ -1,4 +1,8 @@
 //! The cached state of one publisher.
+//!
+//! An entry of the `VerdictCache` starts with a lookup and no verdict, and the answer makes it
+//! `Admitted` or `Refused`. An admission can have a lookup too, which refreshes it. Once it is seen
+//! to have ended, it becomes `Expired`, so that setting the wall clock back cannot revive it.
 
 use crate::base::time::{Instant, Now, WallMs};
 use crate::code::SourceRefusal;
