@@ -315,7 +315,8 @@ impl StationConfig {
         self
     }
 
-    /// Starts the station with the records that an earlier run stored, even beyond `record_bytes`.
+    /// Starts the station with the records that it stored before a restart, even beyond
+    /// `record_bytes`.
     #[must_use]
     pub fn stored_records(mut self, records: impl IntoIterator<Item = Record>) -> Self {
         self.records.initial.extend(records);

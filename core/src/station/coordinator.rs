@@ -199,7 +199,7 @@ impl Station {
 
     /// The authenticated identity at the other end of a link. `None` during the handshake.
     pub fn peer_of(&self, link: LinkId) -> Option<NodeId> {
-        self.links.peer(link)
+        self.links.remote_id(link)
     }
 
     /// Mixes fresh random bytes into the source of nonces and run ids.

@@ -161,7 +161,8 @@ impl Cursor {
         limit.is_some_and(|at| stored_at() < at || Freshness::at(at).is_expired(expires_at))
     }
 
-    /// Whether a log without stored times could still replay such a publication.
+    /// Whether a log that does not record when it stored each entry could still hold a publication
+    /// that is older than the pass allows.
     pub(super) fn may_meet_too_old(&self, now: WallMs) -> bool {
         let limit = self.support.not_before;
         limit.is_some_and(|at| now <= at.saturating_add(u64::from(MAX_TTL_MS) + 2 * SKEW_MS))
@@ -191,6 +192,7 @@ impl Cursor {
         false
     }
 
+    /// Notes a hole for the next `progress`. It starts no earlier than a new subscription did.
     pub(super) fn add_hole(&mut self, mut hole: Hole) {
         hole.from = self
             .began

@@ -107,7 +107,7 @@ impl DeadLetters {
         }
     }
 
-    /// Counts a letter. If the stream is on, queues the letter for the caller to complete.
+    /// Counts a letter. Unless the capacity is 0, queues it for the caller to complete.
     fn add(
         &mut self,
         now: Now,

@@ -109,7 +109,7 @@ pub(super) struct Fingerprint {
     sequence: u32,
 }
 
-/// The key of the latest sequence, which saves a hash for most members of a run.
+/// Caches the key of the latest sequence, because consecutive publications often share it.
 #[derive(Debug, Default)]
 struct LastSequence {
     fields: Option<(NodeId, RealmId, Option<u64>, bool)>,
@@ -289,6 +289,7 @@ fn evictor(
     }
 }
 
+/// Packs the sequence number and the subscriber count into the one number that an entry holds.
 fn mark(publication: &Publication<'_>, via: Via, subscribers: u64) -> u64 {
     let count = match via {
         Via::Mesh if !publication.one => FROM_PEER + subscribers.min(1),

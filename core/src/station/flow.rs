@@ -76,7 +76,8 @@ pub(super) struct Flow {
     waiters: Waiters,
     congestions: BTreeMap<Queue, Congestion>,
     exempt_until: BTreeMap<Subject, Instant>,
-    /// Since when no anycast of a peer has found room. A stalled subscriber thus causes one wait.
+    /// Since when no anycast of a peer has found room. They share one deadline, so that a stalled
+    /// subscriber pauses the peer's link once, and not for each of them.
     unqueued_since: BTreeMap<StationRef, Instant>,
     pub(super) parked: Parked,
     pub(super) requests: HeldRequests,
@@ -143,7 +144,7 @@ impl Flow {
         if wait == Wait::Worker && self.is_exempt(now, Subject::Anycasts(link)) {
             return None;
         }
-        // A link keeps its rank when it moves on to another queue.
+        // A link that moves on to another queue keeps the start of its wait, and thus its priority.
         let before = before.filter(|(old, _)| discriminant(old) == discriminant(&wait));
         self.begin_wait(link, wait, before.map_or(now, |(_, since)| since));
         if let Wait::Readers(queue) = wait {
@@ -189,7 +190,8 @@ impl Flow {
         Some((wait, since))
     }
 
-    /// Ends the deferral of a link that is paused for another reason. Others need not give way.
+    /// Ends the deferral of a link that is paused for another reason. It could not use its turn, so
+    /// other links must not wait for it.
     pub(super) fn handle_unread(&mut self, link: LinkId) {
         if !self.parked.has_line(link) && self.waiters.deferred_since(link).is_some() {
             self.end_wait(link);

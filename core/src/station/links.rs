@@ -2,7 +2,7 @@
 //!
 //! `Connections`, which the client uses too, handles handshakes, framing and keepalive. `Links`
 //! adds what a station knows about each link: its subscriptions, its unanswered publications, and
-//! what it has to send. Answers go first, then queued anycast, then events. Other events are not
+//! what it has to send. Answers go first, then queued anycast, then all other events. Those are not
 //! queued here, but read from their log or feed when the driver can write. A `Ready` action
 //! announces new output.
 //!
@@ -44,9 +44,9 @@ pub(super) struct LinkState {
     pub(super) subscriptions: BTreeMap<u64, (CursorId, bool)>,
     wildcards: usize,
     last_request_id: u64,
-    /// The longest object that fits into an event for this peer, in bytes.
+    /// The longest object that fits into an event on this link, in bytes.
     pub(super) max_object: usize,
-    /// Whether both ends have the capability `runs`.
+    /// Whether both ends have the capability `runs`, and can therefore use run frames.
     has_runs: bool,
     /// The number of publications that have not been answered.
     pub(super) unanswered: usize,
@@ -134,12 +134,12 @@ impl Links {
         Some(&mut self.connections.get_mut(link)?.state)
     }
 
-    /// The identity of the peer, if the link is established.
-    pub(super) fn peer(&self, link: LinkId) -> Option<NodeId> {
+    /// The identity of the node or station at the other end, if the link is established.
+    pub(super) fn remote_id(&self, link: LinkId) -> Option<NodeId> {
         Some(self.connections.get(link)?.peer()?.id)
     }
 
-    /// Whether the node on this link resends what the station refuses for a passing reason.
+    /// Whether the node on this link resends what the station refuses for a temporary reason.
     pub(super) fn resends(&self, link: LinkId) -> bool {
         let peer = self.connections.get(link).and_then(|found| found.peer());
         peer.is_some_and(|peer| peer.capabilities & capability::RESEND != 0)
@@ -344,7 +344,7 @@ impl Links {
                 id,
                 outcome: OutcomeCode::Refused,
                 subscribers: 0,
-                // A peer closes its link on a code that it does not know.
+                // An older node closes its link on a code that it does not know.
                 reason: Some(reason.for_peer(connection.link.capabilities())),
                 limit,
             })),
@@ -582,7 +582,8 @@ impl Links {
         }
         let received = |link| {
             let connection = self.connections.get(link)?;
-            // The frames of other links have a fixed timeout.
+            // Only a link that tracks its traffic can take long over a frame. The others have a
+            // fixed timeout.
             connection.traffic().map(|_| connection.buffered())
         };
         if let Some(link) = self.read_budget.slowest_in_excess(now.mono, received) {

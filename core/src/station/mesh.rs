@@ -12,10 +12,10 @@
 //! Kept realms bypass the feeds, through the peer's `exchange`.
 //!
 //! `Mesh` dials the peers, and uses one link to each. If both stations dial at once, the link of
-//! the lower id wins. Any other second link from a peer waits as a *rival* until the first proves
-//! dead or alive. After an outage, the mesh dials again and the feed resumes. What it cannot replay
-//! becomes a *hole*, which subscribers see as a gap. A peer's *horizon* is the time up to which it
-//! has caused no unreported loss.
+//! the lower id wins. Otherwise, a second link that the peer dials waits as a *rival* until the
+//! first proves dead or alive. After an outage, the mesh dials again and the feed resumes. What it
+//! cannot replay becomes a *hole*, which subscribers see as a gap. A peer's *horizon* is the time
+//! up to which it has caused no unreported loss.
 //!
 //! Inputs queue [`MeshEvent`]s, which the station drains before it handles anything else.
 
@@ -36,12 +36,13 @@ use bytes::Bytes;
 use self::exchange::Exchange;
 pub(super) use self::exchange::log_request_id;
 pub(super) use self::feed::Feed;
+use self::feed::FeedWritten;
 use self::peer::Peer;
 use self::rival::Rival;
 pub(super) use self::rival::{REFUSED_AFTER, Verdict};
 use super::config::StationConfig;
 use super::status::PeerStatus;
-use super::types::{EventReader, FilterKey, Hole, PeerLinks, Terms};
+use super::types::{ClaimOptions, EventReader, FilterKey, Hole, PeerLinks};
 use crate::api::action::Action;
 use crate::api::error::LinkError;
 use crate::api::limits::{MemoryReport, StationLimits};
@@ -78,7 +79,7 @@ pub(super) enum MeshEvent {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Claimant {
     pub(super) peer: StationRef,
-    pub(super) terms: Terms,
+    pub(super) options: ClaimOptions,
     /// Whether the peer reads the log of the realm, so that its feed carries only anycast.
     pub(super) reads_log: bool,
 }
@@ -146,13 +147,13 @@ impl Mesh {
         now: Now,
         id: NodeId,
         limits: &StationLimits,
-        filters: &[(FilterKey, Terms)],
+        filters: &[(FilterKey, ClaimOptions)],
     ) -> Option<StationRef> {
         let index = self.search(id).err()?;
         let station = self.dialler.add(now, Some(id), self.seed)?;
         let mut peer = Peer::new(now, id, station, limits);
-        for (key, terms) in filters {
-            peer.announce(key, Some(*terms), now.mono);
+        for (key, options) in filters {
+            peer.announce(key, Some(*options), now.mono);
             peer.announcer.rely_on(key, now);
         }
         self.peers.insert(index, peer);
@@ -344,10 +345,15 @@ impl Mesh {
     }
 
     /// Queues a change of this station's claims for all peers. `None` removes the claim.
-    pub(super) fn announce(&mut self, now: Instant, key: &FilterKey, terms: Option<Terms>) {
+    pub(super) fn announce(
+        &mut self,
+        now: Instant,
+        key: &FilterKey,
+        options: Option<ClaimOptions>,
+    ) {
         let flush_at = now.saturating_add(self.interest_interval);
         for peer in &mut self.peers {
-            peer.announce(key, terms, flush_at);
+            peer.announce(key, options, flush_at);
         }
     }
 
@@ -392,11 +398,11 @@ impl Mesh {
         }
         let hash = InterestEntry::topic_hash(publication.realm, publication.topic);
         let claimant = |peer: &Peer| {
-            let mut terms = peer.claims.terms(publication, &hash)?;
-            terms.single |= !peer.batches;
+            let mut options = peer.claims.options(publication, &hash)?;
+            options.single |= !peer.batches;
             Some(Claimant {
                 peer: peer.station,
-                terms,
+                options,
                 reads_log: peer.exchange.served.contains(&publication.realm),
             })
         };
@@ -433,19 +439,15 @@ impl Mesh {
         }
     }
 
-    /// Writes the next frame of a feed. Returns the number of its events, the bytes that complete
-    /// it, and whether more frames follow.
+    /// Writes the next frame of a peer's feed.
     pub(super) fn write(
         &mut self,
         station: StationRef,
         reader: EventReader,
         out: &mut Vec<u8>,
-    ) -> (u64, Option<Bytes>, bool) {
+    ) -> FeedWritten {
         self.get_mut(station)
-            .map_or((0, None, false), |Peer { feed, .. }| {
-                let (events, body) = feed.write(reader, out);
-                (events, body, feed.has_output())
-            })
+            .map_or_else(FeedWritten::default, |peer| peer.feed.write(reader, out))
     }
 
     pub(super) fn poll_event(&mut self) -> Option<MeshEvent> {

@@ -78,7 +78,7 @@ impl Interest {
 
 #[derive(Debug)]
 struct Realm {
-    run: RunId,
+    run_id: RunId,
     /// Increases with every appended publication, every hole and every interest that ends.
     offset: u64,
     topics: Topics,
@@ -97,7 +97,7 @@ struct Realm {
 impl Realm {
     fn new(opened_by: Option<NodeId>, entropy: &mut Entropy) -> Self {
         Self {
-            run: new_run_id(entropy),
+            run_id: new_run_id(entropy),
             offset: 0,
             topics: Topics::default(),
             interests: FilterTrie::default(),
@@ -478,7 +478,7 @@ impl Realms {
             id,
             pinned: realm.opened_by.is_none(),
             position: Position {
-                run: realm.run,
+                run: realm.run_id,
                 offset: realm.offset,
             },
             filters: realm.interests.len(),
@@ -542,7 +542,7 @@ impl Realms {
 impl RealmIndex for Realms {
     fn recording(&self, (id, filter): &FilterKey) -> Option<Recording> {
         let realm = self.table.get(id)?;
-        let (run, offset) = (realm.run, realm.offset);
+        let (run, offset) = (realm.run_id, realm.offset);
         let topics = realm.topics.matching(filter);
         Some(Recording {
             position: Position { run, offset },

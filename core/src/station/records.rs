@@ -24,14 +24,15 @@ mod table;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use self::access::{Access, Evidence, Wanted};
+pub(super) use self::access::Wanted;
+use self::access::{Access, Evidence};
 pub(super) use self::config::RecordsConfig;
-use self::holders::{Held, Holders};
+use self::holders::{HeldPass, Holders};
 pub use self::rules::{AccessRules, Admission};
 use self::sharing::Sharing;
+pub(super) use self::storage::RecordSubmission;
 pub use self::storage::RecordWrites;
 use self::storage::Storage;
-pub(super) use self::storage::Submission;
 use self::table::{Expiry, Priority, Table};
 use crate::api::limits::MemoryReport;
 use crate::base::time::{Instant, Now};
@@ -45,6 +46,14 @@ use crate::{LinkId, NodeId, RealmId, WallMs};
 /// The number of records and passes that a node's link may submit per window.
 const RATE_LIMIT: u32 = 64;
 const RATE_WINDOW_MS: u64 = 60_000;
+
+/// How to answer a `put_record`.
+pub(super) enum PutOutcome {
+    Accepted,
+    Refused(RecordRefusal),
+    /// The record is accepted, and `handle_written` returns its submission for the answer.
+    AwaitsStorage,
+}
 
 #[derive(Debug, Default)]
 struct Counts {
@@ -100,21 +109,24 @@ impl Records {
         records
     }
 
-    /// Handles a submitted record. Returns the answer, or `None` if it waits for storage.
+    /// Handles a submitted record.
     ///
     /// `is_served` tells whether a realm is pinned or has subscribers.
     pub(super) fn put(
         &mut self,
         now: Now,
-        submission: Submission,
+        submission: RecordSubmission,
         bytes: &[u8],
         is_served: impl FnOnce(&RealmId) -> bool,
-    ) -> Option<Result<(), RecordRefusal>> {
+    ) -> PutOutcome {
         match self.accept(now, submission.link, bytes, is_served) {
-            Ok(slot) => (!self.storage.wait_for(&slot, submission)).then_some(Ok(())),
+            Ok(slot) => match self.storage.wait_for(&slot, submission) {
+                true => PutOutcome::AwaitsStorage,
+                false => PutOutcome::Accepted,
+            },
             Err(reason) => {
                 self.counts.refused += 1;
-                Some(Err(reason))
+                PutOutcome::Refused(reason)
             }
         }
     }
@@ -158,12 +170,14 @@ impl Records {
         self.insert(now, record, priority)?;
         self.storage.mark_changed(slot);
         self.counts.accepted += 1;
+        // Trusted issuers have no rate limit, so the link gets its charge back.
         if priority >= Priority::OrgKey {
             self.rates.entry(link).and_modify(|(_, used)| *used -= 1);
         }
         Ok(slot)
     }
 
+    /// Counts a record or a pass against the rate limit of its link.
     fn charge(&mut self, now: Instant, link: LinkId) -> Result<(), RecordRefusal> {
         let (window_end, used) = self.rates.entry(link).or_insert((now, 0));
         if *window_end <= now {
@@ -294,7 +308,7 @@ impl Records {
     /// caller must then collect the due holders.
     ///
     /// # Errors
-    /// What the operator is told about a pass that does not count.
+    /// The reason to report to the operator if the pass does not count.
     pub(super) fn show_pass(
         &mut self,
         now: Now,
@@ -310,14 +324,15 @@ impl Records {
             return Err("pass_of_another_node");
         }
         pass.check_time(now.wall).or(Err("pass_out_of_date"))?;
-        let (table, new) = (Some(&self.table), Held::new(now, pass));
-        let mut rank = |held: &Held| {
+        let (table, new) = (Some(&self.table), HeldPass::new(now, pass));
+        let mut rank = |held: &HeldPass| {
             let authority = self.access.authority(&Evidence { now, table }, held);
             authority.map(|_| held.pass.contents().issued_at)
         };
         let old = self.holders.get(link).and_then(|old| old.held.as_ref());
         let (old_rank, new_rank) = (old.and_then(&mut rank), rank(&new));
-        // The inviter's records may still be on their way.
+        // A pass without a known inviter ranks lowest. It is still kept if the link has no better
+        // one, because the inviter's records may be on their way.
         if new_rank >= old_rank {
             self.holders.insert(now.mono, link, Some(new));
         }
@@ -371,15 +386,14 @@ impl Records {
         from: (LinkId, NodeId),
         wanted: Wanted<'_>,
     ) -> Result<(), SubscribeRefusal> {
-        let (realm, ..) = wanted;
         match self.judge_subscription(now, from, wanted, self.available) {
-            Err(_) if self.is_undecided(&realm) => Err(SubscribeRefusal::Draining),
+            Err(_) if self.is_undecided(&wanted.realm) => Err(SubscribeRefusal::Draining),
             checked => checked.inspect_err(|_| self.counts.not_admitted += 1),
         }
     }
 
     /// Whether records that the store cannot vouch for now might admit a node. A refusal must then
-    /// be a passing one.
+    /// be a temporary one.
     fn is_undecided(&self, realm: &RealmId) -> bool {
         !self.available && self.access.realm_key(realm).is_some()
     }
@@ -437,7 +451,7 @@ impl Records {
     }
 
     /// Ends the current write, and returns the submissions that waited for it.
-    pub(super) fn handle_written(&mut self, now: Instant, stored: bool) -> Vec<Submission> {
+    pub(super) fn handle_written(&mut self, now: Instant, stored: bool) -> Vec<RecordSubmission> {
         self.storage.handle_written(now, stored)
     }
 

@@ -70,6 +70,7 @@ impl Relay {
         }
     }
 
+    /// Notes that a filter has begun or ended. Two changes between polls cancel each other.
     fn toggle(&mut self, key: &FilterKey) {
         if !self.changed.remove(key) {
             self.changed.insert(key.clone());

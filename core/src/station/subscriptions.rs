@@ -108,14 +108,15 @@ impl Subscriptions {
             .is_some_and(|cursor| cursor.support.needs_single)
     }
 
-    /// The sorted addresses of one node's cursors.
+    /// The link and the request id of each subscription of a node, sorted.
     pub(super) fn of_node(&self, node: NodeId) -> impl Iterator<Item = (LinkId, u64)> {
         // No entry has `None`, which only serves as the lower bound.
         let from_node = self.by_node.range((node, None)..);
         from_node.map_while(move |(other, address)| address.filter(|_| *other == node))
     }
 
-    /// The sorted addresses of the nodes' cursors whose node and realm are selected.
+    /// The link and the request id of each subscription whose node and realm are selected. Those of
+    /// peers are left out.
     pub(super) fn select(
         &self,
         mut select: impl FnMut(NodeId, RealmId) -> bool,
@@ -145,7 +146,8 @@ impl Subscriptions {
         if cursor.is_idle() && now <= cursor.quiet_until {
             return None;
         }
-        // A node waits for one interval, so this leaves it the same margin as with the default.
+        // A node waits one probe interval for a `progress`. The quiet time is only what that
+        // exceeds the default by, so the node keeps the same margin.
         let interval = node_interval(cursor.link).unwrap_or(PROBE_EVERY);
         cursor.quiet_until = now.saturating_add(interval.saturating_sub(PROBE_EVERY));
         cursor.progress_due = true;

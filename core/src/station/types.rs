@@ -62,7 +62,7 @@ pub(super) enum Demand {
 
 /// What a station asks of its peers for one filter.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Terms {
+pub(super) struct ClaimOptions {
     pub(super) demand: Demand,
     /// Whether a reader needs single signatures.
     pub(super) single: bool,
@@ -91,6 +91,7 @@ pub(super) fn sequence_key(publication: &Publication<'_>) -> SequenceKey {
     key
 }
 
+/// Draws the id for a new series of offsets, so that positions in an earlier one do not match.
 pub(super) fn new_run_id(entropy: &mut Entropy) -> RunId {
     let mut run = [0; 8];
     run.copy_from_slice(&entropy.draw()[..8]);
@@ -214,7 +215,7 @@ pub struct RingWarning {
 /// What the other end of a link can read.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct EventReader {
-    /// The longest object, and the most bytes of all objects in a run.
+    /// The longest object, and the most bytes of all objects in a run frame.
     pub(super) max_object: usize,
     pub(super) has_runs: bool,
 }

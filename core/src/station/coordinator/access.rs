@@ -13,7 +13,7 @@ use super::submission::Checked;
 use crate::api::error::ConfigError;
 use crate::base::time::Now;
 use crate::code::{DiagnosticCode, PublishRefusal};
-use crate::station::records::AccessRules;
+use crate::station::records::{AccessRules, Wanted};
 use crate::wire::{Frame, Publication, capability};
 use crate::{LinkId, NodeId};
 
@@ -78,7 +78,11 @@ impl Station {
                 && let Err(reason) = self.records.review(
                     now,
                     (link, cursor.node),
-                    (*cursor.realm(), cursor.filter(), cursor.support.has_tallies),
+                    Wanted {
+                        realm: *cursor.realm(),
+                        filter: cursor.filter(),
+                        has_tallies: cursor.support.has_tallies,
+                    },
                 )
             {
                 let (_, filter) = cursor.key.clone();

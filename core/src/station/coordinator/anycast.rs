@@ -21,12 +21,13 @@ use crate::wire::{Publication, Via, capability};
 use crate::{LinkId, NodeId, StationRef, call};
 
 impl Station {
+    /// Whether calls to `node` have queued here for so long that the operator should know.
     pub(crate) fn is_slow_responder(&self, now: Now, node: NodeId) -> bool {
         let mut slow = self.flow.requests.slow_links(now.mono);
-        slow.any(|link| self.links.peer(link) == Some(node))
+        slow.any(|link| self.links.remote_id(link) == Some(node))
     }
 
-    /// The `publish` of an anycast for which the driver chooses the station.
+    /// If the relay must carry this anycast, returns the `publish` to answer afterwards.
     pub(super) fn relay_origin(&self, input: &Submission<'_>) -> Option<Origin> {
         let publication = &input.publication;
         input
@@ -96,6 +97,7 @@ impl Station {
         result
     }
 
+    /// Queues an anycast for the chosen subscription, or holds a request until that has room.
     pub(super) fn queue_anycast(&mut self, input: &Submission<'_>, link: LinkId, id: u64) {
         let (now, publication) = (self.now, &input.publication);
         let cursor = self.links.cursor(link, id);
@@ -162,9 +164,11 @@ impl Station {
         let local = self.answered_subscribers(now, input)?;
         let mut peers: Vec<_> = input.active_peers().collect();
         if call::is_call_topic(publication.topic) {
-            // Only the target can subscribe here, whereas a peer's claim proves nothing.
+            // This station lets only the target subscribe to its calls, but it cannot check who is
+            // behind a peer's claim. A local subscriber therefore wins.
             peers.retain(|peer| local.is_empty() && self.may_guard_calls(*peer));
-            // `no_subscriber` lets the caller turn to another target.
+            // Without the absent peers, the answer can be `no_subscriber` instead of `queue_full`.
+            // The caller then turns to another target.
             peers.retain(|peer| !self.mesh.is_away(now.mono, *peer));
         }
         let count = local.len() + peers.len();
@@ -190,6 +194,7 @@ impl Station {
         if !peers.is_empty() {
             return Err(PublishRefusal::QueueFull.into());
         }
+        // No worker has room. Asking for all of them at once yields the reason for the refusal.
         match self.choose_local(&local, publication) {
             Err(full) if full.reason == PublishRefusal::QueueFull => {
                 self.busy_target(local[first], publication).ok_or(full)
@@ -208,13 +213,15 @@ impl Station {
         can_wait.then_some(Destination::Anycast(cursor.link, cursor.id))
     }
 
-    /// A peer without the capability `calls` lets any node subscribe to another's calls.
+    /// Whether a peer may be one that lets only the target subscribe to its calls. A peer whose
+    /// link lacks the capability `calls` does not.
     fn may_guard_calls(&self, peer: StationRef) -> bool {
         let link = self.mesh.link(peer);
         link.is_none_or(|link| self.links.connections.supports(link, capability::CALLS))
     }
 
-    /// The subscriptions that can take an anycast. One may receive its `subscribed` for that.
+    /// The subscriptions that can take an anycast. If a peer has sent it and all of them still wait
+    /// for `subscribed`, this may answer one early.
     fn answered_subscribers(&mut self, now: Now, input: &Submission<'_>) -> Checked<Vec<CursorId>> {
         let mut cursors = self.workers(&input.publication);
         if input.publication.batch.is_some() {

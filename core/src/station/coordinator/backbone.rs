@@ -22,7 +22,8 @@ impl Station {
     /// Returns the next request to the [backbone](crate::backbone). No action announces one, so
     /// poll after every other call, including `poll_transmit`.
     pub fn poll_backbone(&mut self) -> Option<Request> {
-        // A new interest comes before the append whose return accepts its subscription.
+        // A subscription is accepted once an append has come back from the log. The relay goes
+        // first, so that the driver knows the filter for anycast by then.
         self.relay
             .poll_request()
             .or_else(|| self.logs.poll_request())
@@ -31,7 +32,7 @@ impl Station {
     /// Handles input from the [backbone](crate::backbone). An unknown realm or id is ignored.
     pub fn handle_backbone(&mut self, now: Now, event: Event) {
         let now = self.advance_clock(now);
-        let effects = self.pass_to_backbone(now, event);
+        let effects = self.dispatch_backbone_event(now, event);
         self.apply(now, effects.unwrap_or_default());
         self.schedule_sweep(now);
     }
@@ -43,7 +44,7 @@ impl Station {
         }
     }
 
-    fn pass_to_backbone(&mut self, now: Now, event: Event) -> Option<Vec<Effect>> {
+    fn dispatch_backbone_event(&mut self, now: Now, event: Event) -> Option<Vec<Effect>> {
         let decoder = Decoder {
             profile: self.config.signer.0.profile(),
             batch_signatures: self.config.batch_signatures,
@@ -91,6 +92,8 @@ impl Station {
         None
     }
 
+    /// Answers the publisher of a relayed anycast. `result` says whether a subscriber took it, and
+    /// is `None` if no station answered.
     fn answer_anycast(
         &mut self,
         now: Now,
@@ -106,17 +109,18 @@ impl Station {
         if result == Some(Ok(false))
             && let Some(publication) = parse()
         {
-            let sender = self.links.peer(link).unwrap_or(publication.publisher);
+            let sender = self.links.remote_id(link).unwrap_or(publication.publisher);
             self.add_dead_letter(now, &self.submission(sender, Via::Direct, publication));
         }
         match result {
             Some(result) => {
                 let decided = result.map(u64::from).map_err(Rejection::from);
-                self.answer_later(now, (link, id), decided);
+                self.answer_decided(now, (link, id), decided);
             }
-            // A caller has its own deadline, and needs its link to turn to another target.
+            // Closing the link would keep a caller from trying another target. The station reports
+            // the call as routed instead, and leaves a loss to the caller's deadline.
             None if parse().is_some_and(|sent| call::is_call_topic(sent.topic)) => {
-                self.answer_later(now, (link, id), Ok(1));
+                self.answer_decided(now, (link, id), Ok(1));
             }
             None => self.close_undecided(now, link),
         }

@@ -13,7 +13,7 @@
 use alloc::vec::Vec;
 
 use super::Station;
-use super::submission::Submission;
+use super::submission::{PeerOutcome, Submission};
 use crate::api::action::Intake;
 use crate::api::error::LinkError;
 use crate::base::time::Now;
@@ -40,7 +40,8 @@ impl Station {
             self.links.answer(link, &request);
             match log.is_writable() {
                 true => log.sources.handle_requested(peer.id, (link, id), can_sync),
-                // The position still shows the peer whether it has lost entries.
+                // The station cannot store entries now, so it cancels the request. The position in
+                // it still shows the peer whether the peer has lost entries.
                 false => self.links.answer(link, &Frame::Unsubscribe(id)),
             }
         } else if log.sources.fall_back(peer.id) {
@@ -58,7 +59,8 @@ impl Station {
         self.report_peer(now, station, DiagnosticCode::RegistrationRefused, reason);
     }
 
-    /// Handles a peer's frame if it concerns the log of a kept realm, and not the feed.
+    /// Handles a peer's frame if it concerns the log of a kept realm. Returns `None` for any other
+    /// frame, which the caller must handle.
     pub(super) fn handle_log_frame(
         &mut self,
         now: Now,
@@ -163,18 +165,20 @@ impl Station {
         let result = log.sources.handle_frame(now, peer, frame, sent_after)?;
         match (result, frame) {
             (FrameResult::Event(floor), Frame::Event(event)) => {
-                let admitted = self.admit_entry(now, link, (peer, realm), floor, event, proof);
-                let Some(refusal) = admitted else {
-                    return Ok(Intake::Later);
+                let outcome = self.admit_entry(now, link, (peer, realm), floor, event, proof);
+                let refusal = match outcome {
+                    PeerOutcome::Admitted => None,
+                    PeerOutcome::Refused(reason) => Some(reason),
+                    PeerOutcome::MustWait => return Ok(Intake::Later),
                 };
-                if let Err(reason) = refusal {
+                if let Some(reason) = refusal {
                     self.report_peer(now, station, DiagnosticCode::FactsDropped, reason.text());
                 }
                 self.counts.peer_events_received += 1;
                 if let Some(log) = self.logs.kept(&realm) {
                     let entry = Some(log.newest()).filter(|newest| *newest > before);
                     log.sources
-                        .finish_event(peer, event.offset, entry, refusal.is_err());
+                        .finish_event(peer, event.offset, entry, refusal.is_some());
                 }
             }
             (FrameResult::FellBack, _) => self.report_fallback(now, station),
@@ -189,7 +193,7 @@ impl Station {
         Ok(Intake::Open)
     }
 
-    /// Admits or refuses an entry of a peer's log. `None` if it must wait for a commit.
+    /// Admits or refuses an entry of a peer's log, unless it must wait for a commit.
     fn admit_entry(
         &mut self,
         now: Now,
@@ -198,10 +202,10 @@ impl Station {
         floor: WallMs,
         event: &wire::Event<'_>,
         proof: Option<&Proof>,
-    ) -> Option<Result<(), PublishRefusal>> {
+    ) -> PeerOutcome {
         let publication = match self.parse(link, event.publication, proof) {
             Ok(publication) if publication.realm == realm && !publication.one => publication,
-            _ => return Some(Err(PublishRefusal::Malformed)),
+            _ => return PeerOutcome::Refused(PublishRefusal::Malformed),
         };
         let input = Submission {
             floor: Some(floor),

@@ -93,7 +93,8 @@ impl Station {
                     return Ok(intake);
                 }
             };
-            match self.links.peer(link) {
+            match self.links.remote_id(link) {
+                // A peer's second link stays unread until its first one proves dead or alive.
                 Some(_) if self.mesh.is_rival(link) => {
                     self.links.pause(now, link);
                     return Ok(Intake::Later);
@@ -103,7 +104,7 @@ impl Station {
                     let frame = &Frame::decode_with(body, capabilities)?;
                     let verifier = verifier.as_deref_mut();
                     let intake = match frame.is_run() {
-                        true => self.handle_run(now, link, peer, frame)?,
+                        true => self.handle_run_frame(now, link, peer, frame)?,
                         false => self.handle_frame(now, link, peer, (frame, None), verifier)?,
                     };
                     if intake != Intake::Open {
@@ -149,27 +150,28 @@ impl Station {
         Ok(())
     }
 
-    /// Handles the frames of a run until one must wait.
-    fn handle_run(
+    /// Handles the frames that a run frame contains, until one must wait.
+    fn handle_run_frame(
         &mut self,
         now: Now,
         link: LinkId,
         peer: NodeId,
         frame: &Frame<'_>,
     ) -> Result<Intake, LinkError> {
-        let (mut run, mut intake) = (self.links.connections.open_run(link, frame)?, Intake::Open);
-        if let Some((key, members)) = run.prove()? {
+        let (mut run_frame, mut intake) =
+            (self.links.connections.open_run(link, frame)?, Intake::Open);
+        if let Some((key, members)) = run_frame.prove()? {
             let publisher = NodeId::of_key(self.config.signer.0.profile().name(), key);
             self.duplicates.prefetch(publisher.as_bytes(), members);
         }
-        while let Some((frame, proof)) = run.next() {
+        while let Some((frame, proof)) = run_frame.next() {
             intake = self.handle_frame(now, link, peer, (&frame, proof), None)?;
             if intake != Intake::Open {
                 break;
             }
-            run.advance();
+            run_frame.advance();
         }
-        self.links.connections.close_run(link, run);
+        self.links.connections.close_run(link, run_frame);
         Ok(intake)
     }
 
@@ -180,7 +182,7 @@ impl Station {
 
     /// Handles a frame on an established link. Unless the result is `Open`, it stays in the buffer.
     ///
-    /// `proof` is present for a publication from a run.
+    /// `proof` is present for a publication from a run frame.
     fn handle_frame(
         &mut self,
         now: Now,

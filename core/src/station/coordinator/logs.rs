@@ -196,13 +196,13 @@ impl Station {
                     subscribers,
                 } => {
                     self.counts.admitted += 1;
-                    self.answer_later(now, origin, Ok(subscribers));
+                    self.answer_decided(now, origin, Ok(subscribers));
                 }
                 Effect::TooLarge(origin, limit) => {
                     let rejection = Rejection::at_limit(PublishRefusal::TooLarge, limit);
-                    self.answer_later(now, origin, Err(rejection));
+                    self.answer_decided(now, origin, Err(rejection));
                 }
-                Effect::Copy(origin) => self.answer_later(now, origin, Ok(1)),
+                Effect::Copy(origin) => self.answer_decided(now, origin, Ok(1)),
                 Effect::Forget(object) => {
                     if let Ok(lost) = Publication::parse(&object, self.config.signer.0.profile()) {
                         self.duplicates.forget(&lost);
@@ -231,6 +231,7 @@ impl Station {
         }
     }
 
+    /// Ends a subscription with a temporary reason, so that its subscriber resumes it.
     fn interrupt(&mut self, now: Now, cursor: CursorId) {
         let Some(cursor) = self.subscriptions.get(cursor) else {
             return;
@@ -246,7 +247,7 @@ impl Station {
     }
 
     /// Answers a `publish` that a log or the relay has decided, unless its link has ended.
-    pub(super) fn answer_later(&mut self, now: Now, (link, id): Origin, decided: Checked<u64>) {
+    pub(super) fn answer_decided(&mut self, now: Now, (link, id): Origin, decided: Checked<u64>) {
         let connection = self.links.connections.get(link);
         match decided {
             _ if !connection.is_some_and(|found| found.is_live()) => {}
@@ -255,7 +256,8 @@ impl Station {
         }
     }
 
-    /// No answer would be true, so the end of the link gives the publisher the outcome `unknown`.
+    /// Closes a link whose publication may or may not have been stored or delivered. Neither an
+    /// acceptance nor a refusal would be reliable, so the publisher gets the outcome `unknown`.
     pub(super) fn close_undecided(&mut self, now: Now, link: LinkId) {
         self.end_link(now, link, Ending::Local(CloseReason::Draining));
     }

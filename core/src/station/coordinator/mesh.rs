@@ -6,14 +6,14 @@
 //! them again. A *hole* is a time for which a peer's publications may be missing, because the feed
 //! lost them or this station refused one. The affected subscribers learn of it as a gap.
 //!
-//! Inputs end with `update_mesh`. It passes changed filters to the mesh, holes to the
-//! subscriptions, and the *horizon* to the logs. That is the time up to which the feeds have no
-//! unreported loss.
+//! The station calls `update_mesh` after it has handled frames or a timeout. It passes changed
+//! filters to the mesh, holes to the subscriptions, and the *horizon* to the logs. That is the time
+//! up to which the feeds have no unreported loss.
 
 use alloc::vec::Vec;
 
 use super::Station;
-use super::submission::Submission;
+use super::submission::{PeerOutcome, Submission};
 use crate::api::action::Intake;
 use crate::api::error::{ConfigError, LinkError, Misuse};
 use crate::base::time::{Duration, Now};
@@ -25,7 +25,7 @@ use crate::station::flow::Wait;
 use crate::station::logs::{KeptLog, LogId};
 use crate::station::mesh::{MAX_ANSWER_TIME, MeshEvent, REFUSED_AFTER, Verdict};
 use crate::station::types::{
-    CursorId, Demand, FilterKey, Hole, MIN_PEER_FRAME, PeerLinks, Queue, Terms, WHOLE_REALM,
+    ClaimOptions, CursorId, Demand, FilterKey, Hole, MIN_PEER_FRAME, PeerLinks, Queue, WHOLE_REALM,
     new_run_id,
 };
 use crate::wire::capability::MESH;
@@ -52,7 +52,8 @@ impl Station {
     /// The station has reached `limits.peers`, or one of its settings does not allow peers.
     pub fn add_peer(&mut self, now: Now, peer: NodeId) -> Result<bool, ConfigError> {
         let now = self.advance_clock(now);
-        // A removed peer gives up its place, to itself or at the limit.
+        // A removed peer stays for a moment while the station reads the rest of its logs. That wait
+        // ends now if the same peer is added again, or if the new one needs its place.
         while let Some(leaving) = self.mesh.leaving(now.mono.saturating_add(MAX_ANSWER_TIME))
             && (self.is_leaving(peer) || self.config.check_peers(self.mesh.len() + 1).is_err())
         {
@@ -68,7 +69,7 @@ impl Station {
     pub(super) fn insert_peer(&mut self, now: Now, peer: NodeId) -> Option<StationRef> {
         let filters = self.realms.track_demand().into_iter();
         let filters: Vec<_> = filters
-            .map(|(key, demand)| (key.clone(), self.terms(&key, demand)))
+            .map(|(key, demand)| (key.clone(), self.claim_options(&key, demand)))
             .collect();
         self.links.connections.add_capability(MESH);
         let station = self.mesh.add(now, peer, &self.config.limits, &filters);
@@ -208,7 +209,8 @@ impl Station {
                 self.end_link(now, spare, Ending::Local(CloseReason::Replaced));
             }
             if spare != Some(link) {
-                // The peer must know which realms to leave out of the feed.
+                // The logs are requested first, so that the peer leaves their realms out of the
+                // feed.
                 for realm in Vec::from_iter(self.logs.kept.iter().map(KeptLog::realm)) {
                     self.request_log(now, station, link, realm);
                 }
@@ -246,6 +248,8 @@ impl Station {
     ) {
         let connection = self.links.connections.get(link);
         let age = connection.map(|found| now.mono.saturating_since(found.since().mono));
+        // If the peer left this link unread and then closed it as `replaced`, another running
+        // station has the same key as this one.
         let is_copy = matches!(ending, Ending::Remote(CloseReason::Replaced))
             && !self.mesh.is_connected(peer)
             && age >= Some(REFUSED_AFTER);
@@ -296,7 +300,8 @@ impl Station {
                 let peer = self.mesh.get_mut(station);
                 peer.ok_or(LinkError::UnexpectedFrame)?.rules = Some(**digest);
             }
-            // The horizon stops too, so the subscribers' next gap covers these events.
+            // A draining station ignores the feed. Without `progress`, the horizon stops as well,
+            // so the subscribers' next gap covers the ignored events.
             Frame::Event(_) | Frame::Progress(_) if self.draining => {}
             _ => {
                 self.mesh.handle_frame(now, link, frame, &mut self.links)?;
@@ -332,14 +337,16 @@ impl Station {
             Some(LogId::Kept(index)) if !publication.one => Some(index),
             _ => None,
         };
+        // The station gets this realm from the peer's log, and ignores it in the feed.
         if kept.is_some_and(|index| !self.logs.kept[index].sources.uses_feed(sender)) {
             self.mesh.get_mut(station)?.finish_event();
             return Some(Intake::Open);
         }
-        let Some(admitted) = self.admit_from_peer(now, link, &input) else {
-            return Some(Intake::Later);
+        let refusal = match self.admit_from_peer(now, link, &input) {
+            PeerOutcome::Admitted => None,
+            PeerOutcome::Refused(reason) => Some(reason),
+            PeerOutcome::MustWait => return Some(Intake::Later),
         };
-        let refusal = admitted.err();
         if refusal == Some(QueueFull) && self.wait_for_worker(now, station) {
             return Some(Intake::Later);
         }
@@ -347,6 +354,7 @@ impl Station {
         let hole = self.mesh.get_mut(station)?.finish_event();
         match refusal {
             None if publication.one => self.flow.reset_peer(station),
+            // No subscriber would accept a forged publication, so dropping it is no loss.
             None | Some(BadKeyForm | KeyIdMismatch | SignatureInvalid) => {}
             Some(reason) => {
                 self.report_peer(now, station, DiagnosticCode::FactsDropped, reason.text());
@@ -367,31 +375,33 @@ impl Station {
         Some(Intake::Open)
     }
 
-    /// Admits or refuses a publication of a peer's feed or log. `None` if it must wait.
+    /// Admits or refuses a publication of a peer's feed or log, unless it must wait.
     pub(super) fn admit_from_peer(
         &mut self,
         now: Now,
         link: LinkId,
         input: &Submission<'_>,
-    ) -> Option<Result<(), PublishRefusal>> {
+    ) -> PeerOutcome {
         if self.wait(now, link, Some(input)).is_some() {
-            return None;
+            return PeerOutcome::MustWait;
         }
         let size = self.check_size(input.publication.bytes.len());
-        let admitted = size.and_then(|()| self.admit(now, input));
-        Some(admitted.map(drop).map_err(|rejection| rejection.reason))
+        match size.and_then(|()| self.admit(now, input)) {
+            Ok(_) => PeerOutcome::Admitted,
+            Err(rejection) => PeerOutcome::Refused(rejection.reason),
+        }
     }
 
     /// Passes changed filters to the mesh, and the mesh's events to the subscriptions.
     pub(super) fn update_mesh(&mut self, now: Now) {
         while let Some((key, demand)) = self.realms.poll_demand() {
-            let terms = demand.map(|demand| self.terms(&key, demand));
-            self.mesh.announce(now.mono, &key, terms);
+            let options = demand.map(|demand| self.claim_options(&key, demand));
+            self.mesh.announce(now.mono, &key, options);
         }
         while let Some(event) = self.mesh.poll_event() {
             match event {
                 MeshEvent::Hole(key, hole) => match self.logs.kept(&key.0) {
-                    // This claim includes the others of its realm.
+                    // A kept realm is claimed as a whole, so holes in narrower claims add nothing.
                     Some(log) if &*key.1 == WHOLE_REALM => log.sources.handle_feed_hole(now, hole),
                     Some(_) => {}
                     None => {
@@ -433,9 +443,9 @@ impl Station {
         }
     }
 
-    fn terms(&self, key: &FilterKey, demand: Demand) -> Terms {
+    fn claim_options(&self, key: &FilterKey, demand: Demand) -> ClaimOptions {
         let single = self.fallback.contains(key);
-        Terms { demand, single }
+        ClaimOptions { demand, single }
     }
 
     fn report_hole(&mut self, now: Now, cursors: &[CursorId], hole: Hole) {

@@ -65,8 +65,9 @@ impl Station {
         (frame, proof): (&wire::Publish<'_>, Option<&Proof>),
         verified: bool,
     ) -> Intake {
-        // A client widens its window for batches without knowing the station's limit. A refusal
-        // could not fence a resending node's sequence, because the publication is not parsed yet.
+        // These links pause at a full window instead of getting a refusal. A client widens its
+        // window for batches without knowing the station's limit. A resending node would need a
+        // fence behind the refusal, but the publication is not parsed yet.
         if self.links.check_window(link).is_err()
             && (self.links.has_batches(link) || self.links.resends(link))
         {
@@ -97,7 +98,8 @@ impl Station {
         if self.draining {
             return Err(PublishRefusal::Draining.into());
         }
-        // A publication that is too long only by its path is turned back.
+        // A batch signature makes a publication longer. If only that exceeds the limit,
+        // `check_fences` turns the publication back for a single signature.
         let path = if self.links.has_batches(link) {
             wire::MAX_BATCH_OVERHEAD
         } else {
@@ -125,8 +127,8 @@ impl Station {
         (input.origin, input.verified) = (Some((link, frame.id)), verified);
         match access {
             Ok(()) => Ok(input),
-            Err(passing) if passing.reason == PublishRefusal::Draining => {
-                Err(self.fence(&input, passing))
+            Err(temporary) if temporary.reason == PublishRefusal::Draining => {
+                Err(self.fence(&input, temporary))
             }
             Err(rejection) => Err(rejection),
         }
@@ -172,7 +174,10 @@ impl Station {
         let unreadable = publication.batch.is_some()
             && (self.fallback.matches(publication)
                 || self.check_size(publication.bytes.len()).is_err()
-                || input.claimants.iter().any(|claimant| claimant.terms.single));
+                || input
+                    .claimants
+                    .iter()
+                    .any(|claimant| claimant.options.single));
         unreadable.then(|| {
             self.flow
                 .fences
@@ -190,7 +195,7 @@ impl Station {
         let fingerprint = match self.verify(now, input)? {
             Some(Lookup::New(fingerprint)) => Some(fingerprint),
             None => None,
-            // A log may contain a copy, but it must not miss an entry of a peer.
+            // This entry of a peer's log may be a copy. Storing it twice is better than losing it.
             Some(Lookup::Evicted) if input.floor.is_some() => None,
             Some(Lookup::Evicted) => {
                 self.faults.add(ObjectFault::Duplicate);
@@ -210,7 +215,7 @@ impl Station {
                 .map_err(|rejection| self.fence(input, rejection))?,
         };
         let subscribers = match &destination {
-            // A claim counts for nothing if the anycast cannot follow it.
+            // An anycast without a destination reaches nobody, even if a peer has claimed it.
             Destination::Nowhere if publication.one => 0,
             Destination::Nowhere => remote,
             Destination::Ring(_, readers) => *readers as u64 + remote,
@@ -253,12 +258,13 @@ impl Station {
             Some(rejection) if rejection.reason == PublishRefusal::TooLarge => {
                 return Err(rejection);
             }
-            Some(passing) => return Err(self.fence(input, passing)),
+            Some(temporary) => return Err(self.fence(input, temporary)),
             None => {}
         }
         let freshness = Freshness::at(now.wall);
-        // Copies meet in a shared log, or at the station that takes a relayed anycast. Subscribers
-        // recognise those of an expired publication by their numbers.
+        // The station keeps no entry where copies are recognised elsewhere: by the station that
+        // takes a relayed anycast, or by a shared log. If an entry of a peer's log has expired,
+        // subscribers recognise its copies by their numbers.
         let is_untracked = match publication.one {
             true => self.relay_origin(input).is_some(),
             false if input.floor.is_some() => freshness.is_expired(publication.expires_at()),
@@ -407,17 +413,17 @@ impl Station {
         self.links.answer_publish(link, id, Err(rejection));
     }
 
-    /// Fences the sequence behind a passing refusal, if its publisher will resend it.
+    /// Fences the sequence behind a temporary refusal, if its publisher will resend it.
     fn fence(
         &mut self,
         input: &Submission<'_>,
-        passing: Rejection<PublishRefusal>,
+        temporary: Rejection<PublishRefusal>,
     ) -> Rejection<PublishRefusal> {
         if let Some((link, _)) = input.origin
             && !input.publication.one
             && self.links.resends(link)
         {
-            let (fences, cause) = (&mut self.flow.fences, Cause::Refused(passing.reason));
+            let (fences, cause) = (&mut self.flow.fences, Cause::Refused(temporary.reason));
             fences.insert(link, &input.publication, cause);
             if self
                 .links
@@ -427,7 +433,7 @@ impl Station {
                 fences.insert_topic(link, &input.publication, cause);
             }
         }
-        passing
+        temporary
     }
 
     pub(super) fn add_dead_letter(&mut self, now: Now, input: &Submission<'_>) {

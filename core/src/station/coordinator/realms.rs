@@ -11,7 +11,7 @@ use crate::RealmId;
 use crate::station::status::{RealmInfo, TopicInfo};
 
 impl Station {
-    /// Pins a realm until the station stops. An open realm keeps its run and its subscriptions.
+    /// Pins a realm until the station stops. An open realm keeps its run id and its subscriptions.
     ///
     /// Pinned realms have no limit, so pin only realms that the operator has chosen.
     pub fn pin_realm(&mut self, realm: RealmId) {

@@ -13,11 +13,12 @@ use crate::base::settled_clock::EXPIRY_HELD;
 use crate::base::time::Now;
 use crate::code::{DiagnosticCode, RecordRefusal};
 use crate::record::Record;
-use crate::station::records::{RecordWrites, Submission};
+use crate::station::records::{PutOutcome, RecordSubmission, RecordWrites};
 use crate::wire::{FindRecords, Frame, PutRecord, RecordStored, Records, capability};
 use crate::{LinkId, StationConfig};
 
 impl StationConfig {
+    /// Makes handshakes wait for `finish_start`, so that the driver can first load the records.
     pub(crate) fn start_without_records(mut self) -> Self {
         self.records.loads_later = true;
         self
@@ -90,6 +91,7 @@ impl Station {
         self.records.available = available;
     }
 
+    /// Continues the handshakes that have waited for the driver to load the records.
     pub(crate) fn finish_start(&mut self) {
         self.records.is_loading = false;
         for link in Vec::from_iter(self.links.connections.iter().map(|(link, _)| link)) {
@@ -98,10 +100,12 @@ impl Station {
     }
 
     pub(super) fn handle_put_record(&mut self, now: Now, link: LinkId, put: &PutRecord<'_>) {
-        let submission = Submission { link, id: put.id };
+        let submission = RecordSubmission { link, id: put.id };
         let is_served = |realm: &_| self.realms.serves(realm);
-        if let Some(result) = self.records.put(now, submission, put.record, is_served) {
-            self.answer_submission(now, submission, result.err());
+        match self.records.put(now, submission, put.record, is_served) {
+            PutOutcome::Accepted => self.answer_submission(now, submission, None),
+            PutOutcome::Refused(reason) => self.answer_submission(now, submission, Some(reason)),
+            PutOutcome::AwaitsStorage => {}
         }
         if self.records.is_nearly_full() {
             self.reports
@@ -110,7 +114,7 @@ impl Station {
         self.apply_records(now);
     }
 
-    fn answer_submission(&mut self, now: Now, to: Submission, reason: Option<RecordRefusal>) {
+    fn answer_submission(&mut self, now: Now, to: RecordSubmission, reason: Option<RecordRefusal>) {
         // Peers routinely offer outdated records while they reconcile.
         let is_routine = self.links.station(to.link).is_some()
             && matches!(
@@ -123,7 +127,10 @@ impl Station {
     }
 
     pub(super) fn handle_find_records(&mut self, now: Now, link: LinkId, find: &FindRecords) {
-        let term_reader = self.links.peer(link).filter(|_| self.carries_terms(link));
+        let term_reader = self
+            .links
+            .remote_id(link)
+            .filter(|_| self.carries_terms(link));
         let term_reader = term_reader.map(|node| (link, node));
         let max_len = self.links.max_object(link);
         let found = self.records.find(now, &find.key, term_reader, max_len);

@@ -53,7 +53,7 @@ impl Station {
         code: DiagnosticCode,
         reason: &'static str,
     ) {
-        let sender = (self.links.peer(link), self.link_address(link));
+        let sender = (self.links.remote_id(link), self.link_address(link));
         let pass_name = self.records.named_holder(link).map(|(_, name)| name);
         self.reports
             .record_refusal(now, code, reason, sender, pass_name);
@@ -65,7 +65,7 @@ impl Station {
         let offset = stated.since(now.wall);
         if stated.as_millis() > 0
             && offset.unsigned_abs() > SKEW_MS
-            && let Some(node) = self.links.peer(link)
+            && let Some(node) = self.links.remote_id(link)
         {
             let request = RefusedRequest {
                 node,

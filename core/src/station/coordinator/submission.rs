@@ -69,7 +69,7 @@ impl Submission<'_> {
     pub(super) fn active_peers(&self) -> impl Iterator<Item = StationRef> {
         let all = self.claimants.iter();
         all.filter_map(|claimant| {
-            (claimant.terms.demand == Demand::Active).then_some(claimant.peer)
+            (claimant.options.demand == Demand::Active).then_some(claimant.peer)
         })
     }
 
@@ -85,6 +85,15 @@ impl Submission<'_> {
             .into_iter()
             .chain(self.feeds().map(Queue::Feed))
     }
+}
+
+/// What the station has done with a publication from a peer's feed or log.
+pub(super) enum PeerOutcome {
+    /// The station has admitted it, or has recognised it as a copy.
+    Admitted,
+    Refused(PublishRefusal),
+    /// It stays in the link's read buffer until there is room.
+    MustWait,
 }
 
 /// Where a new publication goes.

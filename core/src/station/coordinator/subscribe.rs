@@ -15,6 +15,7 @@ use super::Station;
 use crate::base::time::Now;
 use crate::code::{DiagnosticCode, SubscribeRefusal};
 use crate::station::cursor::{CatchUp, Support};
+use crate::station::records::Wanted;
 use crate::station::types::{Attached, CursorId, FilterKey, PeerLinks, RealmIndex, Rejection};
 use crate::wire::{
     Credit, Frame, Position, ResumeOutcome, Subscribe, SubscribePaced, Subscribed, capability,
@@ -57,7 +58,8 @@ impl Station {
         filter: &str,
         rejection: Rejection<SubscribeRefusal>,
     ) {
-        // A node that only resumes asks again without history.
+        // `not_kept` is routine, so the operator gets no report. A node that only wants to resume
+        // asks again without history.
         if rejection.reason != SubscribeRefusal::NotKept {
             let reason = rejection.reason.text();
             self.reports.name_topic(Some(filter));
@@ -91,7 +93,11 @@ impl Station {
         if durable.is_some_and(|log| !log.is_available()) {
             return Err(Draining.into());
         }
-        let wanted = (request.realm, request.filter, support.has_tallies);
+        let wanted = Wanted {
+            realm: request.realm,
+            filter: request.filter,
+            has_tallies: support.has_tallies,
+        };
         let access = self.records.check_subscribe(now, (link, node), wanted);
         self.links.set_shut_out(link, access == Err(NotAllowed));
         access?;
@@ -245,6 +251,8 @@ impl Station {
         }
     }
 
+    /// Answers a subscription that has waited too long for the peers. It gets more time once if it
+    /// would otherwise have to skip batch-signed publications that are on their way.
     pub(super) fn pending_timeout(&mut self, now: Now) {
         if let Some(cursor) = self.pending.pop_due(now.mono) {
             let would_skip = self.subscriptions.needs_single(cursor)

@@ -33,10 +33,10 @@ impl Station {
             };
             if let Some(peer) = state.peer.filter(|_| state.feed_ready) {
                 on_read(Queue::Feed(peer));
-                let (sent, body, more) = self.mesh.write(peer, reader, out);
-                state.feed_ready = more;
-                self.counts.peer_events_sent += sent;
-                return body;
+                let written = self.mesh.write(peer, reader, out);
+                state.feed_ready = written.has_more;
+                self.counts.peer_events_sent += written.events;
+                return written.body;
             }
             let turns = &mut state.turns;
             let (counts, verifier) = (&mut self.counts.output, &mut self.verifier);

@@ -71,7 +71,8 @@ impl Station {
             Place::First => self
                 .flow
                 .must_defer(now.mono, publisher, queue, length, lag),
-            // Exemptions and fairness apply once the publication is first.
+            // Behind parked publications, only a lack of room counts. `must_defer` decides when
+            // this one has reached the front of the line.
             Place::Behind => lag.would_overrun(queue, length),
         });
         match full {
@@ -146,7 +147,8 @@ impl Station {
         wait: Wait,
     ) -> Intake {
         let publish = (frame, &input.publication);
-        // The driver ends these waits, and needs no input from the link for that.
+        // A wait for the log or the relay needs no further frame from this link to end, so the link
+        // can simply pause.
         if !matches!(wait, Wait::Log | Wait::Relay)
             && self.links.has_credit(link)
             && self.flow.park(now.mono, link, publish, input.verified)
@@ -163,7 +165,7 @@ impl Station {
         while let Some((link, waiting)) = self.flow.parked.pop_due() {
             let frame = waiting.frame();
             self.links.cancel_publish(link);
-            let wait = self.links.peer(link).and_then(|sender| {
+            let wait = self.links.remote_id(link).and_then(|sender| {
                 let checked =
                     self.check_publish(now, link, sender, (&frame, None), waiting.verified);
                 self.try_publish(now, (link, frame.id), &checked, Place::First)

@@ -38,7 +38,8 @@ impl Congestion {
 
     /// Records the position of the slowest reader, and returns whether to stop waiting for it.
     ///
-    /// `deferred` links wait for the queue, and the first of them has waited `since` then.
+    /// `deferred` is the number of links whose publications wait for the queue, and `since` is when
+    /// the longest of those waits began.
     pub(super) fn is_stalled(
         &mut self,
         now: Instant,

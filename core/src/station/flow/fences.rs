@@ -108,7 +108,8 @@ impl Fences {
         }
         let of_sequence = self.check_scope(link, Scope::sequence(publication), publication);
         let of_topic = self.check_scope(link, Scope::topic(publication), publication);
-        // Another epoch may end the topic's fence, and this one must stay in order even then.
+        // If only the topic is fenced, the sequence gets a fence too. Another epoch may end the
+        // topic's fence, and this sequence must stay in order even then.
         of_sequence.or_else(|| of_topic.inspect(|cause| self.insert(link, publication, *cause)))
     }
 

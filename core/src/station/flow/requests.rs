@@ -194,7 +194,8 @@ impl HeldRequests {
         all.filter_map(move |((link, _), backlog)| backlog.is_lasting(now).then_some(*link))
     }
 
-    /// Whether an inbox belongs to such a target. Returns true only once for each backlog.
+    /// Whether the backlog of an inbox has lasted for `REPORTED_BACKLOG`. Returns `true` only once
+    /// for each backlog.
     pub(in crate::station) fn take_slow(&mut self, now: Instant, inbox: Inbox) -> bool {
         let lasting = self
             .backlogs

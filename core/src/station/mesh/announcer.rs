@@ -15,7 +15,7 @@ use alloc::vec::Vec;
 
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::station::types::MIN_PEER_FRAME;
-use crate::station::types::{Demand, FilterKey, Terms};
+use crate::station::types::{ClaimOptions, Demand, FilterKey};
 use crate::topic;
 use crate::wire::{Frame, Interest, InterestAck, InterestEntries, InterestEntry, MAX_HEAD};
 
@@ -26,7 +26,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 struct Claim {
-    terms: Terms,
+    options: ClaimOptions,
     /// Whether the claim was sent on this link, so that its removal must be sent too.
     sent: bool,
     /// The versions at which the claim was created and last changed.
@@ -62,18 +62,23 @@ pub(super) struct Announcer {
 
 impl Announcer {
     /// Records a change to a claim, to be sent by `flush_at`. `None` removes the claim.
-    pub(super) fn set(&mut self, key: &FilterKey, terms: Option<Terms>, flush_at: Instant) {
+    pub(super) fn set(
+        &mut self,
+        key: &FilterKey,
+        options: Option<ClaimOptions>,
+        flush_at: Instant,
+    ) {
         // Without a link, the next full set carries the change.
         let mut unused = Session::default();
         let session = self.session.as_mut().unwrap_or(&mut unused);
         session.flush_at.get_or_insert(flush_at);
-        if let Some(terms) = terms {
+        if let Some(options) = options {
             let claim = self.claims.entry(key.clone()).or_insert_with(|| Claim {
                 sent: session.removed.remove(key),
                 created: self.version,
                 ..Claim::default()
             });
-            (claim.terms, claim.changed) = (terms, self.version);
+            (claim.options, claim.changed) = (options, self.version);
             session.changed.insert(key.clone());
         } else {
             session.changed.remove(key);
@@ -162,6 +167,8 @@ impl Announcer {
                 continue;
             };
             let accepted = ack.accepts(index).then_some(ack.to_version);
+            // `rely_on` acts only on a claim that the peer has dropped. If the peer held it before,
+            // its hole starts at the horizon. After a hole, a dropped claim is exposed again.
             if core::mem::replace(&mut claim.accepted, accepted).is_some() {
                 self.rely_on(&key, horizon);
             }
@@ -200,7 +207,9 @@ impl Announcer {
     }
 
     pub(super) fn needs_single(&self, key: &FilterKey) -> bool {
-        self.claims.get(key).is_some_and(|claim| claim.terms.single)
+        self.claims
+            .get(key)
+            .is_some_and(|claim| claim.options.single)
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
@@ -227,7 +236,11 @@ impl Announcer {
         while session.in_flight.len() < WINDOW {
             let mut room = MIN_PEER_FRAME as usize - MAX_HEAD;
             let needs_single = |key: &FilterKey| {
-                batches && self.claims.get(key).is_some_and(|claim| claim.terms.single)
+                batches
+                    && self
+                        .claims
+                        .get(key)
+                        .is_some_and(|claim| claim.options.single)
             };
             let removed = take_fitting(&mut session.removed, &mut room);
             // The entries that one frame adds all need single signatures, or none does.
@@ -244,7 +257,7 @@ impl Announcer {
             for key in &added {
                 if let Some(claim) = self.claims.get_mut(key) {
                     claim.sent = true;
-                    idle.extend((claim.terms.demand == Demand::Idle).then(|| entry(key)));
+                    idle.extend((claim.options.demand == Demand::Idle).then(|| entry(key)));
                 }
             }
             self.version += 1;

@@ -12,13 +12,13 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::RealmId;
-use crate::station::types::{Demand, Terms};
+use crate::station::types::{ClaimOptions, Demand};
 use crate::topic::filter_trie::FilterTrie;
 use crate::wire::{Interest, InterestAck, InterestEntries, InterestEntry, Publication};
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Claim {
-    terms: Terms,
+    options: ClaimOptions,
     /// The number of the full set during or after which the peer last added the claim.
     set: u64,
 }
@@ -26,14 +26,12 @@ struct Claim {
 /// The result of an `interest` frame.
 #[derive(Debug)]
 pub(super) enum Update {
+    /// The frame is no newer than the current version, and is ignored.
     Late,
     /// The frame is based on a version that this station does not have.
     OutOfStep,
     /// `accepted` is the bitmap for the `interest_ack`.
-    Applied {
-        accepted: Vec<u8>,
-        dropped: u64,
-    },
+    Applied { accepted: Vec<u8>, dropped: u64 },
 }
 
 #[derive(Debug, Default)]
@@ -103,7 +101,7 @@ impl Claims {
                 self.filters.entry(realm).or_default().entry(filter)
             }
         };
-        claim.terms = Terms {
+        claim.options = ClaimOptions {
             demand: Demand::Active,
             single,
         };
@@ -143,19 +141,23 @@ impl Claims {
     pub(super) fn mark_idle(&mut self, entries: InterestEntries<'_>) {
         for entry in entries {
             if let Some(claim) = self.get_mut(entry) {
-                claim.terms.demand = Demand::Idle;
+                claim.options.demand = Demand::Idle;
             }
         }
     }
 
-    /// The combined terms of all claims on a publication whose topic has the given hash.
-    pub(super) fn terms(&self, publication: &Publication<'_>, hash: &[u8; 16]) -> Option<Terms> {
-        let mut combined = self.topics.get(hash).map(|claim| claim.terms);
+    /// The combined options of all claims on a publication whose topic has the given hash.
+    pub(super) fn options(
+        &self,
+        publication: &Publication<'_>,
+        hash: &[u8; 16],
+    ) -> Option<ClaimOptions> {
+        let mut combined = self.topics.get(hash).map(|claim| claim.options);
         if let Some(trie) = self.filters.get(&publication.realm) {
             trie.for_each_matching(publication.topic, |claim| {
-                let terms = combined.get_or_insert_default();
-                terms.demand = terms.demand.max(claim.terms.demand);
-                terms.single |= claim.terms.single;
+                let options = combined.get_or_insert_default();
+                options.demand = options.demand.max(claim.options.demand);
+                options.single |= claim.options.single;
             });
         }
         combined

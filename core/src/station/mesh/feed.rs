@@ -36,6 +36,16 @@ struct Entry {
     bytes_before: u64,
 }
 
+/// The result of writing one frame of a feed.
+#[derive(Debug, Default)]
+pub(in crate::station) struct FeedWritten {
+    /// The number of publications in the frame.
+    pub(in crate::station) events: u64,
+    /// The bytes that complete the frame, if only its head was written.
+    pub(in crate::station) body: Option<Bytes>,
+    pub(in crate::station) has_more: bool,
+}
+
 /// The state of the link that reads the feed.
 #[derive(Debug)]
 struct Sending {
@@ -47,7 +57,7 @@ struct Sending {
 
 #[derive(Debug)]
 pub(in crate::station) struct Feed {
-    run: Option<RunId>,
+    run_id: Option<RunId>,
     ring: HeapRing<Entry>,
     total_bytes: u64,
     /// The last offset that was sent or omitted.
@@ -61,7 +71,7 @@ pub(in crate::station) struct Feed {
 impl Feed {
     pub(super) fn new(limits: &StationLimits) -> Self {
         Self {
-            run: None,
+            run_id: None,
             ring: HeapRing::with_capacity(limits.peer_ring_items, limits.peer_ring_bytes),
             total_bytes: 0,
             sent: 0,
@@ -71,17 +81,18 @@ impl Feed {
         }
     }
 
-    /// Ends the run and frees its publications.
+    /// Frees the publications and forgets the run id, so that no earlier position can resume.
     pub(super) fn discard(&mut self) {
         self.ring = HeapRing::with_capacity(self.ring.capacity(), self.ring.max_bytes());
-        (self.run, self.sent) = (None, 0);
+        (self.run_id, self.sent) = (None, 0);
     }
 
-    /// Starts sending after `resume`. If that is not a position of this feed, `new_run` begins.
-    pub(super) fn open(&mut self, resume: Option<Position>, new_run: RunId) -> Subscribed {
+    /// Starts sending after `resume`. If that is not a position of this feed, the feed starts empty
+    /// under `new_run_id`.
+    pub(super) fn open(&mut self, resume: Option<Position>, new_run_id: RunId) -> Subscribed {
         // Resending raises the backlog, which must not revive an ended warning.
         self.warning = self.warning();
-        let known = resume.filter(|at| Some(at.run) == self.run && at.offset <= self.ring.end());
+        let known = resume.filter(|at| Some(at.run) == self.run_id && at.offset <= self.ring.end());
         match known {
             Some(position) => self.sent = position.offset,
             None => self.discard(),
@@ -95,7 +106,7 @@ impl Feed {
             id: FEED_ID,
             resume: known.map_or(ResumeOutcome::None, |_| ResumeOutcome::Resumed { count }),
             position: Position {
-                run: *self.run.get_or_insert(new_run),
+                run: *self.run_id.get_or_insert(new_run_id),
                 offset: self.ring.end(),
             },
         }
@@ -109,7 +120,7 @@ impl Feed {
         self.sending.is_some()
     }
 
-    /// Returns the name of a limit if a warning about it begins.
+    /// Appends a publication. If that starts a warning about the backlog, returns the limit's name.
     pub(super) fn push(&mut self, object: Bytes) -> Option<&'static str> {
         let earlier = self.warning();
         let (length, bytes_before) = (object.len(), self.total_bytes);
@@ -156,8 +167,8 @@ impl Feed {
         Ok(())
     }
 
-    /// Writes the next frame. Returns the number of its events, and the bytes that complete it.
-    pub(super) fn write(&mut self, reader: EventReader, out: &mut Vec<u8>) -> (u64, Option<Bytes>) {
+    /// Writes the next frame: an event, a run frame of events, or the answer to a `feed_sync`.
+    pub(super) fn write(&mut self, reader: EventReader, out: &mut Vec<u8>) -> FeedWritten {
         self.sent = self.sent.max(self.ring.start());
         while let Some(object) = self.next().cloned() {
             self.advance();
@@ -166,18 +177,18 @@ impl Feed {
             }
             let (first, head) = (self.sent, (FEED_ID, Via::Mesh, self.sent));
             let begin = || RunWriter::events(out, head, &object, reader.max_object);
-            let Some(mut run) = reader.has_runs.then(begin).flatten() else {
+            let Some(mut run_frame) = reader.has_runs.then(begin).flatten() else {
                 event_head(out, FEED_ID, Via::Mesh, self.sent, object.len());
-                return (1, Some(object));
+                return self.written(1, Some(object));
             };
             while self
                 .next()
-                .is_some_and(|next| run.push(out, self.sent + 1, next))
+                .is_some_and(|next| run_frame.push(out, self.sent + 1, next))
             {
                 self.advance();
             }
-            run.finish(out);
-            return (self.sent + 1 - first, None);
+            run_frame.finish(out);
+            return self.written(self.sent + 1 - first, None);
         }
         let sync_after = self
             .sending
@@ -191,7 +202,15 @@ impl Feed {
             };
             Frame::Progress(progress).encode_framed(out);
         }
-        (0, None)
+        self.written(0, None)
+    }
+
+    fn written(&self, events: u64, body: Option<Bytes>) -> FeedWritten {
+        FeedWritten {
+            events,
+            body,
+            has_more: self.has_output(),
+        }
     }
 
     /// The next publication to send, unless the answer to a `feed_sync` comes first.

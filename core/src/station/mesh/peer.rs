@@ -22,13 +22,14 @@ use super::{FEED_ID, MeshEvent, PeerLinks};
 use crate::api::error::LinkError;
 use crate::api::limits::StationLimits;
 use crate::base::time::{Duration, Instant, Now};
-use crate::station::types::{FilterKey, Hole, Terms, nears_limit};
+use crate::station::types::{ClaimOptions, FilterKey, Hole, nears_limit};
 use crate::wire::{Event, Frame, InterestAck, Position, Progress, ResumeOutcome, Subscribed};
 use crate::{LinkId, NodeId, RunId, StationRef};
 
 /// How long a feed outlives its link, and how long subscribers wait for a replay without a notice.
 const OUTAGE_LIMIT: Duration = Duration::from_secs(120);
-/// A caller retries `queue_full` for 2.5 s, so its last attempt comes after this time.
+/// After this time without a link, calls no longer count on the peer. A caller retries `queue_full`
+/// for 2.5 s, so its last attempt comes later.
 const AWAY_AFTER: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -105,12 +106,17 @@ impl Peer {
     }
 
     /// See [`Announcer::set`].
-    pub(super) fn announce(&mut self, key: &FilterKey, terms: Option<Terms>, flush_at: Instant) {
+    pub(super) fn announce(
+        &mut self,
+        key: &FilterKey,
+        options: Option<ClaimOptions>,
+        flush_at: Instant,
+    ) {
         self.barrier.remove(key);
-        self.announcer.set(key, terms, flush_at);
+        self.announcer.set(key, options, flush_at);
     }
 
-    /// Whether the rest of the feed meets the current terms of a claim.
+    /// Whether the rest of the feed meets the current options of a claim.
     pub(super) fn is_confirmed(&self, key: &FilterKey) -> bool {
         self.announcer.is_confirmed(key) && !self.barrier.contains(key)
     }
@@ -119,12 +125,12 @@ impl Peer {
     pub(in crate::station) fn open_feed(
         &mut self,
         resume: Option<Position>,
-        new_run: RunId,
+        new_run_id: RunId,
     ) -> Result<Subscribed, LinkError> {
         if self.feed.is_open() {
             return Err(LinkError::UnexpectedFrame);
         }
-        let answer = self.feed.open(resume, new_run);
+        let answer = self.feed.open(resume, new_run_id);
         if answer.resume == ResumeOutcome::None {
             self.claims = Claims::default();
         }

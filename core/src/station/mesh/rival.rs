@@ -17,8 +17,8 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 const SILENCE: Duration = Duration::from_secs(10);
 /// The longest wait for a verdict.
 const MAX_WAIT: Duration = Duration::from_secs(20);
-/// A link that a peer ends as `replaced` after this time, and without having read it, has lost to
-/// a running station.
+/// If a peer leaves a link unread for this long and then ends it as `replaced`, the link has lost
+/// as a rival there. Another running station therefore has this station's key.
 pub(in crate::station) const REFUSED_AFTER: Duration = Duration::from_millis(1500);
 
 /// What becomes of a rival link.

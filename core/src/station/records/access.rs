@@ -22,8 +22,13 @@ use crate::record::{self, Record, RecordSlot, Subject};
 use crate::wire::{Body, Publication};
 use crate::{KeyId, NodeId, RealmId, call, topic};
 
-/// The realm and the filter of a subscription, and whether it asks for tallies.
-pub(super) type Wanted<'a> = (RealmId, &'a str, bool);
+/// What a subscription asks to read.
+#[derive(Clone, Copy)]
+pub(in crate::station) struct Wanted<'a> {
+    pub(in crate::station) realm: RealmId,
+    pub(in crate::station) filter: &'a str,
+    pub(in crate::station) has_tallies: bool,
+}
 
 /// The records on which a decision rests.
 pub(super) struct Evidence<'a> {
@@ -86,7 +91,7 @@ impl Access {
         {
             return Err(PublishRefusal::NotAllowed);
         }
-        // A node that may publish anything may say what it has published.
+        // A tally lists what a node has published, so any permission to publish covers it.
         let is_tally = topic::is_tally(name);
         let allows = |filter: &str| is_tally || topic::covers(filter, name);
         if !call::is_call_topic(name)
@@ -95,7 +100,7 @@ impl Access {
             return Err(PublishRefusal::NotPermitted);
         }
         let mut sealed = rules.sealed.get(&realm).into_iter().flatten();
-        // No filter that a rule may have matches the topic of a call.
+        // Calls need no exemption here, because no valid filter of a rule matches their topics.
         match publication.body {
             Body::Payload(_) if sealed.any(|filter| topic::matches(filter, name)) => {
                 Err(PublishRefusal::NotSealed)
@@ -108,8 +113,9 @@ impl Access {
         &mut self,
         evidence: &Evidence<'_>,
         node: NodeId,
-        (realm, filter, has_tallies): Wanted<'_>,
+        wanted: Wanted<'_>,
     ) -> Result<(), SubscribeRefusal> {
+        let Wanted { realm, filter, .. } = wanted;
         let (rules, mut judge) = self.judge(evidence, realm);
         if !judge.is_among(rules.admission(&realm), node) {
             return Err(SubscribeRefusal::NotAllowed);
@@ -119,7 +125,7 @@ impl Access {
         };
         let is_permitted = (call::is_call_topic(filter)
             || permits(&|rule| topic::covers(rule, filter)))
-            && (!has_tallies || permits(&|rule| covers_tallies(rule, realm)));
+            && (!wanted.has_tallies || permits(&|rule| covers_tallies(rule, realm)));
         is_permitted
             .then_some(())
             .ok_or(SubscribeRefusal::NotPermitted)

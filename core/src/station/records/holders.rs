@@ -17,13 +17,13 @@ use crate::{LinkId, NodeId};
 
 /// A pass for the node of a link.
 #[derive(Debug)]
-pub(super) struct Held {
+pub(super) struct HeldPass {
     pub(super) pass: Pass,
     /// Its end on the monotonic clock.
     pub(super) ends: Instant,
 }
 
-impl Held {
+impl HeldPass {
     pub(super) fn new(now: Now, pass: Pass) -> Self {
         let ends = instant_of(now, pass.contents().expires_at);
         Self { pass, ends }
@@ -33,7 +33,7 @@ impl Held {
 /// A link stays a holder's link until it ends, also if its pass is useless.
 #[derive(Debug, Default)]
 pub(super) struct Holder {
-    pub(super) held: Option<Held>,
+    pub(super) held: Option<HeldPass>,
     next_check: Option<Instant>,
 }
 
@@ -52,7 +52,7 @@ impl Holders {
     }
 
     /// Makes a link a holder's link with this pass. Its check is due at once.
-    pub(super) fn insert(&mut self, now: Instant, link: LinkId, held: Option<Held>) {
+    pub(super) fn insert(&mut self, now: Instant, link: LinkId, held: Option<HeldPass>) {
         self.remove(link);
         if let Some(held) = &held {
             let links = self.by_inviter.entry(held.pass.inviter()).or_default();

@@ -20,7 +20,7 @@ const WINDOW: usize = 16;
 const RETRY_INTERVAL_MS: u64 = 30_000;
 
 #[derive(Debug, Default)]
-struct Cursor {
+struct RecordCursor {
     next: u64,
     /// Whether the peer knows terms.
     takes_terms: bool,
@@ -31,7 +31,7 @@ struct Cursor {
     retry_at: Option<Instant>,
 }
 
-impl Cursor {
+impl RecordCursor {
     /// Returns the next new record, or else one to retry.
     fn advance<'a>(
         &mut self,
@@ -50,7 +50,7 @@ impl Cursor {
 
 #[derive(Debug, Default)]
 pub(in crate::station) struct Sharing {
-    cursors: BTreeMap<LinkId, Cursor>,
+    cursors: BTreeMap<LinkId, RecordCursor>,
 }
 
 impl Sharing {

@@ -33,7 +33,7 @@ pub struct RecordWrites {
 
 /// Identifies a `put_record` frame.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::station) struct Submission {
+pub(in crate::station) struct RecordSubmission {
     pub(in crate::station) link: LinkId,
     pub(in crate::station) id: u64,
 }
@@ -41,11 +41,11 @@ pub(in crate::station) struct Submission {
 #[derive(Debug, Default)]
 pub(super) struct Storage {
     enabled: bool,
-    changed: BTreeMap<RecordSlot, Vec<Submission>>,
+    changed: BTreeMap<RecordSlot, Vec<RecordSubmission>>,
     /// The keys of `changed`, oldest first.
     queue: VecDeque<RecordSlot>,
     /// The batch that the driver is writing.
-    writing: BTreeMap<RecordSlot, Vec<Submission>>,
+    writing: BTreeMap<RecordSlot, Vec<RecordSubmission>>,
     /// The number of submissions in both maps.
     waiting: usize,
     retry_at: Option<Instant>,
@@ -75,7 +75,7 @@ impl Storage {
     }
 
     /// Delays an answer until the slot is stored. Returns false if it already is.
-    pub(super) fn wait_for(&mut self, slot: &RecordSlot, submission: Submission) -> bool {
+    pub(super) fn wait_for(&mut self, slot: &RecordSlot, submission: RecordSubmission) -> bool {
         let Some(waiting) = self
             .changed
             .get_mut(slot)
@@ -108,7 +108,7 @@ impl Storage {
     }
 
     /// Ends the batch, and returns the submissions to answer. A failed batch is queued again.
-    pub(super) fn handle_written(&mut self, now: Instant, stored: bool) -> Vec<Submission> {
+    pub(super) fn handle_written(&mut self, now: Instant, stored: bool) -> Vec<RecordSubmission> {
         let mut answers = Vec::new();
         for (slot, waiting) in core::mem::take(&mut self.writing) {
             answers.extend(waiting);

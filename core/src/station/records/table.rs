@@ -29,7 +29,8 @@ const RECORD_COST: usize = 1280;
 /// The most records of services that the table holds beyond its limit.
 const RESERVED_RECORDS: usize = 64;
 
-/// A record's claim on the store. The value is how many sixteenths of it may be in use.
+/// How full the table may be for a record to enter. Up to `RealmKey`, the value is in sixteenths of
+/// the limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Priority {
     Other = 4,
@@ -41,7 +42,8 @@ pub(super) enum Priority {
     OrgKey = 14,
     /// A trusted realm key signed the record.
     RealmKey = 16,
-    /// An earlier run acknowledged the record, so it is kept even if the limit is now lower.
+    /// The station acknowledged the record before a restart, so it is kept even if the limit is now
+    /// lower.
     Acknowledged,
     /// A trusted realm's service needs the record, which found no other room.
     Reserved,
@@ -153,7 +155,8 @@ impl Table {
             _ => self.max_bytes / 16 * priority as usize,
         };
         let growth = cost(record).saturating_sub(held.map_or(0, cost));
-        // Former members must leave room for present ones.
+        // Terms outlast memberships, so they get only half of the room. The rest stays free for the
+        // records of present members.
         let fits_terms = record.term().is_none() || self.term_bytes + growth <= limit / 2;
         growth == 0
             || self.bytes + growth <= limit
@@ -161,7 +164,8 @@ impl Table {
                 && self.under(&record.key()).count() < MAX_PER_KEY
     }
 
-    /// The threshold lies below the share of a distributor, which is the lowest in a trusted realm.
+    /// Whether to warn the operator. The threshold lies below the share of a distributor, so the
+    /// warning comes before a trusted realm's records are refused.
     pub(super) fn is_nearly_full(&self) -> bool {
         let threshold = self.max_bytes / 5 * 4;
         self.bytes > threshold || self.term_bytes > threshold / 2

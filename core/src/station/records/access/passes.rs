@@ -14,7 +14,7 @@ use crate::code::{PublishRefusal, SubscribeRefusal};
 use crate::distributor::{Procedure, org_of};
 use crate::pass::Pass;
 use crate::record::{self, Inviter, Statement, Subject};
-use crate::station::records::holders::{Held, Holder};
+use crate::station::records::holders::{HeldPass, Holder};
 use crate::wire::{Body, Publication};
 use crate::{NodeId, RealmId, topic};
 
@@ -23,7 +23,7 @@ impl Access {
     pub(in super::super) fn authority<'a>(
         &mut self,
         evidence: &Evidence<'a>,
-        held: &Held,
+        held: &HeldPass,
     ) -> Option<&'a Inviter> {
         let (now, table) = (evidence.now, evidence.table?);
         let (realm, inviter) = (held.pass.contents().realm, held.pass.inviter());
@@ -58,14 +58,15 @@ impl Access {
         &mut self,
         evidence: &Evidence<'_>,
         holder: &Holder,
-        wanted @ (realm, filter, has_tallies): Wanted<'_>,
+        wanted: Wanted<'_>,
     ) -> Result<(), SubscribeRefusal> {
+        let Wanted { realm, filter, .. } = wanted;
         let found = self.pass_for(evidence, holder, realm);
         let (pass, inviter) = found.ok_or(SubscribeRefusal::NotAllowed)?;
         let is_read = |own: &String| topic::covers(own, filter);
         let is_within = call::is_inbox(pass.contents().node, filter)
             || pass.contents().read.iter().any(is_read) && inviter.covers(filter);
-        match is_within && !has_tallies {
+        match is_within && !wanted.has_tallies {
             true => self.check_subscribe(evidence, pass.inviter(), wanted),
             false => Err(SubscribeRefusal::NotPermitted),
         }
