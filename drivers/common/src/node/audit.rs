@@ -2,6 +2,13 @@
 //!
 //! A [`Verifier`] judges the lines. This module gives it keys from files and from a distributor,
 //! and the current terms from the stations. Its calls block.
+//!
+//! An *export* is a file of signed facts, one per line, and a *term* is the record of when a
+//! publisher was a member. `Audit::new` reads the key files, the caller starts a node if `settings`
+//! asks for one, and `run` reads the export. A key that cannot be fetched ends the check with an
+//! error that does not blame the file. So does a failed lookup of terms if only invited publishers
+//! are accepted, while otherwise the report gets a remark. Keys are saved only if the export
+//! passes.
 
 mod files;
 mod remote;
@@ -40,7 +47,7 @@ pub struct Options {
     pub config: Option<NodeConfig>,
     /// A file of group keys or of saved keys. It replaces that of `config`.
     pub keys: Option<PathBuf>,
-    /// The file to which a pass adds the subkeys that it has used.
+    /// The file to which a successful check adds the subkeys that it has used.
     pub save_keys: Option<PathBuf>,
     /// How long to wait for a station or a key, if not for 20 s.
     pub wait: Option<Duration>,
@@ -48,7 +55,7 @@ pub struct Options {
     pub complete: Option<(String, Demand)>,
 }
 
-/// What a pass has found.
+/// The result of a successful check.
 #[derive(Debug)]
 pub struct Passed {
     pub report: Report,
@@ -187,20 +194,20 @@ impl Audit {
         watcher: Watcher<'_>,
     ) -> Result<Passed, AuditError> {
         let remote = node.map(|node| Remote::new(node, self.group, self.wait, watcher));
-        let mut run = Run {
+        let mut lookups = AuditLookups {
             keys: self.keys,
             remote,
             needs_terms: self.needs_terms,
             are_terms_unknown: false,
             unconfirmed: 0,
         };
-        let mut report = self.verifier.verify_with(input, &mut run)?;
-        if run.are_terms_unknown {
+        let mut report = self.verifier.verify_with(input, &mut lookups)?;
+        if lookups.are_terms_unknown {
             report.remarks.insert(0, Remark::TermsUnknown);
         }
-        let (unconfirmed, saved) = (run.unconfirmed, run.keys.used.len());
-        if let Some(file) = &run.keys.destination {
-            run.keys.used.save(file)?;
+        let (unconfirmed, saved) = (lookups.unconfirmed, lookups.keys.used.len());
+        if let Some(file) = &lookups.keys.destination {
+            lookups.keys.used.save(file)?;
         }
         Ok(Passed {
             report,
@@ -227,8 +234,8 @@ impl Keys {
     }
 }
 
-/// The sources of one run.
-struct Run<'a, N> {
+/// Answers the verifier's questions about keys and terms, from the files or else from the network.
+struct AuditLookups<'a, N> {
     keys: Keys,
     remote: Option<Remote<'a, N>>,
     /// Whether a failed lookup of the terms ends the check.
@@ -237,7 +244,7 @@ struct Run<'a, N> {
     unconfirmed: usize,
 }
 
-impl<N: Driver> Run<'_, N> {
+impl<N: Driver> AuditLookups<'_, N> {
     /// Joins the distributor's group at the first fact that needs it, which brings its policy.
     fn join(&mut self, realm: RealmId, topic: &str) -> Result<(), AuditError> {
         if let Some(remote) = &mut self.remote
@@ -249,7 +256,7 @@ impl<N: Driver> Run<'_, N> {
     }
 }
 
-impl<N: Driver> Lookups for Run<'_, N> {
+impl<N: Driver> Lookups for AuditLookups<'_, N> {
     type Error = AuditError;
 
     fn subkey(&mut self, line: u64, fact: &Publication<'_>) -> Result<Option<Subkey>, AuditError> {

@@ -1,4 +1,8 @@
 //! The handles for calls that all drivers share.
+//!
+//! A *call* is a request to another node's procedure, with one reply. The client keeps its state,
+//! and these handles release that state when the program drops them. They reach the client through
+//! `ClientRef`, which hides the driver's type, and which the background threads use too.
 
 use std::fmt;
 use std::sync::Arc;

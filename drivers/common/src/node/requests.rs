@@ -1,4 +1,9 @@
-//! The steps of a node's requests that do not depend on how a driver waits.
+//! The parts of a node's lower-level calls that the drivers share.
+//!
+//! They cover serving a procedure, finding and storing records, publishing, and reading a
+//! subscription. None of them waits for the network: the driver polls them under its lock, and
+//! sleeps in its own way. The `Open` types cancel their request in the client when they are
+//! dropped, so an abandoned call leaves nothing behind.
 //!
 //! This module serves the drivers of this project. It is not part of the public interface.
 
@@ -14,7 +19,8 @@ use tidings::{
 
 use crate::{ClientRef, EpochFile, Hosted, IncomingCall, NodeError, WaitError, timeouts};
 
-/// The number of items that a subscriber reads between retries of paused links.
+/// The number of items that a subscriber reads between retries of paused links. A link that has
+/// paused for a full queue may continue once the subscriber has made room.
 const RETRY_EVERY: u32 = 32;
 
 /// A driver's handle to a running node.

@@ -1,4 +1,9 @@
 //! The interface through which an application supplies group keys and looks up publishers.
+//!
+//! The core asks for these with `Action::Ask`. The application's answer may block, so a driver
+//! passes the question to `ResolverThread`, which calls the `Resolver` outside the driver's lock.
+//! Each question is answered at most once. A dropped `Reply` or a panic answers that the result is
+//! unknown. Beyond `MAX_QUEUED` questions, the oldest is dropped and times out in the core.
 
 use std::collections::VecDeque;
 use std::fmt;

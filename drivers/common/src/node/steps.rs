@@ -1,7 +1,14 @@
-//! The drivers' `open`, `send`, `submit`, `flush` and `read`, apart from how a driver sleeps.
+//! Implements `open`, `send`, `submit`, `flush` and `read` once for all drivers.
 //!
-//! A call that waits is a *step*: a closure that returns `None` until it has a result. The driver
-//! repeats it after every change of the node, and at least every [`TICK`].
+//! The core's `Client` never waits, but these calls must. Each is therefore written as a *step*: a
+//! closure that returns `None` until it has a result. The driver repeats it after every change of
+//! the node, and at least every [`TICK`] so that it notices its timeouts. A driver adds only its
+//! way of sleeping, so the calls have the same limits, errors and warnings in a task and on a
+//! thread. Inside a step, `other_step()?` means "keep waiting if that step is not done". A step
+//! must not be called again after its result.
+//!
+//! Steps reach the client through the trait `Driver`. What outlives one call, such as the outbox
+//! and the threads that reload grants, is in the node's `Context`.
 
 mod bindings;
 pub(crate) mod distance;
@@ -58,15 +65,17 @@ pub trait Driver: NodeHandle {
 
     fn context(&self) -> &Context;
 
+    /// The file that keeps the node from reusing an epoch after a restart, if it has one.
     fn epochs(&self) -> Option<&EpochFile>;
 
-    /// Like `with_client`, but no waiting step is repeated because of the call.
+    /// Like `with_client`, but the call does not wake the waiting steps. A step uses this, because
+    /// it would otherwise wake itself and never sleep.
     fn poll_client<R>(&self, call: impl FnOnce(&mut Client, Now) -> R) -> R;
 
     /// Only locks the client, for a call that causes no action and sets no timer.
     fn lock_client<R>(&self, call: impl FnOnce(&mut Client) -> R) -> R;
 
-    /// A handle that does not keep the node open. Its calls repeat the waiting steps.
+    /// A handle that does not keep the node open. Each call through it wakes the waiting steps.
     fn detached(&self) -> ClientRef;
 
     fn is_closed(&self) -> bool;
@@ -82,15 +91,17 @@ pub struct Context {
     pub(crate) log: Log,
     /// The realm of every topic, if the configuration names one.
     pub(crate) realm: Option<RealmId>,
-    /// The first realm that a topic has named. It saves most nodes a hash per publication.
+    /// Caches the name and the id of the first realm in use. Most nodes use only one, and so need
+    /// not hash its name for each publication.
     first_realm: OnceLock<(String, RealmId)>,
-    /// Whether a resolver decides on members.
+    /// Whether the node has a resolver that can say which publishers are members.
     pub(crate) knows_members: bool,
     /// Whether the configuration names a group, but no source for its keys.
     pub(crate) lacks_keys: bool,
     /// The group to join, and its grants.
     pub(crate) grant: Option<(Group, GrantSource)>,
     pub(crate) outbox: Option<Outbox>,
+    /// One thread for each group that was joined with grants.
     followers: Mutex<Vec<Follower>>,
     failures: FailureLog,
 }
@@ -106,7 +117,7 @@ impl Context {
         if let (Some(realm), _) | (_, Some(&(_, realm))) = (self.realm, first) {
             return Ok(realm);
         }
-        // Logs and stations would show a secret that is taken for a topic.
+        // A program may pass a secret as the topic by mistake. Logs and stations would show it.
         secrets::check(name).map_err(FileError::new)?;
         let realm = RealmId::of_topic(name).ok_or(NodeError::NoRealm)?;
         self.first_realm.get_or_init(|| (name.to_owned(), realm));

@@ -1,4 +1,13 @@
 //! Asks the stations for terms, and the distributor for old keys.
+//!
+//! The check of an export needs each publisher's *term*, the record of when it was a member, and
+//! the group's key for each *period* in which a fact was sealed. `Remote` fetches them on demand,
+//! and blocks by polling a node that runs on other threads. It joins the group at the first fact
+//! that the group covers, caches the keys of periods, and looks up `WINDOW` terms at a time.
+//!
+//! Every wait has a limit, and a lookup is tried `ATTEMPTS` times. After that the caller gets an
+//! `AuditError` that says whether a link, a key or a term was missing. The `Watcher` runs during
+//! each wait, and can cancel the check.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -156,7 +165,9 @@ impl<'a, N: Driver> Remote<'a, N> {
         Ok(terms)
     }
 
-    /// Looks all `missing` keys up at once, and leaves those there whose lookup has failed.
+    /// Looks all `missing` keys up at once, and leaves those there whose lookup has failed. The
+    /// inner error is the last such failure, which can be retried. The outer error means that the
+    /// watcher has cancelled the check.
     fn look_up(
         &mut self,
         missing: &mut Vec<RecordKey>,

@@ -1,4 +1,8 @@
 //! What the Python and JavaScript packages share: the kinds of errors, and the steps of calls.
+//!
+//! A *call* is a request to another node's procedure, which that node answers through a *service*.
+//! A *step* is a closure that the package repeats until it returns `Some`. Both packages map errors
+//! here, so that one failure has the same kind in both languages.
 
 use tidings::Refusal;
 use tidings::call::{Call, CallError};

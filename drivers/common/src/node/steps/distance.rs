@@ -1,4 +1,8 @@
 //! Fits the default timeouts to a slow or distant link.
+//!
+//! A timeout that suits a nearby station would expire on a satellite link although nothing is
+//! wrong. The client measures its round trips and sees whether bytes still move. These functions
+//! pass that knowledge to the waiting calls and to the command.
 
 use std::time::Duration;
 

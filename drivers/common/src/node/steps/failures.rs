@@ -1,4 +1,10 @@
 //! Logs the running total of the submissions that have failed since the last flush.
+//!
+//! `submit` does not wait for a station's answer, so a program learns of a failure only from its
+//! next `flush`, which may be hours away. Each `submit` therefore passes the client's total to
+//! `FailureLog`. The first total is logged at once, and a changed one at most once per `WINDOW`, so
+//! that an outage does not flood the log. If `submit` itself fails, a changed total is logged
+//! without that pause. Logging consumes nothing: `flush` still returns the error.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -31,7 +37,7 @@ impl FailureLog {
         let mut last = self.lock();
         if last.is_none_or(|(logged, at)| logged != total && at.saturating_add(pause) <= now) {
             *last = Some((total, now));
-            // The program's log handler may submit.
+            // Unlock first, because the program's log handler may call `submit`, which leads here.
             drop(last);
             let text = format_args!("the next flush will fail. so far, {total}");
             log.warn(Subject::Publications, text);

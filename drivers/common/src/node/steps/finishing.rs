@@ -1,4 +1,14 @@
-//! The steps of `drain` and `finish`.
+//! The steps of `drain` and `finish`, with which a program waits for its facts before it exits. A
+//! step is a closure that the driver repeats until it returns `Some`.
+//!
+//! `drain` waits until stations have accepted everything so far, and returns `NotDrained` at its
+//! limit. `finish` has three phases: it drains the outbox if there is one, flushes, and stops the
+//! outbox's worker. `leave` is the last two phases alone. The driver closes the links only
+//! afterwards, because the answers arrive on them.
+//!
+//! Facts that remain in an outbox are not lost, so `finish` only warns of them and the next run
+//! sends them. It returns the result of the flush. If the time runs out first, the step returns
+//! `Ok`, and the driver's flush after closing reports the unanswered publications.
 
 use std::time::Duration;
 
@@ -85,7 +95,7 @@ pub fn finish(
     }
 }
 
-/// Takes the result of the drain with which `finish` begins.
+/// Warns if the drain with which `finish` begins has left facts in the outbox.
 pub(super) fn log_what_is_left(log: Log, drained: Result<(), NodeError>) {
     if let Err(left @ NodeError::NotDrained { waiting: 1.., .. }) = drained {
         let text = format_args!("the next run sends what is left in the outbox. {left}");
@@ -120,6 +130,7 @@ fn leave_within(
             flushed = Some(flush().or_else(|| is_over.then_some(Ok(())))?);
         }
         let outbox = node.context().outbox.as_ref();
+        // Hold the result back until the outbox's worker has ended, or the time is up.
         flushed.take_if(|_| outbox.is_none_or(|outbox| outbox.stop()) || is_over)
     }
 }

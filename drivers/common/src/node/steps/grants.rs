@@ -1,4 +1,13 @@
-//! Joins a group with a member's grants, and follows their file and their end.
+//! Joins a group with a member's grants, and keeps them current while the node runs.
+//!
+//! A *grant* is the signed permission that a member shows to a distributor to get a group's keys.
+//! Grants expire, and an operator renews one by replacing its file. So that this needs no restart,
+//! a thread reads the file every `RELOAD_INTERVAL`, and joins again if the usable grants have
+//! changed. It also warns before a grant expires. The thread ends with the node.
+//!
+//! Without a usable grant, joining fails. A node with an outbox only warns, provided that the
+//! source names it, because it can store facts until a grant is usable. If the file becomes
+//! unusable later, the thread warns once, and the client keeps the previous grants.
 
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex};
@@ -15,6 +24,7 @@ use crate::{ClientRef, Clock, NodeError, StartError};
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 
+/// Signed grants, each in its encoded form.
 type Grants = Vec<Vec<u8>>;
 
 /// Joins the group of the node's target, if its keys come from a distributor.
@@ -50,7 +60,8 @@ pub fn join_with_grants(
     };
     let usable = grants.as_deref().unwrap_or_default();
     let id = join(&client, &group, usable).map_err(NodeError::Refused)?;
-    // A pipe cannot be read twice.
+    // A pipe cannot be read twice. An invitation or a pass never changes, but its grants may become
+    // usable when the clock is corrected.
     let reloads = match &source {
         GrantSource::File(file) => file.is_file(),
         GrantSource::Invitation(_) | GrantSource::Pass(..) => grants.is_err(),
@@ -125,6 +136,7 @@ pub(super) struct Follower {
     _stop: Sender<()>,
 }
 
+/// The grants of one joined group, and what is needed to replace them.
 #[derive(Debug)]
 struct Held {
     client: ClientRef,
@@ -134,12 +146,13 @@ struct Held {
     source: GrantSource,
     /// The last reading of the source.
     last: Result<Grants, FileError>,
-    /// The verb of the last warning.
+    /// "ends" or "expired", as in the last warning, so that each is logged only once.
     warned: Option<&'static str>,
 }
 
 impl Held {
-    /// An unusable file leaves the previous grants in use. Fails once the node has closed.
+    /// Joins again if the grants have changed. An unusable file leaves the previous grants in use.
+    /// Fails once the node has closed.
     fn reload(&mut self) -> Result<(), Refusal> {
         if self.is_current() {
             return Ok(());
@@ -159,8 +172,8 @@ impl Held {
         Ok(())
     }
 
-    /// Whether the source has just the grants in use, and none has expired. An idle node then
-    /// verifies no signature.
+    /// Whether the source has just the grants in use, and none has expired. `reload` then stops
+    /// early, so that an idle node does not verify the same signatures at every interval.
     fn is_current(&self) -> bool {
         let now = wall();
         let lasts = |bytes: &Vec<u8>| {

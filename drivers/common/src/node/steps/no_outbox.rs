@@ -1,4 +1,7 @@
 //! Stands in for the outbox in a build without SQLite.
+//!
+//! `open` always fails, and the type has no values. The other methods can therefore never run, and
+//! exist only so that the steps compile without a `cfg` at each use.
 
 use std::path::Path;
 use std::time::Duration;

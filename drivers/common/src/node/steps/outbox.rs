@@ -1,7 +1,15 @@
-//! A node's outbox: the steps that store a fact and wait for its sync.
+//! A node's outbox, in which facts wait on disk until a station has accepted them.
 //!
-//! The calling thread appends. The thread of `worker` syncs, and runs the core's `Sender`. For an
-//! endpoint, `inline` takes the worker's turns within the driver's loop instead.
+//! This file has the caller's side, as steps that the driver repeats until they return `Some`.
+//! `append` writes a fact on the calling thread, after which it survives the end of the process.
+//! `sync` waits until it would also survive a power cut. The thread in `worker` does the syncing,
+//! and sends the stored facts through the core's `Sender`. An `Endpoint` has no such thread, so
+//! `inline` runs the worker within the driver's loop.
+//!
+//! Several processes can share the folder. If another one has the database's write lock, `append`
+//! retries for `LOCK_PATIENCE` and then fails. A full outbox refuses the new fact with
+//! `OutboxFull`, and keeps the old ones. A fact that can never be sent is *set aside*, which the
+//! worker logs and the next `drain` returns as an error.
 
 mod drain;
 mod files;
@@ -36,12 +44,20 @@ const LOCK_PATIENCE: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub(crate) struct Outbox {
     shared: Arc<Shared>,
-    /// The most bytes in use.
+    /// The most bytes that the outbox may use.
     limit: u64,
     /// The count of facts that were set aside, at the start or when a drain last reported it.
     reported: AtomicU64,
-    /// What opening has found missing.
+    /// A warning about facts that were missing when the outbox was opened. It is logged at the
+    /// start.
     loss: Option<String>,
+}
+
+/// The result of one attempt to store a fact.
+enum Attempt {
+    Stored,
+    /// Another connection has the write lock, or the process is forking. The step tries again.
+    Locked,
 }
 
 impl Outbox {
@@ -85,14 +101,14 @@ impl Outbox {
     ) -> impl FnMut() -> Option<Result<(), NodeError>> {
         let (request, mut wait) = (request.covering_group(), Wait::default());
         move || match self.try_append(node, &request) {
-            Ok(false) if wait.elapsed() < LOCK_PATIENCE => None,
-            Ok(false) => Some(Err(self.error(&Cause::InUse))),
-            result => Some(result.map(drop)),
+            Ok(Attempt::Locked) if wait.elapsed() < LOCK_PATIENCE => None,
+            Ok(Attempt::Locked) => Some(Err(self.error(&Cause::InUse))),
+            Ok(Attempt::Stored) => Some(Ok(())),
+            Err(error) => Some(Err(error)),
         }
     }
 
-    /// Returns false if another connection has the write lock.
-    fn try_append(&self, node: &impl Host, request: &Publish) -> Result<bool, NodeError> {
+    fn try_append(&self, node: &impl Host, request: &Publish) -> Result<Attempt, NodeError> {
         let admitted = node.access(|client, now| Ok((outbox::admit(client, request)?, now)));
         let (fact, now) = admitted.map_err(NodeError::Refused)?;
         if fact.group_len > 0 {
@@ -111,7 +127,9 @@ impl Outbox {
                 if matches!(appended, Ok(Appended::Stored)) {
                     self.shared.handle_appended();
                 }
-                // The thread commits a burst that pauses. Meanwhile it wakes by itself.
+                // A burst is a series of appends in one open transaction, which the worker commits
+                // when they pause. The worker polls during a burst, so only its start must wake the
+                // worker.
                 if !was_bursting {
                     self.shared.announce(store.is_bursting());
                 }
@@ -119,7 +137,7 @@ impl Outbox {
             };
             match self.shared.files.with_caller(append) {
                 None => return Err(NodeError::Refused(Refusal::Closed)),
-                Some(Ok(Appended::Stored)) => return Ok(true),
+                Some(Ok(Appended::Stored)) => return Ok(Attempt::Stored),
                 Some(Ok(Appended::NeedsEpoch(after))) => {
                     entry.epoch = Some(node.new_epoch(request, after)?);
                 }
@@ -131,7 +149,7 @@ impl Outbox {
                 Some(Ok(Appended::HasTtl)) => {
                     return Err(NodeError::Refused(Refusal::TtlWithTallies));
                 }
-                Some(Err(Cause::InUse)) => return Ok(false),
+                Some(Err(Cause::InUse)) => return Ok(Attempt::Locked),
                 Some(Err(cause)) => return Err(self.error(&cause)),
             }
         }
@@ -170,7 +188,7 @@ pub fn status(folder: &Path) -> Result<Status, FileError> {
     }
 }
 
-/// The node of the outbox in `folder`, if a look that writes nothing finds nothing to send.
+/// Returns the node that owns the outbox in `folder`, if it has nothing to send. This only reads.
 pub(crate) fn owner_if_idle(folder: &Path) -> Option<NodeId> {
     Files::peek(folder, OutboxStore::totals)?.owner_if_idle()
 }

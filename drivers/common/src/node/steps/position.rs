@@ -1,4 +1,13 @@
-//! Brings a reader's commits to its position file.
+//! Saves a reader's committed position in its file, so that the next run resumes from there.
+//!
+//! A program may commit after every fact, and a write to disk each time would be too slow. A commit
+//! therefore only sets a flag, and a thread saves as often as the core's `SavePace` allows. The
+//! position is also saved when the reader starts, returns a loss as an error, or is dropped. The
+//! file never passes a delivered fact that is not committed, so a crash can only repeat facts.
+//!
+//! If the first save fails, the reader does not start. If the thread's save fails, it keeps trying,
+//! and each commit saves by itself and returns the error until a save succeeds. A failure during
+//! the drop is logged.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
@@ -55,10 +64,11 @@ impl PositionSaver {
             let mut saved_at = Instant::now();
             while stop.recv_timeout(SavePace::INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 if own.is_due(saved_at) {
-                    // A swap also sees every commit whose flag it clears.
+                    // Unlike a store, an acquiring swap ensures that the save sees every commit
+                    // whose flag is cleared here.
                     own.has_commit.swap(false, Ordering::Acquire);
                     saved_at = Instant::now();
-                    // The next commit returns a failure.
+                    // A failure sets `is_failing`, so that the next commit retries and reports it.
                     own.save().ok();
                 }
             }

@@ -1,4 +1,13 @@
 //! The options of `read`, and its wait for a station's acceptance.
+//!
+//! A reader starts in three stages. `Read` collects the options, and keeps an error in them until
+//! the start. `subscribe` locks the position file and subscribes in the client. The driver then
+//! repeats the step `accepted` until it returns `Some`. The program gets its reader only after a
+//! station has accepted the subscription and the first position is in the file, if it has one. So
+//! it cannot miss a fact by publishing too soon after `read`.
+//!
+//! If every station refuses, the step fails at once. If only some do, the others have
+//! `timeouts::STATION` to accept. If none answers, it warns, and fails after `wait::patience`.
 
 use std::path::PathBuf;
 use std::pin::Pin;
@@ -214,7 +223,8 @@ pub(super) fn check_sources(node: &impl Driver, request: &Subscribe) -> Result<(
     }
 }
 
-/// Follows the start of a reader or a view.
+/// Runs after a reader or a view has subscribed. It tells the client that this node's calls can
+/// wait for keys, and warns of a filter that looks like a mistaken wildcard.
 pub(super) fn handle_subscribed(node: &impl Driver, filter: &str) {
     let context = node.context();
     if context.grant.is_some() {

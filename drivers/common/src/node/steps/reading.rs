@@ -1,4 +1,13 @@
-//! The state of a driver's `Reader`.
+//! The part of a running `Reader` that all drivers share: taking items and committing them.
+//!
+//! The core's `reader::Reader`, here called `rules`, decides when the stream ends and which notices
+//! are errors. This file adds the log and the position file. A driver takes an item with `poll`
+//! under its lock, and passes it to `fact` after unlocking, because that may log, lock the client
+//! again and write to disk.
+//!
+//! A program that asks only for facts still learns of trouble. A possible loss, a refusal or a long
+//! delay becomes an error, and notices such as `Interrupted` become warnings. The position is saved
+//! before a loss is returned, so that a program which exits on it can start again.
 
 use std::task::Poll;
 
@@ -9,7 +18,8 @@ use super::position::PositionSaver;
 use super::{Driver, Log, Subject};
 use crate::{ClientRef, NodeError, WaitError};
 
-/// A reader's rules and its position file. Drop it before its subscription.
+/// A reader's rules and its position file. Drop it before its subscription, from which the last
+/// save takes the position.
 #[derive(Debug)]
 pub struct Reading {
     pub(super) rules: Reader,

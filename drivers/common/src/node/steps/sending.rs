@@ -1,4 +1,15 @@
-//! The steps of `send`, `submit` and `flush`.
+//! The steps of `send`, `submit` and `flush`. A step is a closure that the driver repeats until it
+//! returns `Some`.
+//!
+//! Without an outbox, `send` is `enqueue` followed by `outcome`. `submit` returns once the client
+//! has taken the publication, and leaves its outcome to `flush`. With an outbox, `submit` stores
+//! the fact, while `send` and `flush` wait for the disk instead of a station.
+//!
+//! The client refuses a publication for which it lacks room or a group's keys, and returns it.
+//! `offer` keeps it and tries again until the client takes it, so it is published at most once.
+//! Each of these two waits has a limit, and ends in an error that names the cause. A refusal that
+//! waiting cannot mend is an error at once. `outcome` and `flush` need no limit, because the client
+//! settles each publication by its deadline.
 
 use std::task::Poll;
 use std::time::Duration;
@@ -60,7 +71,7 @@ pub fn outcome(
     let mut wait = Wait::started();
     move |outcome| {
         if outcome.is_none() {
-            wait.is_over(Duration::MAX, || wait::log_unanswered(node));
+            wait.log_if_lasting(|| wait::log_unanswered(node));
         }
         Some(outcome?.accepted().map_err(NodeError::NotAccepted))
     }
@@ -146,7 +157,7 @@ fn submit_to_client(
     });
     move || {
         let result = step()?;
-        // The error may end the program, so the total cannot wait.
+        // The error may end the program, so log the earlier failures now.
         if result.is_err()
             && let (Some(failed), now) =
                 node.poll_client(|client, now| (client.submissions().1, now))
@@ -159,7 +170,7 @@ fn submit_to_client(
     }
 }
 
-/// Repeats `attempt` while its refusal may pass.
+/// The step that repeats `attempt` while the client refuses the request for a temporary reason.
 fn offer<T>(
     node: &impl Driver,
     request: Publish,
@@ -224,6 +235,8 @@ pub fn keys(
     }
 }
 
+/// One call's wait for a group's keys. The core's `rules` decide whether it goes on, and this adds
+/// the clock and the warning.
 #[derive(Debug, Default)]
 struct KeyWait {
     wait: Wait,
@@ -279,7 +292,7 @@ pub fn flush(node: &impl Driver) -> impl FnMut() -> Option<Result<(), NodeError>
             return Some(Err(error));
         }
         let Poll::Ready(result) = node.poll_client(|client, _| client.poll_flush(count)) else {
-            wait.is_over(Duration::MAX, || wait::log_unanswered(node));
+            wait.log_if_lasting(|| wait::log_unanswered(node));
             return node
                 .is_closed()
                 .then_some(Err(NodeError::Refused(Refusal::Closed)));

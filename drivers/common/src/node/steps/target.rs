@@ -1,4 +1,10 @@
 //! What `open` takes, and its wait for the first link.
+//!
+//! `Target` turns a path, an invitation or an address into `NodeSettings`. The driver starts a node
+//! with those, and repeats the step from `connect` until it returns `Some`. A program may start
+//! before its station, so the step warns and waits for `wait::patience` before it fails with the
+//! reason why no link is up. It fails at once if retrying cannot help, as when every address leads
+//! to the wrong station. A node with an outbox works offline, and does not wait.
 
 use std::path::{Path, PathBuf};
 
@@ -198,7 +204,8 @@ pub fn first_link(node: &impl Driver) -> impl FnMut() -> Option<Result<(), NodeE
     }
 }
 
-/// Otherwise, a node with a wrong clock would only report that it gets no keys or no facts.
+/// Warns if this host's clock is far from the station's. Without the warning, the node would only
+/// report that it gets no keys or no facts.
 fn warn_of_clock(node: &impl Driver) {
     if let Some(offset) = node.poll_client(|client, _| client.clock_error()) {
         let minutes = offset.unsigned_abs().saturating_add(30_000) / 60_000;

@@ -1,4 +1,14 @@
-//! The state of a driver's `Latest`. The rules of a view are in [`tidings::latest`].
+//! The part of `Latest` that all drivers share.
+//!
+//! A *view* holds the newest fact of each topic under a filter. It lives in the client, and its
+//! rules are in [`tidings::latest`]. `Viewing` keeps it open until the drop, and copies values out
+//! under the driver's lock.
+//!
+//! The driver repeats the step `loaded` until the view is live, so that a program does not start
+//! with half of the values. The step fails if the group's keys are refused, or if a station refuses
+//! the view and the others have connected or had `timeouts::STATION` to do so. It waits up to
+//! `wait::patience` for an absent station, a delayed key or a lookup. A later loss is no error:
+//! `poll_change` logs it and returns it as a change.
 
 use tidings::latest::{Change, Obstacle, Status, View, ViewId};
 use tidings::{Delivery, Refusal, Sources, Subscribe};
@@ -95,7 +105,7 @@ impl<N: Driver> Viewing<N> {
     }
 
     pub fn status(&self) -> Status {
-        // A killed node has not told its client.
+        // Killing a node does not close its client, whose view may therefore still look live.
         match self.node.is_closed() {
             true => Status::Offline,
             false => self.with(View::status),

@@ -1,4 +1,10 @@
-//! The clock of a step that waits.
+//! The clock of a call that waits, and the messages that explain the wait.
+//!
+//! A driver repeats a waiting call, or *step*, until it has a result. The step keeps a `Wait`
+//! between its attempts. That starts at its first use, so a call that succeeds at once does not
+//! read this clock. After `LASTING` it logs one warning, so that a long wait does not look like a
+//! hang. At the limit it only says that the time is over, and the step chooses the error. Most use
+//! `unreachable`, which says why the node has no link.
 
 use std::time::Duration;
 
@@ -11,7 +17,7 @@ use crate::{NodeError, WaitError, links_up};
 /// A wait is logged after this time.
 pub const LASTING: Duration = Duration::from_secs(1);
 
-/// Why facts wait if nothing is wrong.
+/// The reason in `NotDrained` if the node knows of no failure.
 pub(super) const NOT_YET: &str = "the stations have not answered yet; wait longer";
 
 /// When a drain gives up.
@@ -32,8 +38,9 @@ impl DrainLimit {
 /// Who has chosen a timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Chosen {
-    /// It grows on a slow or distant link.
+    /// The timeout grows on a slow or distant link.
     ByDefault,
+    /// The timeout is not scaled to the link.
     ByUser,
 }
 
@@ -56,13 +63,18 @@ impl Wait {
         self.began.get_or_insert_with(Instant::now).elapsed()
     }
 
-    /// Returns whether `limit` has passed. Otherwise it calls `log` once, when the wait is lasting.
+    /// Returns whether `limit` has passed. Otherwise it calls `log` once, after `LASTING`.
     pub(super) fn is_over(&mut self, limit: Duration, log: impl FnOnce()) -> bool {
         let waited = self.elapsed();
         if (LASTING..limit).contains(&waited) && !std::mem::replace(&mut self.is_logged, true) {
             log();
         }
         waited >= limit
+    }
+
+    /// Calls `log` once after `LASTING`, for a wait that has no limit.
+    pub(super) fn log_if_lasting(&mut self, log: impl FnOnce()) {
+        self.is_over(Duration::MAX, log);
     }
 }
 

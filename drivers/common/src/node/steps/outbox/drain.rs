@@ -1,4 +1,13 @@
 //! The step that waits until stations have accepted the facts of an outbox.
+//!
+//! A drain sends nothing itself. The worker of this process or of another one does, so the drain
+//! watches the store. It first notes where each topic's queue ends, and then counts the facts that
+//! remain before those ends. Facts that are stored later cannot prolong it.
+//!
+//! It succeeds when none remains, unless facts were *set aside* as unsendable since the last drain
+//! reported any. In that case, or at its total limit, or after too long without progress, it
+//! returns `NotDrained` with the counts and the reason. Unless the node knows why the facts are
+//! stuck, a stall must last at least `ANSWER_PATIENCE`. Giving up leaves the facts in the outbox.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -17,7 +26,8 @@ use crate::store::outbox_store::Cause;
 
 /// Another process may be the one that sends, so the store is read at least this often.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// A station may defer its answers, and the first keys may take a retry.
+/// How long a drain allows a stall without a known cause. A station may defer its answers, and the
+/// first keys may take a retry.
 const ANSWER_PATIENCE: Duration = Duration::from_secs(10);
 /// The time between two lines of progress. An offline `finish` ends before the first.
 const PROGRESS_EVERY: Duration = Duration::from_secs(3);
@@ -28,9 +38,11 @@ pub(super) struct Drain {
     /// Who has chosen `limit.stalled`.
     chosen: Chosen,
     began: Instant,
-    /// The facts that were stored before the call. `None` until the store could be read.
+    /// Where each queue ended when the drain began. `None` until the store could be read.
     ends: Option<Vec<(QueueId, u64)>>,
+    /// The number of facts before `ends` that are still in the outbox.
     waiting: u64,
+    /// Why facts are held back, as recorded in the store.
     cause: Option<String>,
     set_aside: u64,
     /// The time of the last look at the store, and the count of commits then.
@@ -72,7 +84,7 @@ impl Outbox {
         if !drain.looked.is_none_or(is_due) {
             return None;
         }
-        if let Err(error) = self.look(drain, commits) {
+        if let Err(error) = self.read_counts(drain, commits) {
             return Some(Err(error));
         }
         let (outlook, reason) = self.outlook(node, drain);
@@ -92,7 +104,8 @@ impl Outbox {
         None
     }
 
-    /// Also returns why facts do not move, if that is known.
+    /// Returns the state of the waiting facts, and the reason why they do not move if that is
+    /// known.
     fn outlook(&self, node: &impl Host, drain: &Drain) -> (Outlook, Option<String>) {
         let state = self.shared.lock();
         let (failure, is_sending) = (state.failure.clone(), state.is_sending);
@@ -109,7 +122,8 @@ impl Outbox {
         (outlook, drain.cause.clone())
     }
 
-    fn look(&self, drain: &mut Drain, commits: u64) -> Result<(), NodeError> {
+    /// Updates the counts from the store. If that is locked, they stay as they were.
+    fn read_counts(&self, drain: &mut Drain, commits: u64) -> Result<(), NodeError> {
         drain.looked = Some((Instant::now(), commits));
         let looked = self.shared.files.with_caller(|store| {
             store.end_burst()?;

@@ -1,8 +1,14 @@
 //! The open files of an outbox, and what becomes of them in a fork.
 //!
+//! An outbox has two connections to its SQLite database. The program's threads, or *callers*,
+//! append through one. The worker, which syncs and sends, has the other. Only one connection can
+//! write at a time, and a call that waits too long for that lock fails with `Cause::InUse`. Quick
+//! appends share one open transaction, called a *burst*, which the worker commits before it writes.
+//!
 //! SQLite keeps the state of its locks in the process. A child that inherited a connection would
 //! believe in locks that it does not hold, and could lose facts. So every connection closes before
-//! a fork, and opens again at its next use.
+//! a fork, and opens again at its next use. If a process with an open outbox forks without
+//! `before_fork` and `after_fork`, its child gets an error when it opens one.
 
 use std::cell::Cell;
 use std::path::Path;
@@ -18,11 +24,12 @@ use crate::store::outbox_store::{Cause, Folder, Locks, OutboxStore, Totals};
 
 /// How long a caller's thread blocks for the write lock, before its step waits instead.
 const CALLER_PATIENCE: Duration = Duration::from_millis(50);
-/// The same for the outbox's own thread, which then reports a failure.
+/// How long the worker blocks for the write lock, before it reports a failure.
 const WORKER_PATIENCE: Duration = Duration::from_secs(30);
 
 /// A thread holds it for reading while it uses an outbox's files. A fork holds it for writing.
 static GATE: RwLock<()> = RwLock::new(());
+/// Every open outbox, so that a fork can close their connections.
 static OPEN: Mutex<Vec<Arc<Files>>> = Mutex::new(Vec::new());
 
 thread_local! {
@@ -32,16 +39,26 @@ thread_local! {
 #[derive(Debug)]
 pub(super) struct Files {
     folder: Folder,
+    /// The id of the process that opened the files.
     process: u32,
-    /// The outer `None` says that callers may no longer use the outbox.
-    caller: Mutex<Option<Option<OutboxStore>>>,
+    caller: Mutex<CallerConnection>,
     worker: Mutex<Option<OutboxStore>>,
     locks: Mutex<Option<Locks>>,
     is_worker_writing: AtomicBool,
 }
 
+/// The connection that the program's threads share.
+#[derive(Debug, Default)]
+struct CallerConnection {
+    /// `None` before its first use, after a fork, and once it is closed.
+    store: Option<OutboxStore>,
+    /// Whether the outbox is stopping, so that the connection must not open again.
+    is_closed: bool,
+}
+
 impl Files {
-    /// Also returns the totals, and the loss that opening has found. Call [`close`](Self::close).
+    /// Returns the files, their totals, and a warning if facts were missing. `OPEN` keeps the files
+    /// alive, so the owner must call [`close`](Self::close).
     pub(super) fn open(
         folder: Folder,
         node: Option<NodeId>,
@@ -58,7 +75,7 @@ impl Files {
         let files = Arc::new(Self {
             folder,
             process,
-            caller: Mutex::new(Some(None)),
+            caller: Mutex::default(),
             worker: Mutex::new(Some(opened.store)),
             locks: Mutex::new(Some(opened.locks)),
             is_worker_writing: false.into(),
@@ -100,8 +117,11 @@ impl Files {
             return Some(Err(Cause::InUse));
         };
         let mut caller = lock(&self.caller);
+        if caller.is_closed {
+            return None;
+        }
         Some(
-            self.connected(caller.as_mut()?, CALLER_PATIENCE)
+            self.connected(&mut caller.store, CALLER_PATIENCE)
                 .and_then(call),
         )
     }
@@ -114,8 +134,9 @@ impl Files {
         call(self.connected(&mut lock(&self.worker), WORKER_PATIENCE)?)
     }
 
-    /// Like [`with_worker`](Self::with_worker), for a call that needs the write lock. A burst of
-    /// this process would keep that lock, because the waiting thread is the one that ends it.
+    /// Like [`with_worker`](Self::with_worker), for a call that needs the write lock. It first
+    /// commits the callers' burst and prevents a new one. The worker would otherwise wait for a
+    /// lock that it is itself meant to release.
     pub(super) fn write_with_worker<T>(
         &self,
         call: impl FnOnce(&mut OutboxStore) -> Result<T, Cause>,
@@ -134,10 +155,9 @@ impl Files {
     fn end_burst(&self) -> Result<(), Cause> {
         let gate = enter();
         let ended = lock(&self.caller)
-            .iter_mut()
-            .flatten()
-            .map(OutboxStore::end_burst)
-            .next();
+            .store
+            .as_mut()
+            .map(OutboxStore::end_burst);
         drop(gate);
         match ended {
             Some(Ok(())) => Ok(()),
@@ -149,7 +169,7 @@ impl Files {
     /// Commits a burst that has paused. Returns whether one goes on.
     pub(super) fn end_paused_burst(&self) -> bool {
         let _gate = enter();
-        lock(&self.caller).iter_mut().flatten().any(|store| {
+        lock(&self.caller).store.as_mut().is_some_and(|store| {
             if store.has_paused() {
                 // After a failure, the journal still has the facts.
                 store.end_burst().ok();
@@ -180,7 +200,10 @@ impl Files {
     /// No fact is stored after this call.
     pub(super) fn close_caller(&self) {
         let _gate = enter();
-        *lock(&self.caller) = None;
+        *lock(&self.caller) = CallerConnection {
+            store: None,
+            is_closed: true,
+        };
     }
 
     pub(super) fn close(&self) {
@@ -196,7 +219,7 @@ impl Files {
 pub fn before_fork() {
     let gate = GATE.write().unwrap_or_else(|error| error.into_inner());
     for files in &*lock(&OPEN) {
-        lock(&files.caller).as_mut().and_then(Option::take);
+        lock(&files.caller).store = None;
         *lock(&files.worker) = None;
     }
     FORKING.set(Some(gate));
@@ -211,7 +234,8 @@ pub fn after_fork() {
     }
 }
 
-/// Polls, because a thread that waits on the gate would leave its trace in a child.
+/// Waits until no fork is in progress. It polls, because the child's copy of the gate would record
+/// a blocked thread that does not exist there.
 fn enter() -> RwLockReadGuard<'static, ()> {
     loop {
         match try_enter() {

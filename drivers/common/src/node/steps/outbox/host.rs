@@ -1,4 +1,8 @@
 //! What an outbox needs from its node, which is a driver's node or an endpoint.
+//!
+//! The outbox's code is the same for both, but they reach their client differently. A driver's node
+//! takes a lock, as implemented here. An `Endpoint` is borrowed for one call, as implemented in
+//! `inline.rs`.
 
 use tidings::{Client, Now, Publish, Refused, outbox};
 
@@ -6,7 +10,7 @@ use crate::node::steps::sending::epoch_error;
 use crate::node::steps::{Context, Driver, wait};
 use crate::{ClientRef, NodeError, requests};
 
-/// All that the worker needs.
+/// Access to the client and the time, which is all that the outbox's worker needs.
 pub(in crate::node::steps) trait Access {
     fn access<R>(&self, call: impl FnOnce(&mut Client, Now) -> R) -> R;
 }

@@ -1,8 +1,13 @@
-//! The outbox of an endpoint.
+//! The outbox of an `Endpoint`, the node that a program drives from its own loop.
 //!
-//! An endpoint has no lock that a thread could take, so the driver's loop takes the worker's turns.
-//! The files, the worker and the drain are those of every other node. `finish` drains while that
-//! makes progress, lets the worker record the last answers, and only then finishes the endpoint.
+//! Other nodes run the outbox's `Worker`, which syncs and sends the stored facts, on a thread. An
+//! endpoint has no lock that a thread could take. So `poll` runs up to `TURNS` rounds of the worker
+//! itself, and shortens the endpoint's wait to when the next is due. Nothing is sent unless the
+//! program polls. The files, the worker and the drain are those of every other node.
+//!
+//! `finish` drains while that makes progress, lets the worker record the last answers, and only
+//! then finishes the endpoint. It warns of the facts that are left for the next run. `submit` and
+//! `sync` return a failure of the disk, while one within `poll` is logged.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -117,6 +122,7 @@ impl Outbox {
     pub fn sync(&mut self) -> Result<(), NodeError> {
         match &self.worker {
             Some(worker) => worker.sync().map_err(|cause| self.store.error(&cause)),
+            // The worker has ended, so the step returns the result of its last sync at once.
             None => self.store.sync()().unwrap_or(Ok(())),
         }
     }
@@ -215,7 +221,7 @@ impl fmt::Debug for Outbox {
     }
 }
 
-/// The endpoint, for the length of one call.
+/// Borrows the endpoint for one call, and gives it the traits through which the outbox uses a node.
 struct Lent<'a> {
     node: RefCell<&'a mut Endpoint>,
     now: Now,

@@ -1,4 +1,14 @@
-//! What the callers of an outbox and its thread tell each other.
+//! The state between an outbox's callers, which store facts, and its worker, which syncs and sends
+//! them.
+//!
+//! Two counters let one sync serve many callers. Each stored fact raises `appended`, and a
+//! successful sync raises `synced` to the value that `appended` had before it began. A caller notes
+//! `appended` in a `SyncRequest`, wakes the worker, and polls until `synced` has reached that
+//! number. It gets an error if a sync fails after its request, or if the worker ends first. Its
+//! facts are then in the outbox, but may not survive a power cut.
+//!
+//! To close the outbox, `stop` sets `is_stopping`, and the worker sets `has_ended` once the files
+//! are closed.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
@@ -27,13 +37,13 @@ pub(super) struct State {
     /// When the oldest fact that no sync has begun for was stored.
     pub(super) unsynced_since: Option<Instant>,
     pub(super) is_sync_wanted: bool,
-    /// The number of failed syncs, and the last error.
-    pub(super) failed_syncs: (u64, Option<FileError>),
-    /// Why the thread's last request has failed, if it has.
+    pub(super) failed_syncs: u64,
+    pub(super) last_sync_error: Option<FileError>,
+    /// The worker's last failure to use the store. Its next successful commit clears this.
     pub(super) failure: Option<FileError>,
     /// Counts the thread's commits, so that a drain knows when to look again.
     pub(super) commits: u64,
-    /// Whether facts wait for a link. A further one then need not wake the thread.
+    /// Whether facts wait for a link. A further fact then need not wake the thread.
     pub(super) is_offline: bool,
     /// Whether this process has facts on their way that no station has refused.
     pub(super) is_sending: bool,
@@ -81,7 +91,7 @@ impl Shared {
         self.unpark();
         SyncRequest {
             appended: state.appended,
-            failed_syncs: state.failed_syncs.0,
+            failed_syncs: state.failed_syncs,
         }
     }
 
@@ -90,17 +100,16 @@ impl Shared {
         if state.synced >= request.appended {
             return Some(Ok(()));
         }
-        let (failed, error) = &state.failed_syncs;
-        let has_failed = *failed > request.failed_syncs || state.has_ended;
+        let has_failed = state.failed_syncs > request.failed_syncs || state.has_ended;
         has_failed.then(|| {
-            let cause = error.as_ref().map(FileError::to_string);
+            let cause = state.last_sync_error.as_ref().map(FileError::to_string);
             let cause = cause.as_deref().unwrap_or("its thread has ended");
             let fate = "the facts are in the outbox, but may not survive a power cut";
             Err(FileError::new(format!("{fate}: {cause}")))
         })
     }
 
-    /// Returns whether the files are closed.
+    /// Asks the worker to end, without waiting. Returns whether the files are closed.
     pub(super) fn stop(&self) -> bool {
         let was_stopping = std::mem::replace(&mut self.lock().is_stopping, true);
         match self.thread.get() {

@@ -1,4 +1,16 @@
-//! The worker of an outbox. It syncs the stored facts, and serves the core's `Sender`.
+//! The worker of an outbox, which syncs the stored facts and gets them sent.
+//!
+//! The core's `Sender` decides what to send, but does no I/O. In each *turn*, the worker checks the
+//! store for new facts, drives the sender under the client's lock, and then carries out the
+//! sender's requests to the store outside that lock. So the links never wait for the worker's disk.
+//! It syncs when a caller or the sender asks, and otherwise after `SYNC_AFTER`. Several processes
+//! may share an outbox, but only the one with the sending lock sends.
+//!
+//! A failure of the store does not end the worker. It logs the error at a limited rate, keeps it
+//! for `drain` to report, and answers the sender with `Failed`. When the node stops, the worker
+//! refuses new facts, records the last answers and syncs. If the outbox has *tallies*, the signed
+//! lists of what was sent, the last node to leave also sends a closing one, and waits a limited
+//! time for its answer.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -18,7 +30,8 @@ use crate::{ClientRef, Clock, Hosted, links_up};
 
 /// A fact that nobody waits for is synced at the first tick after this time.
 const SYNC_AFTER: Duration = Duration::from_millis(600);
-/// The time between two looks at a burst, which holds the write lock.
+/// How often the worker checks whether a burst has paused. A burst is a series of appends in one
+/// open transaction, which holds the write lock until it is committed.
 const BURST_TICK: Duration = Duration::from_millis(1);
 /// A round through many topics pauses after this time, so that no sync waits for its end.
 const SERVE_FOR: Duration = Duration::from_millis(20);
@@ -33,9 +46,10 @@ pub(super) struct Worker {
     clock: Clock,
     log: Log,
     sender: Sender,
-    has_lock: bool,
-    /// The count of stored facts of all processes, and since when it has stood.
-    stored: (u64, Instant),
+    has_sending_lock: bool,
+    /// The number of facts that all processes have stored, as last read.
+    stored: u64,
+    stored_changed_at: Instant,
     /// The time of the last commit, unless the file was shrunk since.
     committed_at: Option<Instant>,
     failures: Throttle,
@@ -76,7 +90,7 @@ pub(super) enum NextTurn {
     Never,
 }
 
-/// Repeats the waiting steps when it is dropped, even in a panic.
+/// Wakes the calls that wait for the worker when it is dropped, even in a panic.
 struct WakeCallers(ClientRef);
 
 impl Drop for WakeCallers {
@@ -102,8 +116,9 @@ impl Worker {
             progress: client.access(|client, now| Progress::new(client, now.mono)),
             clock: Clock::start(),
             log,
-            has_lock: false,
-            stored: (0, Instant::now()),
+            has_sending_lock: false,
+            stored: 0,
+            stored_changed_at: Instant::now(),
             committed_at: None,
             failures: Throttle::default(),
             has_tallies: false,
@@ -113,7 +128,8 @@ impl Worker {
         }
     }
 
-    /// Each call of the client also repeats the steps that wait for a sync or a drain.
+    /// The thread's loop. Each access to the client also wakes the calls that wait for a sync or a
+    /// drain.
     fn run(mut self, client: &ClientRef) {
         loop {
             match self.turn(client) {
@@ -130,7 +146,7 @@ impl Worker {
             self.shared.files.close_caller();
         }
         let is_bursting = self.shared.files.end_paused_burst();
-        let has_facts = self.look();
+        let has_facts = self.check_store();
         let is_over = is_stopping && !self.awaits_closing_tally(client);
         if is_over {
             self.sender.close();
@@ -196,21 +212,26 @@ impl Worker {
         })
     }
 
-    /// Tells the sender of new facts. Returns whether any may wait.
-    fn look(&mut self) -> bool {
-        self.try_look()
+    /// Tells the sender of new facts. Returns whether any facts wait, or `true` if the store cannot
+    /// be read.
+    fn check_store(&mut self) -> bool {
+        self.try_check_store()
             .inspect_err(|cause| self.report(cause))
             .unwrap_or(true)
     }
 
-    fn try_look(&mut self) -> Result<bool, Cause> {
+    fn try_check_store(&mut self) -> Result<bool, Cause> {
         let files = &self.shared.files;
         let totals = files.with_worker(|store| store.totals())?;
-        if self.stored.0 != totals.stored {
-            self.stored = (totals.stored, Instant::now());
+        if self.stored != totals.stored {
+            self.stored = totals.stored;
+            self.stored_changed_at = Instant::now();
             self.sender.handle_stored();
-        } else if self.stored.1.elapsed() >= TICK && files.with_worker(|it| it.is_behind())? {
-            // A process may have died in a burst. The next look finds its facts.
+        } else if self.stored_changed_at.elapsed() >= TICK
+            && files.with_worker(|it| it.is_behind())?
+        {
+            // A process may have died in a burst. Recover its facts from the journal, so that the
+            // next turn finds them.
             files.write_with_worker(|store| store.catch_up())?;
         }
         if let Some(is_due) = totals.is_tally_due(self.clock.now().wall) {
@@ -220,7 +241,7 @@ impl Worker {
         Ok(totals.waiting() > 0)
     }
 
-    /// Returns the time until the next call.
+    /// Lets the sender publish and collect answers. Returns how long the worker may sleep.
     fn drive(&mut self, client: &impl Access) -> Duration {
         client.access(|client, now| {
             client.refresh_entropy();
@@ -231,6 +252,7 @@ impl Worker {
         })
     }
 
+    /// Carries out the sender's requests to the store, for about `SERVE_FOR` at most.
     fn serve(&mut self) -> Served {
         let (mut served, began) = (Served::default(), Instant::now());
         while (!served.any || began.elapsed() < SERVE_FOR)
@@ -252,7 +274,7 @@ impl Worker {
             Request::Commit(commit) => self.commit(&commit).map(|()| Answer::Done),
             Request::Tally => self.tally(),
             Request::Unlock => {
-                if std::mem::take(&mut self.has_lock) {
+                if std::mem::take(&mut self.has_sending_lock) {
                     files.with_locks(|locks| locks.unlock_sending())?;
                 }
                 Ok(Answer::Done)
@@ -261,7 +283,7 @@ impl Worker {
     }
 
     fn find(&mut self, from: QueueId) -> Result<Answer, Cause> {
-        if !self.lock()? {
+        if !self.try_lock_sending()? {
             return Ok(Answer::Locked);
         }
         let files = &self.shared.files;
@@ -269,20 +291,24 @@ impl Worker {
     }
 
     fn tally(&mut self) -> Result<Answer, Cause> {
-        if !self.lock()? {
+        if !self.try_lock_sending()? {
             return Ok(Answer::Locked);
         }
         let closing = self.closing.as_mut().filter(|closing| closing.is_last);
-        let is_closing = closing.map(|it| it.has_tallied = true).is_some();
+        let is_closing = closing.is_some();
+        if let Some(closing) = closing {
+            closing.has_tallied = true;
+        }
         let (files, now) = (&self.shared.files, self.clock.now().wall);
         files.write_with_worker(|store| store.tally(now, is_closing).map(Answer::Tallied))
     }
 
     /// Returns whether this process is the one that sends.
-    fn lock(&mut self) -> Result<bool, Cause> {
+    fn try_lock_sending(&mut self) -> Result<bool, Cause> {
         let files = &self.shared.files;
-        self.has_lock = self.has_lock || files.with_locks(|locks| locks.try_lock_sending())?;
-        Ok(self.has_lock)
+        self.has_sending_lock =
+            self.has_sending_lock || files.with_locks(|locks| locks.try_lock_sending())?;
+        Ok(self.has_sending_lock)
     }
 
     fn commit(&mut self, commit: &Commit) -> Result<(), Cause> {
@@ -320,9 +346,11 @@ impl Worker {
     pub(super) fn sync(&self) -> Result<(), Cause> {
         let mut state = self.shared.lock();
         (state.is_sync_wanted, state.unsynced_since) = (false, None);
-        let (appended, has_failed) = (state.appended, state.failed_syncs.0 > 0);
+        let (appended, has_failed) = (state.appended, state.failed_syncs > 0);
         drop(state);
-        // Only a sync after a failure needs the write lock for more than the end of a burst.
+        // After a failure, a sync must rewrite pages, so bursts stay off until it is done.
+        // Otherwise the empty write only commits the current burst, and a new one may begin during
+        // the sync.
         let files = &self.shared.files;
         let result = match has_failed {
             true => files.write_with_worker(OutboxStore::sync),
@@ -335,7 +363,8 @@ impl Worker {
             Ok(()) => state.synced = appended,
             Err(cause) => {
                 let error = self.shared.files.folder().error(cause);
-                state.failed_syncs = (state.failed_syncs.0 + 1, Some(error));
+                state.failed_syncs += 1;
+                state.last_sync_error = Some(error);
                 state.unsynced_since.get_or_insert_with(Instant::now);
                 drop(state);
                 self.report(cause);
