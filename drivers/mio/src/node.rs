@@ -1,4 +1,10 @@
 //! A node: the core's `Client` on its own thread or in the application's event loop.
+//!
+//! `Node` is the shared handle to the thread of `thread.rs`, and `PollDriver::node` makes a node
+//! without that thread. This file has the lower-level calls, while `open`, `send` and `read` are in
+//! other files. A publication's outcome is kept only while its `Pending` exists, and is `Unknown`
+//! if the thread ends first. Dropping the last handle closes the node in the background, and logs
+//! failed submissions that no flush has returned.
 
 use std::sync::Arc;
 use std::task::Waker;

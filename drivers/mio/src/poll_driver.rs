@@ -1,4 +1,14 @@
 //! Connects, accepts and polls the sockets of one client or station.
+//!
+//! `Connections`, from `tidings-common`, decides which connection runs next and moves its bytes.
+//! This file adds what needs mio: creating sockets, registering them and passing on their events. A
+//! program runs it in its own loop, or `thread.rs` does. A turn ends after `STEPS` steps, so that
+//! busy links cannot keep the loop from polling.
+//!
+//! If a station's address fails, the driver tries the next, and finally reports the failure to the
+//! core, which decides when to dial again. An incoming connection beyond a limit is dropped before
+//! its handshake, and counted. If accepting fails, as when no file descriptor is left, the driver
+//! retries after `timeouts::ACCEPT_PAUSE`.
 
 use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
@@ -40,6 +50,17 @@ pub struct PollDriver<M> {
     limiter: Option<ConnectionLimiter>,
     /// Steps left in this turn.
     left: usize,
+}
+
+/// Which side has opened a connection.
+enum Origin {
+    /// The listener accepted it. The permit counts it against the station's limits.
+    Accepted(ConnectionPermit),
+    Dialled {
+        station: StationRef,
+        /// The index of the address to try if this one fails or is slow.
+        next_address: usize,
+    },
 }
 
 impl<M: Hosted> PollDriver<M> {
@@ -226,9 +247,12 @@ impl<M: Hosted> PollDriver<M> {
             dial.next += 1;
             let (session, address) = (target.session(self.tls.as_ref()), *address);
             let tried = session.map_err(TlsFault::text).and_then(|session| {
-                let to = Err((dial.station, dial.next));
+                let origin = Origin::Dialled {
+                    station: dial.station,
+                    next_address: dial.next,
+                };
                 let connecting = TcpStream::connect(address);
-                let admitted = connecting.and_then(|stream| self.admit(stream, session, to));
+                let admitted = connecting.and_then(|stream| self.admit(stream, session, origin));
                 admitted.map_err(|error| dial_failure(&error))
             });
             match tried {
@@ -258,7 +282,8 @@ impl<M: Hosted> PollDriver<M> {
                     // A rejected connection is dropped before it costs a signature.
                     permit.is_ok_and(|permit| {
                         let session = self.tls.as_ref().map(Tls::accept).transpose();
-                        session.is_ok_and(|session| self.admit(stream, session, Ok(permit)).is_ok())
+                        let origin = Origin::Accepted(permit);
+                        session.is_ok_and(|session| self.admit(stream, session, origin).is_ok())
                     })
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => return,
@@ -276,6 +301,7 @@ impl<M: Hosted> PollDriver<M> {
             };
             self.connections.io.refused_connections += u64::from(!admitted);
         }
+        // More connections may wait, and an edge-triggered listener gets no new event for them.
         self.connections.push(token);
     }
 
@@ -284,12 +310,18 @@ impl<M: Hosted> PollDriver<M> {
         &mut self,
         mut stream: TcpStream,
         session: Option<Session>,
-        between: Result<ConnectionPermit, (StationRef, usize)>,
+        origin: Origin,
     ) -> io::Result<()> {
         let token = self.register(&mut stream, Interest::READABLE | Interest::WRITABLE)?;
-        let dialled = between.as_ref().err().copied();
+        let (permit, dialled) = match origin {
+            Origin::Accepted(permit) => (Some(permit), None),
+            Origin::Dialled {
+                station,
+                next_address,
+            } => (None, Some((station, next_address))),
+        };
         let socket = EdgeTriggered::new(stream, dialled.is_none());
-        let transport = Transport::new(socket, session, between.ok());
+        let transport = Transport::new(socket, session, permit);
         self.connections.admit(token, transport, dialled);
         Ok(())
     }

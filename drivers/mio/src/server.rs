@@ -1,4 +1,8 @@
 //! A station server: the core's `Station` with a listening socket.
+//!
+//! `StationServer` runs it on the thread of `thread.rs`, and starts the threads that store its kept
+//! realms. `PollDriver::station` runs it in the application's own loop, and refuses settings with a
+//! kept realm, because nothing would run the store.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,4 +1,8 @@
 //! Adapts a mio socket to the shared transport.
+//!
+//! mio reports only that a socket has become ready, and a link reads just once before others have
+//! their turn. The socket therefore remembers its readiness, which also saves the system calls that
+//! could only return `WouldBlock`.
 
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::{Shutdown, SocketAddr};

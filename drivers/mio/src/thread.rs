@@ -1,11 +1,21 @@
 //! The event loop thread of a node or station, and the lock that it shares with the handles.
+//!
+//! The thread alternates between polling the sockets and a *turn*, in which it does up to `STEPS`
+//! pieces of ready work. A handle such as `Node` calls the core on the program's thread under the
+//! same lock, and wakes this thread only if the call has left work or an earlier deadline. A
+//! blocking call sleeps on a condition variable, and checks again after each turn or new item. The
+//! thread unlocks after every step, and before it calls the program's reporter or resolver.
+//!
+//! The thread ends when the driver has closed, when polling fails, or in a panic. In each case
+//! `End` drops the sockets, sets `ended` and wakes every waiter, so that no call waits for a thread
+//! that is gone.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::ErrorKind;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::task;
-use std::time::{Duration, Instant as Host};
+use std::time::Duration;
 
 use mio::{Events, Poll, Registry, Token, Waker};
 use tidings::{Action, AskId, Client, Instant, Now, Outcome, Question, Ready, Ticket};
@@ -33,14 +43,22 @@ pub(crate) struct State<M> {
     deferred: Option<Action>,
     /// The stores of a station's kept realms.
     pub(crate) stores: StoreThreads,
-    /// Set while the thread is polling or about to poll, with its deadline.
-    asleep: Option<Option<Instant>>,
+    activity: Activity,
     /// Completed iterations of the event loop. Its end counts as one.
     pub(crate) turns: u64,
     /// These are woken once, after the current iteration or at the end.
     wakers: Vec<task::Waker>,
     /// The thread has ended.
     pub(crate) ended: bool,
+}
+
+/// Whether a handle that has work for the thread must wake it.
+#[derive(Clone, Copy)]
+enum Activity {
+    /// The thread is running, or has been woken already.
+    Awake,
+    /// The thread is polling or about to poll, with this deadline if it has one.
+    Asleep { until: Option<Instant> },
 }
 
 impl State<Client> {
@@ -141,7 +159,7 @@ impl<M: Hosted + Send + 'static> Shared<M> {
                 in_lockstep: false,
                 deferred: None,
                 stores: StoreThreads::default(),
-                asleep: None,
+                activity: Activity::Awake,
                 turns: 0,
                 wakers: Vec::new(),
                 ended: false,
@@ -179,12 +197,12 @@ impl<M: Hosted + Send + 'static> Shared<M> {
 
     /// Wakes the thread if it has work or an earlier deadline.
     pub(crate) fn wake(&self, state: &mut State<M>) {
-        let Some(until) = state.asleep else {
+        let Activity::Asleep { until } = state.activity else {
             return;
         };
         let sooner = state.driver.connections.deadline();
         if state.is_due() || sooner.is_some_and(|at| until.is_none_or(|until| at < until)) {
-            state.asleep = None;
+            state.activity = Activity::Awake;
             // If waking fails, the thread still runs at its deadline.
             self.waker.wake().ok();
         }
@@ -197,7 +215,7 @@ impl<M: Hosted + Send + 'static> Shared<M> {
         within: Duration,
         mut check: impl FnMut(&mut State<M>) -> Option<R>,
     ) -> Option<R> {
-        let start = Host::now();
+        let start = std::time::Instant::now();
         let mut state = self.lock();
         loop {
             let found = check(&mut state);
@@ -273,7 +291,7 @@ impl<M: Hosted + Send + 'static> Shared<M> {
                 _ => {}
             }
             let mut state = self.lock();
-            state.asleep = None;
+            state.activity = Activity::Awake;
             for event in &events {
                 state.driver.handle_event(event);
             }
@@ -306,7 +324,8 @@ impl<M: Hosted + Send + 'static> Shared<M> {
             Some(_) => Some(Duration::ZERO),
             None => state.driver.timeout(),
         };
-        state.asleep = Some(state.driver.connections.deadline());
+        let until = state.driver.connections.deadline();
+        state.activity = Activity::Asleep { until };
         (!state.driver.is_closed()).then_some(timeout)
     }
 

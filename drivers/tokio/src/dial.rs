@@ -1,4 +1,9 @@
 //! Connects to a station, racing its addresses as in RFC 8305.
+//!
+//! The core asks for each dial, and decides when to retry. A dial's task resolves the name, and
+//! tries a further address after each failure or `timeouts::NEXT_ADDRESS`, so that a silent address
+//! does not hold up the others. The first connection to complete TCP and TLS becomes the link. If
+//! all fail, the core gets the code of the last failure.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,7 +1,13 @@
 //! A client or station behind a mutex, with its links and its timer.
 //!
-//! Each call locks the core, dispatches the resulting actions and updates the timer. The lock is
-//! never held across an await or while application code runs.
+//! No task owns the core. The program's handles, one task per link and the timer's task all call it
+//! through `Engine`. Each call locks the core, dispatches the resulting actions and updates the
+//! timer, so that no action waits for a later call. The lock is never held across an await or while
+//! application code runs. The trait `Host` adds what differs between a node and a station.
+//!
+//! However a link's task ends, dropping its `LinkHandle` reports the link as down. Closing lets the
+//! links say goodbye, while killing drops their sockets. Both refuse new links and wake the waiting
+//! calls. The timer's task ends when the last socket and store have closed.
 
 mod wake;
 

@@ -1,7 +1,14 @@
 //! The task that drives one link.
 //!
-//! While the task is idle, another thread may borrow its state to write. The task is woken unless
-//! it is still idle afterwards, so what it waits for never becomes outdated.
+//! In each round, the task exchanges bytes with the core under the engine's lock, and then reads
+//! and writes its socket once outside that lock. `LinkTask` has the rules for buffering and
+//! closing. This file decides when to continue, to yield to other links, or to sleep until the
+//! socket, the engine or a deadline wakes the task. When the link closes or fails, or the task is
+//! cancelled, the socket is dropped and the core learns that the link is down.
+//!
+//! While the task is idle, a store's thread may borrow its state to write. If that leaves more to
+//! do, such as the rest of a partial write, the thread wakes the task, which would otherwise wait
+//! only for input.
 
 use std::future::{pending, poll_fn};
 use std::io;
@@ -79,7 +86,7 @@ impl<H: Host> Shared<H> {
 impl<H: Host> Writer for Shared<H> {
     fn write_if_idle(&self) -> Option<u64> {
         let mut task = self.0.try_lock().ok().filter(|task| task.is_idle())?;
-        let (lifecycle, now, _) = task.exchange(false);
+        let Exchanged { lifecycle, now, .. } = task.exchange(false);
         let mut bytes = 0;
         if lifecycle == Lifecycle::Running && task.write(now) {
             bytes = task.last_write_bytes;
@@ -87,6 +94,14 @@ impl<H: Host> Writer for Shared<H> {
         }
         task.is_idle().then_some(bytes)
     }
+}
+
+/// What a task has learnt from one call of the core.
+struct Exchanged {
+    lifecycle: Lifecycle,
+    now: Now,
+    /// Whether the task has given way to another link, and must sleep until the engine wakes it.
+    follows: bool,
 }
 
 /// What a task does after one round of I/O.
@@ -118,7 +133,8 @@ async fn run<H: Host>(task: Arc<Shared<H>>, engine: Arc<Engine<H>>, wake: Arc<No
                 tokio::task::yield_now().await;
                 task.lock().resumed = std::time::Instant::now();
             }
-            // The subscriber's link writes before the answer. A yield would wake another thread.
+            // Let the subscriber's link write the fact before this one acknowledges it. The task
+            // sleeps, because a yield would wake another thread.
             Next::Follow => wake.notified().await,
             // Let subscribers read the verified facts.
             Next::Help(_) if H::help(&engine) => tokio::task::yield_now().await,
@@ -180,7 +196,11 @@ impl<H: Host> Task<H> {
     fn step(&mut self) -> Next {
         let received = self.counters.bytes_read;
         self.processed += received;
-        let (lifecycle, now, follows) = self.exchange(received > 0 && self.is_lone_request());
+        let Exchanged {
+            lifecycle,
+            now,
+            follows,
+        } = self.exchange(received > 0 && self.is_lone_request());
         if lifecycle == Lifecycle::Killed || self.link.is_over(&mut self.transport, now) {
             return Next::End;
         }
@@ -217,9 +237,9 @@ impl<H: Host> Task<H> {
             && !self.link.wants_write(&self.transport)
     }
 
-    /// Reports the last write, passes the last read and gathers the next write. The flags are
-    /// those of [`Engine::with_own`].
-    fn exchange(&mut self, gives_way: bool) -> (Lifecycle, Now, bool) {
+    /// Reports the last write, passes the last read and gathers the next write. With `gives_way`,
+    /// another link that gets output from this call goes first: see [`Engine::with_own`].
+    fn exchange(&mut self, gives_way: bool) -> Exchanged {
         if let (Some(verifier), Some(input)) = (&mut self.verifier, self.link.new_input()) {
             verifier.verify(input);
         }
@@ -242,7 +262,11 @@ impl<H: Host> Task<H> {
             let delay = engine.tuning.delay_writes;
             self.write_at = delay.map(|delay| Instant::now() + delay);
         }
-        (lifecycle, now, follows)
+        Exchanged {
+            lifecycle,
+            now,
+            follows,
+        }
     }
 
     /// Whether input would reach a station from a node whose link has been idle.

@@ -1,4 +1,13 @@
 //! A node: the core's `Client` on a tokio runtime.
+//!
+//! `NodeBuilder` starts an `Engine`, which has the lock, the links and the timer. `NodeHost`
+//! carries out the actions that only a client has: it wakes readers, passes outcomes to their
+//! callers, dials stations, and sends questions to the resolver or the verification threads. `Node`
+//! is the shared handle, whose calls for sending and reading are in other files.
+//!
+//! Dropping the last handle closes the node in the background, and logs failed submissions that no
+//! flush has returned. `close` also waits for the sockets. A publication that is still unsettled
+//! then resolves to `Unknown`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,4 +1,7 @@
 //! Opening a node, and sending. `tidings_common::node` has the steps, and this file awaits them.
+//!
+//! A *step* is a closure that returns `None` until its call has a result. `until` repeats it after
+//! each change of the node, and at least every `TICK`.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,9 @@
 //! Publishing, with or without waiting.
+//!
+//! These are the lower-level calls, which return the core's refusals and outcomes as they are.
+//! `try_publish` offers a publication once, and returns a `Pending` for its outcome. `publish`
+//! retries while room or keys are missing. Callers that wait for room line up at `publish_queue`,
+//! so that only the first of them retries when room appears.
 
 use std::fmt;
 use std::future::Future;

@@ -1,4 +1,8 @@
 //! A subscription as an async stream. Items stay in the core's queue until they are read.
+//!
+//! There is no channel in between, so the core's limits and its order of facts and notices hold up
+//! to the application, and a cancelled read loses nothing. A poll takes one item under the engine's
+//! lock, or leaves its waker there. Reading also wakes the links that have paused for a full queue.
 
 use std::fmt;
 use std::future::{Future, poll_fn};

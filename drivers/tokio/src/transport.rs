@@ -1,4 +1,8 @@
 //! Adapts a tokio socket to the shared transport and runs its TLS handshake.
+//!
+//! The transport of `tidings-common` needs only non-blocking reads and writes, which `Stream`
+//! provides on plain TCP or inside a WebSocket. Both the dialling and the accepting side call
+//! `open`, and pass its result to the link's task.
 
 use std::future::poll_fn;
 use std::io::{self, IoSlice};

@@ -1,4 +1,9 @@
 //! A station's WebSocket listener (WIRE.md section 8.1). Its messages carry the TLS stream.
+//!
+//! Browsers cannot open TCP sockets, so they connect here. `Upgrader` reads the HTTP request and
+//! answers it before TLS begins. Behind a trusted proxy, it also counts the connection against the
+//! real client's address. If the request is invalid, too long, too slow or beyond a limit, the
+//! client gets an HTTP refusal and the connection closes.
 
 mod framing;
 mod listener;

@@ -1,4 +1,10 @@
 //! TCP connection setup and the TLS handshake, with their timeouts.
+//!
+//! The core sees a connection only once it can carry frames, so the drivers share this state for
+//! the time before. It waits for TCP, and then runs the TLS handshake if the transport has one. The
+//! result is the *channel binding*, which ties the link's own handshake to this connection. The
+//! timeouts are fixed, so a peer cannot hold a socket by trickling bytes. After a TLS failure, the
+//! alert has `timeouts::CLOSE_LINK` to reach the peer, and then the driver gets the failure's code.
 
 use bytes::BytesMut;
 use tidings::{Binding, Instant, Now};

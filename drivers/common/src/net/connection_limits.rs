@@ -2,6 +2,11 @@
 //!
 //! An address is an IPv4 address or an IPv6 /64 prefix. A failed handshake counts for at least a
 //! second, which limits the signatures that a replayed ClientHello can cause.
+//!
+//! A station's listener asks for a `ConnectionPermit` for each accepted socket, and keeps it with
+//! that socket, so the counts fall however the connection ends. At a limit, the new connection is
+//! rejected and the open ones stay. Rejections are counted, and reported at most once per `WINDOW`
+//! for each limit. An address that nears its limit of links causes a warning.
 
 use std::collections::BTreeMap;
 use std::fmt;

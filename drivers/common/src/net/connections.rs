@@ -1,5 +1,15 @@
 //! Schedules the connections of one client or station in an event loop. The loop itself waits,
 //! connects and accepts.
+//!
+//! Each socket or DNS lookup has a number, its *token*. The loop marks tokens as ready, and calls
+//! `step` until it returns `Step::Nothing`. A step handles the core's actions first, then its
+//! timeout, and then one ready token. A link gets one read and one write before it goes to the back
+//! of the queue, so a busy link cannot starve the others.
+//!
+//! A connection becomes a link when TCP and TLS are set up. A dial tries a station's next address
+//! after a failure or after `timeouts::NEXT_ADDRESS`, and the first link cancels the other
+//! attempts. The core learns of a failed dial only when no attempt is left, and of a link's end
+//! only after its socket has closed. An incoming connection that fails its setup is only counted.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -59,7 +69,7 @@ pub enum Step {
     Dial(Dial),
     /// A DNS lookup finished. Connect, and keep the addresses for the following attempts.
     Found(Dial, Vec<SocketAddr>),
-    /// An action for the application.
+    /// The core has an action that does not concern the connections. Hand it to the application.
     Hand(Action),
     /// There is nothing to do before the next event.
     Nothing,
@@ -134,8 +144,8 @@ impl<M: Hosted, S: Socket> Connections<M, S> {
         result
     }
 
-    /// Takes output from the core. `quiet` returns whether that result leaves no new actions. A
-    /// client shows its actions itself.
+    /// Takes output from the core. The loop is due afterwards if `quiet` returns `false` for the
+    /// result, or if the core reports that it has actions.
     pub fn take<R>(&mut self, take: impl FnOnce(&mut M) -> R, quiet: impl FnOnce(&R) -> bool) -> R {
         let taken = take(&mut self.machine);
         self.actions_pending |= !quiet(&taken) || self.machine.has_actions();

@@ -1,4 +1,13 @@
 //! Moves the bytes of one link between its transport and the core.
+//!
+//! The tokio and mio drivers both keep a `LinkTask` for each link, and add only the waiting. It
+//! reads again only when the core has taken the previous input. If the core or the driver pauses,
+//! TCP therefore slows the peer down, and no buffer grows here. Output is reported to the core only
+//! after the transport has taken it.
+//!
+//! A link ends when the core closes it, the peer's stream ends, a write fails or TLS fails. Once it
+//! is closing, it has `timeouts::CLOSE_LINK` to exchange its last bytes. When `is_over` returns
+//! `true`, the driver drops the socket and reports `reason` to the core.
 
 mod coalescing;
 
@@ -108,6 +117,7 @@ impl LinkTask {
         self.expire(now);
     }
 
+    /// Sets the time at which the link is dropped, unless it has one already.
     fn expire(&mut self, now: Now) {
         let at = now.mono.saturating_add(timeouts::CLOSE_LINK);
         self.close_at.get_or_insert(at);

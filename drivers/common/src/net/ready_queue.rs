@@ -1,4 +1,8 @@
 //! A FIFO queue of ready tokens, with deadlines.
+//!
+//! A *token* is the number of a socket or a DNS lookup in an event loop. `Connections` takes the
+//! next one to serve from here. A token joins the back of the queue when it has an event, when its
+//! deadline passes, or when paused links are retried because a subscriber has read.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

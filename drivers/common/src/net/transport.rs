@@ -1,4 +1,10 @@
 //! Reads and writes on a non-blocking socket, with or without TLS.
+//!
+//! The core handles only plaintext. A driver implements `Socket`, and `Transport` adds the TLS
+//! handshake, the encryption and the shutdown. It encrypts nothing new while earlier records wait
+//! for the socket, and each write says how much plaintext has left, so that the core sees a slow
+//! peer. A TLS failure ends the stream with a `TlsFault`. The caller then uses `send_alert` to tell
+//! the peer, and keeps all timeouts itself.
 
 use std::cell::RefCell;
 use std::io::{self, ErrorKind, IoSlice, Write};
@@ -105,7 +111,8 @@ pub struct WriteResult {
 pub struct Transport<S> {
     socket: S,
     session: Option<Box<Session>>,
-    /// The size of the next plain read. It follows recent reads, because the space may be zeroed.
+    /// The size of the next plain read. It adapts to recent reads, because some sockets must zero
+    /// that much memory before each one.
     read_size: usize,
     /// The permit of an accepted connection.
     permit: Option<ConnectionPermit>,

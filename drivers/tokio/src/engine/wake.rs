@@ -1,4 +1,11 @@
 //! Decides who writes the output that a call of the core has caused.
+//!
+//! Normally the engine wakes the task of each link that has output. Three cases differ, to save
+//! latency. A link that made the call itself needs no waking. A publisher's link may *give way*: it
+//! becomes a *follower* of the first link that its input has woken, and sleeps until that link has
+//! called the core, so that the fact leaves before its acknowledgement. And a store's thread writes
+//! for idle links itself after a commit. If a link is busy, or the thread reaches `MAX_LINKS` or
+//! `MAX_BYTES`, the link's task is woken after all, so no output is left behind.
 
 use std::sync::{Arc, Weak};
 
@@ -81,7 +88,8 @@ impl Writes {
     /// Call this outside the engine's lock.
     pub(super) fn run(self) {
         let mut written = 0;
-        // A commit announces its answers first, but its subscribers should not wait for them.
+        // After a commit, the core names the publishers' links before the subscribers'. Go in
+        // reverse, so that facts do not wait for acknowledgements.
         for (writer, wake) in self.0.into_iter().rev() {
             match (written < MAX_BYTES)
                 .then(|| writer.write_if_idle())

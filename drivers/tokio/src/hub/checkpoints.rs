@@ -1,7 +1,13 @@
 //! Decides when a feed takes a checkpoint, and holds each one until its facts are acknowledged.
 //!
-//! A checkpoint covers everything that was read, and a feed reads far ahead of slow workers. It
-//! therefore also takes checkpoints inside a burst, as far as a budget for each interval allows.
+//! A *feed* passes a network subscription's facts to workers in this process. A *checkpoint* is the
+//! position from which a later run resumes, and it covers everything that was read. The feed reads
+//! far ahead of slow workers, so the application gets a checkpoint only once all its facts are
+//! acknowledged or skipped. A crash then repeats facts, but loses none.
+//!
+//! One checkpoint per interval could cover a whole burst, and be useless until its end. So the feed
+//! also takes some inside a burst, as far as `BUDGET` allows. It postpones new ones while
+//! `MAX_WAITING` bytes wait, and takes none after `stop` or if the subscription does not commit.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,4 +1,10 @@
 //! Moves a network subscription into a topic, and holds checkpoints back until workers have acked.
+//!
+//! The topic belongs to the *hub*, the bus within this process. Each fact stays in `window` with a
+//! receipt, which resolves when the workers have answered. Facts leave the window only from its
+//! front, so the position never passes an unanswered fact, in whichever order the workers finish.
+//! While the window is full, the feed stops reading. If the oldest fact fails, `next` returns that
+//! error until the application retries or skips it.
 
 use std::collections::VecDeque;
 use std::fmt;

@@ -1,4 +1,10 @@
 //! The task that accepts a station's connections, and turns them into links.
+//!
+//! It serves the main listener and an optional second one. A connection first needs a permit from
+//! the connection limits. Its WebSocket upgrade and TLS handshake then run in a task of their own,
+//! so that a slow peer delays no other. A connection that is rejected or fails there is counted in
+//! `refused_connections`, and never becomes a link. If accepting itself fails, the task pauses for
+//! `timeouts::ACCEPT_PAUSE`. When the station stops, it aborts the unfinished handshakes.
 
 use std::future::pending;
 use std::io::{self, ErrorKind};

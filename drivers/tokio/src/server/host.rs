@@ -1,4 +1,8 @@
 //! How the engine runs a station.
+//!
+//! The engine has the lock, the links and the timer, for nodes and stations alike. `StationHost`
+//! adds what only a station needs: it dials its peers in a mesh, gives each link a verifier for
+//! signatures, and offers changed membership records as a *chore* to the task that stores them.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

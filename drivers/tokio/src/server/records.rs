@@ -1,4 +1,7 @@
 //! Runs a station whose records survive a restart.
+//!
+//! Records are signed statements about membership. One task takes their changes from the station,
+//! writes one batch at a time on a blocking thread, and tells the station whether that succeeded.
 
 use std::sync::Arc;
 

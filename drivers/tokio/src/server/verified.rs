@@ -1,4 +1,8 @@
 //! Passes a link's input to the station together with the checks that its task has made.
+//!
+//! Each link's task verifies signatures before it takes the station's lock, so that links verify in
+//! parallel. `LinkTask` knows only the trait `Machine`, so this wrapper adds the results to
+//! `handle_input`, and forwards every other method unchanged.
 
 use bytes::BytesMut;
 use tidings::code::CloseReason;

@@ -2,6 +2,11 @@
 //!
 //! tungstenite reads the messages. Output bypasses its buffer, so that a write reports only the
 //! bytes that the socket has accepted. The core's credit and stall detection rely on that.
+//!
+//! A station uses this for browsers, and runs its usual TLS inside the stream, so the boundaries of
+//! messages mean nothing. A text message, one above `MAX_MESSAGE`, a flood of pings or a protocol
+//! error ends the stream. The peer then gets a close frame with the reason, if that can be written,
+//! and the link sees the end of its input.
 
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::SocketAddr;
