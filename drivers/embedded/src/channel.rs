@@ -1,4 +1,7 @@
-//! What stands between the transport and the node.
+//! The layer between the transport's bytes and the node's frames.
+//!
+//! The driver is generic over it, so that one loop serves links with and without TLS. `Local`
+//! passes the bytes through unchanged, and `tls.rs` has the channel that encrypts them.
 
 use tidings::embedded::{AsSigner, Node};
 use tidings::{Binding, Instant, Now};

@@ -1,5 +1,13 @@
-//! The life of a connection. All state is in the driver and none in a future, so any future may be
-//! dropped.
+//! Runs the connection of an embedded node, which does no I/O itself.
+//!
+//! The firmware calls `turn` in a loop. When the node asks to dial, the `Phase` goes from idle to
+//! connecting and open, and later through closing back to idle. All state is in the driver and none
+//! in a future, so any future may be dropped. The driver reads again only when the previous input
+//! has been taken, so one small buffer suffices.
+//!
+//! If connecting exceeds `CONNECT_TIMEOUT` or the transport fails, the driver hangs up, tells the
+//! node and returns a `Fault`. After a TLS failure, it first allows `CLOSE_TIMEOUT` for the last
+//! output. The node decides when to dial again.
 
 use core::fmt;
 use core::future::pending;

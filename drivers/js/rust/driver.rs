@@ -1,4 +1,13 @@
 //! The endpoint, as the node that the steps of `tidings_common::node` need.
+//!
+//! JavaScript has no threads, and TypeScript owns the sockets and timers. It passes each socket
+//! event to `handle_input`, and calls `turn` afterwards and at each deadline. A turn polls the
+//! `Endpoint` until that must wait, collects its orders for the sockets, and carries them out after
+//! unlocking. A full socket is retried after `WRITE_RETRY`. Calls such as `send` are *steps*, which
+//! TypeScript polls until they have a result.
+//!
+//! A publication's outcome is kept only while its `Pending` exists. If the node renews its
+//! invitations, a turn also tells the schedule of each refusal that a new one could end.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,9 @@
 //! Readers. `tidings_common::node` has their steps, and `src/position.ts` stores their positions.
+//!
+//! TypeScript calls `take` until it returns an item. Items stay in the core's queue until then, and
+//! errors are those of the other drivers, with one exception. If a station refuses a node that
+//! renews its invitations, the reader asks for a new one, and withholds the error meanwhile. A
+//! program that reads only facts sees it only if the refusal still stands when that wait ends.
 
 use std::cell::Cell;
 use std::time::Duration;

@@ -1,4 +1,10 @@
 //! Keeps a node admitted, with the invitations that `src/renewal.ts` fetches.
+//!
+//! A page may stay open for longer than its invitation lasts, on a device that sleeps or has a
+//! wrong clock. `Schedule` decides when to fetch the next invitation, and `Correction` adjusts the
+//! time that the client sees. This file applies their decisions to the client. It joins the group
+//! again with each newer invitation, and ignores any other. It reconnects after a sleep, after a
+//! correction of the clock, and when a refused node has a new invitation.
 
 mod correction;
 mod schedule;

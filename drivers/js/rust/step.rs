@@ -1,4 +1,7 @@
 //! A call in progress.
+//!
+//! Each call that can wait returns a `Step`, which wraps a Rust future. There is no executor and no
+//! waker: TypeScript polls the step until it has a result.
 
 use std::future::poll_fn;
 use std::pin::Pin;

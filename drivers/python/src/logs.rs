@@ -1,4 +1,8 @@
 //! Queues the messages of `tracing`, until a Python thread passes them to `logging`.
+//!
+//! A node's threads do not take the GIL, so they cannot call `logging`. The program's own calls
+//! collect the messages instead. If it makes none for a long time, messages beyond `CAPACITY` are
+//! dropped, and a warning later gives their number.
 
 use std::fmt::{self, Write};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,4 +1,8 @@
 //! What the timeout of a call means for its caller.
+//!
+//! Python keeps the timeout, and gives the call up when it expires. The call's `Awaited` then
+//! chooses the message of `TimedOut`, and its `may_arrive`, which tells the program whether sending
+//! the fact again could duplicate it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

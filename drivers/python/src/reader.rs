@@ -1,4 +1,9 @@
 //! A reader that several threads or tasks may share.
+//!
+//! It wraps the mio driver's reader with a timeout of zero, so that no caller holds the lock while
+//! it waits. `next` and `next_fact` return a `Step`, which Python polls, and each item goes to one
+//! caller. After `close`, waiting calls see the end of the stream. If a reader with `until_now` had
+//! history left, they raise `Closed` instead, so that a part is not taken for the whole.
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -1,4 +1,9 @@
 //! A call in progress, which Python polls.
+//!
+//! Each call that can wait returns a `Step`, which wraps a Rust future. Python does the sleeping
+//! between its polls, so the same code serves threads, tasks and greenlets. The node's thread wakes
+//! the caller when another poll may succeed. A poll after the result, after `cancel` or in a forked
+//! child raises `Closed`.
 
 use std::future::poll_fn;
 use std::pin::Pin;

@@ -2,6 +2,11 @@
 //!
 //! Neither suffices alone. An invitation may come from a cache, and a station that could set the
 //! clock could pass old facts off as new.
+//!
+//! An invitation whose date is more than `AGREEMENT_MS` from the node's time therefore only
+//! *proposes* an offset, which takes effect when a station's clock *confirms* it. Until then the
+//! node keeps its time. If the host sleeps or its clock is set, the proposal is discarded. The
+//! monotonic clock is never changed.
 
 use tidings::{Now, WallMs};
 
@@ -33,8 +38,9 @@ impl Correction {
         Now::new(host.mono, shifted(host.wall, self.offset_at(host)))
     }
 
-    /// A clock that steps to our time has been set right. Until an invitation shows that, the old
-    /// offset would make it wrong, and keys would expire.
+    /// If the host's clock jumps by about the offset, it has been set right, and needs no offset
+    /// any more. Keeping the old one until the next invitation would make the time wrong, and keys
+    /// would expire.
     fn offset_at(&self, host: Now) -> i64 {
         match self.jump(host) {
             Some(jump) if jump.abs_diff(self.offset) <= AGREEMENT_MS => 0,

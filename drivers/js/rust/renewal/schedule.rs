@@ -1,4 +1,13 @@
-//! When to ask for the next invitation. It needs only the dates of the present one.
+//! Decides when a node asks its application for the next invitation.
+//!
+//! An invitation admits a node only until it expires. The schedule wants a new one after two thirds
+//! of that time, and at once if the host has slept or the node is refused as no member. In these
+//! two cases, the program's calls wait up to `PATIENCE` for the answer instead of failing. The
+//! schedule does no I/O: `src/renewal.ts` fetches when `poll_request` says so.
+//!
+//! One request is open at a time. If it fails, exceeds `TIMEOUT` or leaves the node in need of an
+//! invitation, the next follows after a pause that doubles up to `MAX_PAUSE`. The schedule never
+//! gives up.
 
 use std::time::Duration;
 
@@ -11,7 +20,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// How long calls wait for an invitation after a sleep or a refusal.
 const PATIENCE: Duration = Duration::from_secs(15);
-/// A refusal this soon after an invitation that should have ended one has another cause.
+/// If a refused node gets a new invitation and is refused again within this time, the invitation
+/// was not the cause. The second refusal therefore starts no request.
 const FUTILE_FOR: Duration = Duration::from_secs(60);
 
 /// The dates of an invitation, by its issuer's clock.
@@ -45,7 +55,7 @@ pub(crate) struct Schedule {
     holds_until: Option<Instant>,
     /// Until when a refusal causes no request.
     futile_until: Instant,
-    /// The end of the open request's time.
+    /// When the open request times out.
     asking_until: Option<Instant>,
     paused_until: Instant,
     pause: Duration,
@@ -85,7 +95,7 @@ impl Schedule {
 
     /// Returns whether the invitation is newer than the present one.
     pub(crate) fn handle_answer(&mut self, now: Instant, life: Life) -> bool {
-        self.handle_failure(now);
+        self.end_request(now);
         self.has_slept = false;
         if life.issued <= self.life.issued {
             return false;
@@ -97,15 +107,21 @@ impl Schedule {
         true
     }
 
-    /// Ends the open request.
+    /// The open request has failed or timed out.
     pub(crate) fn handle_failure(&mut self, now: Instant) {
+        self.end_request(now);
+    }
+
+    /// Releases the waiting calls, and starts the pause before the next request. Even an answer may
+    /// not help, so the pause grows until `poll_request` finds that no invitation is wanted.
+    fn end_request(&mut self, now: Instant) {
         (self.asking_until, self.holds_until) = (None, None);
         self.paused_until = now.saturating_add(self.pause);
         self.pause = MAX_PAUSE.min(self.pause * 2);
     }
 
-    /// An invitation from a cache is older than its arrival suggests. A station's word suffices
-    /// here, because it can only bring a request forward.
+    /// An invitation from a cache is older than its arrival suggests. A station's clock needs no
+    /// confirmation here, because it can only bring a request forward.
     pub(crate) fn handle_station_clock(&mut self, now: Instant, wall: WallMs) {
         self.due = (self.due).min(now.saturating_add(self.life.until_renewal(wall)));
     }
