@@ -1,6 +1,15 @@
 //! The log of each realm: rings in memory, the station's own store, or a log that stations share.
 //!
-//! Live delivery, a slow subscriber and a replay are the same operation: a cursor reads a [`Log`].
+//! A station stores each publication once, in the log of its realm. Live delivery, a slow
+//! subscriber and a replay are then the same operation: a *cursor*, which is one subscription,
+//! reads a [`Log`].
+//!
+//! `Logs` owns all logs, and finds that of a realm for the coordinator. The settings fix the choice
+//! at the start: a `KeptLog` on the station's disk, an `ExternalLog` on a backbone, or else the
+//! `Rings`, which all other realms share. If the rings are turned off, those realms have no log and
+//! the station refuses them. Kept and external logs are called *durable*. They do no I/O, but
+//! return requests for the driver and effects for the coordinator. Each has an equal share of the
+//! memory budget, and its own state of failure.
 
 mod effect;
 mod external;
@@ -41,15 +50,15 @@ use crate::store::KeptValues;
 pub(super) struct LogChoice {
     /// The realms with an external log.
     pub(super) external: BTreeSet<RealmId>,
-    /// Those of them that have history, and its age.
+    /// The external logs whose history subscribers may read, and how long each keeps its entries.
     pub(super) history: BTreeMap<RealmId, Duration>,
     /// The realms on the station's own disk.
     pub(super) kept: BTreeMap<RealmId, Stored>,
     pub(super) kept_values: BTreeMap<RealmId, KeptValues>,
     /// The longest entry that an external log accepts, in bytes.
     pub(super) max_entry: usize,
-    /// The bytes that each of these may use over all external or kept logs: unconfirmed entries,
-    /// tails and pages.
+    /// A memory limit in bytes, which the logs of one kind divide equally. A log applies its share
+    /// separately to its unconfirmed entries, its tail and its pages.
     pub(super) budget: usize,
     /// The bytes that a publisher may add to each external or kept log in a day.
     pub(super) quota: Option<u64>,
@@ -200,6 +209,7 @@ impl Logs {
             .collect()
     }
 
+    /// Whether every durable log accepts publications at present.
     pub(super) fn are_available(&self) -> bool {
         self.external.iter().all(ExternalLog::is_writable)
             && self
@@ -232,7 +242,8 @@ impl Logs {
         effects
     }
 
-    /// Shows the kept logs a clock that has jumped. Returns the reason for its diagnostic.
+    /// Passes a jump of the wall clock to the kept logs. Returns the reason for the jump's
+    /// diagnostic: `EXPIRY_HELD` if a log warns that it postpones removals, and otherwise none.
     pub(super) fn handle_jump(&mut self, now: Now) -> &'static str {
         let mut is_held = false;
         for log in &mut self.kept {

@@ -1,4 +1,8 @@
-//! The results of input to a log that the driver stores.
+//! What a kept or external log asks the station's coordinator to do.
+//!
+//! A log cannot reach the links or the diagnostics. So when it handles a timeout or a result from
+//! the driver, it returns effects, which the coordinator carries out in order. An `Origin`
+//! identifies the `publish` to answer, and a cursor is one subscription.
 
 use alloc::vec::Vec;
 
@@ -12,10 +16,7 @@ use crate::{LinkId, NodeId, RealmId};
 #[derive(Debug)]
 pub(in crate::station) enum Effect {
     /// Answer a `publish` whose publication is stored.
-    Stored {
-        origin: Origin,
-        subscribers: u64,
-    },
+    Stored { origin: Origin, subscribers: u64 },
     /// Refuse a `publish` whose publication exceeds this many bytes.
     TooLarge(Origin, usize),
     /// Answer a `publish` whose publication is a copy of a stored one.
@@ -28,16 +29,18 @@ pub(in crate::station) enum Effect {
     Sync(LinkId, u64),
     /// Request the peers' logs of a realm, because the station can write again.
     Recovered(RealmId),
-    /// Close a link whose publication may or may not be stored.
+    /// Close a link whose publication may or may not be stored, because neither an acceptance nor a
+    /// refusal would be true.
     Undecided(LinkId),
     /// Answer a `subscribe`.
     Attached(CursorId, Attached),
     /// End all subscriptions of a realm.
     Withdraw(RealmId),
-    /// End a subscription for a passing reason, so that its subscriber resumes it.
+    /// End a subscription for a temporary reason, so that its subscriber resumes it.
     Interrupt(CursorId),
     /// Give a subscription a turn on its link.
     Wake(CursorId),
+    /// Report a diagnostic to the operator, with this reason.
     Report(DiagnosticCode, &'static str),
     /// Report, and name the heaviest publishers with their bytes.
     ReportUsage(DiagnosticCode, &'static str, Vec<(NodeId, u64)>),

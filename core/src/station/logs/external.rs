@@ -1,6 +1,15 @@
-//! The log of one realm that the driver stores: whether it is continuous, and whether it responds.
+//! The log of one realm on a backbone, which several stations append to and read.
 //!
-//! Cursors read it through a bounded cache, so a slow subscriber never slows down a publisher.
+//! The driver appends entries and *follows* the log: it passes on each new entry, from any station.
+//! The newest one is the *head*. A publisher gets its answer only when the station reads its entry
+//! back, and subscribers get only what was read, so all stations deliver in the same order.
+//! Subscriptions read through a bounded cache, so a slow subscriber never slows down a publisher.
+//!
+//! If an entry does not continue the head, the log may have been rewritten. The station then clears
+//! its cache and withdraws the realm's subscriptions, so that their positions are checked when they
+//! resume. If none of its entries comes back within `OUTAGE`, it also withdraws them, closes the
+//! links of the waiting publishers, and refuses the realm until one does. A full log refuses
+//! publications, but still serves readers. The operator gets a diagnostic in each case.
 
 mod appends;
 mod cache;
@@ -58,6 +67,7 @@ const RETRY_FULL: Duration = Duration::from_secs(1);
 /// The reason in the report of anything in a log that is not a valid publication.
 pub(in crate::station) const INVALID_ENTRY: &str = "backbone_entry_invalid";
 
+/// Whether the driver follows the log, and which entry it must pass on next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Follower {
     NotStarted,
@@ -67,6 +77,7 @@ enum Follower {
     Running,
 }
 
+/// The read of earlier entries that the driver has not answered. There is at most one.
 #[derive(Clone, Copy, Debug)]
 enum Read {
     Idle,
@@ -87,14 +98,15 @@ pub(in crate::station) struct ExternalLog {
     scan: Option<Scan>,
     follower: Follower,
     read: Read,
-    /// The subscribers and the scan take turns to read.
+    /// Whether the scan had the last turn to read. If so, a waiting subscriber goes next.
     scanned_last: bool,
     is_available: bool,
     has_room: bool,
     budget: usize,
     /// Differs between stations, so that one heartbeat usually serves them all.
     heartbeat: Duration,
-    /// The start of an outage while entries are unconfirmed, and otherwise the next heartbeat.
+    /// While entries are unconfirmed, when the log counts as unavailable. Otherwise, when the next
+    /// heartbeat is due.
     deadline: Instant,
     /// When the newest entry arrived.
     head_at: Instant,
@@ -181,7 +193,8 @@ impl ExternalLog {
         self.appends.handle_appended(stored);
     }
 
-    /// Gives up the waiting entries. Nobody can append, so the station already has the whole log.
+    /// Gives up the waiting entries because the log is full. New subscriptions start without
+    /// reading an entry back: nobody can append, so the station already has the whole log.
     pub(in crate::station) fn handle_full(&mut self, now: Instant) -> Vec<Effect> {
         let mut effects = Vec::new();
         self.appends.handle_appended(false);
@@ -206,6 +219,7 @@ impl ExternalLog {
             .collect()
     }
 
+    /// Postpones an outage, because the driver reports that bytes are still on their way.
     pub(in crate::station) fn handle_transferring(&mut self, now: Instant) {
         if self.appends.bytes() > 0 {
             self.deadline = now.saturating_add(OUTAGE);
@@ -262,7 +276,8 @@ impl ExternalLog {
         }
         let origins = own.as_ref().map_or(&[][..], |own| &own.origins);
         self.announce(&parsed, origins, subscribers, &mut effects);
-        // The head may contain what a node published right after its `subscribe`.
+        // New subscriptions start before this entry's publications, because a node may have
+        // published one of them right after its `subscribe`.
         let live = Place::new(&parsed, 0);
         self.cache.push(parsed);
         if let Some(scan) = &mut self.scan {

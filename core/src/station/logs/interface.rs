@@ -1,4 +1,9 @@
 //! The operations that a station needs from the log of a realm.
+//!
+//! All three kinds of log implement `Log`, the reading side. For each subscription, or *cursor*,
+//! the station calls `attach` to get the answer to `subscribe`, then `start`, then `write` on each
+//! of the cursor's turns on its link, and finally `detach`. Kept and external logs also implement
+//! `DurableLog`, the writing side.
 
 use super::output::Output;
 use super::usage::Usage;
@@ -12,10 +17,11 @@ use crate::wire::{Position, Publication, Via};
 
 /// Keeps the place at which each cursor reads the publications of a realm.
 pub(in crate::station) trait Log {
-    /// Places a new cursor after `resume` if the replay would be complete, or else at the end.
-    /// A paced cursor then starts before what the log still has instead.
+    /// Places a new cursor after `resume` if the replay would be complete, or else at the end. If
+    /// the resume of a cursor with credit (a *paced* one) fails, that cursor gets what the log
+    /// still has instead.
     ///
-    /// `None` means that the log must be read first, and reports the result later.
+    /// `None` means that the answer must wait for the driver. It then comes as `Effect::Attached`.
     fn attach(
         &mut self,
         now: Now,
@@ -64,7 +70,7 @@ pub(in crate::station) trait DurableLog {
         true
     }
 
-    /// Whether it also has room to keep such a publication beyond the log, if it must.
+    /// Whether the quota for kept last values admits this publication, if it is such a value.
     fn has_room_for_value(&self, _: &Publication<'_>) -> bool {
         true
     }

@@ -1,7 +1,17 @@
 //! The log of one kept realm, in a store that only this station writes (WIRE.md section 9.11).
 //!
-//! This file schedules the store's work, and passes on its results. A cursor reads the tail in
-//! memory or fetches pages, so a slow subscriber never slows down a publisher.
+//! The driver owns the store. `KeptLog` gives it one request at a time through `poll_request`, and
+//! gets the result through `handle_event`. Commits and reads take turns, so neither starves the
+//! other. A publisher gets its answer, and subscribers get the entry, only after the commit. A
+//! subscription, or *cursor*, reads the newest entries from the *tail* in memory and fetches older
+//! ones in *pages*, so a slow subscriber never slows down a publisher.
+//!
+//! After a failed commit, the log refuses publications but still serves its readers, and tries an
+//! empty commit every `RETRY_AFTER`. It repeats a failed read after the same wait, whereas a
+//! damaged entry gives its readers a gap. The operator gets a diagnostic in all three cases.
+//!
+//! `log` is where publications and cursors enter, `commit` stores, `readers` reads, and `sources`
+//! copies from peers. `timeline` explains how *stored times* differ from wall times.
 
 mod appends;
 mod commit;
@@ -95,7 +105,7 @@ enum InFlight {
 
 #[derive(Debug)]
 pub(in crate::station) struct KeptLog {
-    /// Its extent has wall times.
+    /// What the station reports about this log. Its extent has wall times.
     status: KeptRealm,
     /// The same extent with stored times.
     extent: Extent,
@@ -113,13 +123,13 @@ pub(in crate::station) struct KeptLog {
     /// Whether a peer's cursor may wait for the last commit, to send `log_end`.
     pub(in crate::station) is_ending: bool,
     in_flight: Option<InFlight>,
-    /// Commits and reads take turns.
+    /// Whether the last request was a commit. If so, a waiting reader goes next.
     committed_last: bool,
     /// Whether the store has the current run id.
     has_run_id: bool,
     /// Whether to commit even without entries, for the retention, the notes or to test the disk.
     is_commit_due: bool,
-    /// When to check for that next.
+    /// When to check next whether such a commit is due.
     check_at: Option<Instant>,
     max_commit: usize,
 }
@@ -237,7 +247,8 @@ impl KeptLog {
         (&mut self.readers, view)
     }
 
-    /// The horizon of an entry that is appended at `wall`, ahead of the waiting holes.
+    /// The horizon of an entry that is appended at `wall`: the time before which the log lacks
+    /// nothing from its peers. Holes that are not stored yet will follow the entry, so they count.
     fn horizon(&self, wall: WallMs) -> WallMs {
         let peers = self.sources.horizon().into_iter();
         peers
@@ -259,7 +270,8 @@ impl KeptLog {
         }
     }
 
-    /// Reads the clocks, and returns whether to warn that they hold entries back.
+    /// Advances the log's clock. Returns whether to warn that the log postpones the removal of
+    /// entries because the wall clock has jumped.
     pub(super) fn check_clock(&mut self, now: Now) -> bool {
         self.advance_clock(now);
         self.pruning
@@ -270,6 +282,7 @@ impl KeptLog {
         (self.extent, self.status.extent) = (extent, self.timeline.times.in_wall_time(extent));
     }
 
+    /// Returns the next request for the store, unless one is still unanswered.
     pub(in crate::station) fn poll_request(
         &mut self,
         now: Now,

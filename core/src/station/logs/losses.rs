@@ -1,4 +1,11 @@
-//! Merges the consecutive losses of a cursor into one `skipped`, for logs that know wall times.
+//! Merges the consecutive losses of a subscription into one `skipped` frame.
+//!
+//! A reader of a kept or external log can pass thousands of expired or damaged entries in a row,
+//! and a frame for each would flood its subscriber. `Losses` therefore holds one loss open, and
+//! widens its window of time while further losses have the same reason. A loss with another reason
+//! writes the open one first. The reader calls `write` before each event and each `progress`, so
+//! that a subscriber's position never passes a loss that has not been reported. If the size of one
+//! merged loss is unknown, so is the total, and the frame has the count 0.
 
 use super::output::{Loss, Output};
 use crate::WallMs;
@@ -6,7 +13,7 @@ use crate::base::time::Duration;
 use crate::code::SkipReason;
 use crate::station::cursor::Cursor;
 
-/// Ages are this much too long, in ms, because a log may stamp its entries with another clock.
+/// `age` adds this many milliseconds, because a log may stamp its entries with another clock.
 const CLOCK_MARGIN_MS: u64 = 1000;
 
 /// A loss that may still grow.
@@ -60,6 +67,7 @@ impl Losses {
         }
     }
 
+    /// Writes the open loss, if there is one.
     #[inline]
     pub(super) fn write(&mut self, to: &mut Cursor, out: &mut Output<'_>) {
         if let Some(open) = self.0.take() {

@@ -1,4 +1,10 @@
-//! The points of a replay at which a reader must send a `progress`.
+//! The points of a replay at which the reader of a kept or external log must send a `progress`.
+//!
+//! A `progress` tells a subscriber up to which offset and time it has everything. A replay needs
+//! one after the events that `subscribed` has counted, one at the end of the requested history,
+//! where `replayed` follows it, and one after every `PROGRESS_BYTES` of history. The reader sets
+//! these milestones, and calls `reach` as it advances. Each end fires once, even if the reader
+//! jumps over its offset because of a loss. Milestones that coincide share one `progress`.
 
 use super::output::Output;
 use crate::station::cursor::Cursor;
@@ -8,7 +14,7 @@ const PROGRESS_BYTES: usize = 512 * 1024;
 
 #[derive(Debug, Default)]
 pub(super) struct Milestones {
-    /// The offset at which a counted replay ends.
+    /// The offset of the last event that the answer to a resume has counted.
     pub(super) counted: Option<u64>,
     /// The offset after which `replayed` is due.
     pub(super) replay_end: Option<u64>,
@@ -40,7 +46,7 @@ impl Milestone {
         out: &mut Output<'_>,
         progress: impl FnOnce(&mut Cursor, &mut Output<'_>),
     ) {
-        // The frames of this turn must still end with a due `progress`.
+        // `progress` may clear the flag. If a `progress` was due, the turn must still end with one.
         let is_due = to.progress_due;
         progress(to, out);
         to.progress_due |= is_due;

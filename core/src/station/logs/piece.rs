@@ -1,4 +1,8 @@
 //! The form in which a realm's history moves between a kept log and an external one.
+//!
+//! The two kinds of log have different layouts. For a backup or an upload, the reader in one kind's
+//! `transfer.rs` turns entries into pieces, and the writer of the other kind stores them. Losses
+//! are pieces too, so that the readers of the new log still learn of them.
 
 use bytes::Bytes;
 

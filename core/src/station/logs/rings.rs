@@ -1,6 +1,16 @@
-//! The log in memory: one ring for each topic that a filter wants.
+//! The log of the realms in memory: one ring of recent publications for each topic that a filter
+//! wants.
 //!
-//! This file opens, fills and evicts the rings. `cursors` reads them.
+//! All subscriptions of a topic read the same ring, each at its own position, so a slow subscriber
+//! needs no queue of its own. This file opens, fills and evicts the rings, and `cursors` reads
+//! them. A *log* here is the `TopicLog` of one topic, and a *cursor* is one subscription.
+//!
+//! A ring holds at most `ring_items` entries, and all rings together at most `ring_bytes`. An
+//! append is never refused. A full ring evicts its oldest entry, and the byte budget evicts from
+//! the largest ring, so that a busy topic does not empty the quiet ones. A subscriber that had not
+//! read an evicted entry gets a `skipped` frame, which is why a ring may close only after all its
+//! cursors have reached its end. To avoid such losses, the station's flow control asks
+//! `is_congested`, `would_overrun` and `overruns_paced`, and makes publishers wait.
 
 mod buffers;
 mod cursors;
@@ -134,10 +144,11 @@ impl Rings {
         candidates.filter(is_read).take(limit).collect()
     }
 
-    /// Finds a fully sent log that must give way to a new topic of `publisher`.
+    /// Finds a fully sent log that can be closed to make room for a new topic of `publisher`.
     ///
-    /// A publisher above its share gives way to a smaller one. A log without subscribers gives way
-    /// to a `subscribed` topic, unless a smaller publisher opened it.
+    /// A log qualifies if its publisher has opened more than `topics_per_node`, and at least two
+    /// more than `publisher`. If the new topic is `subscribed`, so does a log without subscribers,
+    /// unless its publisher has opened fewer logs than `publisher`.
     pub(in crate::station) fn evictable_ring(
         &self,
         publisher: &NodeId,
@@ -251,6 +262,7 @@ impl Rings {
         by_size.last().copied()
     }
 
+    /// Whether a reader for which publishers wait is more than half a ring behind.
     pub(in crate::station) fn is_congested(&mut self, topic: TopicId) -> bool {
         let half = self.ring_items as u64 / 2;
         self.logs
@@ -258,6 +270,7 @@ impl Rings {
             .is_some_and(|log| log.lag_exceeds(half))
     }
 
+    /// Whether appending `length` bytes would evict an entry of `topic` that such a reader needs.
     pub(in crate::station) fn would_overrun(&mut self, topic: TopicId, length: usize) -> bool {
         let excess = self.excess(length);
         self.overruns(topic, length, excess)
@@ -289,8 +302,9 @@ impl Rings {
         (to_free > 0 || log.ring.len() == self.ring_items) && log.eviction_overruns(to_free)
     }
 
-    /// The ring in which appending `length` bytes to `topic` would overrun a paced subscriber of
-    /// that topic, and that subscriber. `is_reading` judges the time of its last sign of reading.
+    /// Finds a subscriber of `topic` that uses credit, still reads, and would lose an entry if
+    /// `length` bytes were appended. Returns the ring of that entry, and the subscriber.
+    /// `is_reading` gets the time at which a subscriber last showed that it reads.
     pub(in crate::station) fn overruns_paced(
         &mut self,
         topic: TopicId,

@@ -1,4 +1,12 @@
-//! How many bytes each publisher has put into one durable log, for its quota and for warnings.
+//! Counts the bytes that each publisher has put into one kept or external log.
+//!
+//! The counts enforce the optional daily quota, and let a warning about a full log name the
+//! heaviest publishers. Once a publisher has used its quota, `check` fails until the day changes in
+//! UTC. The station then refuses its publications with `not_stored`, and reports the first refusal
+//! of the day to the operator.
+//!
+//! When the table of publishers is full, it forgets the lighter half, so a crowd of small
+//! publishers cannot reset the count of a heavy one. The counts are only in memory.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

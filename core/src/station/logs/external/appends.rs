@@ -1,7 +1,15 @@
-//! The entries that a station has yet to read back from one log.
+//! The entries that a station has yet to read back from the log on a backbone.
+//!
+//! A backbone can lose an entry that it has acknowledged. So `Appends` keeps each entry, with the
+//! publishers to answer, until `confirm` sees the same bytes in the log. It sends an entry again if
+//! its append fails, or if a later one comes back first. Readers drop the resulting copies.
 //!
 //! Only one append is in flight, so a retry cannot fall behind a later entry. Publications that
 //! arrive meanwhile share the next entry. That entry leaves without waiting for the read-back.
+//!
+//! `ExternalLog` limits the bytes and the time. After an outage or at a full log, it calls
+//! `abandon`, and the station closes the waiting publishers' links. Only a *marker*, which records
+//! that the log has lost entries, is appended again after that.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -88,7 +96,7 @@ impl Appends {
         self.unmarked.take_if(|unmarked| *unmarked <= until);
     }
 
-    /// Like `begin`, after `abandon`.
+    /// Begins an entry that tests the log. If a marker has not been read back, it is that marker.
     pub(super) fn begin_again(&mut self) {
         match self.unmarked {
             Some(until) => self.mark(until),

@@ -1,5 +1,11 @@
 //! The parts of one log that a station keeps in memory.
 //!
+//! All subscriptions of a realm on a backbone share this cache. Each holds a `Place`, which
+//! `advance` moves to the next matching publication. The cache drops its oldest contents at its
+//! budget, without regard to readers. A reader that needs them gets `Step::Uncached`, and has them
+//! read again. A missing number, an invalid entry or a changed hash is a `Step` too, which the
+//! reader reports as a loss.
+//!
 //! The *tail* has the latest entries and ends at the *head*. A *page* has earlier entries that were
 //! read on request. A reader enters a page or the tail only at an entry that it already knows, so
 //! it cannot cross unnoticed into a log that was rewritten. The *summary* lets a reader skip
@@ -17,6 +23,7 @@ const MAX_PAGES: usize = 64;
 /// A point between two publications of a log.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
+    /// The number that the backbone has given to the entry.
     pub(super) sequence: u64,
     /// The number of the entry's publications that lie before this point.
     pub(super) index: usize,
@@ -64,6 +71,7 @@ pub(super) enum Step<'a> {
     Changed,
 }
 
+/// The tail or one page: entries in the order in which the log has returned them.
 #[derive(Debug, Default)]
 pub(super) struct Segment {
     entries: VecDeque<ParsedEntry>,

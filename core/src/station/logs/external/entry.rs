@@ -6,6 +6,15 @@
 //!
 //! A *marker* takes the place of a publication. It says that the log has lost entries which were
 //! stored up to a time: `"ROLLBACK" ‖ Unix ms (8)`.
+//!
+//! An entry is one message on a backbone, and one without publications is a heartbeat. Others can
+//! write to the backbone, so `Decoder` does not trust it. It leaves out anything that is not a
+//! well-formed publication of the realm, and marks the entry as damaged, which gives readers a gap.
+//! Signatures are checked only when a subscriber wants the publication. `Recent` recognises the
+//! copies that retries, and publishers with several stations, put into the log.
+//!
+//! The type `RunId` serves for two values of 8 bytes here: the random id of a writer, and the hash
+//! of an entry, which a *checked position* carries in place of a run id.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;

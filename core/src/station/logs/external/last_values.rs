@@ -1,4 +1,14 @@
 //! The newest publication of each topic in an external log.
+//!
+//! A subscriber can ask to begin with these *last values*. A backbone has no index by topic, so
+//! `Scan` passes every entry to this table in memory. A later publication replaces its topic's
+//! value, unless its publisher's numbering shows that it is a late copy of an older one. A value is
+//! removed after the log's age limit.
+//!
+//! If a value does not fit the budget, the table drops the topic rather than keep an outdated
+//! value, and notes it in a small bitmap. It also notes when the scan could not read some entries.
+//! In both cases `may_lack` returns `true` for the filters that may be affected, and their
+//! subscribers get a gap after the remaining values.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;

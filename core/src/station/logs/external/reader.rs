@@ -1,4 +1,15 @@
-//! The place of one accepted subscription in the log, and the frames that it sends.
+//! The place of one accepted subscription in the log on a backbone, and the frames that it sends.
+//!
+//! A `Reader` first sends the last value of each topic, if the subscriber wants those. It then
+//! walks the shared cache, and sends the matching publications in log order, without the copies
+//! that it recognises. It sends only verified publications, because others can write to the
+//! backbone. `Stop` tells `Readers` why a turn has ended, for example because an entry must be
+//! fetched. A reader that has caught up holds no place until a new entry concerns it.
+//!
+//! If something that the subscriber is owed is missing, invalid, expired or too long, the reader
+//! sends `skipped` before the next event or `progress`, and continues. On a link with *checked
+//! positions*, a `checkpoint` puts the hash of the current entry into the position's field `run`,
+//! so that the subscriber can resume at any station of the backbone.
 
 use alloc::sync::Arc;
 
@@ -42,7 +53,8 @@ pub(super) struct Reader {
     last_wanted: u64,
     /// The hash in the subscriber's position.
     announced: Option<RunId>,
-    /// A replay drops exactly the copies that its count has left out.
+    /// The publications seen since a resume. The reader must drop the same copies as `Resume` did
+    /// when it counted them, so it cannot rely on `Item::is_copy` until it has caught up.
     replayed: Option<Recent>,
     milestones: Milestones,
     /// While the reader sends last values, the last topic that it has passed.
@@ -136,7 +148,8 @@ impl Reader {
         stop
     }
 
-    /// Returns `None` once the stream may follow.
+    /// Sends the last values that are still owed. Returns why it stopped, or `None` if none is
+    /// left.
     fn write_last_values(
         &mut self,
         to: &mut Cursor,
@@ -150,7 +163,7 @@ impl Reader {
         let (values, filter) = (&scan.last_values, to.selection().filter);
         let (start, oldest) = (self.place?.offset(), values.oldest(out.now.wall));
         for value in values.matching(&filter, &after) {
-            // The stream has the last values that have changed meanwhile.
+            // A value that was stored after the subscription's start follows as an ordinary event.
             if value.place.offset() <= start && value.place.stored_at >= oldest {
                 if out.is_full() || !out.credit.is_left() {
                     return Some(Stop::OutputFull);

@@ -1,4 +1,15 @@
-//! The cursors of one external log, from the request until they read the log.
+//! The subscriptions, or *cursors*, of one log on a backbone, from their request until they read.
+//!
+//! A subscriber can come from another station that has read further than this one. So each cursor
+//! first waits until this station has appended an entry and read it back. It then checks its
+//! position (`Resume`), looks for the start of its history (`Search`), or starts at `live`, the
+//! beginning of that entry. Only then does it get its answer and a `Reader`. A cursor that needs an
+//! entry outside the cache is *blocked*, and the blocked cursors take turns to read the log.
+//!
+//! A *checked* position has the hash of its entry, and is valid at every station. Any other has
+//! this station's run id, and is valid only here, until a restart or a change of the log. If a
+//! resume fails, the outcome is `expired`, which the subscriber reports as a gap. A cursor with
+//! credit (a *paced* one) then gets what the log still has, and any other starts at `live`.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -25,7 +36,7 @@ enum State {
     /// Waits until the station reads back its entry with this number. The station then knows every
     /// position that another station can have handed out.
     Syncing(u64, Option<Position>),
-    /// The place is where the live stream begins.
+    /// Checks its position, and counts what it has missed. The live stream begins at the place.
     Resuming(Resume, Place),
     /// Looks for the start of its history, or of what follows a gap. The place is where that ends.
     Searching(Search, Place),
@@ -60,7 +71,7 @@ impl Subscription {
 
 #[derive(Debug)]
 pub(super) struct Readers {
-    /// The run of the positions that are not checked.
+    /// The run id in the positions that are not checked.
     run_id: RunId,
     /// No resume may start before the entry with this number.
     floor: u64,
@@ -264,7 +275,8 @@ impl Readers {
         }
     }
 
-    /// The subscriber takes the outcome for a gap that reaches to the present.
+    /// Accepts a cursor at `start` with the outcome `expired`. The subscriber then reports a gap up
+    /// to the present, so the reader need not report earlier rollbacks.
     fn accept_after_gap(
         &mut self,
         cursor: CursorId,

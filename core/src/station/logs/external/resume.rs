@@ -1,4 +1,13 @@
 //! Checks the position of a returning subscriber, and counts what it has missed.
+//!
+//! The answer to a resume says how many publications the replay has. On a backbone, finding that
+//! out can take several reads, so `Readers` calls `advance` after each, until it no longer returns
+//! `Needs`. If the position's entry is gone, unreadable or has another hash, the verdict is
+//! `Expired`, and the subscriber gets a gap.
+//!
+//! Once the position is confirmed, the verdict will be `Covered`. After `COUNT_TIME` or a failed
+//! read, the count just ends early, and the remaining publications follow uncounted. The count
+//! leaves out copies and ignores losses, which the reader reports when it reaches them.
 
 use alloc::sync::Arc;
 

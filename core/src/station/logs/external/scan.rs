@@ -1,6 +1,13 @@
 //! Reads a log with history once from its start, and then follows it.
 //!
-//! Every entry goes into the table of last values, and into the cache's summary.
+//! A backbone has no index by topic, so the station builds two in memory: the table of last values,
+//! and the cache's summary of which topics lie where. `Scan` adds each entry to both, once and in
+//! order. It requests pages until it reaches the newest entries in the cache, and subscribers that
+//! want last values wait until then.
+//!
+//! If one of its reads brings nothing new, the scan jumps to the next cached entry instead of
+//! retrying. It marks the last values as incomplete, so that their subscribers get a gap. If the
+//! log has changed, `ExternalLog` restarts the scan.
 
 use super::cache::Cache;
 use super::entry::ParsedEntry;
@@ -35,7 +42,7 @@ impl Scan {
         (self.next <= cache.end()?.sequence).then(|| (self.next - 1).max(1))
     }
 
-    /// Takes the answer to a read from the number `from`.
+    /// Takes the answer to a read from the number `from`, which may have been for a subscriber.
     pub(super) fn handle_page(&mut self, from: u64, page: &[ParsedEntry], cache: &mut Cache) {
         if from > self.next || self.next_read(cache).is_none() {
             return;

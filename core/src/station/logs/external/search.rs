@@ -1,6 +1,12 @@
-//! Finds the first entry that was stored at or after a time, by bisection.
+//! Finds the first entry of an external log that was stored at or after a time, by bisection.
 //!
-//! After a failed resume, the search also stops at the entry with the position's number.
+//! A subscriber asks for history by time, but the station reads a backbone by entry number.
+//! `Search` keeps the wanted entry between two bounds, narrows them with everything in the cache,
+//! and names the number to read next. `Readers` calls `advance` again after each read. After a
+//! failed resume, the search also stops at the entry with the position's number.
+//!
+//! If a read fails, the search ends at its upper bound, and returns a loss for the subscriber. It
+//! also returns one if the log has removed entries that may lie in the requested time.
 
 use super::cache::{Cache, Place};
 use super::entry::ParsedEntry;
@@ -55,7 +61,7 @@ impl Search {
         self.position.is_some()
     }
 
-    /// Returns where to start, and what is lost before that. The error is a number to read first.
+    /// Narrows the bounds as far as the cache allows. `read` is the read that has just ended.
     pub(super) fn advance(&mut self, cache: &Cache, read: Option<Answered>) -> Finding {
         // A log that could not be read at the position is not tried again.
         let gives_up = |read: &Answered| read.has_failed && Some(read.from) == self.position;

@@ -1,4 +1,8 @@
-//! What the store of an external log says about it.
+//! The limits and the size of a log on a backbone, as its driver reports them.
+//!
+//! `ExternalLog` shows them in the station's status. A report that ends with the newest known entry
+//! also proves that the backbone responds, so the station can append fewer of the empty entries,
+//! called *heartbeats*, with which it otherwise tests that.
 
 use crate::store::{Extent, KeptRealm, Retention};
 use crate::{Duration, RealmId};

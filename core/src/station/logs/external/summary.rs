@@ -1,7 +1,12 @@
 //! Which topics each part of an external log has, so that a narrow replay can skip the rest.
 //!
-//! A *block* is a run of entries. The blocks follow one another without a break, and the newest one
-//! still grows. Readers read whatever lies outside them, so a forgotten block costs only time.
+//! `Scan` adds every entry. A *block* is a range of consecutive entries, with short hashes of their
+//! topics. The blocks follow one another without a break, and the newest one still grows. A reader
+//! skips a block only if no hash matches its filter and the block has no loss to report.
+//!
+//! Above its budget, the summary merges similar neighbours, and then forgets the oldest blocks. It
+//! forgets all of them if its last entry turns out to have changed. Readers read every entry
+//! outside the blocks, so a forgotten block costs only time.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

@@ -1,4 +1,11 @@
 //! Reads a realm's history out of an external log, and writes one into it, without a station.
+//!
+//! Backups and uploads use this to move a history between a backbone and a kept log, as a series of
+//! `Piece`s. The caller does the I/O, and passes entries or pieces in order.
+//!
+//! Bad input does not stop a transfer. `StreamReader` turns a missing number, a damaged entry or a
+//! false signature into a `Piece::Hole`. `StreamWriter` stores a hole as a *marker*, so the readers
+//! of the new log get a gap there. A *heartbeat* is an entry without publications.
 
 use alloc::vec::Vec;
 

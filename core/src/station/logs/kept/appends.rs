@@ -1,6 +1,13 @@
-//! The entries that wait for a commit, and the publishers that wait for them.
+//! The entries of a kept log that wait for a commit, and the publishers that wait for them.
 //!
-//! One commit is in flight at a time. Everything that arrives meanwhile shares the next one.
+//! One commit is in flight at a time. Everything that arrives meanwhile shares the next one, so
+//! many publications share one write to the disk. `Appends` gives the entries consecutive numbers,
+//! and stored times that never fall. The answer to a duplicate, or *copy*, waits too, because its
+//! original may not be stored yet.
+//!
+//! If a commit fails, `abandon` returns its entries and all later ones, and the numbering continues
+//! from the store's last entry. There is no limit here: `KeptLog` makes publishers wait when
+//! `open_bytes` is too high. `format.rs` explains holes and horizons.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;

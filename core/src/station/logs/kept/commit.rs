@@ -1,4 +1,15 @@
-//! The course of one commit: what it stores, and what follows from its result.
+//! One commit of a kept log: what it stores, and what follows from its result.
+//!
+//! `begin_commit` puts the waiting entries, the limits of the retention and any changed state into
+//! one request. The state includes the station's place in each peer's log, so a crash cannot leave
+//! that place ahead of the entries. When the store confirms the commit, `end_commit` answers the
+//! publishers, wakes the readers and moves the entries to the tail in memory.
+//!
+//! If the commit fails, the log drops all uncommitted publications. It cannot be sure that none has
+//! reached the disk, so it closes their publishers' links instead of answering, and lets the
+//! station accept them again. It also stops reading its peers' logs, and reports
+//! `log_not_writable`. Further commits are empty until one succeeds, which makes the log writable
+//! again.
 
 use alloc::vec::Vec;
 
@@ -87,6 +98,7 @@ impl KeptLog {
     ) {
         let extent = result.extent;
         let removed = extent.removed.saturating_sub(self.extent.removed);
+        // If a removed entry had not reached its age, the size limit has evicted it.
         if removed > 0 && extent.removed_at >= commit.remove_before {
             self.status.evicted += removed;
             effects.extend(self.usage.warn_of_eviction(now.mono));
@@ -141,6 +153,7 @@ impl KeptLog {
         }
         let staged = self.appends.finish();
         self.sources.finish_commit();
+        // A peer that has revealed lost entries gets its answer once their hole is stored.
         if !self.sources.holes.0.contains_key(&LOST) && self.readers.release() {
             effects.push(Effect::Report(DeliveryGap, "log_lost_entries"));
         }

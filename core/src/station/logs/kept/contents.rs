@@ -1,4 +1,8 @@
 //! What a driver can learn from the bytes that a station has stored.
+//!
+//! A kept log's entries and state are opaque to its store, and their layout is private to
+//! `format.rs`. These methods of the public types in `store` decode the few things that a store or
+//! a tool needs, such as the last retention and the order of two publications.
 
 use alloc::vec::Vec;
 

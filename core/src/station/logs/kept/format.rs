@@ -1,5 +1,12 @@
 //! What a station stores in a kept log: the bytes of an entry, and the state.
 //!
+//! An entry is a publication or a *hole*, which records that publications may be missing. Its
+//! *horizon* is a time before which neither it nor a later entry entered the mesh. The state has
+//! the run id of each start of the station (`run_ids.rs`), a *source* for each peer (`sources.rs`),
+//! and *notes* on the retention and the clock (`timeline.rs`). The parsers return `None` for bytes
+//! that they cannot read. Such an entry gives its readers a gap, and such a state makes the station
+//! refuse the store.
+//!
 //! Numbers are big-endian, and times are Unix ms. Formats 1 and 2 of the disk log share these
 //! layouts.
 //!
@@ -181,7 +188,7 @@ pub(super) enum Way {
     Log(Position, WallMs),
 }
 
-/// What a log remembers besides its runs and its peers.
+/// What a log remembers besides its run ids and its peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Notes {
     pub(super) times: Times,
@@ -252,7 +259,7 @@ impl Notes {
 /// What a station must know about its log before it reads an entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct State {
-    /// The runs in order, each with the number of its first entry.
+    /// The run ids in order, each with the number of its first entry.
     pub(super) run_ids: Vec<(u64, RunId)>,
     pub(super) sources: BTreeMap<NodeId, Source>,
     pub(super) notes: Notes,
@@ -294,7 +301,7 @@ impl State {
         if bytes.is_empty() {
             return Some(state);
         }
-        // Each round takes bytes, so their length bounds the loop.
+        // Each iteration consumes bytes, so a false count cannot make the loop long.
         for _ in 0..bytes.try_get_u32().ok()? {
             let first = number(bytes)?;
             state.run_ids.push((first, RunId::new(array(bytes)?)));

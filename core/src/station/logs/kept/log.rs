@@ -1,4 +1,9 @@
 //! A kept log as a [`DurableLog`] and a [`Log`]: how publications and cursors enter it.
+//!
+//! The station's coordinator calls these methods. `append` only queues a publication for the next
+//! commit, which answers its publisher. Publishers wait while too much is queued, and are refused
+//! while the store cannot write or has no room. `attach` passes a subscription, or *cursor*, to
+//! `Readers`, and returns `None` if its answer must wait for the store.
 
 use super::KeptLog;
 use super::format::LOST;
@@ -22,6 +27,7 @@ impl DurableLog for KeptLog {
 
     fn refusal(&self, publication: &Publication<'_>) -> Option<Rejection<PublishRefusal>> {
         let limit = self.pruning.max_publication();
+        // An anycast is never stored, so the store's limits do not apply to it.
         if publication.one {
             None
         } else if publication.bytes.len() > limit {
@@ -36,7 +42,8 @@ impl DurableLog for KeptLog {
     }
 
     fn is_full(&self) -> bool {
-        // Only the store knows how much room the waiting entries will take.
+        // Only the store knows how much room the waiting entries will take. If they might fill the
+        // log, further publications wait for the result of their commit.
         let may_fill = self.pruning.is_full(&self.extent, self.appends.memory());
         self.appends.open_bytes() > self.max_commit || may_fill && self.has_room()
     }
@@ -94,12 +101,14 @@ impl Log for KeptLog {
         let last = self.extent.last;
         let start = Start::new(cursor, resume, self.sources.round_for(cursor));
         if cursor.support.is_peer && resume.is_some_and(|at| self.run_ids.has_lost(at, last)) {
-            // The answer replaces the peer's position, which is the only proof of the loss.
+            // The peer has read entries that this log no longer has, and its position is the only
+            // proof of that. The answer replaces that position, so it waits until a hole is stored.
             self.sources.holes.add(LOST, Some(WallMs::new(0)));
             self.readers.hold(id, start);
             return None;
         }
-        // Nobody may catch up before the first commit has stored the hole.
+        // If the station has run without keeping this realm, the first commit stores a hole for
+        // that time. A cursor that caught up before then would take the history for complete.
         let must_wait = self.notes.was_unkept;
         let (readers, log) = self.readers();
         readers.insert(now.wall, id, start, log, must_wait)

@@ -1,4 +1,13 @@
-//! The entries that one cursor has fetched from the store and not yet sent.
+//! The entries that one subscription has fetched from a kept log's store and not yet sent.
+//!
+//! A reader whose entries are not in memory fetches them a *page* at a time, and queues them here
+//! until its link and its credit allow them out. Damage and entries that the retention has removed
+//! take their place in the same queue, so the reader reports each loss in order.
+//!
+//! A filtered page can be empty, so `through` records where the next read starts. Each page
+//! advances it by at least one, and entries that are out of order or out of range are ignored. A
+//! faulty store therefore cannot make a reader loop. `Readers` limits the memory of all these
+//! queues.
 
 use alloc::collections::VecDeque;
 

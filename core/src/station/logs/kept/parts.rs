@@ -1,4 +1,8 @@
 //! Cuts an entry's contents where they tend to differ from those of the previous entry.
+//!
+//! A kept log's store packs consecutive entries into one row, and omits each part that equals that
+//! of the previous entry. The store does not know the wire format, so it calls `Entry::parts`. The
+//! parts always add up to the whole contents, so a poor cut costs only disk space.
 
 use super::format::HEADER_BYTES;
 use crate::store::Entry;

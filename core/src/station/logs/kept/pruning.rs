@@ -1,4 +1,13 @@
-//! Decides when a log removes entries, and when that deserves a warning.
+//! Applies the retention of a kept log: when entries must go, and when to warn the operator.
+//!
+//! The store removes entries as part of a commit. `Pruning` gives `KeptLog` the limits for that
+//! commit, and the time at which the next one is due. At its size limit, a log either evicts its
+//! oldest entries or, with `refuses_when_full`, refuses new publications. `forecast` warns if the
+//! size will not suffice for the configured age.
+//!
+//! Ages follow a `SettledClock`, which trusts a jump of the wall clock only after the new time has
+//! held for a while. So a clock that is briefly wrong cannot erase the history. If that postpones a
+//! removal, the operator gets one warning.
 
 mod forecast;
 
@@ -14,7 +23,7 @@ pub(super) struct Pruning {
     age_ms: u64,
     max_bytes: u64,
     refuses_when_full: bool,
-    /// Whether the operator has been told that the current clock holds entries back.
+    /// Whether the log has warned that it postpones removals, since the clock was last settled.
     has_warned_of_clock: bool,
     forecast: Forecast,
 }
@@ -62,7 +71,7 @@ impl Pruning {
         self.refuses_when_full && extent.bytes.saturating_add(waiting as u64) >= self.max_bytes
     }
 
-    /// Takes note of a commit. Returns whether to warn that the size cannot hold the age.
+    /// Records a commit. Returns whether to warn that the size limit is too low for the age limit.
     pub(super) fn warns_of_size(&mut self, now: Instant, extent: &Extent) -> bool {
         self.forecast.handle_commit(now, extent)
     }

@@ -1,4 +1,17 @@
 //! The place of one accepted subscription in a kept log, and the frames that it sends.
+//!
+//! A `Reader` sends the matching entries in the order of their numbers, as far as the credit and
+//! the output allow. It takes them from the log's *tail* in memory, or waits until `Readers` has
+//! fetched a *page* from the store. If the subscriber wants the last value of each topic, those
+//! come first, with the offset 0. A peer that copies the log gets every topic, but only the
+//! publications that this station has admitted itself.
+//!
+//! The subscriber's position never passes a loss without a report. If an entry that it is owed is
+//! damaged, removed, expired or too long, the reader sends `skipped` before the next event or
+//! `progress`, and continues. It does the same for a *hole*, an entry which records that
+//! publications may be missing. A request for history has a start time, its *floor*, and is not
+//! owed what had expired by then. Where the entries of another start of the station begin, a
+//! `checkpoint` gives the subscriber their run id.
 
 use super::format::{Content, Kind, LOST, OWN, StoredPublication};
 use super::pages::{Fetched, Pages};
@@ -23,7 +36,7 @@ use crate::{RunId, WallMs};
 /// The parts of a log that its readers see.
 #[derive(Clone, Copy)]
 pub(super) struct View<'a> {
-    /// With wall times. The entries have stored times.
+    /// The log's committed range, in wall times. `times` converts the stored times of the entries.
     pub(super) extent: &'a Extent,
     pub(super) times: &'a Times,
     pub(super) clock: &'a SettledClock,
@@ -75,9 +88,9 @@ pub(super) struct Reader {
     began: WallMs,
     /// A link without `batch` is not owed the batch-signed entries up to this number.
     joined: u64,
-    /// Present if the subscriber is told of outstanding peers.
+    /// Present if the subscriber gets `outstanding` frames, which list the peers that lag.
     pub(super) watch: Option<Watch>,
-    /// The run of the position in this log from which the subscription continues.
+    /// The run id of the position from which the subscription has resumed, if it has.
     resumed_in: Option<RunId>,
 }
 
@@ -261,7 +274,8 @@ impl Reader {
             if self.pages.front().is_none() {
                 self.after = self.unfetched().0;
                 if let Some(start) = self.last_values.take_if(|start| self.after >= *start) {
-                    // The stream has the last values that have changed meanwhile.
+                    // A value that was replaced while the last values were sent follows as an
+                    // ordinary entry, so the history extends to the present end of the log.
                     (self.after, self.pages) = (start, Pages::default());
                     self.milestones.replay_end = Some(log.extent.last);
                 }
@@ -363,7 +377,8 @@ impl Reader {
                     }
                 }
             }
-            // The feed has carried those publications to the peers, or told them of a hole.
+            // The station ran without keeping the realm. That is no loss for a peer, because the
+            // mesh's feed has either carried those publications or reported a hole itself.
             Kind::Hole(OWN, from) if !self.is_peer() => {
                 let loss = OpenLoss {
                     until: Some(log.times.wall_of(entry.stored_at)),
@@ -400,7 +415,8 @@ impl Reader {
         }
     }
 
-    /// A peer has its own links to the other stations, so their horizons do not concern it.
+    /// The time before which the subscriber has everything once it reaches this entry. A peer has
+    /// its own links to the other stations, so their horizons do not concern it.
     fn time_of(&self, entry: &Entry, content: &Content<'_>, log: View<'_>) -> WallMs {
         let earliest = log.times.earliest_from(entry.number, entry.stored_at);
         if self.is_peer() {
@@ -424,8 +440,11 @@ impl Reader {
         floor.filter(|floor| Freshness::at(*floor).is_expired(publication.expires_at))
     }
 
-    /// Whether the subscriber lacks a publication that had expired at its floor. A node's
-    /// publication was valid when it was stored, so a clock that was behind has then dated it.
+    /// Whether to report the loss of a publication that had expired at the subscriber's floor.
+    ///
+    /// Such a publication is normally just older than the request. But a node's publication was
+    /// valid when this station stored it. If that happened after the floor, it was dated by a clock
+    /// that was behind, and the subscriber has missed it.
     fn is_misdated(
         &self,
         entry: &Entry,
@@ -437,7 +456,7 @@ impl Reader {
         let stored = log.times.wall_of(entry.stored_at);
         // Only another station can raise a floor above the entries that follow a position.
         let is_only_source = self.is_peer() || log.horizon.is_none();
-        // After a start under such a clock, the stored times are too early as well.
+        // If the station started with its clock behind, the stored times are too early as well.
         let follows_start = |run_id| is_only_source && log.run_ids.of(entry.number) != run_id;
         let is_estimate = stored <= now && Freshness::at(stored).is_expired(publication.expires_at);
         let is_later = (floor..=now).contains(&stored)
@@ -447,6 +466,8 @@ impl Reader {
         publication.via == Via::Direct && is_later
     }
 
+    /// A peer is not owed what came from another peer. A link that cannot verify batch signatures
+    /// is not owed the batches that were admitted before it subscribed.
     fn wants(&self, to: &Cursor, entry: &Entry, publication: &StoredPublication<'_>) -> bool {
         let is_unreadable = to.support.needs_single && publication.is_batch_signed;
         !(self.is_peer() && publication.via == Via::Mesh

@@ -1,4 +1,14 @@
-//! The cursors of one kept log, and their turns at the store.
+//! The subscriptions, or *cursors*, of one kept log, and their turns at the store.
+//!
+//! A cursor is *starting* until its first entry is known, which may take a search in the store. It
+//! then gets its answer and a `Reader`, which needs the store again for each *page* of entries that
+//! are not in memory. The store serves one request at a time, so the waiting cursors take turns in
+//! the order of their ids, and a long replay cannot starve the others.
+//!
+//! All pages share one budget. Above it, the cursors that were served longest ago drop their pages
+//! and fetch them again later. If a request fails, its cursor keeps its place and retries. After
+//! `MAX_FAILING`, the station interrupts the subscription, so that its subscriber resumes it.
+//! Neither case loses an entry.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -35,7 +45,7 @@ pub(super) struct Readers {
     last_served: Option<CursorId>,
     /// The cursors whose last request has failed, with the time of their first failure.
     failing: BTreeMap<CursorId, Instant>,
-    /// When they ask again.
+    /// When the failing cursors repeat their requests.
     retry_at: Option<Instant>,
     /// The cursors that may have pages.
     paged: BTreeSet<CursorId>,
@@ -85,7 +95,7 @@ impl Readers {
         self.held.insert(id);
     }
 
-    /// Returns whether a cursor was held.
+    /// Queues the held cursors for their answers. Returns whether there were any.
     pub(super) fn release(&mut self) -> bool {
         let was_held = !self.held.is_empty();
         self.waiting.append(&mut self.held);

@@ -1,7 +1,13 @@
-//! Each start of the station stores its entries under a new run id, which their positions name.
+//! Tells whether a subscriber's position still means the same entry of a kept log.
 //!
-//! A log that loses its tail gives the same numbers to other entries, but under a new id.
-//! Positions in the lost part are therefore never covered again.
+//! A log can lose its newest entries, for example when an operator restores a backup, and then
+//! gives their numbers to other entries. So each start of the station draws a random *run id* for
+//! the entries that it stores, and a position has both an id and a number. `RunIds` lists the first
+//! number of each id, and is stored with the log.
+//!
+//! A position in a lost part lies beyond the range of its id, or has an unknown id. Its resume
+//! therefore gives a gap, however far the log has grown since. So does a position whose id was
+//! forgotten, because the retention has removed its entries or the list has exceeded `MAX_IDS`.
 
 use alloc::vec::Vec;
 

@@ -1,9 +1,17 @@
 //! How a kept log gets the publications of each peer (WIRE.md section 9.12).
 //!
-//! The station reads the log of a peer that keeps the realm too. From any other peer it takes the
-//! feed. Its place in each log is stored in the same commit as the entries.
+//! If a peer keeps the realm too, the station subscribes to that peer's log. `Sources` holds the
+//! place in each such log, which is stored in the same commit as the entries. So the copy continues
+//! without a loss after a restart, a lost link or a failed commit. For any other peer, the station
+//! falls back to the *feed*, the stream that peers forward from memory.
 //!
-//! `listing` adds and removes peers, and `frames` handles what they send.
+//! Each peer has a *horizon*: everything that it admitted before that time is either in this log or
+//! covered by a *hole*, an entry that gives its readers a gap. A hole is added when the peer cannot
+//! supply something, stays away for longer than the retention, is removed before its log was read
+//! to the end, or changes between log and feed.
+//!
+//! A peer is *listed* while it belongs to the mesh, and *former* afterwards. `listing` adds and
+//! removes peers, `frames` handles what they send, and `rounds` tracks whether the copy is current.
 
 mod frames;
 mod listing;
@@ -26,7 +34,7 @@ use crate::{LinkId, NodeId, WallMs};
 
 /// The shortest outage of a peer that gives a hole, however short the retention is.
 const MIN_OUTAGE: Duration = Duration::from_secs(120);
-/// The time after the start in which a program can add the peers of the last run again.
+/// After a restart, a stored peer counts as removed unless the program adds it within this time.
 const RELIST_WITHIN: Duration = Duration::from_secs(5);
 
 /// The `since` of a first request. Unlike 0, it makes the peer report what it has removed.
@@ -119,16 +127,18 @@ impl Holes {
 
 #[derive(Debug)]
 pub(in crate::station) struct Sources {
-    /// The listed peers, those of the last run, and the former ones whose entries the log has.
+    /// The listed peers, those from before the restart, and former ones whose entries the log has.
     peers: BTreeMap<NodeId, Peer>,
     /// What the store has.
     committed: BTreeMap<NodeId, Source>,
+    /// What the commit in flight stores, if that differs from `committed`.
     in_flight: Option<BTreeMap<NodeId, Source>>,
     /// Whether a change must be stored even if no entry follows.
     is_dirty: bool,
+    /// How long a peer may stay away before the log gets a hole.
     outage: Duration,
     pub(super) holes: Holes,
-    /// When the peers of the last run count as removed, unless they are listed again.
+    /// When the peers from before the restart count as removed, unless they are listed again.
     relist_until: Option<Instant>,
     round: u64,
     /// Whether the round or a peer's rounds have changed since `poll_rounds`.
@@ -196,7 +206,9 @@ impl Sources {
         }
     }
 
-    /// The round that the peers must answer for a new cursor. `None` if it is not told of them.
+    /// The round that the peers must answer for a new cursor. `None` if the cursor gets no
+    /// `outstanding` frames. A request for stored history begins a new round, while any answer
+    /// suffices for other cursors.
     pub(super) fn round_for(&mut self, cursor: &Cursor) -> Option<u64> {
         let gets_outstanding = cursor.support.peer_logs && !cursor.support.is_peer;
         gets_outstanding.then(|| match cursor.pacing.and_then(|pacing| pacing.history) {
@@ -388,7 +400,7 @@ impl Sources {
     }
 
     /// When a peer that may keep the realm has been away for longer than its log reaches back, or
-    /// when the peers of the last run count as removed.
+    /// when the peers from before the restart count as removed.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let peers = self.peers.values();
         let overdue = peers.filter_map(|peer| peer.overdue_at(self.outage)).min();

@@ -1,4 +1,15 @@
 //! Decides where a subscription starts in a kept log (WIRE.md sections 9.10 and 9.11).
+//!
+//! `Start` holds a request until it can be answered. `locate` says whether the store must first
+//! find a time or count the missed publications, and `finish` returns the answer and the reader's
+//! first place. Both work out the plan again, because the retention can remove entries while the
+//! request waits.
+//!
+//! A resume succeeds only if its position belongs to this log and nothing after it was removed.
+//! Otherwise the outcome is `expired`, which the subscriber reports as a gap. A subscription with
+//! credit (`pacing`) then gets what the log still has, and any other starts at the end. If the
+//! retention has removed entries since the time at which a requested history starts, that history
+//! begins with a `skipped`.
 
 use super::reader::{Beginning, View, removed};
 use super::sources::EVERYTHING;
@@ -18,7 +29,7 @@ pub(super) struct Start {
     pacing: Option<Pacing>,
     /// Whether the link understands the run ids of earlier starts.
     knows_run_ids: bool,
-    /// The round that the peers must answer, if the subscriber is told of outstanding ones.
+    /// The round that the peers must answer, if the subscriber gets `outstanding` frames.
     pub(super) round: Option<u64>,
 }
 

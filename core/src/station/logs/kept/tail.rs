@@ -1,4 +1,10 @@
 //! The newest entries of a kept log. Subscribers that keep up read them without the disk.
+//!
+//! `KeptLog` pushes each entry after its commit, so the numbers are consecutive and a lookup is an
+//! index. The tail stays near `IDLE_BYTES` while all readers keep up, and grows up to its budget
+//! for one that lags. Beyond the budget, it drops its oldest entries, but never the one just
+//! pushed. That loses nothing, because a reader that misses an entry here fetches it from the
+//! store.
 
 use alloc::collections::VecDeque;
 

@@ -1,7 +1,13 @@
 //! Reads the tallies of a kept log beside the topics of a filter.
 //!
-//! A store takes one filter for each read. So a reader fetches a page of tallies first, and merges
-//! those into the pages of its own filter, until it has passed them.
+//! A *tally* is a publisher's signed list of what it has sent, and has a topic of its own. A
+//! subscriber that asks for tallies needs them in log order among its other entries, but a store
+//! takes one filter for each read. So a reader fetches a page of tallies first, and merges those
+//! into the pages of its own filter, until it has passed them.
+//!
+//! If either page is damaged, the reader fetches that range again without a filter, so that it
+//! reports the loss at the right place. It also reads once without a filter after it had to free
+//! its pages.
 
 use alloc::collections::VecDeque;
 
@@ -60,8 +66,9 @@ impl Tallies {
         Some(page)
     }
 
-    /// Frees the tallies of a reader that continues after the number `after`. Memory is short, so
-    /// they might not last for two reads again. The next read therefore gives a page by itself.
+    /// Frees the tallies of a reader that continues after the number `after`. While memory is
+    /// short, they could be freed between the two reads every time, and the reader would never
+    /// advance. Its next read is therefore unfiltered, and needs no second one.
     pub(super) fn release(&mut self, after: u64) {
         *self = Self {
             unfiltered_until: after + 1,

@@ -1,8 +1,16 @@
 //! Relates the stored times of a log, which never fall, to a wall clock that can jump.
 //!
+//! The store finds and removes entries by their stored times, so those must stay in order.
+//! `Timeline` supplies the time for each new entry, and `Times`, which is stored with the log,
+//! converts in both directions. A time *counts* once the `SettledClock` trusts it.
+//!
 //! An entry that is stored while the clock is far ahead leaves the stored time in the future. When
 //! the clock has returned, a *fold* says that those entries count as stored at its return. Later
 //! entries are stored with that difference added, so they expire on time.
+//!
+//! If the clock goes back, the stored times do not follow it. A *setback* then records the clock's
+//! earliest reading, so that readers do not claim to have sent everything up to a later time. After
+//! `MAX_FOLDS` folds, entries expire late rather than early.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,12 @@
 //! Reads a realm's history out of a store, and writes one into a new store, without a station.
+//!
+//! Backups and uploads use this to move a history between a kept log and a backbone, as a series of
+//! `Piece`s. The caller does the I/O: it carries out the reads of a `LogReader`, or the commits of
+//! a `LogWriter`. The publications keep their order and their times, but get new numbers.
+//!
+//! Damage does not stop a transfer. An entry that cannot be read or parsed becomes a *hole*, so the
+//! readers of the new log get a gap there. The new log also records up to which time the old one
+//! had removed entries.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;

@@ -1,10 +1,15 @@
 //! Limits the room of the last values that a store keeps beyond its log.
 //!
+//! A topic's *last value* is its newest publication. For the configured filters, the store keeps it
+//! after the retention has removed its entry, unless the publisher has given it a time to live.
+//!
 //! No retention ever removes such a value, so the station must refuse it before it is stored. The
 //! quota therefore counts a value from its admission on, and not only once the log has removed it.
 //! Only the store knows whether an entry replaces its topic's value. Until the commit says so, the
 //! topic counts with the larger of the two. At the limit, the station refuses new topics of its own
-//! nodes, but it still takes replacements, clearings and whatever its peers have accepted.
+//! nodes, but it still takes replacements, clearings and all that its peers have accepted.
+//!
+//! A refused publisher gets `not_stored`. The operator gets a warning before the limit is reached.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;

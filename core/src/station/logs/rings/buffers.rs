@@ -2,6 +2,10 @@
 //!
 //! Allocators keep a heap per thread. Without reuse, a full ring would grow again in the heap of
 //! every thread that appends to it.
+//!
+//! `Rings` therefore hands back the entry that an append has evicted, and the next entry takes over
+//! its buffer. There is at most one such spare. If a link still shares it, or if its size differs
+//! too much, the next entry gets a new allocation instead.
 
 use alloc::vec::Vec;
 
@@ -13,7 +17,8 @@ use crate::wire::{Via, event_rest};
 const MAX_SPARE: usize = 64 * 1024;
 
 /// glibc extends a thread's heap by no more than it is asked for, with a system call for each page.
-/// After this many new bytes, one entry therefore starts at this size and returns the rest.
+/// So after this many new bytes, one entry allocates this size and then shrinks to fit. The
+/// following entries use the part that it has freed.
 const HEAP_STEP: usize = 60 * 1024;
 
 #[derive(Debug, Default)]

@@ -1,4 +1,14 @@
-//! The rings as a [`Log`]: how a cursor starts in them, reads them and leaves them.
+//! The rings in memory as a [`Log`]: how a subscription, or *cursor*, starts in them, reads them
+//! and leaves them.
+//!
+//! `attach` accepts a resume only if the rings still have every matching publication after its
+//! position. Otherwise the outcome is `expired`, which the subscriber reports as a gap. A cursor
+//! with credit then gets what is left, and any other starts at the end. Each call of `write` sends
+//! a due `progress`, or events from the topic with the lowest unread offset, or a `skipped` if that
+//! topic's next entry cannot be sent.
+//!
+//! A filter's *recording* is the range of offsets during which the station has kept its topics. In
+//! a mesh, the *horizon* is the time up to which the publications of all peers have arrived.
 
 use super::Rings;
 use super::reader::Reader;
@@ -12,8 +22,8 @@ use crate::station::types::{Attached, CursorId, Queue, RealmIndex};
 use crate::wire::{Pace, Position, ResumeOutcome};
 
 impl Log for Rings {
-    /// A complete replay needs a position of the current run that lies within the recording. No
-    /// matching publication after that position may be evicted, expired or unreadable.
+    /// A complete replay needs a position that has the station's current run id and lies within the
+    /// recording. No matching publication after it may be evicted, expired or unreadable.
     fn attach(
         &mut self,
         now: Now,

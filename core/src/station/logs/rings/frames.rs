@@ -3,6 +3,10 @@
 //! A *span* is the events from one position. Subscriptions at that position receive the same frames
 //! except for their id. Copying a span and patching the ids costs less than half as much as
 //! encoding each event. The second subscription that reads a span caches it for the following ones.
+//!
+//! The cache holds `CACHED` spans, and replaces the oldest. A subscription uses a span only if it
+//! may receive all of it: nothing in it is evicted, expired or too long, and it fits the credit and
+//! the output. Otherwise the events are encoded one by one, so a miss costs only time.
 
 use core::ops::Range;
 
@@ -118,6 +122,7 @@ impl FrameCache {
         out: &mut Output<'_>,
     ) -> (u64, Option<u64>) {
         let (start, mut events) = (&cursor.start, 0);
+        // If the link supports it, batch-signed entries share one frame, called a run.
         while out.has_runs
             && let Some(entry) = reader.entry(ring, out.now.wall, out.max_object)
             && entry.batch_signed

@@ -1,6 +1,14 @@
-//! The place of one cursor in all rings that its filter matches.
+//! The place of one subscription, or *cursor*, in all rings that its filter matches.
 //!
-//! A cursor reads its topics in the order of the realm's offsets.
+//! Each topic has its own ring, but a subscriber resumes from a single offset, which counts the
+//! publications of the whole realm. So the cursor must send its topics in the order of those
+//! offsets. `Reader` merges them: it holds the next offset of each topic that has unread entries,
+//! and `unread` returns the lowest. The position within a ring is in that topic's `TopicLog`, at
+//! the index called *slot*. An evicted entry stays listed here, so the cursor still visits its ring
+//! and reports the loss.
+//!
+//! For a subscriber that always uses credit (is *always paced*), `Reader` also records when it last
+//! read. Flow control decides from that how long publishers wait for it.
 
 use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;
@@ -26,10 +34,10 @@ pub(super) struct Reader {
     pub(super) waiting: bool,
     /// The subscriber's last sign of reading. `None` unless it is always paced.
     pub(super) read_at: Option<Instant>,
-    /// Whether the operator has been told of the silence since `read_at`.
+    /// Whether the station has reported the silence since `read_at` to the operator.
     pub(super) is_reported: bool,
-    /// The subscriber has all its events once it has received this many bytes on its link. The
-    /// first report after a sign of reading sets it.
+    /// The subscriber has all its events once it has received this many bytes on its link.
+    /// `mark_active` clears this, and the next `Rings::mark_receiving` sets it.
     pub(super) events_end: Option<u64>,
     /// The reader slot in each topic, sorted by topic.
     slots: Vec<(TopicId, u32)>,

@@ -1,5 +1,14 @@
 //! The ring of one topic, and the position of each reader in it.
 //!
+//! A `TopicLog` evicts only its oldest entry, when that has expired or room is needed. So the
+//! entries stay contiguous, and a reader that has fallen out of the ring knows exactly how many it
+//! has lost. `skip` moves such a reader on, and returns the count and the window of time for its
+//! `skipped` frame. It also passes entries that are expired, too long or unreadable for that
+//! reader.
+//!
+//! The ring itself never waits for a reader. It tracks the slowest *live* one, so that flow control
+//! can pause publishers before a loss, and the status can warn the operator.
+//!
 //! A *position* counts the publications of this topic. An *offset* counts those of the whole realm.
 //! Ages use both clocks, because the monotonic clock can stop during a suspension.
 
@@ -77,8 +86,8 @@ pub(super) struct ReaderPosition {
     pub(super) cursor: CursorId,
     /// The next position to read.
     pub(super) next: u64,
-    /// Whether the reader has ever caught up, or is always paced. Only live readers slow publishers
-    /// down, so another replay delays nobody.
+    /// Whether the reader has ever caught up, or always uses credit. Only live readers slow
+    /// publishers down, so the replay of any other reader delays nobody.
     pub(super) live: bool,
     /// Whether the reader cannot verify batch-signed entries.
     pub(super) needs_single: bool,

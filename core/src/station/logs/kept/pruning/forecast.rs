@@ -2,6 +2,11 @@
 //!
 //! The forecast measures the log's growth in consecutive windows. It takes the lower rate of the
 //! last two, so that a single import or backlog causes no warning.
+//!
+//! `Pruning` passes it the log's extent after each commit. If the estimate exceeds the size limit,
+//! the operator gets the warning `log_too_small`, at most once in `WARN_EVERY`. A window with less
+//! than `MIN_GROWTH` gives no estimate. The forecast only advises, and never removes or refuses
+//! anything.
 
 use crate::base::time::{Duration, Instant};
 use crate::store::{Extent, Retention};

@@ -1,4 +1,13 @@
 //! Moves the station's place in a peer's log with each frame of that log.
+//!
+//! A station copies a kept realm by subscribing to it at a peer, and the coordinator passes the
+//! frames of that subscription here. The place is a position, and a *floor*: the time up to which
+//! the peer has sent everything. An event moves the position only in `finish_event`, after the
+//! coordinator has tried to admit its publication.
+//!
+//! A failed resume, a `skipped` or a lost publication leaves a *hole*, which the readers of this
+//! log get as a gap. If the peer refuses for another reason than `draining`, the station falls back
+//! to the peer's live feed. An unexpected frame, or an offset that does not rise, is a `LinkError`.
 
 use super::{Peer, Sources};
 use crate::api::error::LinkError;
@@ -30,6 +39,7 @@ impl Sources {
         let peer = self.peers.get_mut(&id).ok_or(LinkError::UnexpectedFrame)?;
         let since = peer.source.complete_until();
         let Source { horizon, way, .. } = &mut peer.source;
+        // `absent_since` is `Some` until the peer has answered with `subscribed`.
         match (*frame, peer.absent_since, &mut *way) {
             (Frame::Refused(refused), ..) => {
                 peer.end_request(now.mono);

@@ -1,4 +1,10 @@
-//! Adds and removes peers, and decides whether a removal leaves a hole.
+//! Adds and removes the peers from which a kept log copies.
+//!
+//! A removed peer may have publications that this station never got. The log then stores a *hole*,
+//! which gives its readers a gap. Two things prove that nothing is missing: the peer has recently
+//! sent `log_end`, or it has answered the last request for the rest of its log, the *round* that
+//! `begin_removal` starts. A removed peer is remembered as *former*, so that the copy can continue
+//! at the same place if it is added again.
 
 use super::rounds::ALL;
 use super::{Peer, Sources};

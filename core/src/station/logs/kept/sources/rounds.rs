@@ -2,6 +2,12 @@
 //!
 //! Each request for history begins a *round*. A peer answers it with `replayed`, after everything
 //! that it had stored by then. The answer counts once the entries before it are committed here.
+//!
+//! Until then the peer is *outstanding*, which keeps a subscriber from taking an incomplete history
+//! for the whole. A round passes through the fields `asked`, `answered`, `committing` and `stored`.
+//! An answer covers all earlier rounds, so the rounds that begin during one request share the next
+//! `log_sync`. There is no timeout here. If the link ends, `Sources` resets this state, and the
+//! peer is outstanding again.
 
 /// The round that stands for all later ones.
 pub(super) const ALL: u64 = u64::MAX;
@@ -35,7 +41,8 @@ impl Rounds {
         is_due
     }
 
-    /// A removed peer has answered everything, as soon as its removal is committed.
+    /// Nobody waits for a removed peer once its removal is committed. If the removal leaves a hole,
+    /// the peer is outstanding for every round until then.
     pub(super) fn handle_removed(&mut self, is_complete: bool) {
         *self = Self {
             answered: ALL,
