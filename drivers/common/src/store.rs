@@ -1,4 +1,9 @@
 //! The databases: a station's kept logs and records, and a node's outbox.
+//!
+//! The core decides what to store, and these modules do the blocking I/O for it. `log_store` and
+//! `outbox_store` share the checksummed tables of `sqlite`, while `record_store` uses redb.
+//! `store_threads` runs the logs beside a station. `data` backs up and checks a station's folder,
+//! and asks a running station for its copies through `handover`.
 
 #[cfg(feature = "data")]
 pub mod data;

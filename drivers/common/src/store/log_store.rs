@@ -1,5 +1,12 @@
 //! Keeps the log of one realm in an SQLite database.
 //!
+//! `LogStore` carries out a station's requests for a kept realm: it commits entries, locates the
+//! start of a replay, and reads pages. It also tracks each topic's newest entry, its *last value*.
+//! A commit is one transaction. If it fails, the store logs the cause, answers that nothing was
+//! stored, and still tries to apply the retention, which may free the disk. Further commits fail
+//! until the spare file fits again or, after damage, until the store is reopened. Reads continue
+//! meanwhile.
+//!
 //! # Format version 3
 //!
 //! The file is `REALM.sqlite`, where `REALM` is the realm's id in hex. It has pages of 4096 bytes,

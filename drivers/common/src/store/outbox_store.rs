@@ -1,5 +1,12 @@
 //! Keeps a node's outbox in an SQLite database, which several processes share.
 //!
+//! An outbox holds a publisher's facts on disk, in one queue for each topic, until a station
+//! accepts them. `OutboxStore` is one connection to it. Any process can append, and one of them
+//! sends. Each write takes the write lock, and first recovers the facts that another writer has
+//! left uncommitted in the journal. A call that cannot get the lock in time fails with
+//! `Cause::InUse`. A full outbox refuses new facts, while a spare file keeps enough room to send
+//! the waiting ones.
+//!
 //! # Format version 2
 //!
 //! A fact changes eight pages on its way through the outbox, so a page has only 1,024 bytes.

@@ -1,4 +1,12 @@
 //! Keeps a station's records in a redb database.
+//!
+//! A *record* is a signed statement about membership, and a *tombstone* revokes one. The station
+//! holds them all in memory, and this store lets them survive a restart. `open` loads and verifies
+//! every record. It fails on damage that redb cannot repair, because starting with an empty store
+//! would forget the revocations.
+//!
+//! Each batch of changes is one transaction. If it fails, the store logs the cause, shows it in
+//! `RecordStoreHealth`, and opens the database again for the next write.
 
 #[cfg(feature = "data")]
 pub(super) mod check;

@@ -1,4 +1,9 @@
 //! A backup's side of a [handover](crate::store::handover): the request, and the wait for the copy.
+//!
+//! A running station must copy its own store. `send` asks for that by creating a locked file, and
+//! `wait` polls for the result. Only one backup can ask at a time, but it replaces the request of
+//! one that has died. The backup fails if the station reports an error, does not begin within
+//! `ANSWER_TIMEOUT`, makes no progress for `STALL_TIMEOUT`, or runs short of disk space.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};

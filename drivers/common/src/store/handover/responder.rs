@@ -1,4 +1,13 @@
-//! The station's side: a thread that waits for requests, and has the store copied for each.
+//! The station's side of a backup: a thread that waits for requests, and has a store copied for
+//! each.
+//!
+//! Another process cannot safely copy a store that is being written, so a backup asks for a copy
+//! through files, as `handover.rs` describes. The thread looks for a request every `POLL_INTERVAL`,
+//! and serves one at a time. It ignores a request that no process holds, or whose id is invalid.
+//!
+//! A copy gets its final name only when it is complete. If it fails, the thread logs the cause, and
+//! leaves it in a file for the backup. It deletes its files when the backup withdraws the request
+//! or the store closes.
 
 use std::fs::{self, File};
 use std::io::{self, Read};
@@ -44,7 +53,7 @@ impl Responder {
         let is_stopping = Arc::new(AtomicBool::new(false));
         let stop = Arc::clone(&is_stopping);
         let run = move || {
-            // A killed run may have left a large file.
+            // A station that was killed may have left a large file.
             paths.remove_copies();
             while !stop.load(Ordering::Relaxed) {
                 match Job::find(&paths, &stop) {

@@ -2,6 +2,11 @@
 //!
 //! Planning does all the reading. SQLite would refuse further writes in a transaction that has read
 //! a damaged page.
+//!
+//! A `Plan` lists the writes for a log's new entries, its removals and its indexes, each with a
+//! `Need`. If damage stops a write that is not required, the transaction is repeated without it, so
+//! a damaged index does not stop publishers. Any other failure rolls everything back, and fails the
+//! commit.
 
 use bytes::Bytes;
 use tidings::store::Commit;

@@ -1,4 +1,8 @@
-//! A walk over the entries that omits no number.
+//! Walks over the entries of a log without omitting a number.
+//!
+//! Entries are numbered consecutively, but a damaged page can hide rows from an SQLite scan without
+//! an error. `walk` therefore visits every number in its range, and passes `None` for an entry that
+//! it cannot find. Its callers add up the *work* of each step, to limit the time of one request.
 
 use std::ops::{ControlFlow, RangeInclusive};
 

@@ -1,7 +1,13 @@
 //! The changes of last values that the buckets and the marks on disk may still lack.
 //!
+//! A topic's *last value* is its newest entry. The *buckets* find it by topic, and the *marks* by
+//! number.
+//!
 //! Appending a change is much cheaper than rewriting the rows that it concerns. The most recent
 //! changes share the page of the metadata, which every commit writes anyway.
+//!
+//! `replay` returns the changes when the store loads its last values. The rows cover consecutive
+//! ranges of entries, so it notices a damaged or missing row, and reports that range as lost.
 
 use std::ops::RangeInclusive;
 

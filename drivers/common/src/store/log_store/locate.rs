@@ -1,4 +1,9 @@
 //! Finds the start of a replay, and counts its publications.
+//!
+//! A station needs both before it answers a subscription that resumes or asks for history. Stored
+//! times never fall, so a bisection finds the start. Where damage hides a time, it starts too early
+//! rather than too late. The count is exact up to `Located::until`, but may end before the log
+//! does: after `MAX_WORK`, at damage, or when the disk fails.
 
 use std::ops::ControlFlow;
 

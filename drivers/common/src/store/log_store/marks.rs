@@ -1,4 +1,9 @@
-//! The marks that say which entries are last values.
+//! One bit for each entry of a log, which says whether it is the last value of its topic.
+//!
+//! These *marks* let a read of last values skip all other entries. A row holds the marks of `BLOCK`
+//! entries. A changed block stays in memory until `write`, and the journal protects its changes
+//! meanwhile. If a row is missing or invalid, its block starts empty and stays flagged as damaged,
+//! so that a read reports damage instead of silently omitting values.
 
 use std::collections::btree_map::{BTreeMap, Entry};
 

@@ -1,4 +1,9 @@
 //! Chooses the entries that a commit removes.
+//!
+//! A log removes its oldest entries while they are older than the commit's `remove_before`, or
+//! while it would exceed `max_bytes`. Publishers wait for the commit, so it limits this work and
+//! leaves the rest to later commits. That limit applies only once it has freed twice as much as it
+//! appends, so the removals keep up.
 
 use std::ops::ControlFlow;
 

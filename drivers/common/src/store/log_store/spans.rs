@@ -1,4 +1,9 @@
 //! The index from topics to numbers, with one row for each span of entries.
+//!
+//! A *span* is a range of consecutive entries of a log. The commit that fills one writes its row,
+//! which lists the entries of each topic, so that a filtered read can skip the others. The newest
+//! entries have no row yet, and a span with a damaged entry never gets one. Without a readable row,
+//! `select` returns `None` and the caller walks the entries, which costs only time.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

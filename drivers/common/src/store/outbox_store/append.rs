@@ -1,4 +1,9 @@
 //! Stores a fact within the outbox's limits, by itself or as part of a burst.
+//!
+//! A fact normally has a transaction of its own. Facts that follow each other within `BURST_GAP`
+//! can share one, called a *burst*. Each of them also goes into the journal file, so that it
+//! survives if the process dies before the commit. At the outbox's size limit, or on a nearly full
+//! disk, the result is `Appended::Full` with advice for the user. No waiting fact is evicted.
 
 use std::time::{Duration, Instant};
 

@@ -1,4 +1,9 @@
 //! Keeps the [`Book`] of each realm in step with the facts that leave the outbox.
+//!
+//! A book collects the sequence numbers for the next *tally*, the publisher's signed list of what
+//! it has sent. `Books` loads the books within a transaction, and `finish` writes the changed ones,
+//! so a fact's removal and its entry in the book are committed together. If damage hides a fact's
+//! number, the book records an unknown fact on that topic.
 
 use std::ops::Range as Indices;
 

@@ -1,4 +1,9 @@
 //! The rows that say which facts exist: the totals, the queues, and which of those are busy.
+//!
+//! An outbox has one queue for each topic, which is *busy* while facts wait in it. These rows must
+//! agree with each other, so a transaction that removes facts collects its updates in `Changes`,
+//! and writes them together. The store relies on them to notice a missing fact. If one of them is
+//! unreadable itself, the call fails as damaged.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

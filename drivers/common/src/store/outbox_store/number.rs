@@ -1,4 +1,10 @@
 //! Gives a fact its queue and its number, within a transaction.
+//!
+//! An outbox has one queue for each topic, and numbers its facts from 1 within an *epoch*. A number
+//! must never be used twice, even if the folder was restored from a copy. So a queue needs a higher
+//! epoch in each *run* of the outbox, which lasts while any process has it open. The caller
+//! supplies that epoch after `NeedsEpoch`. With `MAX_QUEUES` queues, a new topic takes over an
+//! empty one, or is refused if there is none.
 
 use bytes::BufMut;
 use tidings::outbox::{Fact, QueueId};

@@ -1,4 +1,9 @@
 //! Carries out the requests of the core's `Sender`.
+//!
+//! The `Sender` drains an outbox without doing I/O. It asks the store to `find` a queue with
+//! waiting facts, to `load` them, and to `commit` its progress: new signatures, and the facts to
+//! remove or set aside. One damaged row must not strand the others. So a damaged fact loads as
+//! `None`, and a commit that meets damage is repeated in ways that avoid the damaged pages.
 
 use std::ops::ControlFlow;
 

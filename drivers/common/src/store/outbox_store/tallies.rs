@@ -1,4 +1,9 @@
 //! Turns tallies on, and stores those that are due.
+//!
+//! A *tally* is a publisher's signed list of what it has sent, from which readers can prove that
+//! they lack nothing. The core's `Book` of each realm decides when one is due, and what it says.
+//! This file shows the book what still waits in the outbox, and queues its tallies like facts, in
+//! the same transaction as the changed book.
 
 use tidings::outbox::{Fact, Queue};
 use tidings::tally::{self, Occasion};

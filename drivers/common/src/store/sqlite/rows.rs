@@ -1,4 +1,9 @@
-//! Tables of checksummed rows.
+//! Tables of checksummed rows, through which logs and outboxes use SQLite.
+//!
+//! SQLite does not notice a changed value. So each table maps an integer key to a body with a CRC,
+//! which also covers the table's tag and the key. `Rows` returns only rows whose CRC is right.
+//! Damage therefore looks like a missing row, and the caller must know which rows have to exist. A
+//! disk that fails a read gives an error instead, because the row may be readable later.
 
 use std::cell::{Cell, OnceCell};
 use std::fmt;
@@ -273,7 +278,7 @@ impl Rows {
     }
 
     pub(crate) fn page_bytes(&self) -> rusqlite::Result<u64> {
-        // SQLite compiles this statement anew each time, and the size is fixed once a file exists.
+        // SQLite compiles this statement each time, and the size is fixed once a file exists.
         let bytes = match self.page_bytes.get() {
             Some(bytes) => *bytes,
             None => self.pragma("PRAGMA page_size")?,

@@ -1,4 +1,9 @@
 //! A file that reserves disk space, because SQLite cannot delete rows on a full disk.
+//!
+//! When a commit fails for another reason than damage, a log's store deletes this file, so that its
+//! retention can still remove entries. It then stores no new entries until `restore` succeeds. That
+//! needs much more room than the file itself, so a nearly full disk does not make the log alternate
+//! between failing and recovering.
 
 use std::fs::{self, File};
 use std::io::{self, Write};

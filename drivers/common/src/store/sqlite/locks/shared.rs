@@ -1,4 +1,9 @@
-//! The lasting locks of a database that several processes have open.
+//! Keeps the locks of a database that several processes have open, such as an outbox.
+//!
+//! A process loses SQLite's own locks when it closes any descriptor of the file (see `locks.rs`).
+//! `SharedLock` locks the same bytes in a way that survives this. It counts this process's
+//! connections to each database, and unlocks when the last one is released. On a system without
+//! such locks it does nothing.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
