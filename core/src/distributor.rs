@@ -6,6 +6,12 @@
 //! [pass](crate::pass), it checks the inviter.
 //!
 //! It draws each key at random, unless it has a [`DistributorSecret`] to derive the keys from.
+//!
+//! A *pull* is a member's call for keys, and takes two steps. The distributor first checks the
+//! grant, which needs no lookup. Its client then looks up the membership, and the distributor
+//! selects the keys. If the driver stores the keys, an answer waits until its random keys are
+//! stored, so that a restart loses no key that has sealed a fact. A refused member gets the reason,
+//! and [`DistributorStatus`] counts the pulls by their outcome.
 
 mod authority;
 mod config;
@@ -139,6 +145,7 @@ pub(crate) struct Distributor {
     derived: DerivedKeys,
     /// Whether the run that stored the keys had a secret.
     had_secret: bool,
+    /// Whether the last sweep spared expired keys because the wall clock may be wrong.
     are_keys_held: bool,
     /// `None` if the keys exist only in memory.
     storage: Option<Storage>,
@@ -189,7 +196,8 @@ impl Distributor {
             self.had_secret = true;
             self.derived.restore(now, notes);
         }
-        // Only a stated time shortens that of the snapshot.
+        // The snapshot says how long keys are kept. Only an explicit setting overrides that, so
+        // that a start without the setting erases no history.
         if let Some(time) = self.config.keep_keys {
             self.keys.keep_for(time);
         }
@@ -316,8 +324,9 @@ impl Distributor {
         }
     }
 
-    /// Completes a pull. Returns the encoded answer, or the text of the refusal. Without either,
-    /// the answer waits for the store.
+    /// Completes a pull after the lookup of its membership. Returns the encoded answer, or the text
+    /// of the refusal. `Ok(None)` means that the answer waits until its keys are stored, and
+    /// `handle_stored` returns it then.
     pub(crate) fn handle_membership(
         &mut self,
         now: Now,
@@ -356,7 +365,8 @@ impl Distributor {
         Ok(answer)
     }
 
-    /// `found` has the inviter's term and member record, if both exist.
+    /// Selects the keys for the holder of a pass. `found` has the inviter's term and member record,
+    /// if both exist.
     fn periods_of_holder(
         &mut self,
         now: Now,
@@ -367,7 +377,8 @@ impl Distributor {
         let inviter = match found {
             _ if self.config.removed.contains(&pass.inviter()) => None,
             [term, member] => pass.authority(now.wall, term, member),
-            // The lookup yields a member record alone also if that of the term has failed.
+            // The lookup also returns a member record alone if the request for the term has failed,
+            // so this does not prove that there is no term.
             [only] if only.term().is_none() => return Err(UnopenedReason::MembershipUnknown),
             _ => None,
         };
@@ -386,7 +397,8 @@ impl Distributor {
         Ok(periods)
     }
 
-    /// With a secret, no further random key is drawn. The earlier ones still open.
+    /// Selects the keys that a pull asks for. With a secret, the current key is always derived, but
+    /// a pull by id still finds the random keys from before the secret.
     fn periods(
         &mut self,
         now: Now,

@@ -1,8 +1,16 @@
 //! A member's keys for one sealed group (WIRE.md section 6.2).
 //!
-//! The keyring selects keys, schedules requests to the key distributor and wipes expired keys. A
-//! key expires as soon as either clock reaches its end. Pending requests never delay the use of a
+//! A group's key changes regularly. Each key belongs to a *period*, whose id a sealed publication
+//! names, and each publisher encrypts with a *subkey* that is derived from it. The keyring selects
+//! keys, schedules requests to the key distributor and wipes expired keys. Its owner takes the
+//! requests from `poll_ask`, and reports each result with `handle_keys` or `handle_refusal`.
+//!
+//! A key expires as soon as either clock reaches its end. Pending requests never delay the use of a
 //! key already held. The seal policy can only become stricter.
+//!
+//! A request fails if it is refused, gets an invalid answer or reaches its deadline. The keyring
+//! repeats a request for the current key after a backoff. Meanwhile, `lookup` and `sealing` return
+//! the reason for a missing key, which the owner reports.
 
 mod answer;
 mod codec;
@@ -402,7 +410,8 @@ where
                 self.refresh.complete(rotation_ms);
                 self.refresh.schedule(now, self.periods.newest());
             }
-            // No quota would stop history from asking again for a key that finds no room.
+            // Requests for history have no quota. If their keys do not fit, they could repeat
+            // without end, so the request is recorded as a lasting refusal.
             KeySelector::One(_)
                 if published_at.is_some() && self.stats.evicted > evicted_before =>
             {

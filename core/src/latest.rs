@@ -43,8 +43,8 @@ pub enum Status {
     Loading,
     /// The view has the station's last values, and gets each new one.
     Live,
-    /// The node has no link to a station, or its station has been silent for 14 s. With a
-    /// [probe interval](crate::ClientConfig::probe_every) above 30 s, that interval applies instead.
+    /// The node has no link to a station, or its station has been silent for 14 s. With a [probe
+    /// interval](crate::ClientConfig::probe_every) above 30 s, that interval applies instead.
     Offline,
     /// The stations or the distributor refuse the node. The view keeps asking.
     Refused,

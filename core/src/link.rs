@@ -71,6 +71,7 @@ pub struct Link {
     nodes_only: bool,
     nonce: [u8; 32],
     state: State,
+    /// The deadline of the handshake, while that is in progress.
     deadline: Option<Instant>,
     frame_timeout: FrameTimeout,
     writes: WriteStall,
@@ -81,6 +82,8 @@ pub struct Link {
     outgoing: [Option<Outgoing>; 2],
 }
 
+/// The answering side passes through the first three states, and the dialling side through the next
+/// two. The hashes are those of the handshake frames so far, which the proofs sign.
 #[derive(Debug)]
 enum State {
     AwaitOpener,
@@ -584,7 +587,8 @@ impl Link {
         self.keepalive.every()
     }
 
-    /// It follows the configured interval, so that a peer cannot lengthen it.
+    /// How long output may wait without progress. This uses the configured probe interval and not
+    /// one adopted from the peer, so that a peer cannot lengthen the timeout.
     fn write_timeout(&self) -> Duration {
         self.settings
             .probe_every

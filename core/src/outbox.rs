@@ -5,6 +5,10 @@
 //! A fact gets its number when it is stored, and its seal and signature when it is sent. The store
 //! has one *queue* of *rows* for each topic. A driver appends the facts that [`admit`] returns, and
 //! runs a [`Sender`], which empties the queues through its [`Request`]s.
+//!
+//! The rows that a sender has in memory are its *window*. If a row's signature expires before the
+//! sender learns of an acceptance, the row is signed again under the same number. The two
+//! publications are *twins*. A row that can never be sent is *set aside*, outside its queue.
 
 mod cause;
 mod holds;

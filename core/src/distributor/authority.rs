@@ -1,4 +1,13 @@
 //! A distributor's right to act for its organisation, and the advertisement that proves it.
+//!
+//! Members find a distributor through its *advertisement*, a record that expires. In each
+//! *renewal*, the client looks up the organisation's delegation to this node, `handle_lookup` signs
+//! a new advertisement, and the client stores that at the stations. One renewal runs at a time.
+//!
+//! A successful lookup gives a *lease*, without which the distributor refuses every pull. A denial
+//! ends the lease at once. After any other failure, the lease lasts until its advertisement
+//! expires, so a short outage of the lookups does not end it. A failed renewal is repeated after
+//! `RETRY_AFTER`, and the distributor's status shows its reason as `NotReady`.
 
 use alloc::vec::Vec;
 
@@ -76,7 +85,8 @@ impl Authority {
         self.renew_at = self.renew_at.map(|at| at.min(now));
     }
 
-    /// Follows a failed lookup for a member. If all lookups fail, the next renewal shows that.
+    /// Brings the next renewal forward after the lookup of a member has failed. If all lookups
+    /// fail, that renewal fails too, and the status then shows it.
     pub(super) fn check_soon(&mut self, now: Instant) {
         self.renew_at = self
             .renew_at
@@ -107,8 +117,9 @@ impl Authority {
         self.renew_soon(now);
     }
 
-    /// Takes a version above that of `node` among the held advertisements. A clock that was ahead
-    /// has left such a one, and no later time would supersede it for long.
+    /// Raises the version above that of this node's advertisement among those that stations hold.
+    /// Versions start from the wall clock, so an earlier run whose clock was ahead can have left
+    /// one that this run would not supersede.
     pub(crate) fn outrank(&mut self, now: Instant, node: NodeId, held: &[Record]) {
         if let Some(own) = held.iter().find(|record| record.signer_node() == node)
             && self.version <= Some(own.version())

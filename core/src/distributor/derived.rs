@@ -2,6 +2,11 @@
 //!
 //! A secret yields the key of any time, so only the clock keeps future keys back. A clock that is
 //! ahead reveals keys that will really be used. This module limits how many, and notices it later.
+//!
+//! No period is handed out that begins more than a third of a rotation from now. A pull for a later
+//! one gets the temporary refusal `NoDistributor`, and one for a period that is too old gets
+//! `PeriodExpired`. The stored `ClockNotes` have the latest time at which a key was served. If the
+//! clock falls a third of a rotation behind it, the status shows `clock_fell_back`.
 
 use alloc::vec::Vec;
 
@@ -87,7 +92,8 @@ impl DerivedKeys {
         self.notice_rekey();
     }
 
-    /// No clock has revealed the keys of a new secret.
+    /// Clears the notes on served keys if the first secret has changed, because an earlier error of
+    /// the clock has revealed no key of the new secret.
     fn notice_rekey(&mut self) {
         if let Some(first) = self.secrets.first()
             && let secret = first.fingerprint(self.realm)
@@ -118,7 +124,7 @@ impl DerivedKeys {
         Some(periods)
     }
 
-    /// The first secret whose time has come. The last one needs no time, as nothing precedes it.
+    /// The secret that seals at `time`: the first whose `seals_from` has come, or else the last.
     fn sealing(&self, time: WallMs) -> Option<&DistributorSecret> {
         let due = self.secrets.iter().find(|secret| secret.may_seal(time));
         due.or_else(|| self.secrets.last())
@@ -144,7 +150,8 @@ impl DerivedKeys {
         if is_restricted && !access.has_realm_grant {
             return Err(UnopenedReason::NotAuthorized);
         }
-        // Members would remember `unknown_period` until long after this period.
+        // The period is still in the future. The refusal must be a temporary one, because members
+        // would cache `unknown_period` until after they need the key.
         if secret.start(number) > horizon(now, secret) {
             return Err(UnopenedReason::NoDistributor);
         }
@@ -170,7 +177,7 @@ impl DerivedKeys {
             return;
         };
         let has_fallen_back = self.has_clock_fallen_back(now);
-        // Once in each third of a rotation, so that a restart loses little of this time.
+        // Store `served_at` once in each third of a rotation, which saves a write for each pull.
         let third = |time: WallMs| time.as_millis() / (first.rotation_ms / 3);
         let is_news = has_fallen_back != self.notes.has_fallen_back
             || third(now.wall) > third(self.notes.served_at);

@@ -1,4 +1,15 @@
-//! The random keys of a distributor's groups.
+//! Creates, rotates and wipes the random keys of a distributor that has no secret to derive them.
+//!
+//! Each group has a series of *periods* with one key each. Groups and periods are created only when
+//! a member asks for the current key. From the last third of a period on, the answer also has the
+//! next one. After its period, a key is served for `OPENS_MS`, or for `keep_ms` as history.
+//!
+//! A key is refused as soon as either clock says that it has expired. But wiping cannot be undone,
+//! so `sweep` follows a `SettledClock`, which does not trust a jump of the wall clock at once.
+//!
+//! A new group is refused if `max_groups` are in use, or if its member has created a quarter of
+//! that number. Beyond `MAX_PERIODS`, the largest groups lose their oldest keys early, and the
+//! distributor reports `NearLimit`.
 
 mod snapshot;
 

@@ -1,4 +1,11 @@
-//! Defers answers until the driver has stored their keys.
+//! Defers a distributor's answers until the driver has stored their keys.
+//!
+//! A random key that was handed out and then lost in a crash would leave facts that other members
+//! cannot decrypt. So each change of the keys raises a *revision*, and an answer waits here until
+//! the driver confirms a `KeySnapshot` with at least the revision of its keys.
+//!
+//! If the driver stores nothing, the answers stay. Beyond `MAX_DEFERRED` of them, the distributor
+//! refuses the pulls that would have to wait, with `NoDistributor`.
 
 use alloc::vec::Vec;
 use core::fmt;

@@ -85,7 +85,8 @@ pub(super) fn write<'a>(
 
 /// Decodes a checkpoint of at most one station, and returns that station's position.
 ///
-/// `restore` receives each lane. Returns `None` if it does, or if the bytes are invalid.
+/// `restore` receives each lane. The result is `None` if `restore` fails or the bytes are invalid,
+/// and `Some(None)` for a valid checkpoint without a station.
 pub(super) fn read(
     bytes: &[u8],
     mut restore: impl FnMut(&SavedLane<'_>, WallMs) -> Option<()>,

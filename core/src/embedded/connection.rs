@@ -1,4 +1,12 @@
-//! The link to the station: dialling, the handshake, keepalive, pausing and closing.
+//! An embedded node's connection to its station: dialling, output, pausing and closing.
+//!
+//! A `Link` has the handshake and the keepalive of one transport. `Connection` outlives the links,
+//! and keeps the backoff, the request ids and the time in which the node has not read. Its output
+//! holds one frame, so a `pong` or a `goodbye` waits in a field until `flush` finds room.
+//!
+//! Errors and timeouts of the link are returned to the node, which calls `end`. The driver then
+//! gets `Event::Close`. Once it has reported the transport's end, `Event::Dial` follows after a
+//! backoff.
 
 use super::config::FOR_HISTORY;
 use super::framing::FrameWriter;
@@ -42,6 +50,7 @@ pub(super) struct Connection<'a> {
     uptime: Duration,
     /// Request ids continue across links, so that tickets never repeat.
     next_id: u64,
+    /// The first request id of the current link.
     first_id: u64,
     paused_since: Option<Instant>,
     paused_total: Duration,

@@ -1,4 +1,8 @@
-//! Buffers for one incoming and one outgoing frame.
+//! An embedded node's fixed buffers for one incoming and one outgoing frame.
+//!
+//! The transport may read and write in pieces of any size. The reader checks each length prefix
+//! before it takes the body, and a frame that would not fit ends the link. The writer takes no
+//! further frame until the last one is written, so its callers keep theirs and try again.
 
 use core::ops::Range;
 

@@ -1,4 +1,9 @@
-//! The one sealed group that a node can join.
+//! The one sealed group that an embedded node can join, with a `Keyring` in fixed arrays.
+//!
+//! The node asks here whether a topic belongs to the group, and has payloads decrypted. It does not
+//! call a distributor: the keyring's requests reach the application as `Event::KeysWanted`. A
+//! publication waits while its key is requested, and becomes `Notice::Unopened` if that fails.
+//! Joining another group wipes the keys of the first.
 
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::crypto::{SEAL_SCHEME, SubkeySlot};

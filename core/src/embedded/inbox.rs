@@ -1,7 +1,13 @@
-//! Verified publications on their way to the application: their buffers and their lanes.
+//! Holds an embedded node's verified publications until the application takes them in order.
 //!
-//! The lanes recognise copies by sequence number. A table of hashes would need an entry for every
+//! A *lane* orders the publications of one publisher on one topic for one subscription, and reports
+//! the numbers that stay missing. The bytes lie in fixed buffers that all lanes share. The lanes
+//! recognise copies by sequence number, because a table of hashes would need an entry for every
 //! unexpired publication.
+//!
+//! While no buffer is free or a lane has an item ready, the node stops reading. If all lanes are
+//! taken, a new one can replace only a lane whose publications have all expired. Otherwise the
+//! publication is dropped as `LanesFull`, and the subscriber gets a notice.
 
 use heapless::{String, VecView};
 

@@ -1,5 +1,13 @@
-//! The public methods of a node. `node/receive.rs` handles its frames, and `node/sleep.rs` its
-//! checkpoints.
+//! The public methods of the embedded node, which coordinate its parts.
+//!
+//! `Connection` has the link, and each `Subscription` its request and position. `Inbox` orders the
+//! received publications, `Numbering` and `Window` follow the node's own, and `Group` has the keys.
+//! `node/receive.rs` handles incoming frames, and `node/sleep.rs` checkpoints.
+//!
+//! The output buffer holds one frame. So the parts remember what they have to send, and `flush`
+//! picks the next frame when the buffer is free: first the link's own, then a subscription's, then
+//! a publication. A command that finds no room returns a `Refusal`. A protocol error or a timeout
+//! leads to `end_link`, which interrupts the subscriptions and gives the driver `Event::Close`.
 
 mod receive;
 mod sleep;

@@ -1,4 +1,13 @@
-//! One subscription at the station: its request, its position and its notices.
+//! One subscription of an embedded node: its request to the station, its position and its notices.
+//!
+//! A subscription outlives the links. On each new one it sends a `subscribe` with its position, and
+//! `Continuity` decides from the answer whether the application gets `Resumed` or `Gap`. It is
+//! *carried* while the station serves it. The publications themselves go to the `Inbox`.
+//!
+//! After a refusal, it asks again with a backoff, and gives a notice if the reason is new. If it
+//! has asked for history and the station does not keep the realm, it asks again at once without
+//! history. If the station does not answer, or later sends neither events nor `progress` before the
+//! deadline, `handle_timeout` makes the node end the link.
 
 use heapless::Deque;
 

@@ -1,4 +1,12 @@
-//! Follows the unsettled publications to their outcomes, and keeps their bytes for resending.
+//! Follows an embedded node's publications to their outcomes, and keeps their bytes for resending.
+//!
+//! Each publication gets exactly one `Event::Settled`, in the order of publishing. It takes one of
+//! the `WINDOW` places until the application has polled that event. With `resend_for`, it is sent
+//! again after a lost link or a *passing* (temporary) refusal, until its time is up.
+//!
+//! A publication whose link ended before the answer is *in doubt*, because the station may have
+//! routed it. Unless a later attempt is accepted, its outcome is `Unknown`, and never `Refused`. If
+//! the oldest request stays unanswered until its deadline, the node ends the link.
 
 use heapless::Vec;
 
@@ -148,7 +156,8 @@ impl<'a> Window<'a> {
             .pending
             .iter()
             .position(|p| p.state == State::Waiting)?;
-        // The station is about to refuse the later requests, and newer ones would overtake them.
+        // If later publications are still unanswered, the station is about to refuse them too. Wait
+        // for those answers, so that everything is sent again in order.
         let mut later = self.pending.iter().skip(index);
         if self.retry_at.is_some() || later.any(|pending| pending.request().is_some()) {
             return None;

@@ -1,4 +1,8 @@
 //! The keyring's methods for a client that pulls the keys from a distributor itself.
+//!
+//! A *pull* is a call to the distributor. Such a client knows more than the keyring's own schedule
+//! does, for example that facts are waiting for a key, or that nobody needs the keys at present.
+//! With these methods it brings requests forward, gives them more time or suspends them.
 
 use super::requests::RequestStatus;
 use super::{HeapKeyring, KeyPeriod, KeySelector, PULL_PATIENCE, Wanted};
@@ -24,7 +28,9 @@ impl HeapKeyring {
         self.update_deadlines();
     }
 
-    /// The failure behind an `UnknownPeriod` for which the keyring has not asked, if it may pass.
+    /// Explains an `UnknownPeriod` for a key that was never requested. If another request for this
+    /// publisher has failed for a temporary reason, and so may have used up its quota, this returns
+    /// that reason.
     pub(crate) fn unasked_because(
         &self,
         wanted: Wanted,
@@ -34,8 +40,9 @@ impl HeapKeyring {
         is_unasked.then(|| self.requests.passing_failure_of(publisher))?
     }
 
-    /// Seals with these periods wherever they apply, because a distributor has just supplied them.
-    /// It may have lost the others, even those that start later.
+    /// Prefers the periods that a distributor has just supplied when it selects the key to seal
+    /// with. After a restart, the distributor may have lost the other periods, even later ones, and
+    /// subscribers could then not get their keys.
     pub(crate) fn prefer(&mut self, now: Now, periods: &[KeyPeriod]) {
         self.periods.prefer(periods);
         self.refresh.schedule(now, self.periods.newest());

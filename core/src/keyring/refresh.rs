@@ -1,4 +1,13 @@
-//! Requests for the current key period: the pending one, and the time of the next.
+//! Decides when a keyring requests its group's current key.
+//!
+//! A member should have the next key before the present period ends. So each answer schedules the
+//! next request at a random time in the last third of the newest period, which also spreads the
+//! members' requests. It is at least `shortest_wait` away, in case the distributor does not have
+//! the next key yet. At most one request is pending.
+//!
+//! After a failure, the next request follows a growing backoff, and `failed` has the reason until
+//! one succeeds. A request that reaches its deadline fails as `NoDistributor`. During a *rest*,
+//! when nobody needs the keys, the schedule starts no request.
 
 use super::schedule::{PULL_PATIENCE, backoff, repull_between, shortest_wait};
 use crate::base::rng::Rng;
@@ -8,7 +17,8 @@ use crate::code::UnopenedReason;
 /// The assumed length of a key period until the first answer arrives.
 pub(super) const DEFAULT_ROTATION_MS: u64 = 900_000;
 
-/// A scheduled request leaves its answer this much of the period, or a thirtieth of a short one.
+/// The time that the schedule tries to leave between a request and the end of the period, so that
+/// the answer arrives before then.
 const ANSWER_MS: u64 = 2000;
 
 pub(super) struct Refresh {

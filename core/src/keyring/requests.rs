@@ -1,7 +1,14 @@
-//! Requests for key periods by id.
+//! A keyring's requests for the keys that received publications name, but that it does not hold.
 //!
-//! A quota per publisher limits the requests that invented key ids can cause. A request that
-//! brings a key does not count. Nor does a request for history.
+//! A publisher can invent key ids, and each would make every subscriber call the distributor. So
+//! each publisher has a quota of `PULLS_PER_PUBLISHER` requests per rotation of the group's key. A
+//! request that brings a key does not count. Nor does a request for history. If the distributor
+//! answers that a period is unknown or has expired, the slot caches that for up to `REMEMBERED`.
+//!
+//! The table has a fixed size, and a new request never evicts one that is pending or still counts
+//! towards a quota. Without room or quota, the publication waits if a pending request may free
+//! some. Otherwise the keyring reports `UnknownPeriod` without asking. A request that reaches its
+//! deadline fails as `NoDistributor`.
 
 use core::fmt;
 

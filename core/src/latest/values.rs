@@ -3,6 +3,12 @@
 //! Lookups and keys let facts overtake each other, so each fact carries its offset in the station's
 //! log, and the greatest offset wins. A last value has the offset at which its subscription began.
 //! A topic without a value keeps its entry until the next load, so that no older fact fills it.
+//!
+//! A *load* reads all last values from the station. If it is uncertain whether a later fact has
+//! become the station's last value, its topic is *doubtful*, and the view reads it again with a
+//! *question*. The queue of changes has each topic at most once, so an application that takes no
+//! changes cannot make it outgrow the table. At the limit on topics or bytes, the topic is left
+//! without a value, and the view reports the loss.
 
 use alloc::collections::VecDeque;
 use alloc::string::String;

@@ -2,8 +2,8 @@
 //!
 //! The stations of a mesh can store concurrent facts in different orders, so a view reads on one
 //! link. Its *feed* is a subscription to the last values and everything after them. If the feed
-//! brings a fact that the station may have passed over, a short second subscription, the *question*,
-//! reads that topic's last value again.
+//! brings a fact that the station may have passed over, a short second subscription, the
+//! *question*, reads that topic's last value again.
 //!
 //! A view never resumes a feed. After a lost link or a gap it loads everything again, which also
 //! covers a restored log and costs the same after any outage. The old values stay until the load
@@ -105,7 +105,8 @@ pub struct View {
     obstacle: Option<Obstacle>,
     losses: VecDeque<Box<Notice>>,
     shown_status: Status,
-    /// The changes that precede the new status. Later ones must not hold it back for ever.
+    /// How many queued changes the application must take before it gets the new status. Counting
+    /// them keeps a stream of later changes from holding the status back for ever.
     before_status: usize,
     /// Whether the application knows that there are changes.
     is_announced: bool,

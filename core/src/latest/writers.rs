@@ -3,6 +3,9 @@
 //! A station passes over a fact if its publisher has stored a later one before (WIRE.md section
 //! 9.11). That happens when a fact is resent, signed again or relayed late. A view has not seen the
 //! whole log, so it is certain only about the next number of a sequence that it has followed.
+//!
+//! Each topic of a view has one `Writers`. Unless the prediction is `Certain`, the view asks the
+//! station for the topic's last value again, which is called a *question*.
 
 use alloc::vec::Vec;
 

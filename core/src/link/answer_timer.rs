@@ -1,6 +1,11 @@
-//! Times the wait for a frame that a station owes.
+//! Times a node's wait for a frame that a station owes, such as the answer to a request.
 //!
-//! Only reading time counts. While the client is not reading, the frame may already have arrived.
+//! A node must not blame its station for a delay of its own. So the timer counts only the time in
+//! which the node reads the link, because during a pause the frame may already be in the socket.
+//! And if a check runs more than `LATE` behind its schedule, the process was probably suspended, so
+//! the wait gets at least `GRACE` from then on. That happens once per wait.
+//!
+//! The timer only computes. When `check` says that the time is up, its owner decides what fails.
 
 use crate::base::time::{Duration, Instant};
 

@@ -1,4 +1,9 @@
-//! The delay before a station is dialled again: between 250 ms and 30 s.
+//! The delay before a station is dialled again, or a refused subscription is requested again.
+//!
+//! Each delay is random, so that nodes which have lost a station together do not return together.
+//! Its upper bound grows with the previous delay, up to `MAX_DELAY`. A link resets the backoff only
+//! if it has lasted as long as the delay before it, so a station that accepts links and drops them
+//! at once is not dialled at full speed.
 
 use core::time::Duration;
 

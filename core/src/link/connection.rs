@@ -1,7 +1,14 @@
-//! Connection handling that clients and stations share.
+//! One connection of a client or a station, between the driver's bytes and the owner's frames.
 //!
-//! A [`Connection`] adds framing, a priority output queue and read pausing to a [`Link`].
-//! [`Connections`] holds all connections of one client or station, with their deadlines.
+//! A [`Connection`] wraps a [`Link`], which has the handshake and the keepalive. It splits the
+//! input into frames, and records when its owner pauses reading, so that timeouts can leave that
+//! time out. It also has a priority queue, in which handshake frames, probes and answers go ahead
+//! of the owner's other output. Consecutive acceptances of publications share one frame if the peer
+//! supports that. [`Connections`] holds all connections of one owner, with their deadlines.
+//!
+//! A bad frame or a timeout is returned to the owner as a `LinkError`, and the owner stops the
+//! connection with an `Ending`. The connection then queues its last frame, if the peer is to get
+//! one, and discards all further input.
 
 mod receipts;
 mod runs;
@@ -87,7 +94,8 @@ pub(crate) struct Connection<T> {
     pub(crate) state: T,
     /// Frames that precede all other output: the handshake, answers, probes and the `goodbye`.
     priority_out: Vec<u8>,
-    /// Acceptances that follow `priority_out`. Further ones may still join them.
+    /// Acceptances of consecutive publications, which will be encoded as one frame after
+    /// `priority_out`. Until then, further acceptances can join them.
     accepted: Option<PublishedRun>,
     /// How many frames of the run at the front of the input have been handled.
     run_handled: u8,

@@ -1,6 +1,14 @@
-//! The configured stations, and when to dial each of them.
+//! Decides when a client dials each of its stations, and when a station dials each of its peers.
 //!
-//! A station has at most one dial or one link at a time. Every failure is retried after a backoff.
+//! The dialler opens no sockets. It produces `Action::Dial`, and its owner passes on what the
+//! driver reports. Each station cycles through `Dialling`, `Connected` and `Waiting`, so it has at
+//! most one link at a time. Every failed dial and every ended link is retried after a backoff,
+//! until the station is removed or the dialler is closed. The last errors stay for the owner's
+//! status.
+//!
+//! If the driver reports nothing within `DIAL_TIMEOUT`, the owner can fail the dial with
+//! `handle_unanswered`. A late result is still accepted then. A result that no dial awaits is
+//! refused with `Misuse::NotDialled`.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

@@ -1,4 +1,13 @@
 //! Timeouts for incoming frames and outgoing writes that make no progress.
+//!
+//! A `Link` has one of each, so that a peer cannot hold its buffers for ever. `FrameTimeout`
+//! catches a peer that starts a frame and does not finish it. It stands still while this side is
+//! not reading. `WriteStall` catches a peer that has stopped reading, and restarts with each byte
+//! that the transport accepts. The keepalive cannot see that case, because a probe's timer starts
+//! only when the probe has been written.
+//!
+//! Both only compute a deadline. When it passes, the link ends with `LinkError::FrameTimeout` or
+//! `LinkError::WriteStalled`.
 
 use crate::{Duration, Instant};
 

@@ -15,7 +15,8 @@ use crate::wire::DEFAULT_MAX_FRAME;
 /// Fewer bytes extend no wait, so the small frames of an idle link leave its deadlines alone.
 pub(super) const MIN_ADVANCE: u64 = 1000;
 
-/// The arriving bytes for which a station's request to wait counts. They last beyond the next one.
+/// A station that waits for memory repeats its byte count to show that it is alive. Each repeat
+/// counts as this many arriving bytes, which extends a wait until after the next repeat.
 const HOLD_BYTES: u64 = 20_000;
 
 /// A probe that is answered within this time has not waited behind a backlog.
@@ -34,7 +35,8 @@ struct Count {
 }
 
 impl Count {
-    /// The deadline that the bytes beyond `used` earn a wait, if it is still ahead.
+    /// Returns the new deadline of a wait that has already been extended for the first `used`
+    /// bytes. Returns `None` if the further bytes are too few or too old to extend it again.
     fn earns(self, now: Instant, used: u64, timeout: Duration) -> Option<Instant> {
         let gained = self.bytes.saturating_sub(used);
         let earned = now.saturating_add(transfer_time(gained));
@@ -124,7 +126,9 @@ impl Traffic {
         self.arrived.at.saturating_add(wait)
     }
 
-    /// Whether an answer that has been overdue `since` then can still be behind the arriving bytes.
+    /// Whether an answer that became overdue at `since` can still be queued behind the arriving
+    /// bytes. It cannot if the longest frame has had time to arrive, or if a later probe was
+    /// answered promptly.
     fn may_delay_answer(&self, now: Instant, since: Instant) -> bool {
         let longest = transfer_time(self.max_frame.max(DEFAULT_MAX_FRAME).into());
         now.saturating_since(since) < longest && self.clear_at.is_none_or(|at| at < since)

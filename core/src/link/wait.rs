@@ -1,4 +1,12 @@
-//! A client's wait for a frame from a station, which lasts while their link advances.
+//! A client's wait for a frame from a station, on a link that may be slow.
+//!
+//! A fixed timeout would fail a request that is merely queued behind other bytes. A `Wait`
+//! therefore combines two rules: its `AnswerTimer` leaves out the time in which the client does not
+//! read, and its `Extension` moves a passed deadline while bytes still cross the link (see
+//! `traffic.rs`). The second rule applies only to links with the capability `slow_links`.
+//!
+//! The owner passes a `LinkClock`, which is a snapshot of the connection, to each check. If neither
+//! rule gives more time, the check returns `None`, and the owner handles the failure.
 
 use super::answer_timer::{AnswerTimer, ReadClock};
 use super::connection::Connection;

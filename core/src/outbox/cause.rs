@@ -1,4 +1,7 @@
-//! Why a stored fact is not sent.
+//! Why a fact in the outbox is not sent, with the messages that a driver reports.
+//!
+//! After a `Cause`, the topic's rows stay in their queue, and the sender tries again. An
+//! `Unsendable` row leaves its queue for good, so that the rows behind it can go on.
 
 use core::fmt;
 
@@ -44,7 +47,8 @@ impl Cause {
         }
     }
 
-    /// A node with a wrong clock finds no valid record of a distributor, and would blame that.
+    /// Replaces a failure to get keys with `WrongClock` if this clock is far from a station's. Such
+    /// a node finds no valid record of a distributor, so its message would blame the distributor.
     pub(super) fn explained_by(self, client: &Client) -> Self {
         let is_off = |offset: i64| offset.unsigned_abs() > SKEW_MS;
         let offsets = || {

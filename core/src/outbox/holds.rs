@@ -1,4 +1,13 @@
-//! The topics that have left the window, and when each probes with its oldest row.
+//! The backoff for those topics of an outbox whose oldest row could not be sent.
+//!
+//! Signing and syncing a whole backlog for each retry would be wasted work while a station refuses
+//! the topic. So the sender *holds* the topic's queue, and after a pause tries only its oldest row,
+//! as a *probe*. The pause doubles with each failure, within bounds that depend on the cause. The
+//! hold ends when that row has left the queue, and the sender never gives up before then. A cause
+//! is reported only when it differs from the row's last one.
+//!
+//! Holds are in memory. A queue's `silent_until` comes from the store instead, and forbids even a
+//! probe, in every process.
 
 use alloc::collections::BTreeMap;
 use core::ops::RangeBounds;
@@ -12,12 +21,13 @@ use crate::{Duration, Instant, Now, soonest};
 /// The first and the longest pause before a probe. The first is shorter than a reader's wait for a
 /// missing number.
 const PAUSES: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(8)];
-/// The same while the first keys are under way. Such a probe writes nothing.
+/// Replaces `PAUSES` while the group's first keys are under way. Such a probe is cheap, because it
+/// writes nothing.
 const KEY_PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_millis(250)];
-/// The same while stations refuse the dates of a wrong clock. The node notices when its own clock
-/// is corrected, but only a probe shows that the station's was.
+/// Replaces `PAUSES` while stations refuse the dates of a wrong clock. The node notices when its
+/// own clock is corrected, but only a probe shows that the station's was.
 const CLOCK_PAUSES: [Duration; 2] = [PAUSES[0], Duration::from_secs(600)];
-/// Only a wrong clock has asked for a longer silence.
+/// A `silent_until` that is further away than this was stored under a wrong clock, and is ignored.
 const MAX_SILENCE_MS: i64 = MAX_TTL_MS as i64 + 3 * SKEW_MS as i64;
 
 #[derive(Debug)]
@@ -42,7 +52,7 @@ pub(super) enum Allowed {
     None,
 }
 
-/// It has at most one entry for each queue of the store.
+/// The held queues. There is at most one entry for each queue of the store.
 #[derive(Debug, Default)]
 pub(super) struct Holds {
     by_queue: BTreeMap<QueueId, Hold>,

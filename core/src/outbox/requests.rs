@@ -1,4 +1,7 @@
 //! What a [`Sender`](super::Sender) asks of its store.
+//!
+//! The store is the outbox on disk, with one queue of rows for each topic. The sender does no I/O,
+//! so the driver carries out each `Request`, and passes the `Answer` back before it gets the next.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;

@@ -1,4 +1,9 @@
-//! Moves rows from the store through the window to the client.
+//! Sends the facts that wait in an outbox, and removes them once a station has accepted them.
+//!
+//! The store has a queue of rows for each topic. The sender goes through the queues in *rounds*,
+//! and loads a bounded *window* of rows into memory. It does no I/O, but gives the driver one
+//! `Request` at a time. Each signature is synced before it is sent, so that a process that starts
+//! after a crash cannot sign a conflicting publication with the same number.
 //!
 //! ```text
 //! Find ─► Load ─► sign ─► Commit, with a sync ─► the client sends ─► Commit removes the row
@@ -6,6 +11,10 @@
 //!
 //! A sender holds the store's lock only while it has a link and rows that it can try. Another
 //! process therefore gets its turn at the rows that this one cannot send.
+//!
+//! If a row is not accepted, its topic leaves the window and is *held* for a while, and the other
+//! topics go on. The driver learns the cause from a `Commit`. If the disk fails, the sender takes
+//! its rows back from the client, pauses, and starts again from the store with a smaller window.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -25,7 +34,8 @@ use crate::{Client, Duration, Instant, Now, soonest};
 const WINDOW_ROWS: usize = 2048;
 /// The window takes no further row once its payloads have this size.
 const WINDOW_BYTES: usize = 2 << 20;
-/// The pause while the lock or the client's window is taken, and before a smaller window.
+/// The pause before the next attempt if another sender has the lock, the client's window is full,
+/// or the disk has failed and a smaller window may help.
 const BUSY_PAUSE: Duration = Duration::from_millis(50);
 /// The pause after the disk has failed even with the smallest window.
 const FAILURE_PAUSE: Duration = Duration::from_secs(1);
@@ -55,7 +65,8 @@ pub struct Sender {
     topics: BTreeMap<QueueId, TopicWindow>,
     /// The size of all rows in the window.
     size: Size,
-    /// The most rows at present. A disk that is nearly full may still take the signatures of a few.
+    /// The present limit on rows in the window. It shrinks when the disk fails, because a disk that
+    /// is nearly full may still take the signatures of a few rows. Each commit raises it again.
     max_rows: usize,
     pace: Pace,
     /// The bytes of the window that count against the budget of `pace`.
@@ -210,7 +221,7 @@ impl Sender {
         topics.for_each(|topic| topic.advance(&mut self.commit));
         for (queue, topic) in self.topics.extract_if(.., |_, topic| topic.is_over()) {
             self.needs_round = true;
-            // The next link starts at once with the rows that the last one has left.
+            // A topic that has only lost its link is not held, so the next link sends it at once.
             let ended = topic.end(&mut self.commit);
             let ended = ended.filter(|(_, held)| self.has_link || held.cause != Cause::Unanswered);
             let Some((row, mut held)) = ended else {
@@ -227,7 +238,8 @@ impl Sender {
         self.ready.retain(is_in_window);
         let sizes = self.topics.values().map(TopicWindow::size);
         self.size = sizes.fold(Size::default(), Size::plus);
-        // Rows that wait out a passing refusal leave the link to other topics.
+        // If the client awaits no answer, its rows are waiting after a temporary refusal. They do
+        // not load the link, so other topics may use the whole budget.
         let has_offered_all = self.signed.is_empty() && self.commit.is_empty();
         let is_idle = !self.topics.is_empty() && has_offered_all && !client.awaits_answers();
         self.is_put_off |= is_idle;
@@ -274,7 +286,8 @@ impl Sender {
         None
     }
 
-    /// Loading resumes when a quarter of the window is free, so that many rows share a sync.
+    /// Returns the id from which to look for the next queue, if there is work and room. Loading
+    /// resumes only when a quarter of the window is free, so that many rows share a sync.
     fn continue_round(&mut self) -> Option<QueueId> {
         let has_room = self.size.rows <= self.max_rows * 3 / 4
             && self.size.payload_bytes <= WINDOW_BYTES / 4 * 3
@@ -316,7 +329,8 @@ impl Sender {
                 self.max_rows = (self.max_rows + self.max_rows.div_ceil(32)).min(WINDOW_ROWS);
             }
             (Some(Asked::Unlock), _) => self.has_lock = false,
-            // The store has the truth, so the window is loaded again.
+            // The disk has failed, and a commit may or may not have been applied. Only the store
+            // knows, so the sender drops the window and loads it again.
             (Some(_), _) => {
                 (self.topics, self.size) = (BTreeMap::new(), Size::default());
                 (self.signed, self.ready) = (Vec::new(), VecDeque::new());
@@ -347,7 +361,7 @@ impl Sender {
     /// Plans to load as many rows of a queue as may enter the window.
     fn plan_load(&mut self, queue: Queue) {
         let (id, end) = (queue.id, queue.rows.end);
-        // The payloads may take one half of what is left, and the rest of their rows the other.
+        // Half of the remaining budget is for payloads, and half for the overhead of their rows.
         let share = (self.pace.budget().saturating_sub(self.in_transit) / 2).max(ROW_BYTES);
         let room = (self.max_rows - self.size.rows).min(self.max_rows.div_ceil(2));
         let room = room.min(share / ROW_BYTES) as u64;

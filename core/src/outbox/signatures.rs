@@ -1,7 +1,9 @@
-//! Whether a row is sent as it was, or signed again.
+//! Decides whether a row of the outbox is sent with an earlier signature, or signed again.
 //!
-//! A reader takes two publications of one number for a conflict, unless their lifetimes are
-//! disjoint. So a row keeps each signature that a station may have got.
+//! A fact can wait on the disk for longer than its signature is valid. But a reader takes two
+//! publications with one number for a conflict, unless their lifetimes are disjoint, which makes
+//! them *twins*. So a row keeps the signatures that a station may have got, and reuses one while it
+//! can be sent. If none can, and a new lifetime would overlap an earlier one, the row waits.
 
 use alloc::vec::Vec;
 

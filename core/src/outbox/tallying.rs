@@ -1,7 +1,12 @@
-//! When a sender makes a tally, and keeps facts from overtaking it.
+//! Decides when an outbox's sender makes a tally, and keeps facts from overtaking it.
 //!
-//! A reader whose first tally this is must get every fact that later tallies list. So the window
-//! first runs empty, and takes further facts only when the tally has its answer.
+//! A tally is a signed list of the numbers that a publisher has sent. A reader's proof starts at
+//! the first tally that it gets, so it must get every fact that later tallies list. When a tally is
+//! due, the sender therefore stops loading facts until its window of rows is empty. It then has the
+//! store make the tally, and loads facts again only when the tally has left the window too.
+//!
+//! If another process has the store's lock, this one leaves the tally to it. If the store fails,
+//! facts flow for `FAILURE_PAUSE` before the next attempt.
 
 use alloc::vec::Vec;
 
@@ -45,7 +50,7 @@ impl Tallying {
         }
     }
 
-    /// A tally that an earlier link or process has left goes first.
+    /// Starts a link with the tallies, because an earlier link or process may have left one unsent.
     pub(super) fn handle_new_link(&mut self) {
         if self.is_enabled {
             self.phase = Phase::Draining;
@@ -56,7 +61,7 @@ impl Tallying {
         self.phase = Phase::Sending(waiting);
     }
 
-    /// The holder of the lock makes the tally, if it is still due.
+    /// Gives up because another sender holds the store's lock. That one makes the tally instead.
     pub(super) fn handle_locked(&mut self) {
         self.phase = Phase::Idle;
     }

@@ -1,7 +1,15 @@
-//! The rows of one topic that are in the window.
+//! The rows of one topic that an outbox's sender has in memory, from loading to their outcome.
+//!
+//! The sender calls `prepare`, `handle_signed`, `send` and `handle_settled` in turn, which move
+//! each row through `State`. What the store must change is collected in a `Commit`.
+//!
+//! A row that cannot be signed or is not accepted *returns*, which means that it stays in the store
+//! for a later attempt. The unsent rows behind it return too, to keep the order. Once all sent rows
+//! have their outcomes, `end` gives the sender the cause. A row that can never be sent, for example
+//! a damaged one, is set aside and reported instead.
 //!
 //! Rows leave their queue only from its front. A row that a station accepts behind a refused one
-//! therefore stays, and is later sent as a copy or a twin.
+//! therefore stays. It is later sent again, as a copy or with a new signature, as a *twin*.
 
 use alloc::collections::VecDeque;
 use alloc::string::String;
@@ -46,7 +54,8 @@ enum State {
 struct Slot {
     state: State,
     row: Row,
-    /// Whether its last signature was made in this window.
+    /// Whether its last signature was made in this window, and no outcome has suggested that a
+    /// station has it. `end` discards such a signature.
     is_fresh: bool,
     sent_at: Option<Instant>,
 }
@@ -83,13 +92,15 @@ impl TopicWindow {
         }
     }
 
-    /// The index of the next row, if the run takes one. An operator may have dropped its rows.
+    /// The index of the next row to load. Returns `None` unless the topic is flowing and its queue
+    /// still begins where this window does, because an operator may have dropped rows.
     pub(super) fn next_row(&self, queue: &Queue) -> Option<u64> {
         let takes = self.is_flowing() && queue.rows.start == self.first;
         takes.then(|| self.first + self.slots.len() as u64)
     }
 
-    /// Whether the run is no probe, and none of its rows has returned.
+    /// Whether the topic takes further rows: it is not limited to its oldest, and none has
+    /// returned.
     pub(super) fn is_flowing(&self) -> bool {
         self.allowed == Allowed::All && self.stop.is_none()
     }
@@ -192,7 +203,8 @@ impl TopicWindow {
                 }
                 None => {}
             }
-            // Its author may have died before an earlier signature was synced.
+            // A reused signature needs a sync too, because the process that stored it may have died
+            // before its own sync.
             (slot.state, commit.must_sync) = (State::Signed, true);
             signed.push(key);
             if self.allowed == Allowed::OldestUntilSigned {
@@ -274,7 +286,8 @@ impl TopicWindow {
 
     /// Gives up the rows from the slot `from` on that have not been sent.
     pub(super) fn return_unsent(&mut self, from: usize, cause: Cause) {
-        // A refusal says more than other causes, and two causes decide when to try again.
+        // The topic keeps its most important cause. `DedupFull` and `TooSlow` rank highest, because
+        // they decide when to try again. Any other answer of a station comes next.
         let rank = |cause: &Cause| match cause {
             Cause::Refused(PublishRefusal::DedupFull) | Cause::TooSlow => 3,
             Cause::NoSubscriber | Cause::Refused(_) => 2,

@@ -1,4 +1,10 @@
 //! A client with the buffers of its links, behind one `poll`.
+//!
+//! A driver of a bare `Client` must follow the rules in the parent module. `Pump` follows them for
+//! it, and hands out one `Step` at a time. It keeps at most one `Transport` for each station. When
+//! a transport fails, the driver gets `Step::Close`, and the client dials again after its backoff.
+//!
+//! This file has the public calls. `parts.rs` decides which step comes next.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,12 @@
 //! The parts of a pump's `poll`, for `tidings-tls`, which adds steps of its own between them.
+//!
+//! `next` is the pump's scheduler. It runs the timers, and then takes the first work that it finds,
+//! in this order: the client's actions, transports that have finished closing, output, items for
+//! the application, and paused input. It returns `Idle` only when two rounds have found nothing, so
+//! the driver never sleeps on work that it could do.
+//!
+//! A driver that polls for output, items and timers separately uses `poll_event` instead. In both
+//! cases, a TLS handshake that passes its deadline ends as a failed dial.
 
 use alloc::boxed::Box;
 
@@ -230,9 +238,10 @@ impl Pump {
                     .find(|it| it.link() == Some(link))?
                     .close(now, reason);
             }
-            // The connection of an overdue dial has come, and answers this one too.
+            // An earlier dial has timed out, but has connected since. Its transport serves as the
+            // result of this dial too.
             Action::Dial { station } if self.position(station).is_some() => {}
-            // Every round looks at every link.
+            // The pump needs no reminder of output, because every round looks at every link.
             Action::Ready(Ready::Link(_)) => {}
             other => return Some(other),
         }

@@ -1,8 +1,12 @@
-//! One connection to a station, from its TLS handshake to its last write.
+//! A pump's connection to one station, from its TLS handshake to its last write.
 //!
 //! To the client, a dial lasts until the handshake has ended, and only then is there a link. So
 //! each transport ends in exactly one report: a failed dial with its reason, or a link that is
 //! down. A transport that fails takes no more input, and has a second to write its alert.
+//!
+//! In between, it moves bytes between the driver and the link's `LinkIo`, through the TLS session
+//! if it has one. If the driver keeps reading while the client has paused the link, the transport
+//! buffers up to `MAX_OVERRUN`, and then closes the link as `slow_reader`.
 
 use alloc::boxed::Box;
 

@@ -1,4 +1,7 @@
 //! When a driver saves a reader's position without being asked.
+//!
+//! A position grows with the number of sequences that the reader follows. Larger positions are
+//! saved less often, which limits the load on the disk, but repeats more facts after a crash.
 
 use crate::Duration;
 use crate::wire::PositionsLayout;
@@ -6,9 +9,10 @@ use crate::wire::PositionsLayout;
 /// Without a commit, only the stations' progress changes. A position then waits one interval for
 /// each this many bytes, so that an idle reader does not wear its disk out.
 const IDLE_BYTES: usize = 1024;
-/// The same after a commit, for the position of a fleet. A smaller one is saved in every interval.
+/// After a commit, a position in the packed layout, which large ones have, waits one interval for
+/// each this many bytes. Any other position is saved in every interval.
 const BUSY_BYTES: usize = 64 * 1024;
-/// After a crash, even the largest fleet repeats no more than this.
+/// The longest wait after a commit, which limits what a reader repeats after a crash.
 const LONGEST_AFTER_COMMIT: Duration = Duration::from_secs(60);
 
 /// The time between two automatic saves, which depends on the size of the position.

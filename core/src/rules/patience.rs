@@ -1,5 +1,10 @@
 //! How long the facts of a subscription wait for a key or a lookup whose request has failed,
 //! and how long a reader waits for a peer.
+//!
+//! Before it delivers a fact, a client may have to *pull* the group's key from a distributor, or
+//! look up the publisher at a station. If that fails for a temporary reason, the facts can wait
+//! only in a subscription that withholds credit, because its stations then stop sending.
+//! `Subscribe::patience` selects the `Patience` accordingly.
 
 use crate::base::rng::Rng;
 use crate::base::time::{Duration, Instant};

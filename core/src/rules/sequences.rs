@@ -1,10 +1,18 @@
 //! Assigns the epoch and sequence number of each outgoing publication.
 //!
+//! Subscribers detect losses and copies by these numbers, so a publisher must neither skip nor
+//! reuse one. Each topic counts from 1 within an epoch. `next` only proposes a number, and `commit`
+//! uses it up, so a publication that is refused in between leaves no hole.
+//!
 //! A new epoch is the wall time in microseconds, but always greater than every earlier epoch. At
 //! capacity, the least recently used sequence is evicted. Its topic then starts a new epoch.
 //!
 //! Processes that share a key could read the same time. Their driver therefore reserves a *block*
 //! of epochs near the clock for each of them, and a process takes its new epochs from its block.
+//!
+//! If the driver stores epochs, an epoch is usable only once it is *kept*, which means stored
+//! durably. A restart with a clock that has gone back then cannot reuse it. Until the driver has
+//! stored it, `check` refuses the number with `EpochNotKept`.
 
 use alloc::borrow::ToOwned;
 use alloc::string::String;
@@ -17,7 +25,8 @@ use crate::collections::name_map::NameMap;
 
 /// A block serves until the clock is this many microseconds past its end.
 const BLOCK_LIFE: u64 = 1_000_000;
-/// The same for its first epoch, because the driver may have waited for a slow disk.
+/// Replaces `BLOCK_LIFE` while no epoch of the block has been used, because the driver may have
+/// waited for a slow disk when it reserved the block.
 const UNUSED_BLOCK_LIFE: u64 = 30_000_000;
 
 /// A realm, and whether the sequences are for anycast.
@@ -35,7 +44,8 @@ struct Sequence {
 #[derive(Debug)]
 pub(crate) struct Sequences {
     by_topic: BTreeMap<Scope, NameMap<Sequence>>,
-    /// Each sequence under one of its uses. Only an eviction moves it to its latest one.
+    /// The order of eviction, by the value of `uses`. Publishing does not update this map, so
+    /// `evict_oldest` reinserts an entry whose sequence has been used since.
     by_use: BTreeMap<u64, (Scope, String)>,
     uses: u64,
     last_epoch: u64,
@@ -77,7 +87,8 @@ impl Sequences {
         }
     }
 
-    /// With a size, each value for [`keep`](Self::keep) is the end of a block.
+    /// Sets the number of epochs in a block. With `Some`, each value passed to [`keep`](Self::keep)
+    /// is the last epoch of a block that the driver has reserved.
     pub(crate) fn in_blocks(self, block: Option<u64>) -> Self {
         Self { block, ..self }
     }

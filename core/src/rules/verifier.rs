@@ -1,4 +1,12 @@
-//! Verifies the signatures of publications. Caches decoded public keys and verified batch roots.
+//! Verifies the signatures of publications, for clients and stations.
+//!
+//! Decoding a key and checking a signature are both slow, so the verifier has two caches. One holds
+//! the decoded key of each publisher. The other holds verified *roots*: a batch has one signature
+//! over the root of a hash tree, so its further publications need only be hashed.
+//!
+//! Nothing enters either cache before a valid signature, so forgeries cannot evict useful entries.
+//! A full cache evicts an entry, which costs time later but changes no result. The caller gets an
+//! `ObjectFault` for an invalid publication, and decides how to report it.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -53,9 +61,11 @@ pub(crate) struct Verifier {
     /// Allocated with the first valid batch.
     roots: RootCache<Vec<RootSlot>>,
     paths: PathMemo,
-    /// The last invalid batch signature, and the last decoded key that is not cached. A short
-    /// forged run would otherwise cost a check for each member.
+    /// The last invalid batch signature. Without it, one short frame with a forged batch would cost
+    /// a signature check for each of its publications.
     forged: Option<SignedRoot>,
+    /// The last key that was decoded but not cached, with `None` if it is malformed. A forged batch
+    /// thus also costs only one decoding.
     stranger: Option<([u8; 32], Option<PublicKey>)>,
 }
 

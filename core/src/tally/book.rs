@@ -1,7 +1,14 @@
-//! The publisher's side of one chain: the numbers that no tally has listed yet.
+//! Makes a publisher's tallies, which are the signed lists of the numbers that it has sent.
 //!
-//! An outbox stores a book for each realm. It changes the book in the transaction that removes a
-//! row, signs one or stores a tally, so the book is right after any crash.
+//! A *book* collects the numbers that have left the outbox and that no tally has listed yet. When
+//! the interval has passed, the list has reached `RANGE_BYTES` or the outbox closes, `cut` turns
+//! them into tallies, each of which names the one before it. An outbox stores a book for each
+//! realm. It changes the book in the transaction that removes a row, signs one or stores a tally,
+//! so the book is right after any crash.
+//!
+//! A loss at the publisher must fail the readers' proofs too. So the book also lists facts that
+//! left the outbox unsent. If their numbers are unknown, it names a fact or a tally that does not
+//! exist, which readers then report as missing.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -136,7 +143,8 @@ impl Book {
         if !is_owed && !Self::is_due(self.due_at(at.every), at.now, at.every) {
             return Vec::new();
         }
-        // A station that refuses tallies would let them pile up.
+        // Skip a routine tally while an earlier one is unsent. Otherwise tallies would pile up for
+        // as long as a station refuses them.
         let may_wait = at.is_held && !is_owed && self.due_at(at.every).as_millis() > 0;
         self.since = at.now;
         if may_wait {

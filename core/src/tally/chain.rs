@@ -1,8 +1,14 @@
-//! The reader's side of one publisher's chain.
+//! Checks one publisher's tallies against the facts that a reader has had.
 //!
-//! Tallies and facts may arrive in any order. What a tally names and the reader lacks is a *debt*.
-//! The proof advances only while there is none. A debt that is given up moves the start of the
-//! proof to the date of its tally.
+//! Each tally lists the numbers that were sent, and names the tally before it, so the tallies form
+//! a *chain*. The result is a `Proof`: the span of time in which the reader has every fact. Tallies
+//! and facts may arrive in any order. Numbers or earlier tallies that a tally names and the reader
+//! lacks are a *debt*, which is *paid* when they arrive. The proof advances only without debts.
+//!
+//! The `Checker` reviews the chain, which gives its debts up at the second review or at a final
+//! one. The start of the proof then moves to the date of the debt's tally. The reader gets
+//! `Skipped` or `Unproven`, unless the loss has been reported already or may precede the reader's
+//! start. If the tallies stop although the publisher has not closed, the reader gets `Overdue`.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -16,7 +22,7 @@ use crate::{NodeId, Notice, SequenceId, WallMs};
 
 /// The facts that a reader has had.
 pub trait Received {
-    /// The lowest run of numbers in `range` that it lacks.
+    /// The first and last of the lowest consecutive numbers in `range` that the reader lacks.
     fn lacking(&self, publisher: NodeId, range: &Range) -> Option<(u64, u64)>;
 
     /// What it knows of numbers that it lacks.
@@ -94,7 +100,8 @@ pub(super) struct Chain {
 }
 
 impl Chain {
-    /// The ranges of a reader's first tally are not judged.
+    /// Starts at the first tally that the reader gets. Its ranges are not checked, because their
+    /// facts may precede the subscription.
     pub(super) fn new(first: &Signed) -> Self {
         let proof = Proof {
             publisher: first.publisher,
@@ -212,7 +219,8 @@ impl Chain {
             return None;
         }
         if !replace(&mut self.is_told, true) {
-            // In a fleet, the room of paid debts would take more memory than the chains.
+            // Free the empty lists. With many publishers, their spare capacity would take more
+            // memory than the chains themselves.
             (self.holes, self.numbers) = Default::default();
             if self.head.until > self.proof.until && self.overdue == Overdue::Told {
                 self.overdue = Overdue::No;
@@ -343,7 +351,8 @@ impl Head {
         Self {
             id: signed.id,
             every: tally.every,
-            // The publisher's clock was ahead when it stored such a tally.
+            // An `until` after the date of the signature proves nothing, because the publisher's
+            // clock was ahead when it stored the tally.
             until: match tally.until <= signed.date {
                 true => tally.until,
                 false => WallMs::new(0),

@@ -1,5 +1,14 @@
 //! Judges the tallies of one realm against the facts that a reader has had. Subscriptions and the
 //! check of an export both use it.
+//!
+//! The checker keeps a `Chain` for each publisher, and collects their notices. A chain's *debts*
+//! are the facts and tallies that its publisher has listed and the reader still lacks. Before a
+//! chain first changes after a commit, the checker copies it, so that a saved position has only
+//! what the reader has committed.
+//!
+//! At the limit on publishers, the checker warns, and forgets the proofs that end first, beginning
+//! with those without debts. Forgetting a chain with debts causes `Unproven`. At a limit on debts,
+//! it stops waiting for what is missing, and the chains report their losses at once.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -29,7 +38,8 @@ pub struct Checker {
     chains: BTreeMap<NodeId, Chain>,
     limit: usize,
     debts: usize,
-    /// The chains that have changed since the last commit, as they were then.
+    /// The chains that have changed since the last commit, as they were then. `None` stands for a
+    /// chain that did not exist yet.
     committed: BTreeMap<NodeId, Option<Box<Chain>>>,
     /// The chains that may have a notice.
     pending: BTreeSet<NodeId>,
@@ -228,7 +238,8 @@ impl Checker {
                 proof,
             });
         }
-        // A reader that never commits must not keep a note for every publisher.
+        // A chain that began after the last commit needs no entry any more. Without its removal,
+        // `committed` would grow without limit for a reader that never commits.
         if self
             .committed
             .entry(publisher)

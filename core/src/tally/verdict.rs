@@ -2,6 +2,10 @@
 //!
 //! A subscription reports each loss at once, often before the tally that dates it. A reader that
 //! ends can wait for that tally, and so pass over the losses that precede the demanded time.
+//!
+//! For each sequence, the verdict compares the highest lost number with the highest one that a
+//! tally from before that time lists. If it cannot date a loss, also because a table is full, the
+//! loss counts. `tidings sub --complete-from` takes its exit code from the result.
 
 use alloc::string::String;
 

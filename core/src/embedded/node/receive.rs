@@ -1,8 +1,13 @@
-//! The path of incoming bytes, from top to bottom:
+//! The path of incoming bytes through the embedded node, from top to bottom:
 //!
 //! ```text
 //! frame ─► position ─► match and sources ─► verify ─► copies and order ─► decrypt ─► event
 //! ```
+//!
+//! The node reads a frame only if it has room for everything that the frame can cause. It decrypts
+//! a publication when the application polls for it. An invalid frame ends the link, while a forged,
+//! repeated or unwanted publication causes only `Event::Discarded`. If the node drops a publication
+//! that the subscriber may need, the subscription gets a notice.
 
 use super::Node;
 use crate::code::{DropReason, ObjectFault};

@@ -1,7 +1,13 @@
-//! The expansion of received runs, which all connections of a client or station share.
+//! Unpacks received *runs*, with one buffer for all connections of a client or station.
 //!
-//! A run stays in its link's input until its last frame is handled. Only the latest expansion is
-//! kept, so a link that pauses inside a run holds no more memory than its input.
+//! A run is one frame that stands for several, whose publications share a batch signature (WIRE.md
+//! section 9.13). The owner opens it, handles the inner frames one by one, and closes it again. If
+//! the owner must pause in between, the run stays in its link's input, and the connection remembers
+//! how many frames are done, so none is handled twice.
+//!
+//! Only the latest expansion is kept, so a paused link holds no more memory than its input. If
+//! another link has used the buffer meanwhile, the run is expanded again. An invalid run gives a
+//! `LinkError`.
 
 use crate::LinkId;
 use crate::api::error::LinkError;
@@ -31,8 +37,8 @@ impl OpenRun {
         self.run.unproved(self.handled.into())
     }
 
-    /// Hashes the publications. If that was still to do, it returns the publisher's key and the
-    /// unhandled ones.
+    /// Hashes the publications, unless that has been done. Only the call that hashes them returns
+    /// the publisher's key and the publications that are not handled yet.
     pub(crate) fn prove(
         &mut self,
     ) -> Result<Option<(&[u8; 32], impl Iterator<Item = Identity<'_>>)>, LinkError> {

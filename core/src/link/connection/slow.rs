@@ -1,5 +1,13 @@
 //! Applies the capability `slow_links` to the deadlines that a [`Link`] keeps itself: those of an
 //! incomplete frame, of a probe and of a blocked write.
+//!
+//! The connection calls `extend_deadlines` just before the link checks its timers. A deadline that
+//! has passed moves if enough bytes have crossed the link meanwhile, by the rule in `traffic.rs`.
+//! Otherwise it stays, and the link handles it as any other timeout. The timer of a blocked write
+//! restarts when the peer's `received` frames show that it is still reading.
+//!
+//! The peer's numbers are clamped: it cannot confirm more bytes than were queued, or make a station
+//! adopt a probe interval above `MAX_NODE_INTERVAL`.
 
 use crate::base::time::{Duration, Instant};
 use crate::link::stall::FRAME_TIMEOUT;

@@ -1,4 +1,13 @@
 //! All connections of one client or station, with their deadlines and counters.
+//!
+//! The table lets its owner, the client or the station, treat many links as one source of timers
+//! and actions. Each connection has at most one registered deadline, which may fire early but not
+//! late. The driver gets one `Ready` for a connection's output, and no other until it has drained
+//! that output.
+//!
+//! If a peer sends requests without reading their answers, the table stops reading from it at
+//! `max_answers`. The table ends no connection by itself. It returns a timeout or a framing error
+//! to the owner, which has its own state to clean up.
 
 use alloc::collections::VecDeque;
 
