@@ -1,4 +1,7 @@
 //! `tidings sub`: prints facts to standard output, and notices and a ledger to standard error.
+//!
+//! This file checks the flags, starts the node and subscribes. `reader.rs` then runs the main loop.
+//! The *ledger* is the closing line, which counts what was delivered and what may be missing.
 
 mod advice;
 pub(super) mod args;

@@ -1,4 +1,12 @@
 //! `tidings up`: runs the station, the renewal and the distributor of one folder.
+//!
+//! The folder has a realm's keys, settings and data. The *renewal* signs the realm's membership
+//! records again before they expire, and the *distributor* gives members the group's keys. These
+//! two are the *services*, which connect to the station as nodes.
+//!
+//! `run` locks and completes the folder, starts the station, saves the settings that later runs and
+//! invitations need, and runs the services until a signal. A run with `--alone` is a *drill*, which
+//! tries out a copy of a folder. It saves no flags, and its services use no other station.
 
 mod backbone;
 pub(super) mod folder;
@@ -184,7 +192,8 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     result.map(|()| Exit::Done)
 }
 
-/// A distributor that has just stopped may still be writing its keys.
+/// Waits for the lock of the key store, because a distributor that has just stopped may still be
+/// writing its keys.
 fn await_key_store(folder: &Folder) {
     let store = StateFile::new(&KeyStore::path_in(&folder.data()));
     // The next distributor explains a store that stays locked.
@@ -253,8 +262,8 @@ fn add_remembered_filters(server: &StationServer, filters: &mut Vec<String>) {
     }
 }
 
-/// A kept value can have any age. The oldest one of this station is no bound, because an untrusted
-/// station or a peer may have older ones.
+/// How old the realm's facts can get. A last value under `keep_last` can have any age. The oldest
+/// one at this station is no bound, because an untrusted station or a peer may have older ones.
 fn fact_ages(realm: &Realm, settings: &StationPart, log_age: Option<Duration>) -> FactAges {
     let age_under = |prefix| {
         let mut filters = settings.keep.keep_last.iter();
@@ -293,7 +302,8 @@ fn greeting(folder: &Folder, realm: &Realm, listen: &str) -> String {
     )
 }
 
-/// The folder keeps the original's address, so `invite` would change the real realm.
+/// The greeting of a drill. It does not suggest `invite`, because the copied folder still has the
+/// original's address, so that command would change the real realm.
 fn drill_greeting(realm: &Realm, address: &str, has_log: bool) -> String {
     let (program, group) = (format::program(), &realm.group);
     let member = format!("--config NAME/node.toml --station {address}");

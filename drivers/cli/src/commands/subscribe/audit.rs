@@ -1,5 +1,10 @@
-//! The closing ledger of `sub`. It checks the core by tracking sequence numbers in the stream
-//! itself.
+//! The *ledger* of `sub`: its closing line of counts, and whether anything may be missing.
+//!
+//! The core promises a notice for every loss. The audit checks that by tracking the sequence
+//! numbers in the stream itself, with one *lane* for each publisher, topic and epoch. A number that
+//! the stream passes without a fact or a notice is a *hole*. In ordered mode, the holes that no
+//! reported drop explains count as silently lost. At `MAX_LANES`, the audit closes some lanes, and
+//! keeps only their totals.
 //!
 //! Only refused, superseded and expired facts are taken from the core's status, because they never
 //! appear in the stream.

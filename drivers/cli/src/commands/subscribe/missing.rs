@@ -1,4 +1,8 @@
-//! The sequence numbers of one lane that neither arrived nor were reported.
+//! The numbers of one sequence that neither arrived nor were reported in a notice.
+//!
+//! The audit of `sub` inserts a range when the stream jumps over it, and removes the numbers that
+//! are accounted for later. The rest enters its count of silent losses. Beyond `MAX_RANGES`,
+//! numbers can no longer be removed, so the count can be too high, but never too low.
 
 use std::collections::BTreeMap;
 

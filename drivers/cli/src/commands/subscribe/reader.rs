@@ -1,6 +1,14 @@
 //! The main loop of `sub`: moves items from the subscription to the output, and ends the run.
 //!
 //! A slow output fills the reader's queue. The node then withholds credit.
+//!
+//! Each item goes to the `Printer`, and to the `Audit`, which counts for the closing ledger. With
+//! `--resume`, `Position` saves a position once the output before it has been consumed.
+//!
+//! After a signal, an error or the last wanted fact, the run ends in the same order: it takes a
+//! last checkpoint, closes the node, waits for the output, saves the position and logs the ledger.
+//! Unless an error has its own exit code, a possible loss gives `Exit::Lost`. That includes facts
+//! which an open output did not take, and which no later run will repeat.
 
 use std::collections::BTreeSet;
 use std::io::IsTerminal;

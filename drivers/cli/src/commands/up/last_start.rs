@@ -1,7 +1,8 @@
-//! The settings of a run that `station.toml` lacks.
+//! Handles the settings that a run of `up` uses, but that `station.toml` lacks.
 //!
-//! A start names the flags that the next one would lose. It also writes `last-start.toml` for
-//! `tidings invite`, which can see neither those flags nor the limits that a running log remembers.
+//! At its start, `up` logs the flags that a later start would not remember. It also writes
+//! `last-start.toml` for `tidings invite`, which runs in another process, and can see neither those
+//! flags nor the limits that a running log remembers.
 
 use std::fs;
 

@@ -1,4 +1,8 @@
 //! Logs each admission and revocation in a folder, and keeps the members' names up to date.
+//!
+//! `tidings invite` runs in another process, and changes the realm's list of issued records. So
+//! `up` polls that list, and compares each member's record with the last one that it has seen. A
+//! routine renewal logs nothing. If the list cannot be read, the next check tries again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -74,7 +78,8 @@ impl<'a> MemberLog<'a> {
         }
     }
 
-    /// Reads the members' files only for a node without a term's name that is new, or had one.
+    /// Updates the names from the members' terms. It reads the members' files again only if the
+    /// realm has no terms, or if a node lacks a name although it is new or has had one.
     fn update_names(&mut self, mut nodes: impl Iterator<Item = NodeId>) {
         let mut names = with_terms(self.filed.clone(), self.issuer);
         let may_have_name =

@@ -1,4 +1,12 @@
-//! What the renewal learns from the station in the same process.
+//! What the renewal of `up` learns from the station in the same process.
+//!
+//! The renewal works from the folder's lists of issued records. The station may have records from
+//! the same keys that those lists lack, because another host has issued them, or because the folder
+//! was restored from a backup. *Adopting* merges them into the lists, so the renewal knows of
+//! those members and revocations.
+//!
+//! An adoption reads every record, so it runs only if the station's newest record has changed, or
+//! once in each `PERIOD_MS`. If it fails, the renewal's next round repeats it and logs the error.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -37,7 +45,8 @@ impl<'a> OwnStation<'a> {
         }
     }
 
-    /// Says so if members queue at the station for the keys of `distributor`.
+    /// Returns a message for the operator if members queue at the station for the keys of
+    /// `distributor`.
     pub(super) fn overload(&self, distributor: NodeId) -> Option<String> {
         let is_slow = self
             .station
@@ -62,7 +71,7 @@ impl<'a> OwnStation<'a> {
         }
     }
 
-    /// Lists what other hosts have issued, or what a restored folder has lost.
+    /// Adds to the folder's lists what other hosts have issued, or what a restored folder has lost.
     ///
     /// It does nothing while the station is unchanged, unless it `retries` after a failure.
     pub(super) fn adopt(&self, retries: bool) -> Result<(), Failure> {

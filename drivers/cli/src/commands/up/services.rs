@@ -1,4 +1,9 @@
-//! The renewal and the distributor of `tidings up`.
+//! Runs the two services of `tidings up` beside its station: the renewal, which keeps the realm's
+//! records from expiring, and the distributor, which gives members the group's keys.
+//!
+//! One round of the renewal comes first, because the distributor needs its delegation at the
+//! station. The greeting is printed once the distributor is ready. A service that cannot start ends
+//! `up`. Later problems go to the log and the metrics, and the services keep trying.
 
 use std::path::PathBuf;
 use std::time::Duration;

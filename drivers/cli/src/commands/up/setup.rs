@@ -1,4 +1,9 @@
-//! Creates what a folder lacks. A run that is killed at any point leaves the rest to the next.
+//! Locks the folder of `up`, and creates the keys, settings and first records that it lacks.
+//!
+//! A run that is killed at any point leaves the rest to the next. `operator.toml` shows how far the
+//! setup has come: it gets `group` first, `trust` once all keys exist, and `stations` once the
+//! station has started. If a key or `station.toml` is missing after its step, `up` refuses the
+//! folder, because a new one would lock members out or lose their permissions.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -121,7 +126,8 @@ fn claim(folder: &Folder, group: Option<&str>) -> Result<(), Failure> {
     })
 }
 
-/// Nobody knows these keys before the operator's file has `trust`.
+/// Creates the missing keys of a new realm. That is safe until the operator's file has `trust`,
+/// because nobody relies on the keys before then.
 fn create_keys(
     folder: &Folder,
     group: &str,
@@ -145,7 +151,7 @@ fn create_keys(
     Terms::enable(&realm.issuer, &BTreeMap::new())?;
     create_key(&folder.station_key())?;
     create_key(&folder.distributor_key())?;
-    // A derived key cannot be erased.
+    // A derived key cannot be erased, so a folder with a time limit on keys gets random ones.
     if !matches!(keep_keys, Some(KeepKeys::For(time)) if time < Duration::MAX) {
         derive_keys(&folder.distributor_key())?;
     }

@@ -57,7 +57,9 @@ impl Untrusted {
         Ok(untrusted.collect())
     }
 
-    /// The host and the port at which members reach it. An IPv6 address has brackets.
+    /// The host and the port at which members reach it, as the operator's file spells them. An IPv6
+    /// address has brackets. `StationAddress` cannot supply this, because it keeps a host name
+    /// private and normalises an IP address.
     pub(crate) fn endpoint(&self) -> (&str, &str) {
         let endpoint = self.address.rsplit('@').next().unwrap_or_default();
         let endpoint = endpoint.trim().trim_end_matches('/');
