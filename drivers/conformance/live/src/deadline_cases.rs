@@ -169,10 +169,14 @@ fn unanswered_probes(rig: &mut Rig) -> Checked {
 pub(crate) fn idle_link(rig: &mut Rig) -> Checked {
     let mut link = rig.begin()?;
     link.connection.misses_probe = |number| number % 2 == 1;
-    stay_idle(rig, &mut link, IDLE)?;
+    let start = Instant::now();
+    stay_idle(rig, &mut link, 3 * INTERVAL + SECOND)?;
+    // The order timeout runs during the rest of the wait, because events restart no probe's timer.
     rig.send(&mut link, [1, 3])?;
+    stay_idle(rig, &mut link, IDLE.saturating_sub(start.elapsed()))?;
     rig.expect_skipped(&mut link, 2..=2).under("memory")?;
-    rig.expect_facts(&mut link, [3])
+    rig.expect_facts(&mut link, [3])?;
+    rig.deliver(&mut link, 4)
 }
 
 /// Events restart the deadline as `progress` does.

@@ -13,6 +13,7 @@ use crate::facts::{Facts, MINUTE_MS};
 use crate::raw::{self, Map};
 use crate::rig::Rig;
 use crate::rules::Blame;
+use crate::subscription::Subscription;
 use crate::system;
 use crate::vectors::{self, name, text};
 use crate::wait::{Case, Checked, NotApplicable};
@@ -83,7 +84,13 @@ fn malformed(rig: &mut Rig) -> Checked {
             .encode(),
     );
     objects.push(Map::default().encode());
-    expect_dropped(rig, &objects)
+    let mut link = expect_dropped(rig, &objects)?;
+    // Some of these objects have another number than 1, so a subscriber that has accepted one may
+    // still hold it. When the following hold ends, so has that one.
+    rig.send(&mut link, [4])?;
+    rig.expect_skipped(&mut link, 3..=3)?;
+    rig.expect_facts(&mut link, [4])?;
+    rig.deliver(&mut link, 5)
 }
 
 /// Replaces each field that `tbs` shares with `plain` by that of `ours`. It works on the bytes, so
@@ -128,7 +135,7 @@ fn signatures(rig: &mut Rig) -> Checked {
         let tbs = tbs_named(facts, "a batch on a link without batch")?.encode();
         objects.extend(facts.sign_batch(&[tbs.clone(), tbs])?);
     }
-    expect_dropped(rig, &objects)
+    expect_dropped(rig, &objects).map(drop)
 }
 
 fn with_unreduced_s(object: Object<'_>) -> Vec<u8> {
@@ -189,7 +196,7 @@ fn unwanted(rig: &mut Rig) -> Checked {
                 .with_payload(1, &raw::text(topic), |draft| draft.topic = topic)?,
         );
     }
-    expect_dropped(rig, &objects)
+    expect_dropped(rig, &objects).map(drop)
 }
 
 /// Number 1, with a payload that shows in a report which publication was delivered.
@@ -202,7 +209,7 @@ fn tbs_named(facts: &Facts, name: &str) -> Checked<Map> {
 }
 
 /// The objects neither end the link, nor are delivered, nor leave a trace in a lane.
-fn expect_dropped(rig: &mut Rig, objects: &[Vec<u8>]) -> Checked {
+fn expect_dropped(rig: &mut Rig, objects: &[Vec<u8>]) -> Checked<Subscription> {
     // On a busy host, the program may have given up while the objects were made.
     rig.restart_program()?;
     let mut link = rig.subscribe(0)?;
@@ -213,11 +220,8 @@ fn expect_dropped(rig: &mut Rig, objects: &[Vec<u8>]) -> Checked {
         }
     }
     rig.deliver(&mut link, 1)?;
-    // When this hold ends, so has that of any object above.
-    rig.send(&mut link, [3])?;
-    rig.expect_skipped(&mut link, 2..=2)?;
-    rig.expect_facts(&mut link, [3])?;
-    rig.deliver(&mut link, 4)
+    rig.deliver(&mut link, 2)?;
+    Ok(link)
 }
 
 fn payloads(rig: &mut Rig) -> Checked {

@@ -68,9 +68,10 @@ fn full_hold(rig: &mut Rig) -> Checked {
 /// A subscriber must neither truncate a number nor count up to it.
 fn large_numbers(rig: &mut Rig) -> Checked {
     let mut link = rig.begin()?;
+    let numbers = [(1 << 32) + 2, NUMBER_LIMIT - 1];
+    rig.send(&mut link, numbers)?;
     let mut next = 2;
-    for seq in [(1 << 32) + 2, NUMBER_LIMIT - 1] {
-        rig.send(&mut link, [seq])?;
+    for seq in numbers {
         rig.expect_skipped(&mut link, next..=seq - 1)?;
         rig.expect_facts(&mut link, [seq])?;
         next = seq + 1;
