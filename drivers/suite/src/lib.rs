@@ -6,6 +6,8 @@
 mod any_key;
 mod cases;
 mod deprecated;
+#[doc(hidden)]
+pub mod internal;
 mod kit;
 mod peer;
 mod transport;

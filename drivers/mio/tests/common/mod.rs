@@ -1,9 +1,6 @@
 //! Shared test helpers.
 #![allow(dead_code, unused_imports, reason = "each test takes what it needs")]
 
-#[path = "../../../tokio/tests/common/creditless.rs"]
-pub(crate) mod creditless;
-
 use tidings::{Delivery, Item, Subscribe};
 use tidings_mio::{Node, NodeSettings, StationServer, StationSettings, Subscription};
 
@@ -40,10 +37,4 @@ pub(crate) fn fact(subscription: &mut Subscription) -> Delivery {
         Item::Fact(fact) => fact,
         other => panic!("a fact, not {other:?}"),
     }
-}
-
-/// The address of a listener that has just been closed.
-pub(crate) fn closed_address() -> String {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    format!("tcp://{}", listener.local_addr().unwrap())
 }

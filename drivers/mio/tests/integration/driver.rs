@@ -2,9 +2,18 @@
 
 use std::time::Duration;
 
+use tidings::code::EndReason;
 use tidings::crypto::SecretKey;
-use tidings::{Group, GroupId, Item, Outcome, Publish, Refusal, Subscribe};
-use tidings_mio::{Node, NodeSettings, Resolver, StationServer, StationSettings, Subscription};
+use tidings::diagnostic::Diagnostic;
+use tidings::{
+    ClientStatus, Group, GroupId, Item, NodeId, Outcome, Publish, Refusal, Sources, Subscribe,
+    SubscriptionStatus,
+};
+use tidings_mio::{
+    Handlers, Node, NodeError, NodeSettings, Resolver, StationServer, StationSettings,
+    Subscription, TlsFaults,
+};
+use tidings_suite::internal::ExtendedDriver;
 use tidings_suite::{Driver, Seen};
 
 /// Over TLS, or over loopback TCP.
@@ -112,5 +121,67 @@ impl<const SECURE: bool> Driver for Mio<SECURE> {
 
     fn publish(&self, node: &Node, request: Publish) -> Result<Outcome, Refusal> {
         node.publish(request).map_err(|refused| refused.reason)
+    }
+}
+
+impl ExtendedDriver for Mio<false> {
+    fn start_reporting_node(
+        &self,
+        key: SecretKey,
+        station: &str,
+        on_report: impl Fn(Diagnostic) + Send + Sync + 'static,
+    ) -> Result<Node, Self::Error> {
+        let settings = NodeSettings::new(key).on_report(on_report);
+        Ok(Node::start(settings.station(station)?)?)
+    }
+
+    fn connect(&self, address: &str) -> Result<Node, NodeError> {
+        Node::connect(address)
+    }
+
+    fn subscribe_to(
+        &self,
+        node: &Node,
+        filter: &str,
+        sources: Sources,
+    ) -> Result<Subscription, NodeError> {
+        node.subscribe_to(filter, sources)
+    }
+
+    fn subscribe_and_wait(
+        &self,
+        node: &Node,
+        request: Subscribe,
+        within: Duration,
+    ) -> Result<Subscription, NodeError> {
+        node.subscribe_and_wait(request, within)
+    }
+
+    fn publish_to(&self, node: &Node, topic: &str, value: u64) -> Result<Outcome, NodeError> {
+        node.publish_to(topic, &value)
+    }
+
+    fn run(&self, subscription: Subscription, handlers: Handlers<'_>) -> Option<EndReason> {
+        subscription.run(handlers)
+    }
+
+    fn node_id(node: &Node) -> NodeId {
+        node.id()
+    }
+
+    fn node_status(node: &Node) -> ClientStatus {
+        node.status()
+    }
+
+    fn tls_faults(node: &Node) -> TlsFaults {
+        node.tls_faults()
+    }
+
+    fn subscription_status(subscription: &Subscription) -> SubscriptionStatus {
+        subscription.status().unwrap()
+    }
+
+    fn checkpoint(subscription: &Subscription) -> Vec<u8> {
+        subscription.checkpoint().unwrap()
     }
 }

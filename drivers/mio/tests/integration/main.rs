@@ -11,7 +11,6 @@ mod mixed;
 #[cfg(feature = "files")]
 mod open;
 mod records;
-mod shortcuts;
 mod sockets;
 mod tls;
 
@@ -22,4 +21,8 @@ mod black_box_tcp {
 
 mod black_box_tls {
     tidings_suite::suite!(crate::driver::Mio<true>);
+}
+
+mod shortcuts {
+    tidings_suite::__shortcuts!(crate::driver::Mio<false>);
 }

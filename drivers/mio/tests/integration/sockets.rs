@@ -5,12 +5,12 @@ use std::net::{Shutdown, TcpListener, TcpStream};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::common::creditless::CreditlessStation;
 use crate::common::{
     TIMEOUT, dialling, fact, node, number, numbered, open, station, subscribe, until,
 };
 use tidings::OnFull;
 use tidings_mio::{Node, StationServer};
+use tidings_suite::internal::creditless::CreditlessStation;
 
 #[test]
 fn a_paused_link_resumes_without_a_new_edge() {

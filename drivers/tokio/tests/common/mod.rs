@@ -1,8 +1,6 @@
 //! Shared test helpers.
 #![allow(dead_code, unused_imports, reason = "each test takes what it needs")]
 
-pub(crate) mod creditless;
-
 use tidings::{Delivery, Item, Subscribe};
 use tidings_tokio::{Node, NodeBuilder, StationServer, StationServerBuilder, Subscription};
 

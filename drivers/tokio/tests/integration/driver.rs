@@ -2,11 +2,18 @@
 
 use std::time::Duration;
 
+use tidings::code::EndReason;
 use tidings::crypto::SecretKey;
-use tidings::{Group, GroupId, Item, Outcome, Publish, Refusal, Subscribe};
+use tidings::diagnostic::Diagnostic;
+use tidings::{
+    ClientStatus, Group, GroupId, Item, NodeId, Outcome, Publish, Refusal, Sources, Subscribe,
+    SubscriptionStatus,
+};
+use tidings_suite::internal::ExtendedDriver;
 use tidings_suite::{Driver, Seen};
 use tidings_tokio::{
-    Node, Resolver, StationServer, StationServerBuilder, StationSettings, Subscription,
+    Handlers, Node, NodeError, Resolver, StationServer, StationServerBuilder, StationSettings,
+    Subscription, TlsFaults,
 };
 use tokio::runtime::Runtime;
 
@@ -130,5 +137,69 @@ impl<const SECURE: bool> Driver for On<SECURE> {
         self.runtime
             .block_on(node.publish(request))
             .map_err(|refused| refused.reason)
+    }
+}
+
+impl ExtendedDriver for On<false> {
+    fn start_reporting_node(
+        &self,
+        key: SecretKey,
+        station: &str,
+        on_report: impl Fn(Diagnostic) + Send + Sync + 'static,
+    ) -> Result<Node, Self::Error> {
+        let _inside = self.runtime.enter();
+        let builder = Node::builder(key).on_report(on_report);
+        Ok(builder.station(station)?.start()?)
+    }
+
+    fn connect(&self, address: &str) -> Result<Node, NodeError> {
+        self.runtime.block_on(Node::connect(address))
+    }
+
+    fn subscribe_to(
+        &self,
+        node: &Node,
+        filter: &str,
+        sources: Sources,
+    ) -> Result<Subscription, NodeError> {
+        self.runtime.block_on(node.subscribe_to(filter, sources))
+    }
+
+    fn subscribe_and_wait(
+        &self,
+        node: &Node,
+        request: Subscribe,
+        within: Duration,
+    ) -> Result<Subscription, NodeError> {
+        self.runtime
+            .block_on(node.subscribe_and_wait(request, within))
+    }
+
+    fn publish_to(&self, node: &Node, topic: &str, value: u64) -> Result<Outcome, NodeError> {
+        self.runtime.block_on(node.publish_to(topic, &value))
+    }
+
+    fn run(&self, subscription: Subscription, handlers: Handlers<'_>) -> Option<EndReason> {
+        self.runtime.block_on(subscription.run(handlers))
+    }
+
+    fn node_id(node: &Node) -> NodeId {
+        node.id()
+    }
+
+    fn node_status(node: &Node) -> ClientStatus {
+        node.status()
+    }
+
+    fn tls_faults(node: &Node) -> TlsFaults {
+        node.tls_faults()
+    }
+
+    fn subscription_status(subscription: &Subscription) -> SubscriptionStatus {
+        subscription.status().unwrap()
+    }
+
+    fn checkpoint(subscription: &Subscription) -> Vec<u8> {
+        subscription.checkpoint().unwrap()
     }
 }

@@ -19,7 +19,6 @@ mod hub_holding;
 mod open;
 mod planted_bugs;
 mod publishing;
-mod shortcuts;
 mod sockets;
 mod tls;
 #[cfg(feature = "websocket")]
@@ -32,4 +31,8 @@ mod black_box_tcp {
 
 mod black_box_tls {
     tidings_suite::suite!(crate::driver::On<true>);
+}
+
+mod shortcuts {
+    tidings_suite::__shortcuts!(crate::driver::On<false>);
 }

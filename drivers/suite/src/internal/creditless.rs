@@ -1,5 +1,4 @@
 //! A scripted station without the capability `credit`, at which a full queue pauses a node's link.
-//! The tests of the mio driver use it too.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
@@ -13,10 +12,12 @@ use tidings::wire::{
     Body, Draft, Event, Frame, Phase, Position, ResumeOutcome, Role, Subscribed, Via, to_payload,
 };
 use tidings_common::Clock;
-use tidings_suite::help::{TIMEOUT, id, key, realm};
+
+use crate::kit::{TIMEOUT, id, key, realm};
 
 /// Serves one link with one subscription.
-pub(crate) struct CreditlessStation {
+#[derive(Debug)]
+pub struct CreditlessStation {
     address: SocketAddr,
     accepted: Receiver<(TcpStream, u64)>,
     /// The link's socket and the subscription's id.
@@ -25,7 +26,8 @@ pub(crate) struct CreditlessStation {
 }
 
 impl CreditlessStation {
-    pub(crate) fn start() -> Self {
+    /// Listens on a free port.
+    pub fn start() -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let ((accept, accepted), (pong, pongs)) = (mpsc::channel(), mpsc::channel());
@@ -38,12 +40,13 @@ impl CreditlessStation {
         }
     }
 
-    pub(crate) fn address(&self) -> String {
+    /// The address that a node dials.
+    pub fn address(&self) -> String {
         format!("tcp://{}", self.address)
     }
 
     /// Sends one event for each number, with that number as its payload. The first must be 0.
-    pub(crate) fn send(&mut self, topic: &str, numbers: Range<u64>) {
+    pub fn send(&mut self, topic: &str, numbers: Range<u64>) {
         let (stream, subscription) = self.subscriber();
         for number in numbers {
             let draft = Draft {
@@ -70,12 +73,12 @@ impl CreditlessStation {
     }
 
     /// A node does not answer while its link is paused.
-    pub(crate) fn ping(&mut self) {
+    pub fn ping(&mut self) {
         write(&mut self.subscriber().0, &Frame::Ping(&[0; 16])).unwrap();
     }
 
     /// Whether a pong has arrived since the last call.
-    pub(crate) fn has_pong(&self) -> bool {
+    pub fn has_pong(&self) -> bool {
         self.pongs.try_recv().is_ok()
     }
 

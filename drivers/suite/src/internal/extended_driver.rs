@@ -1,0 +1,63 @@
+//! A blocking adapter for the calls that tokio and mio have, but that another driver may lack.
+
+use std::time::Duration;
+
+use tidings::code::EndReason;
+use tidings::crypto::SecretKey;
+use tidings::diagnostic::Diagnostic;
+use tidings::{ClientStatus, NodeId, Outcome, Sources, Subscribe, SubscriptionStatus};
+use tidings_common::{Handlers, NodeError};
+use tidings_tls::TlsFaults;
+
+use crate::Driver;
+
+/// A driver with the one-call methods, handlers and reports of tokio and mio.
+pub trait ExtendedDriver: Driver<Node: Clone + Send + Sync> {
+    /// Starts a node that passes its reports to `on_report`.
+    fn start_reporting_node(
+        &self,
+        key: SecretKey,
+        station: &str,
+        on_report: impl Fn(Diagnostic) + Send + Sync + 'static,
+    ) -> Result<Self::Node, Self::Error>;
+
+    /// Calls `Node::connect`.
+    fn connect(&self, address: &str) -> Result<Self::Node, NodeError>;
+
+    /// Calls `Node::subscribe_to`.
+    fn subscribe_to(
+        &self,
+        node: &Self::Node,
+        filter: &str,
+        sources: Sources,
+    ) -> Result<Self::Subscription, NodeError>;
+
+    /// Calls `Node::subscribe_and_wait`.
+    fn subscribe_and_wait(
+        &self,
+        node: &Self::Node,
+        request: Subscribe,
+        within: Duration,
+    ) -> Result<Self::Subscription, NodeError>;
+
+    /// Calls `Node::publish_to`.
+    fn publish_to(&self, node: &Self::Node, topic: &str, value: u64) -> Result<Outcome, NodeError>;
+
+    /// Calls `Subscription::run`.
+    fn run(&self, subscription: Self::Subscription, handlers: Handlers<'_>) -> Option<EndReason>;
+
+    /// Calls `Node::id`.
+    fn node_id(node: &Self::Node) -> NodeId;
+
+    /// Calls `Node::status`.
+    fn node_status(node: &Self::Node) -> ClientStatus;
+
+    /// Calls `Node::tls_faults`.
+    fn tls_faults(node: &Self::Node) -> TlsFaults;
+
+    /// Calls `Subscription::status`, and panics if there is none.
+    fn subscription_status(subscription: &Self::Subscription) -> SubscriptionStatus;
+
+    /// Calls `Subscription::checkpoint`, and panics if it fails.
+    fn checkpoint(subscription: &Self::Subscription) -> Vec<u8>;
+}
