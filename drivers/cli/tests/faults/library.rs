@@ -2,8 +2,11 @@
 //! Python.
 //!
 //! These tests run examples of other crates. Unless all of `cargo test --workspace` runs, build
-//! them first with `cargo build --workspace --examples`. `drivers/python/run` has the jobs that
-//! run the Python ones.
+//! them first with `cargo build --workspace --examples`.
+//!
+//! By default only `sealed_tokio_short` runs. Scripts select the ignored runs by name:
+//! `.ci/run full` plays the other short ones, `.ci/run soak` those at full length, and
+//! `drivers/python/run` those in Python.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -131,10 +134,10 @@ macro_rules! runs {
 }
 
 runs! {
-    tokio, tokio_full: "", false;
-    mio, mio_full: "_blocking", false;
-    sealed_tokio, sealed_tokio_full: "", true;
-    sealed_mio, sealed_mio_full: "_blocking", true;
+    tokio_short, tokio_full: "", false;
+    mio_short, mio_full: "_blocking", false;
+    sealed_tokio_short, sealed_tokio_full: "", true;
+    sealed_mio_short, sealed_mio_full: "_blocking", true;
     python, python_full: ".py", false;
     sealed_python, sealed_python_full: ".py", true;
 }
@@ -163,7 +166,10 @@ fn assert_at_most_late(tally: &Tally) {
 // The reader has no signal handler, so a stop repeats the lines since its last save.
 faults! {
     [
-        tokio, mio, sealed_tokio, sealed_mio,
+        sealed_tokio_short,
+        #[ignore = "left to `.ci/run full` to save time"] tokio_short,
+        #[ignore = "left to `.ci/run full` to save time"] mio_short,
+        #[ignore = "left to `.ci/run full` to save time"] sealed_mio_short,
         #[ignore = "takes up to three minutes"] tokio_full,
         #[ignore = "takes up to three minutes"] mio_full,
         #[ignore = "takes up to three minutes"] sealed_tokio_full,
@@ -187,7 +193,8 @@ faults! {
 // `up` runs one station, so these faults have no sealed runs.
 faults! {
     [
-        tokio, mio,
+        #[ignore = "left to `.ci/run full` to save time"] tokio_short,
+        #[ignore = "left to `.ci/run full` to save time"] mio_short,
         #[ignore = "takes up to three minutes"] tokio_full,
         #[ignore = "takes up to three minutes"] mio_full,
         #[ignore = "needs the Python package"] python,
