@@ -51,6 +51,9 @@ extern "C" {
     #[wasm_bindgen(method)]
     pub(crate) fn write(this: &Sockets, station: usize, bytes: &[u8]);
 
+    #[wasm_bindgen(method, js_name = allowReading)]
+    pub(crate) fn allow_reading(this: &Sockets, station: usize, is_allowed: bool);
+
     #[wasm_bindgen(method, js_name = hangUp)]
     pub(crate) fn hang_up(this: &Sockets, station: usize);
 

@@ -162,8 +162,13 @@ impl State {
                         *awaited = Some(outcome);
                     }
                 }
-                Step::Wait(wait) if wait.wants_write.is_empty() => break wait.deadline,
-                Step::Wait(wait) => break wait.deadline.min(now.mono.saturating_add(WRITE_RETRY)),
+                Step::Wait(wait) => {
+                    orders.read_only_from(wait.may_read);
+                    break match wait.wants_write {
+                        [] => wait.deadline,
+                        _ => wait.deadline.min(now.mono.saturating_add(WRITE_RETRY)),
+                    };
+                }
                 Step::Write(station, bytes) => {
                     let count = orders.write(station, bytes);
                     self.endpoint.wrote(now, station, count);

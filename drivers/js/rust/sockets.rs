@@ -21,6 +21,7 @@ pub(crate) const DIAL_FAILURES: [&str; 4] = [
 const MAX_BACKLOG: usize = 256 * 1024;
 
 enum Order {
+    AllowReading(bool),
     Dial,
     HangUp,
     Write(Vec<u8>),
@@ -49,6 +50,14 @@ impl Orders {
         self.orders.push((station, Order::HangUp));
     }
 
+    /// Pauses all other sockets, so that a station waits while its link takes no input.
+    pub(crate) fn read_only_from(&mut self, stations: &[StationRef]) {
+        for station in (0..=u16::MAX).map(StationRef).take(self.backlogs.len()) {
+            let order = Order::AllowReading(stations.contains(&station));
+            self.orders.push((station, order));
+        }
+    }
+
     /// Returns how many of the bytes the socket takes.
     pub(crate) fn write(&mut self, station: StationRef, bytes: &[u8]) -> usize {
         let backlog = &mut self.backlogs[usize::from(station.0)];
@@ -69,6 +78,7 @@ impl Orders {
         for (station, order) in self.orders {
             let station = station.0.into();
             match order {
+                Order::AllowReading(is_allowed) => sockets.allow_reading(station, is_allowed),
                 Order::Dial => sockets.dial(station),
                 Order::HangUp => sockets.hang_up(station),
                 Order::Write(bytes) => {

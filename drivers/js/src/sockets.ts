@@ -24,6 +24,8 @@ type Report = (event: SocketEvent) => void;
 interface Socket {
   write(bytes: Uint8Array<ArrayBuffer>): void;
   backlog(): number;
+  /** A WebSocket cannot pause, so the module ends its link if too much arrives during a pause. */
+  allowReading?(isAllowed: boolean): void;
   close(): void;
 }
 
@@ -64,6 +66,10 @@ export class Sockets {
 
   backlog(station: number): number {
     return this.#sockets[station]?.backlog() ?? 0;
+  }
+
+  allowReading(station: number, isAllowed: boolean): void {
+    this.#sockets[station]?.allowReading?.(isAllowed);
   }
 
   hangUp(station: number): void {
@@ -132,9 +138,11 @@ function tcp(url: string) {
     return {
       write: (bytes) => void socket.write(bytes),
       backlog: () => socket.writableLength,
+      allowReading: (isAllowed) => void (isAllowed ? socket.resume() : socket.pause()),
       close() {
         if (socket.connecting) return void socket.destroy();
-        socket.end();
+        // A paused socket would not notice that the station has closed its side.
+        socket.resume().end();
         setTimeout(() => socket.destroy(), LINGER_MS).unref();
       },
     };
