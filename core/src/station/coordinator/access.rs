@@ -37,7 +37,6 @@ impl Station {
 
     pub(super) fn handle_pass(&mut self, now: Now, link: LinkId, node: NodeId, pass: &[u8]) {
         if let Err(reason) = self.records.show_pass(now, (link, node), pass) {
-            self.reports.name_topic(None);
             self.report_refusal(now, link, DiagnosticCode::RegistrationRefused, reason);
         }
         self.review_holders(now);
