@@ -11,14 +11,15 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Instant;
 
 use tidings::reader::{Reader, SavePace};
 
-use super::{Log, Subject};
+use super::{Log, Subject, lock};
 use crate::files::FileError;
+use crate::files::checkpoint_file::cache_only_small_checkpoints;
 use crate::{CheckpointFile, CheckpointFileError, ClientRef, NodeError, StartError};
 
 /// Saves the last commit from a thread, and once more when it is dropped.
@@ -33,6 +34,8 @@ pub(super) struct PositionSaver {
 #[derive(Debug)]
 struct Shared {
     file: Mutex<CheckpointFile>,
+    /// Follows the size of the last saved position.
+    pace: Mutex<SavePace>,
     client: ClientRef,
     reader: Reader,
     /// Whether the last attempt to save has failed.
@@ -45,13 +48,15 @@ impl PositionSaver {
     /// Saves the position at once. Without that, a crash before the first commit would lose what
     /// has arrived since the start.
     pub(super) fn start(
-        file: CheckpointFile,
+        mut file: CheckpointFile,
         client: ClientRef,
         reader: Reader,
         log: Log,
     ) -> Result<Self, NodeError> {
+        cache_only_small_checkpoints(&mut file);
         let shared = Arc::new(Shared {
             file: Mutex::new(file),
+            pace: Mutex::default(),
             client,
             reader,
             is_failing: AtomicBool::new(false),
@@ -107,17 +112,18 @@ impl PositionSaver {
 
 impl Shared {
     fn is_due(&self, saved_at: Instant) -> bool {
-        let file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
         let is_stale =
             self.has_commit.load(Ordering::Relaxed) || self.is_failing.load(Ordering::Relaxed);
-        SavePace::after(file.checkpoint().unwrap_or_default()).is_due(saved_at.elapsed(), is_stale)
+        lock(&self.pace).is_due(saved_at.elapsed(), is_stale)
     }
 
     fn save(&self) -> Result<(), NodeError> {
         // The lock comes first, so that an older position never replaces a newer one.
-        let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut file = lock(&self.file);
         let position = self.client.with(|client, _| self.reader.committed(client));
-        let saved = file.save(&position.or(Err(NodeError::NotResuming))?);
+        let position = position.or(Err(NodeError::NotResuming))?;
+        let saved = file.save(&position);
+        *lock(&self.pace) = SavePace::after(&position);
         self.is_failing.store(saved.is_err(), Ordering::Relaxed);
         saved.map_err(file_error)
     }
