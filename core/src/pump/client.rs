@@ -8,7 +8,6 @@
 
 use alloc::vec::Vec;
 
-use super::parts::{Next, Parts};
 use super::transport::{IO, Transport};
 use crate::collections::btree::BTreeSet;
 use crate::{Action, Binding, Client, Instant, Item, Misuse, Now, StationRef, SubscriptionId};
@@ -138,18 +137,6 @@ impl Pump {
             self.held.insert(subscription);
         } else {
             self.held.remove(&subscription);
-        }
-    }
-
-    /// Returns the next step.
-    pub fn poll(&mut self, now: Now) -> Step<'_> {
-        match self.next(now) {
-            Next::Close(station, _) => Step::Close(station),
-            Next::Dial(station) => Step::Dial(station),
-            Next::Idle => Step::Wait(self.wait(now)),
-            Next::Item(subscription, item) => Step::Item(subscription, item),
-            Next::Other(action) => Step::Other(action),
-            Next::Write(station) => Step::Write(station, self.output(station)),
         }
     }
 

@@ -1,4 +1,4 @@
-//! The parts of a pump's `poll`, for `tidings-tls`, which adds steps of its own between them.
+//! A pump's `poll` and its parts. `tidings-tls` calls the parts, and adds steps between them.
 //!
 //! `next` is the pump's scheduler. It runs the timers, and then takes the first work that it finds,
 //! in this order: the client's actions, transports that have finished closing, output, items for
@@ -11,7 +11,7 @@
 use alloc::boxed::Box;
 
 use super::cipher::Cipher;
-use super::client::{Pump, Wait};
+use super::client::{Pump, Step, Wait};
 use super::transport::{IO, Transport};
 use crate::code::{CloseReason, UnopenedReason};
 use crate::inbound::verdicts::SourceAnswer;
@@ -91,6 +91,20 @@ pub trait Parts {
     fn is_closed(&self) -> bool;
     /// Whether any connection is left.
     fn is_connected(&self) -> bool;
+}
+
+impl Pump {
+    /// Returns the next step.
+    pub fn poll(&mut self, now: Now) -> Step<'_> {
+        match self.next(now) {
+            Next::Close(station, _) => Step::Close(station),
+            Next::Dial(station) => Step::Dial(station),
+            Next::Idle => Step::Wait(self.wait(now)),
+            Next::Item(subscription, item) => Step::Item(subscription, item),
+            Next::Other(action) => Step::Other(action),
+            Next::Write(station) => Step::Write(station, self.output(station)),
+        }
+    }
 }
 
 impl Parts for Pump {

@@ -49,7 +49,7 @@ mod positions;
 mod sending;
 #[cfg(not(target_os = "none"))]
 mod session;
-mod settings;
+pub(crate) mod settings;
 mod step;
 
 use alloc::boxed::Box;
@@ -68,9 +68,9 @@ use self::links::Links;
 use self::plumbing::Plumbing;
 use self::positions::Positions;
 use self::sending::Sending;
+use self::settings::Resolve;
 pub use self::settings::{Address, Settings};
 pub use self::step::{Step, Store, Submission};
-use crate::internal::Resolve;
 use crate::{TlsFault, TlsFaults};
 
 /// A node for a driver of your own. The [module](self) has an example.

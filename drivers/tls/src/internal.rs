@@ -6,24 +6,15 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 pub use tidings::internal::node::Event;
-use tidings::{Answer, ClientConfig, Duration, NodeId, Question};
+use tidings::{ClientConfig, Duration, NodeId};
 
 use crate::NodeKey;
 pub use crate::endpoint::plumbing::Plumbing;
+pub use crate::endpoint::settings::{ORDER_TIMEOUT, RESEND_FOR, Resolve};
 use crate::endpoint::{Address, Settings};
 
 /// How long a TLS handshake may take.
 pub const HANDSHAKE_TIMEOUT: Duration = crate::HANDSHAKE_TIMEOUT;
-/// How long `open` waits for a missing number. A busy machine may need this for half a ring.
-pub const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a node from `open` resends.
-pub const RESEND_FOR: Duration = Duration::from_secs(300);
-
-/// Answers the client's questions within `poll`. A question without an answer times out.
-pub trait Resolve: core::fmt::Debug + Send {
-    /// Answers one question.
-    fn resolve(&mut self, question: Question) -> Option<Answer>;
-}
 
 /// Settings without any default. `config` has the stations already, and `addresses` may be empty.
 pub fn settings(key: NodeKey, config: ClientConfig, addresses: Vec<Address>) -> Settings {

@@ -9,6 +9,7 @@ use tidings::code::CloseReason;
 use tidings::wire::{DEFAULT_MAX_FRAME, Frame};
 
 use crate::connection::{Connection, Requests};
+use crate::establish::establish;
 use crate::handshake_cases::challenge;
 use crate::resume_cases::replaying;
 use crate::rig::Rig;
@@ -85,7 +86,7 @@ fn stalled_replay(rig: &mut Rig) -> Checked {
 
 /// Only the later publications get answers. A publisher may give up sooner than the deadline.
 fn unanswered_publish(rig: &mut Rig) -> Checked {
-    let mut connection = rig.establish()?;
+    let mut connection = establish(rig)?;
     connection.requests = Requests::Serve;
     let ended = await_end(deadline(rig), &mut connection, |connection| {
         rig.program.offer_line("later");

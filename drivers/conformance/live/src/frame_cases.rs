@@ -3,6 +3,7 @@
 use serde_json::Value;
 use tidings::wire::{Frame, Progress};
 
+use crate::establish::establish;
 use crate::noise::Seed;
 use crate::raw::{self, Map};
 use crate::rig::Rig;
@@ -60,7 +61,7 @@ const FOR_NODES: [&str; 7] = [
 /// This case and the next two have no noise, so that each fails for its own reason alone.
 fn probes(rig: &mut Rig) -> Checked {
     rig.seed = Seed::default();
-    let mut connection = rig.establish()?;
+    let mut connection = establish(rig)?;
     connection.queue(&Frame::Pong(&[7; 16]));
     let numbers = [u128::MAX, 1 << 64, 1];
     for number in numbers {
@@ -81,7 +82,7 @@ fn unknown_frames(rig: &mut Rig) -> Checked {
     }
     // A publisher may wait only seconds for its answer, so it starts once the entries are read.
     rig.restart_program()?;
-    let mut connection = rig.establish()?;
+    let mut connection = establish(rig)?;
     let nested = Map::default().with("list", [0x82, 0x01, 0x80]).encode();
     let future = raw::frame("from_the_future")
         .with("id", raw::uint(connection.unused_id()))
@@ -100,7 +101,7 @@ fn unknown_frames(rig: &mut Rig) -> Checked {
 
 fn large_frames(rig: &mut Rig) -> Checked {
     rig.seed = Seed::default();
-    let mut connection = rig.establish()?;
+    let mut connection = establish(rig)?;
     let limit = connection.peer_max_frame;
     connection.queue_body(&raw::unknown_frame(limit));
     let scene = format!("after an unknown frame of the announced {limit} bytes:");
@@ -123,7 +124,7 @@ fn frame_checks(rig: &mut Rig) -> Checked {
     let drawn = rig.seed.rng().choose_multiple(candidates.map(name), DRAWN);
     let is_chosen = |entry: &Value| INVALID.contains(&name(entry)) || drawn.contains(&name(entry));
     vectors::play_each(rig, "frames", is_chosen, |rig, entry| {
-        let (mut connection, body) = (rig.establish()?, vectors::bytes(&entry["hex"])?);
+        let (mut connection, body) = (establish(rig)?, vectors::bytes(&entry["hex"])?);
         connection.queue_body(&body);
         connection.expect_protocol_error(match body.len() > connection.peer_max_frame as usize {
             true => "frame_too_large",
@@ -135,7 +136,7 @@ fn frame_checks(rig: &mut Rig) -> Checked {
 fn unknown_ids(rig: &mut Rig) -> Checked {
     for kind in ["event", "progress", "published"] {
         rig.scene(&format!("`{kind}` with an unused id"), |rig| {
-            let mut connection = rig.establish()?;
+            let mut connection = establish(rig)?;
             let id = connection.unused_id();
             match kind {
                 "event" => connection.queue_event(id, 2, &rig.facts.genuine(2)?),

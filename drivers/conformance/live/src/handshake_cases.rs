@@ -7,6 +7,7 @@ use tidings::wire::{Challenge, DEFAULT_MAX_FRAME, Frame, HANDSHAKE_CAP};
 use tidings_tls::NodeKey;
 
 use crate::connection::Connection;
+use crate::establish::establish;
 use crate::rig::Rig;
 use crate::rules::Blame;
 use crate::wait::{Case, Checked, NotApplicable};
@@ -62,7 +63,7 @@ fn wrong_pin(rig: &mut Rig) -> Checked {
         return Err(NotApplicable("the arguments have no {tls_address}").into());
     }
     // A program that cannot connect at all would pass the other scenes.
-    rig.scene("the pinned key", |rig| rig.establish().map(drop))
+    rig.scene("the pinned key", |rig| establish(rig).map(drop))
         .under("tls")?;
     let (pinned, other) = (rig.key.clone(), NodeKey::new(system::key()?));
     for (scene, in_tls, in_challenge) in [

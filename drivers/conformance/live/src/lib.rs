@@ -10,13 +10,16 @@
 #![allow(missing_debug_implementations, reason = "only the command uses it")]
 
 mod batch_cases;
+mod checked;
 mod connection;
 pub mod credit_cases;
 mod deadline_cases;
 mod diagnosis;
+mod establish;
 mod facts;
 mod frame_cases;
 mod group;
+mod group_cases;
 mod handshake_cases;
 pub mod history_cases;
 mod ledger;

@@ -1,9 +1,10 @@
 //! The cases that each kind of program must pass (WIRE.md, "Profiles").
 
+pub use crate::rig::Kind;
 use crate::rig::Rig;
 use crate::wait::Case;
 use crate::{
-    batch_cases, deadline_cases, frame_cases, group, handshake_cases, link_cases,
+    batch_cases, deadline_cases, frame_cases, group_cases, handshake_cases, link_cases,
     node_history_cases, node_vectors, object_cases, order_cases, publisher_cases, resume_cases,
     run_cases, stream_cases, subscriber_cases,
 };
@@ -31,16 +32,6 @@ const AFTER_HISTORY: &[&str] = &[
     "wrong_pin",
 ];
 
-/// What the program under test does.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Kind {
-    #[default]
-    Subscriber,
-    History,
-    Publisher,
-}
-
 impl Kind {
     pub fn cases(self) -> Vec<Case<Rig>> {
         match self {
@@ -51,7 +42,7 @@ impl Kind {
                 object_cases::ALL,
                 &[
                     ("lifetimes", object_cases::lifetimes),
-                    ("opened", group::opened),
+                    ("opened", group_cases::opened),
                     ("directions", node_vectors::directions),
                 ],
                 frame_cases::ALL,

@@ -18,12 +18,11 @@ use crate::connection::{Connection, Offer};
 use crate::facts::{self, Facts};
 use crate::group::{self, Group};
 use crate::noise::Seed;
-use crate::profiles::Kind;
 use crate::program::Program;
 use crate::rules::{Blame, broken};
 use crate::subscription::{Pacing, Subscription};
+use crate::system;
 use crate::wait::{Checked, SetupError, Timeout, wait_for};
-use crate::{publisher_cases, system};
 
 /// What a reader of history announces.
 pub(crate) const FOR_HISTORY: u64 = BATCH | CREDIT | HISTORY;
@@ -34,6 +33,16 @@ const TOPIC: &str = "conformance/facts";
 const LINES: u64 = 3;
 /// The alarms with which each case and each scene begins.
 const LOSS_NOTICES: [&str; 5] = ["conflict", "ended", "gap", "lagged", "skipped"];
+
+/// What the program under test does.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Kind {
+    #[default]
+    Subscriber,
+    History,
+    Publisher,
+}
 
 pub(crate) fn position(run: u8, offset: u64) -> Position {
     let run = RunId::new([run; 8]);
@@ -51,7 +60,7 @@ pub struct Rig {
     /// A connection that [`Self::dials_within`] has accepted.
     waiting: Option<TcpStream>,
     pub(crate) key: NodeKey,
-    kind: Kind,
+    pub(crate) kind: Kind,
     uses_tls: bool,
     /// The group whose key the program has asked for.
     pub(crate) group: Option<Group>,
@@ -164,14 +173,6 @@ impl Rig {
             self.restart_program()?;
         }
         play(self).context(format_args!("with {name}:"))
-    }
-
-    /// Returns a link on which a program of any kind has made its first request, and keeps reading.
-    pub(crate) fn establish(&mut self) -> Checked<Connection> {
-        match self.kind {
-            Kind::Publisher => publisher_cases::establish(self),
-            Kind::Subscriber | Kind::History => Ok(self.begin()?.connection),
-        }
     }
 
     /// Accepts the first subscription and delivers fact 1.

@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::fmt;
 
-use crate::wait::{Checked, NoRoom, NotApplicable};
+use crate::checked::{Checked, NoRoom, NotApplicable};
 
 const LIST: &str = include_str!("../RULES.md");
 

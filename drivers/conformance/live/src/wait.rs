@@ -1,15 +1,12 @@
-//! The result of a case, and waiting for what a case expects.
+//! What a case is, and how it waits for what it expects.
 
-use std::error::Error;
-use std::fmt;
 use std::time::{Duration, Instant};
 
 use tidings_common::files::FileError;
 
+pub use crate::checked::Checked;
+pub(crate) use crate::checked::{NoRoom, NotApplicable};
 use crate::rules::Blame;
-
-/// The error says how the subject deviated.
-pub type Checked<T = ()> = Result<T, Box<dyn Error>>;
 
 /// Why a case cannot begin. The text names the next step.
 #[derive(Debug)]
@@ -46,30 +43,6 @@ impl Timeout {
         start.elapsed() > self.limit || (self.is_interrupted)()
     }
 }
-
-/// Ends a case without failing it, because the subject lacks an optional feature.
-#[derive(Debug)]
-pub(crate) struct NotApplicable(pub(crate) &'static str);
-
-impl fmt::Display for NotApplicable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.0)
-    }
-}
-
-impl Error for NotApplicable {}
-
-/// The station has refused a publication with `topics_full`. The case is run again.
-#[derive(Debug)]
-pub(crate) struct NoRoom;
-
-impl fmt::Display for NoRoom {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the station keeps answering topics_full. raise its limit on topics")
-    }
-}
-
-impl Error for NoRoom {}
 
 /// A named test that runs on a rig of type `R`.
 pub type Case<R> = (&'static str, fn(&mut R) -> Checked);

@@ -21,8 +21,7 @@ use super::settings::RandomSource;
 use super::{Address, Error, Reservation, Settings, Step};
 #[cfg(target_os = "none")]
 use crate::embedded::{Dialler, cipher::dial};
-use crate::internal::HANDSHAKE_TIMEOUT;
-use crate::{TlsFault, TlsFaults};
+use crate::{HANDSHAKE_TIMEOUT, TlsFault, TlsFaults};
 
 #[derive(Debug)]
 pub(super) struct Links {

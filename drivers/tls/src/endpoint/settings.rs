@@ -6,10 +6,20 @@ use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use tidings::crypto::SecretKey;
-use tidings::{Batches, ClientConfig, Duration, Group, NodeId, RealmId};
+use tidings::{Answer, Batches, ClientConfig, Duration, Group, NodeId, Question, RealmId};
 
 use crate::NodeKey;
-use crate::internal::{self, ORDER_TIMEOUT, RESEND_FOR, Resolve};
+
+/// How long `open` waits for a missing number. A busy machine may need this for half a ring.
+pub const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a node from `open` resends.
+pub const RESEND_FOR: Duration = Duration::from_secs(300);
+
+/// Answers the client's questions within `poll`. A question without an answer times out.
+pub trait Resolve: core::fmt::Debug + Send {
+    /// Answers one question.
+    fn resolve(&mut self, question: Question) -> Option<Answer>;
+}
 
 pub(super) type RandomSource = fn() -> Option<[u8; 32]>;
 
@@ -27,14 +37,21 @@ pub struct Address {
 impl Address {
     /// A station that proves this id in TLS.
     pub fn tls(station: NodeId, host: impl Into<String>, port: u16) -> Self {
-        internal::address(host.into(), port, Some(station))
+        Self {
+            host: host.into(),
+            port,
+            tls: Some(station),
+        }
     }
 
     /// A station without TLS. Returns `None` unless `socket` is a loopback address.
     pub fn local(socket: SocketAddr) -> Option<Self> {
         let (ip, port) = (socket.ip(), socket.port());
-        ip.is_loopback()
-            .then(|| internal::address(ip.to_string(), port, None))
+        ip.is_loopback().then(|| Self {
+            host: ip.to_string(),
+            port,
+            tls: None,
+        })
     }
 }
 

@@ -285,7 +285,7 @@ fn open(path: &Path) -> Result<Rows, Cause> {
     if has_wal && !path.try_exists()? {
         return Err(Cause::Damaged("only its -wal file exists".into()));
     }
-    file::LAYOUT.check_header(path)?;
+    tables::LAYOUT.check_header(path)?;
     let mut uri = String::from("file:");
     for byte in std::path::absolute(path)?.as_os_str().as_encoded_bytes() {
         write!(uri, "%{byte:02x}").ok();

@@ -11,27 +11,13 @@ use tidings::RealmId;
 
 use super::kept::Kept;
 use super::meta::{self, Meta};
-use super::tables::{BUCKETS, ENTRIES, LISTINGS, MARKS, META, SPANS, VALUES};
+use super::tables::{BUCKETS, LAYOUT};
 use crate::store::sqlite::failure::{Cause, diagnose};
-use crate::store::sqlite::file::Layout;
 use crate::store::sqlite::locks::ExclusiveLock;
-use crate::store::sqlite::rows::{PAGE_BYTES, Rows, Write};
+use crate::store::sqlite::rows::{Rows, Write};
 use crate::{StateFile, StateFileLock};
 
-pub(super) const LAYOUT: Layout = Layout {
-    application_id: *b"tdgs",
-    format: 4,
-    page_bytes: PAGE_BYTES,
-    tables: &[META, ENTRIES, SPANS, MARKS, BUCKETS],
-};
-
-/// The further tables of a log that keeps last values. Only such a log has the newest format.
-pub(super) const KEEPING_LAYOUT: Layout = Layout {
-    tables: &[LISTINGS, VALUES],
-    ..LAYOUT
-};
-
-/// The format of any other log while it may have a journal.
+/// The format of a log that keeps no last values, while it may have a journal.
 pub(super) const OPEN_FORMAT: u32 = 3;
 /// Its format once it is closed.
 pub(super) const CLOSED_FORMAT: u32 = 2;

@@ -26,10 +26,9 @@ use tidings::store::{Entry, Page, Read};
 pub(super) use self::changes::Changes;
 use self::layout::{Listing, Summary, Total};
 use super::buckets::{Hash, Record};
-use super::file;
 use super::meta::Meta;
 use super::spans::Filter;
-use super::tables::{LISTINGS, VALUES};
+use super::tables::{KEEPING_LAYOUT, LISTINGS, VALUES};
 use crate::store::sqlite::failure::Cause;
 use crate::store::sqlite::rows::{Rows, Table, Write};
 
@@ -47,10 +46,10 @@ impl Kept {
     /// Reads the listings. Also returns the writes that would replace the damaged ones.
     pub(super) fn load(rows: &Rows, meta: &Meta) -> Result<(Self, Vec<Write>), Cause> {
         let (mut kept, mut repairs) = (Self::default(), Vec::new());
-        if rows.pragma("PRAGMA user_version")? < file::KEEPING_LAYOUT.format {
+        if rows.pragma("PRAGMA user_version")? < KEEPING_LAYOUT.format {
             return Ok((kept, repairs));
         }
-        file::KEEPING_LAYOUT.check(rows)?;
+        KEEPING_LAYOUT.check(rows)?;
         let unreadable = || Cause::Damaged("its filters of kept values are unreadable".into());
         kept.summary = Summary::load(rows)?.ok_or_else(unreadable)?;
         kept.by_topic = read_listings(rows, meta, LISTINGS)?;

@@ -1,6 +1,7 @@
 //! The tables of a log.
 
-use crate::store::sqlite::rows::{Table, table};
+use crate::store::sqlite::file::Layout;
+use crate::store::sqlite::rows::{PAGE_BYTES, Table, table};
 
 pub(super) const META: &Table = table!(1, "meta");
 pub(super) const ENTRIES: &Table = table!(2, "entries");
@@ -10,3 +11,16 @@ pub(super) const BUCKETS: &Table = table!(5, "buckets");
 /// Only a log that keeps last values has these two.
 pub(super) const LISTINGS: &Table = table!(6, "listings");
 pub(super) const VALUES: &Table = table!(7, "kept");
+
+pub(super) const LAYOUT: Layout = Layout {
+    application_id: *b"tdgs",
+    format: 4,
+    page_bytes: PAGE_BYTES,
+    tables: &[META, ENTRIES, SPANS, MARKS, BUCKETS],
+};
+
+/// The further tables of a log that keeps last values. Only such a log has the newest format.
+pub(super) const KEEPING_LAYOUT: Layout = Layout {
+    tables: &[LISTINGS, VALUES],
+    ..LAYOUT
+};
