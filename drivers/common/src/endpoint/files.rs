@@ -9,6 +9,7 @@ use tidings_tls::endpoint::{Endpoint, Reservation, Store};
 use tidings_tls::internal::Plumbing;
 
 use crate::files::FileError;
+use crate::files::checkpoint_file::cache_only_small_checkpoints;
 use crate::{CheckpointFile, CheckpointFileError, EpochFile, NodeError, secrets};
 
 /// The files of one [`Endpoint`], from [`open`](super::open). Its calls block for the disk.
@@ -45,8 +46,9 @@ impl Files {
         self.release_ended(node);
         secrets::check(&file.as_ref().to_string_lossy()).map_err(FileError::new)?;
         let (realm, filter, _) = request.parts();
-        let file = CheckpointFile::open(file.as_ref(), realm, filter).map_err(file_error)?;
+        let mut file = CheckpointFile::open(file.as_ref(), realm, filter).map_err(file_error)?;
         let reader = node.read_with(now, file.resume(request).map_err(file_error)?)?;
+        cache_only_small_checkpoints(&mut file);
         self.positions.insert(reader, file);
         Ok(reader)
     }
