@@ -6,11 +6,12 @@
 //! publication can start a lookup, and each realm has a rate limit for them. A publisher's facts
 //! wait during its lookup, and are released in arrival order.
 //!
-//! A refusal is counted, but is not a loss. If a lookup fails or cannot start, the facts are
-//! dropped and the reader gets a notice. A reader that withholds credit is *patient* instead: it
-//! keeps the facts in a *hold* and retries, for as long as `postpone` allows. A publisher that the
-//! reader has never admitted is a *stranger*. Strangers must not block the reader, so the time, the
-//! memory and the credit that their holds take are limited.
+//! A refusal is counted, but is not a loss unless the fact is a topic's last value. If a lookup
+//! fails or cannot start, the facts are dropped and the reader gets a notice. A reader that
+//! withholds credit is *patient* instead: it keeps the facts in a *hold* and retries, for as long
+//! as `postpone` allows. A publisher that the reader has never admitted is a *stranger*. Strangers
+//! must not block the reader, so the time, the memory and the credit that their holds take are
+//! limited.
 //!
 //! `policies` has each subscription's sources. `deferred` stores the facts that wait. `holds` lets
 //! them outlast a lookup, for a reader that withholds credit. `tenures` has the terms by which the
@@ -101,7 +102,7 @@ struct Judgement {
 enum Basis {
     /// A lookup has ended.
     Lookup,
-    /// No lookup ran, because the cache had a verdict or could not start one.
+    /// No lookup ran, because the cache had a verdict or a limit prevented the lookup.
     Cache,
 }
 

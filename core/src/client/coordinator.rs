@@ -1,8 +1,9 @@
 //! The client itself. It owns the parts, and passes the results of one to the next.
 //!
-//! The parts do not call each other, so every step that involves two of them is here or in a child
-//! module. An input advances the clock, goes to the part that owns its subject, and leaves actions,
-//! frames and items for the driver to poll. The monotonic time that the parts see never goes back.
+//! The parts do not name each other. This file and its child modules connect them, either by
+//! passing values or by lending one part to another through a trait such as `Host`. An input
+//! advances the clock, goes to the part that owns its subject, and leaves actions, frames and items
+//! for the driver to poll. The monotonic time that the parts see never goes back.
 //!
 //! A refused command returns its reason at once. A protocol error or a silent station ends only
 //! that link, and the client dials again. An invalid publication is counted and leaves its link up.

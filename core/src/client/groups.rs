@@ -5,9 +5,9 @@
 //! to the driver as `Action::Ask`, unless the client *pulls* the keys from a distributor itself.
 //! After a change to a group, `refresh` sends its requests and sets its timer.
 //!
-//! Nothing is published unsealed under a joined prefix: without a key, the publication is refused.
-//! An incoming fact waits in its lane (its reader's queue for that publisher and topic) while its
-//! key is unknown. An unsealed fact waits for the group's policy, and is refused if that requires a
+//! A new publication under a joined prefix must be sealed, so without a key it is refused. An
+//! incoming fact waits in its lane (its reader's queue for that publisher and topic) while its key
+//! is unknown. An unsealed fact waits for the group's policy, and is refused if that requires a
 //! seal. When a request ends, a `KeyUpdate` wakes the lanes. After a failure, their facts are
 //! reported as `Unopened`, unless `wait_out` lets them wait for a retry. The driver learns the
 //! state of a group from `Action::Keys`.

@@ -3,9 +3,9 @@
 //! A publication may go to several stations, and each of them may answer, refuse or fall silent.
 //! `Publishing` keeps it as an `Unsettled` under its ticket, and *settles* it exactly once: it
 //! removes the publication and reports one outcome to its `Audience`. That happens when the answers
-//! are complete, at its deadline, or when the application cancels it. Without any answer by the
-//! deadline, the outcome is `Unknown`. When the tickets or a link's window are used up, a new
-//! request is refused with `WouldBlock`.
+//! are complete, at its deadline, when the application or the outbox takes it back, or when the
+//! client closes. Without any answer by the deadline, the outcome is `Unknown`. When the tickets or
+//! a link's window are used up, a new request is refused with `WouldBlock`.
 //!
 //! A client with `resend_for` is *resending*: it also retries after a *passing* refusal, which is a
 //! temporary one such as `draining`, and it keeps each sequence in order while it does.

@@ -2,8 +2,8 @@
 //!
 //! Local subscriptions (*readers*) with the same realm and filter share one upstream subscription,
 //! which is requested on every link. A reader that withholds credit, reads history or resumes is
-//! *exclusive*, and has one of its own. Inputs queue [`UpstreamEvent`]s, which the coordinator
-//! drains afterwards.
+//! *exclusive*, and has one of its own. That of a view uses only one link. Inputs queue
+//! [`UpstreamEvent`]s, which the coordinator drains afterwards.
 //!
 //! A *carrier* is a link whose station has accepted the subscription. `Continuity` keeps each
 //! carrier's position beyond the end of its link, so that the next link can ask for a replay. It

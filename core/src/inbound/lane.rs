@@ -8,9 +8,10 @@
 //! which every number is decided. The caller offers facts, and polls facts and notices in the order
 //! in which the lane decided them.
 //!
-//! A number that stays missing for the order timeout is reported as `Skipped`. A lane that may have
-//! forgotten an epoch reports `Resynced`. A full lane evicts nothing: it returns the fact as
-//! `Busy`, and the caller must poll, or give that number up.
+//! A number that stays missing for the order timeout is reported as `Skipped`, except in
+//! `latest_only` or for a sparse source. A lane that may have forgotten an epoch reports
+//! `Resynced`. A full lane evicts nothing: it returns the fact as `Busy`, and the caller must poll,
+//! or give that number up.
 
 #[cfg(feature = "alloc")]
 mod compact;

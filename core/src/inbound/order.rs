@@ -5,10 +5,11 @@
 //! Memory and work do not depend on the numbers that a publisher chooses.
 //!
 //! A gap that times out is reported as `Skipped`, and so is the first gap when `max_held` facts
-//! wait. A skipped fact that still arrives is released as late. The caller *closes* the number of a
-//! fact that it has dropped itself, so that nothing waits for it. An order that joins in
-//! mid-sequence holds its first facts for one timeout, in case earlier ones follow. When its slots
-//! are full, it returns a fact as `Busy`.
+//! wait. The gaps of a `sparse` publisher are skipped without a report. A skipped fact that still
+//! arrives is released as late. The caller *closes* the number of a fact that it has dropped
+//! itself, so that nothing waits for it. An order that joins in mid-sequence holds its first facts
+//! for one timeout, in case earlier ones follow. When its slots are full, it returns a fact as
+//! `Busy`.
 
 mod buffer;
 mod history;

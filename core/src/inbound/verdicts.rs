@@ -10,9 +10,9 @@
 //! A reader that withholds credit must not wait for an admission to expire. Its lookups may
 //! therefore borrow the room of the refusals. An admission without room is used but not cached.
 //!
-//! A publisher has at most one lookup at a time, which all its facts share. If that lookup fails or
-//! times out, or a limit prevents it, the caller gets a [`SourceDrop`] to report as a loss. Such a
-//! failure is never cached as a refusal, so the next fact can try again.
+//! Each key has at most one lookup at a time, which all facts under that key share. If that lookup
+//! fails or times out, or a limit prevents it, the caller gets a [`SourceDrop`] to report as a
+//! loss. Such a failure is never cached as a refusal, so the next fact can try again.
 
 mod entry;
 mod limits;

@@ -1,9 +1,9 @@
 //! The keys with which a node decrypts incoming calls, and the requests that it has seen.
 //!
-//! Every station delivers a copy of a request, and could replay it later. The responder must
-//! recognise those copies in bounded memory. A *generation* therefore holds one key for each cipher
-//! suite together with the ids of its requests. Both are dropped at once, so a request whose id is
-//! forgotten can no longer be decrypted.
+//! Several stations may deliver a copy of a request, and each could replay it later. The responder
+//! must recognise those copies in bounded memory. A *generation* therefore holds one key for each
+//! cipher suite together with the ids of its requests. Both are dropped at once, so a request whose
+//! id is forgotten can no longer be decrypted.
 //!
 //! At most two generations exist. One stops decrypting after `MAX_REQUESTS` messages, and is
 //! dropped after twice `KEY_LIFE` at the latest. A request for it then fails with `UnknownKey`, and

@@ -1,10 +1,11 @@
 //! Incoming calls: the served procedures, and the requests that await a reply.
 //!
-//! The responder verifies each message, and answers a request for its key at once. It decrypts any
-//! other request, and queues it for its *service*, from which the application reads. A request
-//! stays open until its one reply or its deadline, at which it is discarded without an answer.
-//! Copies and invalid messages are ignored. The caller gets `NoProcedure` if no service matches,
-//! and `Busy` once `MAX_OPEN` requests are open.
+//! The responder verifies each new message. If the caller asks for its key, or has used one that is
+//! gone, it answers with the current key at once. It decrypts any other request, and queues it for
+//! its *service*, from which the application reads. A request stays open until its one reply or its
+//! deadline, at which it is discarded without an answer. Copies and invalid messages are ignored.
+//! The caller gets `NoProcedure` if no service matches, and `Busy` once `MAX_OPEN` requests are
+//! open.
 //!
 //! Callers take turns: a service reads one request of each in every *round*. A caller with a long
 //! backlog therefore delays another by one request. It cannot take all the room either, because the

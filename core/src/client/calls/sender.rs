@@ -3,7 +3,8 @@
 //! A node does not know which station reaches the other end of a call, so each link gets its own
 //! signed copy. At most `WINDOW` copies are unanswered on a link, and the others wait here. If a
 //! station refuses a copy because a queue is full, it is sent again with a backoff, up to
-//! `MAX_RETRIES` times. A copy that may have arrived is never sent again.
+//! `MAX_RETRIES` times. A request for group keys fails instead, because `groups` retries it. A copy
+//! that may have arrived is never sent again.
 //!
 //! A copy fails if `MAX_QUEUED` others wait, if its link ends before it is sent, or if the station
 //! refuses it or has no subscriber. The coordinator takes these failures from `poll_failure`. It

@@ -2,7 +2,7 @@
 //!
 //! Input enters at `read_frames`, and timers at `fire`. `handle_handshake` and `stop_link` inform
 //! the parts when a link begins and ends. A `LinkError` from a frame ends its link, whereas an
-//! `ObjectFault` of a publication is only counted.
+//! `ObjectFault` of a publication is counted and leaves the link up.
 //!
 //! A *run* here is one frame that packs several others, such as the events of a signed batch. If
 //! the link must pause in the middle of a run, the frame stays in the driver's buffer, and the

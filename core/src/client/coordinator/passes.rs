@@ -1,8 +1,9 @@
 //! Shows the node's pass to its stations.
 //!
 //! A pass is a short-lived permission to read, for a node that is not a member. It reaches the
-//! client at the start of the token in `join_group`. The client keeps the latest pass, sends it on
-//! its present links, and sends it on each new link before any subscription.
+//! client at the start of the token in `join_group`. The client keeps the latest pass, and sends it
+//! to the stations that support passes: at once on its present links, and before any subscription
+//! on a new link.
 
 use super::Client;
 use crate::pass::Pass;

@@ -8,8 +8,9 @@
 //! on its publisher. Until it is verified, it starts no lookup and changes no lane.
 //!
 //! Each step narrows `readers`, the local subscriptions that may still get the publication. A
-//! *lane* orders one publisher's facts on one topic for one reader. A copy or an invalid
-//! publication is only counted. If a limit or a timeout drops one, its readers get a notice.
+//! *lane* orders one publisher's facts on one topic for one reader. A copy, a forgery or a
+//! malformed publication is only counted. If the client drops a publication because of its date, a
+//! limit or a timeout, the readers that lack it get a notice.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

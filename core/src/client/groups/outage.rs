@@ -2,9 +2,9 @@
 //!
 //! The keyring's own backoff grows too long for a waiting reader or publisher. Each time one of
 //! them meets a temporary failure, the group calls `retry_soon`. At most one retry is scheduled,
-//! with a jittered backoff up to `LONGEST_RETRY`, and these retries stop when nothing asks for
-//! another. `Outage` never gives up by itself. It records when the failures began, from which
-//! `Groups::wait_out` decides whether a reader still waits.
+//! with a jittered backoff up to `LONGEST_RETRY`, or longer while the clock is wrong. These retries
+//! stop when nothing asks for another. `Outage` never gives up by itself. It records when the
+//! failures began, from which `Groups::wait_out` decides whether a reader still waits.
 
 use crate::base::rng::Rng;
 use crate::rules::patience::{LONGEST_RETRY, PullRetries};

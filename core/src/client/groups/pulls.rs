@@ -3,13 +3,14 @@
 //! A *pull* serves one request of the keyring. It searches for the distributors unless it remembers
 //! them, and calls them in turn. Each call is an *attempt*, and the called node is its *target*.
 //! During the call, the member *confirms* by a lookup that the target is still a distributor, and
-//! it uses no reply before that. The coordinator takes the lookups and calls from `poll_task`.
+//! it uses no reply before that. A distributor that the application has pinned needs neither
+//! lookup. The coordinator takes the lookups and calls from `poll_task`.
 //!
 //! A pull moves on from a target that is unreachable, or silent for `FAIL_OVER_AFTER`. It fails
 //! with `NoDistributor` when no target is left or a step times out, and the keyring gets that
 //! result. A timeout while a link is up doubles the time for the next pull, up to `LONGEST_STEP`.
 //! The attempts of a failed pull stay open as *late* ones, because a busy distributor may still
-//! answer. The first answer ends all attempts for the same keys.
+//! answer. The first answer other than a temporary refusal ends all attempts for the same keys.
 
 mod attempts;
 mod distributors;

@@ -12,7 +12,7 @@
 use crate::keyring::PULL_PATIENCE;
 use crate::{Duration, Instant};
 
-/// The interval between checks. A check and the pull that follows it fit into a minute.
+/// The interval between checks. Together with one `PULL_PATIENCE`, it fits into a minute.
 const CHECK_EVERY: Duration = Duration::from_secs(45);
 /// A publication starts a check this early, so that a busy publisher never waits for one.
 const LEAD: Duration = Duration::from_secs(5);

@@ -6,7 +6,8 @@
 //! far, and returns `Halt::Fetch` if it needs more. `Records` fetches those and asks again.
 //!
 //! Stations are not trusted, so `Evidence` takes only records that verify and belong under the
-//! requested key. The lack of a valid record is a denial only if every asked station has answered.
+//! requested key. A tombstone, which revokes a record, is a denial by itself. The mere lack of a
+//! valid record is a denial only if every asked station has answered.
 
 use alloc::vec;
 use alloc::vec::Vec;

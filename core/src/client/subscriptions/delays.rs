@@ -1,9 +1,10 @@
 //! Decides when a reader learns that its facts wait for a key or a lookup.
 //!
 //! The node repeats a failed request while the facts wait, and to the reader that looks like
-//! silence. The subscriber passes each failure here, and gets a `Delayed` notice once the wait has
-//! reached `LASTING`, and again after each `PATIENCE`. Overlapping waits share their notices, so
-//! many blocked lanes do not flood the queue. This type never ends a wait or drops a fact.
+//! silence. A subscriber that waits without a time limit, as for `read`, passes each failure here,
+//! and gets a `Delayed` notice once the wait has reached `LASTING`, and again after each
+//! `PATIENCE`. Overlapping waits share their notices, so many blocked lanes do not flood the queue.
+//! This type never ends a wait or drops a fact.
 
 use crate::api::notice::Notice;
 use crate::base::time::{Duration, Instant};

@@ -2,8 +2,8 @@
 //!
 //! A subscription without marks takes its position from its lanes, which are ahead of the reader.
 //! `LanePositions` is a snapshot of them for one commit. The caller moves it back before each
-//! unread or withheld fact, and cuts it to the size limit. Marks share only `encode` and the
-//! functions above it.
+//! unread or withheld fact, and cuts it to the size limit. `Marks`, which follow the reader itself,
+//! use only the free functions of this file.
 
 use alloc::vec::Vec;
 

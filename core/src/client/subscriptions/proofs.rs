@@ -5,10 +5,11 @@
 //! passes through the reader's queue, and is compared with the [`Marks`] when the reader reaches
 //! it. A position therefore covers facts and tallies up to the same point.
 //!
-//! A fact that a tally lists may still be on its way. The checker gives up on it, and reports that
-//! to the reader, only at the second *review* or at the final one that ends the history. The
-//! subscriber plans a review when nothing is on its way to the queue. The review takes place once
-//! the reader has taken all that was queued at that time, so a slow reader causes no false alarm.
+//! A fact that a tally lists may still be on its way. Unless too many are missing, the checker
+//! therefore gives up on it only at the second *review*, or at the final one that ends the history.
+//! The subscriber plans a review when nothing is on its way to the queue. The review takes place
+//! once the reader has taken all that was queued at that time, so a slow reader causes no false
+//! alarm.
 
 use alloc::vec::Vec;
 

@@ -5,7 +5,7 @@
 //! station, or the start of its history if that is earlier. An epoch that began after that time, by
 //! more than the allowed clock skew, is *owed* from number 1. Its lane waits for the earlier
 //! numbers, and reports them as `Skipped` if they do not come. In any other case, the lane joins
-//! the sequence where it finds it, without a notice.
+//! the sequence where it finds it, and does not report the earlier numbers.
 
 use super::types::Fact;
 use crate::api::request::{Start, Subscribe};

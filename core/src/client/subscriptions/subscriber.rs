@@ -6,8 +6,8 @@
 //! pending or the stream is full. `poll_item` hands the next item to the reader, records that in
 //! `Commits`, and lets the blocked lanes continue.
 //!
-//! A fact that finds no lane or no room is reported as `Dropped` or as `Skipped`. After a drop,
-//! `discard` tells the lane not to wait for the number, so that the reader does not get both.
+//! A fact that finds no lane or no room is reported as `Dropped` or as `Skipped`. To avoid
+//! reporting both, `discard` tells the lane not to wait for the number of a fact that it drops.
 //! Station offsets are recorded only when everything before them is in the queue, as a fact or as a
 //! notice, so a later run cannot resume beyond a loss that the reader has not seen.
 
@@ -187,8 +187,8 @@ impl Subscriber {
         let Shared {
             crowding, limits, ..
         } = &*cx.shared;
-        // Start a new sequence at this fact, without waiting for earlier ones. History arrives in
-        // order anyway, and too many waiting lanes would fill their table.
+        // In two cases, a new sequence starts at this fact without waiting for earlier ones: in
+        // history, which arrives in order anyway, and when too many lanes wait already.
         if lane.machine.poll_timeout().is_some()
             && (self.is_catching_up || was_new && crowding.must_join(limits, gives_way))
         {

@@ -6,8 +6,9 @@
 //! is moved back.
 //!
 //! An entry ends when another copy of its fact is delivered. All entries end once the last of them
-//! has expired, so that the position does not stand still for ever. At its limits, the table errs
-//! towards an earlier position, and the next run repeats facts.
+//! has expired, so that the position does not stand still for ever. In history, they last for at
+//! least `HISTORY_MS`. At its limits, the table errs towards an earlier position, and the next run
+//! repeats facts.
 
 use alloc::string::String;
 

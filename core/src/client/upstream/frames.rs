@@ -82,8 +82,8 @@ impl Upstream {
             && accepted.resume == Resume::None
             && continuity.latest_level(now, Some(&accepted.mesh)).is_some();
         // A stream that starts at its mesh's level, or at the position of another station of a
-        // backbone, starts beyond what earlier checkpoints cover. The readers do not get that
-        // start.
+        // backbone, starts beyond what earlier checkpoints cover. Its starting offset must
+        // therefore not be added to them.
         let starts_ahead = starts_at_level || predecessor.is_some();
         let meshes = &mut subscription.meshes;
         let previous = meshes

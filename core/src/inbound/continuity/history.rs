@@ -3,7 +3,7 @@
 //! A subscription can move to such a station without having a position there. It asks for
 //! everything since its *level*, the time up to which it has received all publications of that
 //! mesh. `Continuity` treats the acceptance as a successful resume, and so reports no gap for that
-//! mesh.
+//! mesh unless the station then skips publications.
 
 use super::{Accepted, Carrier, CarrierSlot, Continuity, ContinuityEvent, Resume};
 use crate::base::time::{Instant, Now, WallMs};

@@ -130,8 +130,8 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
 
     /// The index for a new epoch: a free one, or that of the epoch seen least recently.
     ///
-    /// A fact from a station's history never displaces the greatest epoch, because the lane needs
-    /// that one to see that older facts are late.
+    /// An expired fact from a station's history never displaces the greatest epoch, because the
+    /// lane needs that one to see that older facts are late.
     pub(super) fn next_index(&self) -> usize {
         if self.knowledge.by_number
             && let Some(greatest) = self.greatest()

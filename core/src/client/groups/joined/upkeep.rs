@@ -40,8 +40,8 @@ impl JoinedGroup {
         if waits {
             self.activity.record(CallKind::Waiting);
         }
-        // Decide before recording a non-blocking call. Until the first such call, no timer has
-        // checked the distributor, so that call needs the check too.
+        // Decide before recording a non-blocking call. If all earlier calls could wait, the member
+        // has not checked its distributor regularly, so this call needs the check too.
         let checks = self.activity.can_wait() && client.has_link && self.watch.is_wanted(now.mono);
         if checks {
             self.begin_check(now, client);
