@@ -2,8 +2,9 @@
 //!
 //! Copies are normal, because publishers resend, and because they send to several stations of a
 //! mesh. The table has an entry for each admitted publication, found by its signature or its hash.
-//! The entry also holds the number of subscribers, so that the station can answer a copy as it
-//! answered the original. Only a verified publication changes the table.
+//! `Station::verify` lists the exceptions, such as the publications for a backbone's log. The entry
+//! also holds the number of subscribers, so that the station can answer a copy as it answered the
+//! original. Only a verified publication changes the table.
 //!
 //! An entry normally stays until its publication expires. It is evicted early only if the range of
 //! admitted numbers of its sequence still keeps copies out:

@@ -243,7 +243,8 @@ impl Logs {
     }
 
     /// Passes a jump of the wall clock to the kept logs. Returns the reason for the jump's
-    /// diagnostic: `EXPIRY_HELD` if a log warns that it postpones removals, and otherwise none.
+    /// diagnostic: `EXPIRY_HELD` if a log warns that it postpones removals, and otherwise an empty
+    /// string.
     pub(super) fn handle_jump(&mut self, now: Now) -> &'static str {
         let mut is_held = false;
         for log in &mut self.kept {

@@ -11,11 +11,11 @@
 //!
 //! Kept realms bypass the feeds, through the peer's `exchange`.
 //!
-//! `Mesh` dials the peers, and uses one link to each. If both stations dial at once, the link of
-//! the lower id wins. Otherwise, a second link that the peer dials waits as a *rival* until the
-//! first proves dead or alive. After an outage, the mesh dials again and the feed resumes. What it
-//! cannot replay becomes a *hole*, which subscribers see as a gap. A peer's *horizon* is the time
-//! up to which it has caused no unreported loss.
+//! `Mesh` dials the peers, and uses one link to each. If both stations dial at once, the link that
+//! the lower id has dialled wins. A second link from the peer that has not lost such a race waits
+//! as a *rival* until the first proves dead or alive. After an outage, the mesh dials again and the
+//! feed resumes. What it cannot replay becomes a *hole*, which subscribers see as a gap. A peer's
+//! *horizon* is the time up to which it has caused no unreported loss.
 //!
 //! Inputs queue [`MeshEvent`]s, which the station drains before it handles anything else.
 

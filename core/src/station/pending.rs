@@ -2,9 +2,9 @@
 //!
 //! A subscriber expects every publication that follows its `subscribed`, but a peer forwards only
 //! what it has been asked for. The station therefore keeps the prepared answer here until all peers
-//! have accepted the filter. Each answer has a deadline, which can be extended once, so that an
-//! absent peer cannot block subscribing. At the deadline, the station answers anyway. The
-//! subscriber later gets a gap for the time in which a peer lacked the filter.
+//! have accepted the filter. An absent peer must not block subscribing, so the station answers
+//! anyway at a deadline, which it can extend once. The subscriber later gets a gap for the time in
+//! which a peer lacked the filter.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 

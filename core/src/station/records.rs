@@ -170,7 +170,8 @@ impl Records {
         self.insert(now, record, priority)?;
         self.storage.mark_changed(slot);
         self.counts.accepted += 1;
-        // Trusted issuers have no rate limit, so the link gets its charge back.
+        // An accepted record that a trusted issuer has signed does not count against the rate limit
+        // of the link.
         if priority >= Priority::OrgKey {
             self.rates.entry(link).and_modify(|(_, used)| *used -= 1);
         }

@@ -4,8 +4,8 @@
 //! `Diagnostics` therefore reports the first occurrence of a code at once, and then one count for
 //! each window of time. `Reports` queues those for the driver, and remembers which node and topic
 //! caused the latest occurrence. If the driver does not poll, reports with the same code merge.
-//! Their counts add up, but only the latest reason remains. All limits share the code `NearLimit`,
-//! so warnings about different limits take turns, one in each window.
+//! Their counts add up, but only the latest reason remains. Many limits share the code `NearLimit`,
+//! so their warnings take turns, one in each window.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::string::String;

@@ -6,7 +6,7 @@
 //!
 //! A `progress` tells a subscriber how far the station has served it, even if no event has come.
 //! Each cursor has one timer for that. The timer only sets a flag, so frames do not pile up on a
-//! blocked link. An idle cursor skips some of them if its node has chosen a long keepalive
+//! blocked link. An idle cursor sends `progress` less often if its node has chosen a long keepalive
 //! interval.
 
 use alloc::collections::BTreeSet;
@@ -146,8 +146,9 @@ impl Subscriptions {
         if cursor.is_idle() && now <= cursor.quiet_until {
             return None;
         }
-        // A node waits one probe interval for a `progress`. The quiet time is only what that
-        // exceeds the default by, so the node keeps the same margin.
+        // A node waits one probe interval for a `progress`. If its interval is longer than the
+        // default, an idle cursor stays quiet for the difference. The node then has the same margin
+        // as with the default.
         let interval = node_interval(cursor.link).unwrap_or(PROBE_EVERY);
         cursor.quiet_until = now.saturating_add(interval.saturating_sub(PROBE_EVERY));
         cursor.progress_due = true;

@@ -7,7 +7,7 @@
 //! chooses a station through the `Relay`.
 //!
 //! Calls travel as anycast too. If the target of a call is here but has no credit, the station
-//! holds the request in `flow/requests.rs` instead of refusing it.
+//! holds the request in `flow/requests.rs` instead of refusing it, as long as there is room there.
 
 use alloc::vec::Vec;
 
@@ -213,8 +213,8 @@ impl Station {
         can_wait.then_some(Destination::Anycast(cursor.link, cursor.id))
     }
 
-    /// Whether a peer may be one that lets only the target subscribe to its calls. A peer whose
-    /// link lacks the capability `calls` does not.
+    /// Whether a peer's link has the capability `calls`, or the peer has no link to judge by.
+    /// Without that capability, a peer lets any node subscribe to the calls for another.
     fn may_guard_calls(&self, peer: StationRef) -> bool {
         let link = self.mesh.link(peer);
         link.is_none_or(|link| self.links.connections.supports(link, capability::CALLS))

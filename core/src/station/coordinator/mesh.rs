@@ -3,8 +3,9 @@
 //!
 //! A station *claims* its subscribers' filters at each peer, and the peer sends the matching
 //! publications in its *feed*. The station verifies and deduplicates those, and does not forward
-//! them again. A *hole* is a time for which a peer's publications may be missing, because the feed
-//! lost them or this station refused one. The affected subscribers learn of it as a gap.
+//! them again. A *hole* is a time for which a peer's publications may be missing, for example
+//! because the feed lost them, the peer lacked the claim, or this station refused one. The affected
+//! subscribers learn of it as a gap.
 //!
 //! The station calls `update_mesh` after it has handled frames or a timeout. It passes changed
 //! filters to the mesh, holes to the subscriptions, and the *horizon* to the logs. That is the time

@@ -12,13 +12,13 @@
 //!
 //! A publication that passes every step is *admitted*. One that meets an *obstacle*, such as a slow
 //! reader, waits in `Flow` and is checked again later. A copy is acknowledged but normally not
-//! appended again, so a publisher can safely resend. A refusal goes to the publisher and to the
-//! operator.
+//! appended again, so a publisher can safely resend. On a backbone it is appended, and the readers
+//! drop it. A refusal goes to the publisher and to the operator.
 //!
 //! The station *turns back* a batch-signed publication if a reader needs it with a single
-//! signature. After that, or after a temporary refusal, it expects the publisher to send the
-//! publication again. Until then, a *fence* sends the later ones of its sequence back too, so that
-//! they stay in order.
+//! signature. The publisher then sends the publication again. One with the capability `resend` does
+//! that after a temporary refusal too. Until the publication returns, a *fence* sends the later
+//! ones of its sequence back too, so that they stay in order.
 
 use super::Station;
 use super::submission::{Checked, Destination, Submission};

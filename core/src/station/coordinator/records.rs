@@ -3,7 +3,8 @@
 //! Records are signed statements about membership. Nodes and peers submit them with `put_record`,
 //! nodes look them up with `find_records`, and the driver writes and restores them. After each
 //! change, `apply_records` withdraws the subscriptions that have lost their permission, and sends
-//! new records to the peers. A refused record is reported to its submitter and to the operator.
+//! new records to the peers. A refusal goes to the submitter. The operator learns of it too, unless
+//! a peer has merely offered an outdated record.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;

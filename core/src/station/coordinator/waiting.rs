@@ -2,8 +2,9 @@
 //!
 //! `obstacle` finds the reason to wait: a slow reader that would lose a publication, a log or a
 //! relay with too much unfinished work, or an anycast without a free subscriber. The part `Flow`
-//! records the wait and limits its time. A *queue* is the ring of a topic or the feed of a peer,
-//! and a *paced* subscriber is one that grants credit.
+//! records the wait. It sets a time limit, except on a wait for a log, the relay or a paced
+//! subscriber that still reads. A *queue* is the ring of a topic or the feed of a peer, and a
+//! *paced* subscriber is one that grants credit.
 //!
 //! If a node's link has the capability `credit`, the station *parks* the publication: it keeps a
 //! copy and reads on, because the credit that ends the wait may arrive on the same link. Otherwise,

@@ -29,8 +29,8 @@ pub(in crate::station) enum Effect {
     Sync(LinkId, u64),
     /// Request the peers' logs of a realm, because the station can write again.
     Recovered(RealmId),
-    /// Close a link whose publication may or may not be stored, because neither an acceptance nor a
-    /// refusal would be true.
+    /// Close a link whose publication may or may not be stored, because either answer could be
+    /// wrong.
     Undecided(LinkId),
     /// Answer a `subscribe`.
     Attached(CursorId, Attached),

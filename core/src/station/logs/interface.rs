@@ -17,9 +17,9 @@ use crate::wire::{Position, Publication, Via};
 
 /// Keeps the place at which each cursor reads the publications of a realm.
 pub(in crate::station) trait Log {
-    /// Places a new cursor after `resume` if the replay would be complete, or else at the end. If
-    /// the resume of a cursor with credit (a *paced* one) fails, that cursor gets what the log
-    /// still has instead.
+    /// Places a new cursor after `resume` if the replay would be complete, or else at the end. A
+    /// request for history can start earlier without `resume`. If the resume of a cursor with
+    /// credit (a *paced* one) fails, that cursor gets what the log still has instead.
     ///
     /// `None` means that the answer must wait for the driver. It then comes as `Effect::Attached`.
     fn attach(

@@ -2,8 +2,8 @@
 //!
 //! The counts enforce the optional daily quota, and let a warning about a full log name the
 //! heaviest publishers. Once a publisher has used its quota, `check` fails until the day changes in
-//! UTC. The station then refuses its publications with `not_stored`, and reports the first refusal
-//! of the day to the operator.
+//! UTC. The station then refuses its publications with `not_stored`, and warns the operator with
+//! `quota_used` at the first refusal of the day.
 //!
 //! When the table of publishers is full, it forgets the lighter half, so a crowd of small
 //! publishers cannot reset the count of a heavy one. The counts are only in memory.

@@ -3,7 +3,7 @@
 //! `claims` holds the filters that the peer wants, and `feed` the publications for it. In the other
 //! direction, `announcer` sends this station's filters, and `reader` follows the peer's feed.
 //! `Peer` dispatches frames to those four, and keeps them across links so that a short outage loses
-//! nothing. A frame that comes out of turn ends the link.
+//! nothing that fits into the feed. A frame that comes out of turn ends the link.
 //!
 //! Everything that the peer owes from before its *horizon* has arrived or has been reported. A
 //! possible loss is reported as a *hole*, which subscribers see as a gap. That happens if the feed

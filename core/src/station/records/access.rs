@@ -2,8 +2,8 @@
 //!
 //! The realm must first admit the node, or the refusal is `NotAllowed`. If the realm has
 //! permissions, one of them must also cover the topic or filter, or the refusal is `NotPermitted`.
-//! A rule can name the realm's members or an organisation's delegates, and a node counts as one
-//! only while valid records *endorse* it.
+//! Calls need no permission. A rule can name the realm's members or an organisation's delegates,
+//! and a node counts as one only while valid records *endorse* it.
 //!
 //! `Access` caches each endorsement that it relies on in `ActiveMembers`, together with its next
 //! check. `next_lapsed` returns the nodes that fail that check, so that the station can withdraw

@@ -4,11 +4,11 @@
 //! slot only if it supersedes it, so replaying an old record cannot undo a revocation. The caller
 //! has verified the signatures. A record stops being valid when either clock says so, but it is
 //! removed only when both say that its retention has ended. A jump of the wall clock must first
-//! settle, so that a wrong clock does not delete a tombstone.
+//! settle, so that a briefly wrong clock does not delete a tombstone.
 //!
 //! The table never evicts a record to make room, and refuses the new one as `StoreFull` instead. A
-//! lower `Priority` reaches that point sooner, so strangers cannot take the room of a trusted
-//! realm.
+//! lower `Priority` reaches that point sooner, so strangers always leave some room for the trusted
+//! realms.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 

@@ -1,10 +1,11 @@
 //! The subscriptions, or *cursors*, of one log on a backbone, from their request until they read.
 //!
 //! A subscriber can come from another station that has read further than this one. So each cursor
-//! first waits until this station has appended an entry and read it back. It then checks its
-//! position (`Resume`), looks for the start of its history (`Search`), or starts at `live`, the
-//! beginning of that entry. Only then does it get its answer and a `Reader`. A cursor that needs an
-//! entry outside the cache is *blocked*, and the blocked cursors take turns to read the log.
+//! first waits until this station has appended an entry and read it back, or has found the log
+//! full. It then checks its position (`Resume`), looks for the start of its history (`Search`), or
+//! starts at `live`, the beginning of that entry or the end of a full log. Only then does it get
+//! its answer and a `Reader`. A cursor that needs an entry outside the cache is *blocked*, and the
+//! blocked cursors take turns to read the log.
 //!
 //! A *checked* position has the hash of its entry, and is valid at every station. Any other has
 //! this station's run id, and is valid only here, until a restart or a change of the log. If a

@@ -3,8 +3,8 @@
 //! A `Reader` sends the matching entries in the order of their numbers, as far as the credit and
 //! the output allow. It takes them from the log's *tail* in memory, or waits until `Readers` has
 //! fetched a *page* from the store. If the subscriber wants the last value of each topic, those
-//! come first, with the offset 0. A peer that copies the log gets every topic, but only the
-//! publications that this station has admitted itself.
+//! come first, with the offset 0. A peer that copies the log gets every topic, but not the
+//! publications that this station has received from peers.
 //!
 //! The subscriber's position never passes a loss without a report. If an entry that it is owed is
 //! damaged, removed, expired or too long, the reader sends `skipped` before the next event or

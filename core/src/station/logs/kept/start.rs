@@ -9,7 +9,8 @@
 //! Otherwise the outcome is `expired`, which the subscriber reports as a gap. A subscription with
 //! credit (`pacing`) then gets what the log still has, and any other starts at the end. If the
 //! retention has removed entries since the time at which a requested history starts, that history
-//! begins with a `skipped`.
+//! begins with a `skipped`. The time 0 asks only for what the log still has, and gives no
+//! `skipped`.
 
 use super::reader::{Beginning, View, removed};
 use super::sources::EVERYTHING;

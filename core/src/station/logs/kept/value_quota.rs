@@ -7,9 +7,11 @@
 //! quota therefore counts a value from its admission on, and not only once the log has removed it.
 //! Only the store knows whether an entry replaces its topic's value. Until the commit says so, the
 //! topic counts with the larger of the two. At the limit, the station refuses new topics of its own
-//! nodes, but it still takes replacements, clearings and all that its peers have accepted.
+//! nodes, but it still takes clearings and all that its peers have accepted. It takes replacements
+//! too, although one that grows must fit a second, higher limit.
 //!
-//! A refused publisher gets `not_stored`. The operator gets a warning before the limit is reached.
+//! A refused publisher gets `not_stored`. The operator gets a warning once a commit finds the
+//! values near the limit.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::sync::Arc;

@@ -3,9 +3,9 @@
 //!
 //! `attach` accepts a resume only if the rings still have every matching publication after its
 //! position. Otherwise the outcome is `expired`, which the subscriber reports as a gap. A cursor
-//! with credit then gets what is left, and any other starts at the end. Each call of `write` sends
-//! a due `progress`, or events from the topic with the lowest unread offset, or a `skipped` if that
-//! topic's next entry cannot be sent.
+//! with credit then gets what is left, unless that could be older than its pass allows. Any other
+//! starts at the end. Each call of `write` sends a due `progress`, or events from the topic with
+//! the lowest unread offset, or a `skipped` if that topic's next entry cannot be sent.
 //!
 //! A filter's *recording* is the range of offsets during which the station has kept its topics. In
 //! a mesh, the *horizon* is the time up to which the publications of all peers have arrived.
@@ -22,7 +22,7 @@ use crate::station::types::{Attached, CursorId, Queue, RealmIndex};
 use crate::wire::{Pace, Position, ResumeOutcome};
 
 impl Log for Rings {
-    /// A complete replay needs a position that has the station's current run id and lies within the
+    /// A complete replay needs a position that has the realm's current run id and lies within the
     /// recording. No matching publication after it may be evicted, expired or unreadable.
     fn attach(
         &mut self,
