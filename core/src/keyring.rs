@@ -1,9 +1,10 @@
 //! A member's keys for one sealed group (WIRE.md section 6.2).
 //!
 //! A group's key changes regularly. Each key belongs to a *period*, whose id a sealed publication
-//! names, and each publisher encrypts with a *subkey* that is derived from it. The keyring selects
-//! keys, schedules requests to the key distributor and wipes expired keys. Its owner takes the
-//! requests from `poll_ask`, and reports each result with `handle_keys` or `handle_refusal`.
+//! names, and each publisher encrypts with a *subkey* that is derived from the period's key. The
+//! keyring selects keys, schedules requests to the key distributor and wipes expired keys. Its
+//! owner takes the requests from `poll_ask`, and reports each result with `handle_keys` or
+//! `handle_refusal`.
 //!
 //! A key expires as soon as either clock reaches its end. Pending requests never delay the use of a
 //! key already held. The seal policy can only become stricter.
@@ -411,7 +412,7 @@ where
                 self.refresh.schedule(now, self.periods.newest());
             }
             // Requests for history have no quota. If their keys do not fit, they could repeat
-            // without end, so the request is recorded as a lasting refusal.
+            // without end, so the keyring caches a refusal for this key.
             KeySelector::One(_)
                 if published_at.is_some() && self.stats.evicted > evicted_before =>
             {

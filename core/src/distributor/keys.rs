@@ -7,9 +7,9 @@
 //! A key is refused as soon as either clock says that it has expired. But wiping cannot be undone,
 //! so `sweep` follows a `SettledClock`, which does not trust a jump of the wall clock at once.
 //!
-//! A new group is refused if `max_groups` are in use, or if its member has created a quarter of
-//! that number. Beyond `MAX_PERIODS`, the largest groups lose their oldest keys early, and the
-//! distributor reports `NearLimit`.
+//! A new group is refused if `max_groups` are in use, or if a quarter of that number are in use and
+//! were created by the member that asks. Beyond `MAX_PERIODS`, the largest groups lose their oldest
+//! keys early, and the distributor reports `NearLimit`.
 
 mod snapshot;
 

@@ -4,8 +4,9 @@
 //! cannot decrypt. So each change of the keys raises a *revision*, and an answer waits here until
 //! the driver confirms a `KeySnapshot` with at least the revision of its keys.
 //!
-//! If the driver stores nothing, the answers stay. Beyond `MAX_DEFERRED` of them, the distributor
-//! refuses the pulls that would have to wait, with `NoDistributor`.
+//! A distributor without a store defers nothing. With one, an answer waits for as long as the
+//! driver does not confirm its snapshot. Once `MAX_DEFERRED` answers wait, the distributor refuses
+//! the pulls that would have to wait, with `NoDistributor`.
 
 use alloc::vec::Vec;
 use core::fmt;

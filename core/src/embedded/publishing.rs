@@ -1,10 +1,10 @@
 //! Numbers and signs the publications of an embedded node.
 //!
 //! Each topic counts from 1 within an epoch, which comes from the wall clock and exceeds all
-//! earlier ones. `next_number` only proposes a number, and `commit` uses it up, so a refused
-//! publication leaves no hole. If the device stores its epoch, a new one is refused with
-//! `EpochNotKept` until it is stored, so that a reboot cannot reuse a number. Topics are never
-//! evicted, so one beyond `TOPICS` is refused with `TooManyTopics`.
+//! earlier ones that the node knows of. `next_number` only proposes a number, and `commit` uses it
+//! up, so a refused publication leaves no hole. If the device stores its epoch, a new one is
+//! refused with `EpochNotKept` until it is stored, so that a reboot cannot reuse a number. Topics
+//! are never evicted, so one beyond `TOPICS` is refused with `TooManyTopics`.
 
 use heapless::LinearMap;
 use sha2::{Digest, Sha256};

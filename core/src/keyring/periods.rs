@@ -3,8 +3,8 @@
 //! A key encrypts until `publish_until`, and decrypts until `accept_until` plus the allowed clock
 //! skew. Both ends are also fixed on the monotonic clock when the key arrives, so setting the wall
 //! clock back does not prolong a key. An expired key is wiped, but its id stays until the slot is
-//! needed, so that a lookup can answer "expired" without a request. A key that arrives after its
-//! end is *recalled*: it decrypts only history, for `RECALLED_FOR`.
+//! needed, so that a lookup can answer "expired" without a request. A key that has already expired
+//! when it arrives is *recalled*: it decrypts only history, for `RECALLED_FOR`.
 //!
 //! Keys never move, so they leave no copies in memory. `merge` does not replace a held key with a
 //! different one of the same id. If all slots have live keys, it drops the key that expires first,

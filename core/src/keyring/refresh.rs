@@ -18,7 +18,7 @@ use crate::code::UnopenedReason;
 pub(super) const DEFAULT_ROTATION_MS: u64 = 900_000;
 
 /// The time that the schedule tries to leave between a request and the end of the period, so that
-/// the answer arrives before then.
+/// the answer arrives before then. For a short period, it leaves only `shortest_wait`.
 const ANSWER_MS: u64 = 2000;
 
 pub(super) struct Refresh {

@@ -2,8 +2,9 @@
 //!
 //! A publisher can invent key ids, and each would make every subscriber call the distributor. So
 //! each publisher has a quota of `PULLS_PER_PUBLISHER` requests per rotation of the group's key. A
-//! request that brings a key does not count. Nor does a request for history. If the distributor
-//! answers that a period is unknown or has expired, the slot caches that for up to `REMEMBERED`.
+//! request that brings a key does not count, if the keyring has room for that key. Nor does a
+//! request for history. If the distributor answers that a period is unknown or has expired, the
+//! slot caches that for up to `REMEMBERED`.
 //!
 //! The table has a fixed size, and a new request never evicts one that is pending or still counts
 //! towards a quota. Without room or quota, the publication waits if a pending request may free

@@ -4,8 +4,9 @@
 //! 9.11). That happens when a fact is resent, signed again or relayed late. A view has not seen the
 //! whole log, so it is certain only about the next number of a sequence that it has followed.
 //!
-//! Each topic of a view has one `Writers`. Unless the prediction is `Certain`, the view asks the
-//! station for the topic's last value again, which is called a *question*.
+//! Each topic of a view has one `Writers`. If the prediction for the topic's latest fact is not
+//! `Certain`, the view asks the station for the topic's last value again, which is called a
+//! *question*.
 
 use alloc::vec::Vec;
 

@@ -6,7 +6,7 @@
 //! until the station is removed or the dialler is closed. The last errors stay for the owner's
 //! status.
 //!
-//! If the driver reports nothing within `DIAL_TIMEOUT`, the owner can fail the dial with
+//! If the driver reports nothing within `DIAL_TIMEOUT`, a client fails the dial with
 //! `handle_unanswered`. A late result is still accepted then. A result that no dial awaits is
 //! refused with `Misuse::NotDialled`.
 

@@ -7,8 +7,8 @@
 //! Round trips are measured from when the probe was due, because drivers report writes late.
 //!
 //! After `MAX_MISSES` consecutive misses, the `Link` ends with `LivenessLost`. When the process has
-//! been suspended, the peer has probably dropped the link already. The next probe is then *urgent*:
-//! it goes out at once, has only `URGENT_TIMEOUT`, and ends the link if it is missed.
+//! been suspended, the peer may have dropped the link already. The next probe is then *urgent*: it
+//! goes out at once, has only `URGENT_TIMEOUT`, and ends the link if it is missed.
 
 use super::stall::Countdown;
 use crate::{Duration, Instant, Now};

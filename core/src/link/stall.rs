@@ -6,8 +6,8 @@
 //! that the transport accepts. The keepalive cannot see that case, because a probe's timer starts
 //! only when the probe has been written.
 //!
-//! Both only compute a deadline. When it passes, the link ends with `LinkError::FrameTimeout` or
-//! `LinkError::WriteStalled`.
+//! Both only compute a deadline, which `connection/slow.rs` can move while a slow link advances.
+//! When it passes, the link ends with `LinkError::FrameTimeout` or `LinkError::WriteStalled`.
 
 use crate::{Duration, Instant};
 

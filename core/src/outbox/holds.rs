@@ -3,8 +3,9 @@
 //! Signing and syncing a whole backlog for each retry would be wasted work while a station refuses
 //! the topic. So the sender *holds* the topic's queue, and after a pause tries only its oldest row,
 //! as a *probe*. The pause doubles with each failure, within bounds that depend on the cause. The
-//! hold ends when that row has left the queue, and the sender never gives up before then. A cause
-//! is reported only when it differs from the row's last one.
+//! hold ends when that row has left the queue, and the sender never gives up before then. The
+//! sender reports a cause if it differs from the row's last one, or if it sets `silent_until`. It
+//! does not report `KeysPending`.
 //!
 //! Holds are in memory. A queue's `silent_until` comes from the store instead, and forbids even a
 //! probe, in every process.

@@ -12,9 +12,10 @@
 //! A sender holds the store's lock only while it has a link and rows that it can try. Another
 //! process therefore gets its turn at the rows that this one cannot send.
 //!
-//! If a row is not accepted, its topic leaves the window and is *held* for a while, and the other
-//! topics go on. The driver learns the cause from a `Commit`. If the disk fails, the sender takes
-//! its rows back from the client, pauses, and starts again from the store with a smaller window.
+//! If a row is not accepted although the client has a link, and a later attempt may succeed, its
+//! topic leaves the window and is *held* for a while, and the other topics go on. The driver learns
+//! the cause from a `Commit`. If the disk fails, the sender takes its rows back from the client,
+//! pauses, and starts again from the store with a smaller window.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;

@@ -1,6 +1,6 @@
 //! The rules of resending that `Client` and the embedded node share (WIRE.md section 9.9).
 //!
-//! A *passing* refusal is a temporary one, after which the publisher sends the same bytes again.
+//! A *passing* refusal is a temporary one, after which the publisher may send the same bytes again.
 
 use core::time::Duration;
 

@@ -7,8 +7,9 @@
 //!
 //! The `Checker` reviews the chain, which gives its debts up at the second review or at a final
 //! one. The start of the proof then moves to the date of the debt's tally. The reader gets
-//! `Skipped` or `Unproven`, unless the loss has been reported already or may precede the reader's
-//! start. If the tallies stop although the publisher has not closed, the reader gets `Overdue`.
+//! `Skipped` or `Unproven`, except for numbers that have been reported already or may precede the
+//! reader's start. If the tallies stop although the publisher has not closed, the reader gets
+//! `Overdue`.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

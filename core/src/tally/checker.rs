@@ -8,7 +8,8 @@
 //!
 //! At the limit on publishers, the checker warns, and forgets the proofs that end first, beginning
 //! with those without debts. Forgetting a chain with debts causes `Unproven`. At a limit on debts,
-//! it stops waiting for what is missing, and the chains report their losses at once.
+//! it first removes those whose facts have arrived. If too many remain, it stops waiting for them,
+//! and the affected chains report their losses at once.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;

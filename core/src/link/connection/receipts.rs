@@ -4,8 +4,9 @@
 //! they arrive. Without these reports it would take a slow link for a dead one.
 //!
 //! Each report has the total since the link began. One is due when `MIN_UNREPORTED` further bytes
-//! have arrived and the interval since the last report has passed. The connection sends reports
-//! only on a link with the capability `slow_links`.
+//! have arrived and the interval since the last report has passed. A station that waits for memory
+//! reports in every interval, even without new bytes. The connection sends reports only on a link
+//! with the capability `slow_links`.
 
 use crate::base::time::{Duration, Instant};
 
