@@ -1,4 +1,9 @@
 //! The encoding of call messages and of a reply's plaintext.
+//!
+//! A call is a request from one node, the *caller*, to another, the *target*. Each of its messages
+//! is a CBOR map in the payload of a publication. A caller that lacks the target's public key sends
+//! `KeyRequest`, and gets `Key`. It then sends `Request`, and gets `Reply`. The decrypted reply is
+//! a `Response`, which has one byte for the status and then the body. `seal.rs` has the encryption.
 
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -1,4 +1,10 @@
 //! The encryption of calls: HPKE for a request, and a key from its exporter for the reply.
+//!
+//! A call is a request from one node, the *caller*, to another, the *target*. The stations that
+//! relay it must not be able to read it. So the caller encrypts the request for the target's
+//! `CallKey`, which gives an encapsulated key (`enc`) and a ciphertext (`ct`). Both sides derive
+//! the same `ReplyKey` from that exchange. Decryption fails unless they also agree on the
+//! `CallContext`.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

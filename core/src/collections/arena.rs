@@ -1,4 +1,8 @@
-//! Slots with generational handles. A handle is never reused. The owner limits the size.
+//! A table that stores values in slots, and gives out handles to them, such as `LinkId`.
+//!
+//! A handle is the index of a slot and its *generation*, which rises when the value is removed.
+//! Slots are reused, but handles are not, so an outdated handle finds nothing instead of another
+//! value. The arena has no limit of its own, so its owner must check the size before it inserts.
 
 use alloc::vec::Vec;
 

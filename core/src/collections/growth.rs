@@ -1,4 +1,8 @@
 //! Lets one container work on both fixed and growable storage.
+//!
+//! Without an allocator, a container gets its slots from its caller. With one, it can keep them in
+//! a `Vec` that grows up to a limit. It calls `Growth::resize` in both cases, which does nothing to
+//! fixed storage.
 
 /// The limit of a storage and the way to resize it. Storage from the caller is never resized.
 #[derive(Debug)]

@@ -1,4 +1,8 @@
-//! Keys of hash tables.
+//! The keys of the core's own hash tables, and the function that hashes them.
+//!
+//! Most keys are ids that are already hashes, so a table hashes only 16 bytes of each, called its
+//! *prefix*. The hash function takes its secret from the owner's random generator, so the same seed
+//! gives the same table.
 
 use crate::base::id::{
     AskId, KeyId, LinkId, NodeId, PublicationHash, RealmId, RunId, SubscriptionId,

@@ -1,4 +1,9 @@
-//! The encoding of a record's `tbs`.
+//! Encodes and decodes the part of a membership record that is to be signed, called `tbs`.
+//!
+//! It is a map in canonical CBOR, whose keys are sorted by length and then by their bytes. The
+//! parser reads the fields in that order, and refuses any that does not belong to the record's
+//! type. The decoder also checks the record's *life*, which is the time from its issue to its
+//! expiry. The signature is checked elsewhere.
 
 use alloc::string::String;
 use alloc::vec::Vec;

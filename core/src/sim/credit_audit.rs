@@ -1,4 +1,9 @@
 //! Checks that a station sends no event without credit, and `caught_up` at most once.
+//!
+//! Credit is the number of events and bytes that a subscriber allows its station to send, and a
+//! subscription that uses it is *paced*. The simulator shows this audit the frames that hosts
+//! receive and write. A grant counts from when the station receives it. With `Pace::Replay`, the
+//! limits end at `caught_up`.
 
 use alloc::collections::BTreeMap;
 use alloc::format;

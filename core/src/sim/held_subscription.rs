@@ -1,4 +1,9 @@
 //! The oracle's record of one subscription at one station over one link.
+//!
+//! The oracle is the simulator's account of the frames on the wire, and calls this record a *hold*.
+//! It lists the publications that each station has accepted, or *admitted*, in order. A hold marks
+//! the part of that list for which the station had the subscription, and notes what reached the
+//! client. The checkers derive from both what the subscriber should have got.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;

@@ -1,4 +1,11 @@
-//! Passes network observations to the oracle, and reads and records the streams.
+//! Plays the subscribing applications of a simulated run, and records what happens for the
+//! checkers.
+//!
+//! The main loop calls `observe` after each step. It passes the network's *observations*, such as a
+//! frame that was written or received, to the trace and to the *oracle*, which is the simulator's
+//! record of the wire. It also reads the *streams*, which are the facts and notices of each
+//! subscription. Each item first passes the *saboteur*, which changes it only if a test has planted
+//! a bug.
 
 use alloc::vec::Vec;
 

@@ -1,5 +1,18 @@
-//! Reconstructs a run from the frames on the wire: admissions, subscriptions, arrivals and outages.
-//! The checkers compare the streams with this record.
+//! The simulator's own record of what happened, built from the frames on the wire.
+//!
+//! `observe.rs` passes the network's observations to `Oracle::record`. The checkers later compare
+//! this record with the *streams*, which are the facts and notices that each application has read.
+//! If a station's answer is wrong or a host rejects an honest frame, the oracle notes it in
+//! `broken`.
+//!
+//! The records refer to each other by index, and use these terms:
+//!
+//! - A *run* is the life of one station process, and a *client run* that of one client.
+//! - A publication's *number* is its index in `publications`, and not its sequence number.
+//! - A station *admits* a publication when it first accepts it.
+//! - An *upstream* is a client's subscription to one filter, which several streams may share.
+//! - A *hold* is an upstream's subscription at one station over one link.
+//! - A *line* is the record of one connection.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;

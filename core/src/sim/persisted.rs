@@ -1,4 +1,9 @@
 //! Simulates the application's side of commits, persisted epochs and publisher handles.
+//!
+//! A *slot* is a subscription of the run's plan, which outlives the restarts of its node. `kept`
+//! stands for the disk, and has each slot's last committed position. After a crash, the slot's next
+//! subscription resumes from there. A *burst* is a planned series of publications, for which a node
+//! may open a publisher handle.
 
 use alloc::vec::Vec;
 

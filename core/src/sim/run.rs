@@ -1,5 +1,10 @@
-//! The state and main loop of a run. A run executes its acts, ends all faults, and waits up to
-//! three minutes for the system to recover.
+//! The state and main loop of one simulated *run*, which is the scenario that a seed generates.
+//!
+//! Its plan lists *acts*, which are timed operations and faults. The loop advances the network to
+//! the next scheduled `Job`, and records what happened after each step. At the plan's time `calm`,
+//! all faults end, and every link must then return within 150 s. Finally, the run stops publishing
+//! and waits until nothing more arrives, so that the checkers do not mistake a delay for a loss. A
+//! violation that is found on the way stops the loop.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;

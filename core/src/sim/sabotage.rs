@@ -1,4 +1,9 @@
 //! Injects bugs between the machines and the oracle, to show that each checker detects its bug.
+//!
+//! A checker that cannot fail proves nothing. So a test plants one `Sabotage` in a simulated run,
+//! and expects a violation. The client and the station stay unchanged. Instead, the simulator
+//! passes items, outcomes, commits and limits through the `Saboteur`, which alters them as that bug
+//! would. Without a planted bug, it alters nothing.
 
 use alloc::vec::Vec;
 use core::cell::Cell;

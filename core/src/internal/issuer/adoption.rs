@@ -1,4 +1,11 @@
-//! Lists what other hosts with the same key have issued, or what a restored list has lost.
+//! Copies a key's own records from a station into its list, which is called *adopting* them.
+//!
+//! The *list* is the driver's store of what the key has signed. It can lack records if another host
+//! has the same key, or if it was restored from a backup.
+//!
+//! A record does not say whether it is *lasting*, which means that the renewal should extend it. A
+//! wrong guess would turn a guest into a member, or let a member lapse. So `evidence` consults the
+//! entry that is already listed, and then the node's term, which does say so.
 
 use alloc::vec::Vec;
 

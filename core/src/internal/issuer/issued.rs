@@ -1,4 +1,8 @@
-//! A record in a key's list, with what the list notes about it.
+//! One entry of a key's *list*, which is the driver's store of what that key has signed.
+//!
+//! The list has the latest record about each subject, such as a member or a delegation. Beside the
+//! record, an entry notes whether the renewal extends it, as it does for a member but not for a
+//! guest. Drivers add entries with `merge`, so an older record cannot replace a newer one.
 
 use alloc::collections::BTreeMap;
 

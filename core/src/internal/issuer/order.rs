@@ -1,4 +1,13 @@
-//! An operator's admissions, delegations and revocations.
+//! Carries out an *order*: an operator's admissions, delegations or revocations.
+//!
+//! `Issuer::order` signs one record for each subject, with a version above the one in the key's
+//! *list*, which is the driver's store of what the key has signed. `Pending::send` then submits the
+//! records to the stations, followed by the members' terms. If a station holds a newer record,
+//! called a *successor*, the issuer signs once more with a version above it.
+//!
+//! An order that only revokes is listed before it is sent, so that the renewal stops extending the
+//! old records even if no station answers. It is sent even if the list cannot be saved. For other
+//! orders, `Delivery` says when they are listed. The `Report` has the stations' answers.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;

@@ -1,4 +1,7 @@
-//! When a round of the renewal is due, and when a record is.
+//! The timing of the renewal, which extends a key's records before they expire.
+//!
+//! The driver runs the renewal in *rounds*, and `Schedule` tells it how long to pause between two
+//! of them. Within a round, `is_due` selects the records and terms to sign again.
 
 use crate::code::RecordRefusal;
 use crate::record::{Record, Subject};

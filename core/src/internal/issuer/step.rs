@@ -1,4 +1,8 @@
 //! How an issuer asks its driver for lookups and submissions.
+//!
+//! An issuer signs membership records, but does no I/O. When it needs the stations, it returns a
+//! `Step` with the requests and a closure. The driver makes the requests, and calls the closure
+//! with their answers to get the next step, until that is `Done`.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

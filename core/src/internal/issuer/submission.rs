@@ -1,4 +1,9 @@
 //! Submits records, and finds out why a station has refused one as outdated.
+//!
+//! A station answers `Superseded` if it holds a newer record about the same subject. `submit` then
+//! looks that record up, which is called the *successor*. An operator's order goes on to override
+//! the successor. The renewal calls `offer` instead, which yields to the successor and adopts it
+//! into the key's list of what it has signed.
 
 use alloc::vec::Vec;
 

@@ -1,5 +1,9 @@
-//! Decides whether a missing fact falls within the time window of a drop notice. The ledger checks
-//! the counts.
+//! Decides whether a `Dropped` or `Lagged` notice can explain a fact that a simulated reader lacks.
+//!
+//! These notices do not name their facts, but have a count and a *window* of time. `ledger.rs`
+//! checks the counts, and asks here about the windows. The window of `Dropped` is by the
+//! subscriber's wall clock, so it is converted to the simulator's *true* time, and widened by how
+//! long a fact can wait before the client drops it.
 
 use alloc::vec::Vec;
 

@@ -1,5 +1,14 @@
 //! Checks the delivery guarantee. Each publication that a station admitted for a subscription must
 //! be delivered or covered by a notice.
+//!
+//! Such a publication is *owed*. `owed` finds them in the oracle, which is the simulator's record
+//! of the frames on the wire. `check_ledger` removes those that were delivered, named by a notice,
+//! admitted within the time *window* of a gap, or excused for a reason that the code states. The
+//! rest are *silent*. They break the rule `ledger`, unless the counts and windows of `Dropped` and
+//! `Lagged` notices explain them.
+//!
+//! `check_stations` checks the stations' side for each *hold*, which is one subscription at one
+//! station over one link. A publication's *number* is its index in the oracle.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

@@ -1,4 +1,8 @@
 //! Records which faults may justify a gap. It uses only the injected faults, never machine state.
+//!
+//! The checks of a simulated mesh ask here whether a loss had a cause. Faults between two hosts
+//! that follow each other within `RECOVERY` form one *outage*. An outage of up to `SHORT` must lose
+//! nothing. A longer one may, and so may a removed peer or a station that has stopped.
 
 use alloc::vec::Vec;
 
