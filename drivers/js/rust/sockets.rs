@@ -50,7 +50,8 @@ impl Orders {
         self.orders.push((station, Order::HangUp));
     }
 
-    /// Pauses all other sockets, so that a station waits while its link takes no input.
+    /// Resumes the sockets of `stations` and pauses the others, so that a station waits while its
+    /// link takes no input. A WebSocket cannot pause, and ignores this.
     pub(crate) fn read_only_from(&mut self, stations: &[StationRef]) {
         for station in (0..=u16::MAX).map(StationRef).take(self.backlogs.len()) {
             let order = Order::AllowReading(stations.contains(&station));

@@ -1,9 +1,9 @@
 //! A subscription with blocking reads. Items stay in the core's queue until they are read.
 //!
-//! There is no channel in between, so the core's limits and its order of facts and notices hold up
-//! to the application. A read takes one item under the node's lock, or sleeps until an item
-//! arrives, its timeout expires or the node's thread ends. Reading also retries the links that have
-//! paused for a full queue.
+//! There is no channel in between, so only the core's limits apply, and the application sees facts
+//! and notices in the core's order. A read takes one item under the node's lock, or sleeps until an
+//! item arrives, its timeout expires or the node's thread ends. Reading also retries the links that
+//! have paused for a full queue.
 
 use std::time::Duration;
 

@@ -1,8 +1,9 @@
 //! A subscription as an async stream. Items stay in the core's queue until they are read.
 //!
-//! There is no channel in between, so the core's limits and its order of facts and notices hold up
-//! to the application, and a cancelled read loses nothing. A poll takes one item under the engine's
-//! lock, or leaves its waker there. Reading also wakes the links that have paused for a full queue.
+//! There is no channel in between, so only the core's limits apply, the application sees facts and
+//! notices in the core's order, and a cancelled read loses nothing. A poll takes one item under the
+//! engine's lock, or leaves its waker there. Reading also wakes the links that have paused for a
+//! full queue.
 
 use std::fmt;
 use std::future::{Future, poll_fn};

@@ -2,8 +2,8 @@
 //!
 //! Browsers cannot open TCP sockets, so they connect here. `Upgrader` reads the HTTP request and
 //! answers it before TLS begins. Behind a trusted proxy, it also counts the connection against the
-//! real client's address. If the request is invalid, too long, too slow or beyond a limit, the
-//! client gets an HTTP refusal and the connection closes.
+//! real client's address. If the request is invalid, too long or too slow, or if that address is at
+//! its limit, the client gets an HTTP refusal and the connection closes.
 
 mod framing;
 mod listener;

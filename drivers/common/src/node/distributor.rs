@@ -4,7 +4,7 @@
 //! runs inside the core's client. This handle adds the file of removed nodes, so that a removal
 //! survives a restart and other processes can make one. A removal takes effect before the file is
 //! written, and a restoration only afterwards. If the file fails, the caller therefore gets an
-//! error and the node stays removed.
+//! error and the node stays removed. A removal that is not in the file lasts only until a restart.
 
 #[cfg(feature = "files")]
 pub(crate) mod writer;

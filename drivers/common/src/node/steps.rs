@@ -4,8 +4,8 @@
 //! closure that returns `None` until it has a result. The driver repeats it after every change of
 //! the node, and at least every [`TICK`] so that it notices its timeouts. A driver adds only its
 //! way of sleeping, so the calls have the same limits, errors and warnings in a task and on a
-//! thread. Inside a step, `other_step()?` means "keep waiting if that step is not done". A step
-//! must not be called again after its result.
+//! thread. Inside a step, `other_step()?` means "keep waiting if that step is not done". A driver
+//! stops calling a step once it has the result.
 //!
 //! Steps reach the client through the trait `Driver`. What outlives one call, such as the outbox
 //! and the threads that reload grants, is in the node's `Context`.

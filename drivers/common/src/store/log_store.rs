@@ -3,9 +3,9 @@
 //! `LogStore` carries out a station's requests for a kept realm: it commits entries, locates the
 //! start of a replay, and reads pages. It also tracks each topic's newest entry, its *last value*.
 //! A commit is one transaction. If it fails, the store logs the cause, answers that nothing was
-//! stored, and still tries to apply the retention, which may free the disk. Further commits fail
-//! until the spare file fits again or, after damage, until the store is reopened. Reads continue
-//! meanwhile.
+//! stored, and still tries to apply the retention, which may free the disk. After damage, further
+//! commits fail until the store is reopened. After any other failure of the database, they fail
+//! until it can recreate its *spare file*, which reserves disk space. Reads continue meanwhile.
 //!
 //! # Format version 3
 //!

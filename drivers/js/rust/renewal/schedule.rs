@@ -2,8 +2,9 @@
 //!
 //! An invitation admits a node only until it expires. The schedule wants a new one after two thirds
 //! of that time, and at once if the host has slept or the node is refused as no member. In these
-//! two cases, the program's calls wait up to `PATIENCE` for the answer instead of failing. The
-//! schedule does no I/O: `src/renewal.ts` fetches when `poll_request` says so.
+//! two cases, the program's calls wait up to `PATIENCE` for the answer instead of failing.
+//! `FUTILE_FOR` has the exception for a repeated refusal. The schedule does no I/O:
+//! `src/renewal.ts` fetches when `poll_request` says so.
 //!
 //! One request is open at a time. If it fails, exceeds `TIMEOUT` or leaves the node in need of an
 //! invitation, the next follows after a pause that doubles up to `MAX_PAUSE`. The schedule never

@@ -1,11 +1,11 @@
 //! Forwards a topic's messages to another topic or to the network, and passes the acks back.
 //!
 //! This is the task of a route that starts at a topic of the *hub*, the bus within this process. A
-//! *tracked* message is one whose publisher awaits an answer. The relay acknowledges it only after
-//! the destination has, and otherwise passes the failure back without retrying. If the destination
-//! itself is unavailable, the message is *released*, which says that it is not at fault. While the
-//! destination is full, the relay reads no further message. `Progress` counts every result for the
-//! route's status.
+//! *tracked* message is one whose publisher awaits an answer. The relay passes the destination's
+//! answer back, and does not retry a failure. If the destination gives no receipts, accepting the
+//! message counts as its acknowledgement. If the destination itself is unavailable, the message is
+//! *released*, which says that it is not at fault. While the destination is full, the relay reads
+//! no further message. `Progress` counts every result for the route's status.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;

@@ -1,8 +1,9 @@
 //! The numbers of one sequence that neither arrived nor were reported in a notice.
 //!
 //! The audit of `sub` inserts a range when the stream jumps over it, and removes the numbers that
-//! are accounted for later. The rest enters its count of silent losses. Beyond `MAX_RANGES`,
-//! numbers can no longer be removed, so the count can be too high, but never too low.
+//! are accounted for later. The rest enters its count of silent losses. A range beyond `MAX_RANGES`
+//! is only counted, and its numbers cannot be removed. The count can thus be too high, but never
+//! too low.
 
 use std::collections::BTreeMap;
 

@@ -7,8 +7,9 @@
 //!
 //! After a signal, an error or the last wanted fact, the run ends in the same order: it takes a
 //! last checkpoint, closes the node, waits for the output, saves the position and logs the ledger.
-//! Unless an error has its own exit code, a possible loss gives `Exit::Lost`. That includes facts
-//! which an open output did not take, and which no later run will repeat.
+//! Unless an error has its own exit code, a possible loss gives `Exit::Lost`. Facts that could not
+//! be written count as lost too, unless a later run will repeat them or the output's reader has
+//! exited.
 
 use std::collections::BTreeSet;
 use std::io::IsTerminal;

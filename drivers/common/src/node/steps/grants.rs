@@ -5,9 +5,9 @@
 //! a thread reads the file every `RELOAD_INTERVAL`, and joins again if the usable grants have
 //! changed. It also warns before a grant expires. The thread ends with the node.
 //!
-//! Without a usable grant, joining fails. A node with an outbox only warns, provided that the
-//! source names it, because it can store facts until a grant is usable. If the file becomes
-//! unusable later, the thread warns once, and the client keeps the previous grants.
+//! Without a usable grant, joining fails. A node with an outbox only warns, provided that one of
+//! the grants was issued to it, because it can store facts until a grant is usable. If the file
+//! becomes unusable later, the thread warns once, and the client keeps the previous grants.
 
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex};

@@ -34,7 +34,7 @@ pub(super) struct PositionSaver {
 #[derive(Debug)]
 struct Shared {
     file: Mutex<CheckpointFile>,
-    /// Follows the size of the last saved position.
+    /// Depends on the size of the position in the last attempt to save.
     pace: Mutex<SavePace>,
     client: ClientRef,
     reader: Reader,

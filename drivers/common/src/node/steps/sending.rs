@@ -3,7 +3,8 @@
 //!
 //! Without an outbox, `send` is `enqueue` followed by `outcome`. `submit` returns once the client
 //! has taken the publication, and leaves its outcome to `flush`. With an outbox, `submit` stores
-//! the fact, while `send` and `flush` wait for the disk instead of a station.
+//! the fact, while `send` and `flush` wait for the disk instead of a station. An anycast bypasses
+//! the outbox.
 //!
 //! The client refuses a publication for which it lacks room or a group's keys, and returns it.
 //! `offer` keeps it and tries again until the client takes it, so it is published at most once.

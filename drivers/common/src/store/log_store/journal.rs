@@ -1,7 +1,7 @@
 //! The changes of last values that the buckets and the marks on disk may still lack.
 //!
-//! A topic's *last value* is its newest entry. The *buckets* find it by topic, and the *marks* by
-//! number.
+//! A topic's *last value* is its newest entry, apart from those that arrived out of their
+//! publisher's order. The *buckets* find it by topic, and the *marks* by number.
 //!
 //! Appending a change is much cheaper than rewriting the rows that it concerns. The most recent
 //! changes share the page of the metadata, which every commit writes anyway.

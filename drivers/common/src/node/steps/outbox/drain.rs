@@ -7,7 +7,8 @@
 //! It succeeds when none remains, unless facts were *set aside* as unsendable since the last drain
 //! reported any. In that case, or at its total limit, or after too long without progress, it
 //! returns `NotDrained` with the counts and the reason. Unless the node knows why the facts are
-//! stuck, a stall must last at least `ANSWER_PATIENCE`. Giving up leaves the facts in the outbox.
+//! stuck, a nonzero limit on stalls is raised to at least `ANSWER_PATIENCE`. Giving up leaves the
+//! facts in the outbox.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};

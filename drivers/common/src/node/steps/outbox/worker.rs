@@ -2,9 +2,10 @@
 //!
 //! The core's `Sender` decides what to send, but does no I/O. In each *turn*, the worker checks the
 //! store for new facts, drives the sender under the client's lock, and then carries out the
-//! sender's requests to the store outside that lock. So the links never wait for the worker's disk.
-//! It syncs when a caller or the sender asks, and otherwise after `SYNC_AFTER`. Several processes
-//! may share an outbox, but only the one with the sending lock sends.
+//! sender's requests to the store outside that lock. Its disk therefore delays the links only on an
+//! `Endpoint`, where both share one loop. The worker syncs when a caller or the sender asks, and
+//! otherwise after `SYNC_AFTER`. Several processes may share an outbox, but only the one with the
+//! sending lock sends.
 //!
 //! A failure of the store does not end the worker. It logs the error at a limited rate, keeps it
 //! for `drain` to report, and answers the sender with `Failed`. When the node stops, the worker
