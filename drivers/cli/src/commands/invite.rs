@@ -1,4 +1,8 @@
 //! `tidings invite`: admits, renews and revokes the members of a folder from `tidings up` by name.
+//!
+//! This file has the flags, and chooses the module that does the work. `member` handles one name,
+//! and `many` a file of names. `pass` signs a short permission to read. `host` prepares another
+//! host with all the realm's keys, and `untrusted` a station with none of them.
 
 mod addresses;
 mod admission;

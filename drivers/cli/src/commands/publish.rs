@@ -1,5 +1,10 @@
 //! `tidings pub`: publishes each record of the input and waits for every outcome, or stores each
 //! in an outbox.
+//!
+//! A *record* is here one unit of the input, such as a line. `Sender` turns it into a publication,
+//! and `InFlight` follows that until a station answers. An invalid record ends the run, unless
+//! `--on-invalid` says otherwise. After an error or a signal, the run still logs the line at which
+//! it stopped, and the *ledger*, its closing line of counts.
 
 pub(super) mod args;
 mod in_flight;

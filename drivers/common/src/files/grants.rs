@@ -1,4 +1,8 @@
 //! Where a member's grants come from, and which of them it shows to the distributor.
+//!
+//! A *grant* is a signed permission to get a group's keys from the *distributor*. A *pass* lets a
+//! node that is no member read for a short time. Its holder shows it together with the grants of
+//! the *inviter*, the member that has signed it.
 
 use std::fmt;
 use std::path::PathBuf;

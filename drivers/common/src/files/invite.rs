@@ -1,4 +1,8 @@
 //! Signs passes with an inviter's invitation.
+//!
+//! A *pass* lets a node that is no member, such as a visitor's browser, read some topics for a
+//! short time. An *inviter* is a member that may sign passes within its filters. It is typically a
+//! web server, so its own invitation is called `site` here.
 
 use std::time::Duration;
 

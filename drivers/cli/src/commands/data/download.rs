@@ -1,4 +1,12 @@
 //! Adds the history and the records of a backbone to a backup, as ordinary stores in `data/`.
+//!
+//! A station on a *backbone* keeps its logs and membership records in NATS streams, so a copy of
+//! its folder lacks them. `tidings data backup` calls `add_to`, which builds each store in a
+//! temporary folder and moves it into the backup when it is complete. It also saves a *bookmark*
+//! for each realm, which identifies the stream for a later start or upload.
+//!
+//! If the backbone fails, the backup goes on and names what it lacks. A local failure or a signal
+//! fails the whole backup.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;

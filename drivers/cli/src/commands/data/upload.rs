@@ -1,4 +1,12 @@
 //! `tidings data upload`: writes a stopped folder's logs and records to a backbone.
+//!
+//! A *backbone* keeps a realm's history in NATS streams. This command moves a station there, or
+//! restores those streams from a backup. It checks every stream before it changes one, and skips a
+//! log that is uploaded already. It then sends the logs and the membership records, and only
+//! afterwards marks the logs as finished, so that no station serves one without the revocations.
+//!
+//! Readers get a gap where the log is damaged. A restored log also ends with one, because the lost
+//! stream may have had later publications.
 
 use std::error::Error;
 use std::path::Path;

@@ -1,4 +1,8 @@
 //! Where an invited member reaches the station.
+//!
+//! `tidings invite` starts from the addresses in `operator.toml`, which may work only on this host,
+//! and applies `--host` to them. If the folder has *untrusted stations*, which run elsewhere
+//! without the realm's keys, members get their addresses instead.
 
 use std::fmt::Display;
 use std::net::{Ipv6Addr, SocketAddr};

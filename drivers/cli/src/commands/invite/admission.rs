@@ -1,4 +1,9 @@
 //! What the invitation of one member and that of a list have in common.
+//!
+//! To *admit* a node is to sign its membership record and send that to the stations. If none
+//! answers, the record is only *listed*, which means saved beside the realm's key, and `tidings up`
+//! sends it at its next start. A node's *term* is the record of when it was a member, and under
+//! which name.
 
 use std::time::Duration;
 

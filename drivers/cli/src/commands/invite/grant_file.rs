@@ -1,4 +1,8 @@
 //! The grant file of an invited member.
+//!
+//! A *grant* is a signed permission, such as the one that a member shows to the distributor to get
+//! the group's keys. `tidings invite` signs that one with the organisation's key. To *list* a grant
+//! is to save a copy beside that key. A *guest* is a member whose invitation ends at a set time.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,4 +1,13 @@
 //! Passes the operator's orders to the issuer, and reports what has become of them.
+//!
+//! An *issuer* is the key of a realm or an organisation, with its *list*, the file of the records
+//! that it has signed. An *order* asks it to sign statements, such as an admission or a revocation.
+//! The core decides what to sign, save and send, and returns that work as a *job*. This file runs
+//! the job against the stations, and turns its report into messages and an exit code.
+//!
+//! Saving and sending can fail separately, so the messages say whether an order is saved, in
+//! effect, or must be repeated. The *renewal*, which `tidings up` or `tidings record renew` runs,
+//! later sends what is only saved.
 
 use std::path::Path;
 use std::time::Duration;

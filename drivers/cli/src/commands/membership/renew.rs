@@ -1,4 +1,12 @@
 //! `tidings record renew`: extends short-lived records, and restores any that a station has lost.
+//!
+//! `tidings up` runs the same `Renewal`. Each signing key has a node of its own. A *round* connects
+//! those nodes, renews the membership records, and then the *terms*, which say when each node was a
+//! member. The core decides what is due. Rounds repeat at an interval, and also after a new link,
+//! because a restarted station may have lost its records.
+//!
+//! A failure of one key is logged, and stops neither the other keys nor later rounds. Without an
+//! interval, there is one round, whose result is the exit code.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,9 @@
 //! Carries out an issuer's lookups and submissions, and reports what the stations answer.
+//!
+//! An *issuer* signs membership records. Its rules are in the core, which has no network, so they
+//! return a *job*: a series of steps that each ask to find or to submit records. `Stations::run`
+//! makes those requests, `WINDOW` at a time, and resumes the job with the answers. A failed request
+//! is an answer too, which `check` later turns into a message and an exit code.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,8 @@
 //! The closing ledger of a publisher, and its progress display.
+//!
+//! The *ledger* is the line of counts with which `tidings pub` ends. It accounts for each *record*,
+//! which is one unit of the input, and chooses the exit code. The counts are in cells, because the
+//! sender and the progress display share them within one task.
 
 use std::cell::Cell;
 use std::time::Duration;

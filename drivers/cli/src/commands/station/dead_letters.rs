@@ -1,4 +1,8 @@
 //! Tells the operator about input that reached no subscriber.
+//!
+//! The station counts such input by reason, and queues a description of it, called a *dead letter*.
+//! The main loop of `tidings station` calls `update`, which reads that queue and keeps only the
+//! newest letter as an example for the log.
 
 use std::time::{Duration, Instant};
 

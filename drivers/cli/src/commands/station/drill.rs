@@ -1,4 +1,8 @@
 //! The settings of `--alone`, with which a copy of a station runs beside the original.
+//!
+//! Such a run is a *drill*, in which an operator tries out a backup. The copy has the original's
+//! key and configuration, so these functions keep it from taking the original's ports, joining its
+//! mesh or writing to its log in NATS, the *backbone*.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;

@@ -1,4 +1,8 @@
 //! Takes over the peers and the access rules of a changed configuration file.
+//!
+//! With `--reload`, a running station does this on SIGHUP. It first checks that it could have
+//! started with the new peers and rules. If not, it logs why and changes nothing. Any other changed
+//! setting causes a warning that it needs a restart.
 
 use serde_json::json;
 use tidings::{AccessRules, NodeId};

@@ -1,4 +1,9 @@
 //! The files in the folder of `tidings up`.
+//!
+//! `up`, `invite` and `data` find a realm's keys, settings and members through `Folder`. The
+//! *operator's file* is the node configuration with which the operator's commands reach the
+//! station. An `Issuer` is a key that signs membership records. Among those are the *terms*, which
+//! say when a node was a member, and under which name.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

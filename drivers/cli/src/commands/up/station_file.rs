@@ -1,4 +1,8 @@
 //! What `up` writes into `station.toml`. Every change keeps the operator's other lines.
+//!
+//! `create` writes the file of a new folder. The `save_` functions add the flags that must outlast
+//! this run. In them, `used` is what this run uses, and `saved` is what the file had before. A
+//! *prepared* file is a read-only one that the operator has supplied.
 
 use std::path::Path;
 

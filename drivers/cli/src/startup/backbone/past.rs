@@ -1,4 +1,10 @@
 //! What a folder remembers of its streams, and of the logs that it had before them.
+//!
+//! On a *backbone*, a realm's history is in a NATS stream, and an empty stream does not show
+//! whether history is missing. So `tidings up` keeps a *bookmark* that identifies each realm's
+//! stream. Before a start, `recall` gathers the bookmarks and any local log from before the move.
+//! Afterwards, `remember` saves the new bookmarks, and warns if NATS has lost a stream or the local
+//! log was never uploaded.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;

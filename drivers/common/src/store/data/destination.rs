@@ -1,4 +1,9 @@
 //! The folder that a backup fills. It gets its name only when it is complete and on disk.
+//!
+//! Until then, the files are in the *staging* folder `PATH.incomplete`. Its locked `MARKER` tells a
+//! running backup from a killed one, whose files the next backup to that path removes. Copying
+//! fails early if the disk lacks room. On the source's own disk, it also leaves `disk::RESERVE`
+//! free for the station.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};

@@ -1,4 +1,9 @@
 //! Finds the stores and the other lasting files of a folder.
+//!
+//! A backup and a check both start from this list. It separates the *stores*, which are a station's
+//! logs and its database of membership records, from files that can simply be copied. It omits
+//! locks, spare files and temporary files. It fails on a loop of links, on an unfinished backup, or
+//! beyond `MAX_NAMES` names.
 
 use std::fs::{self, Metadata};
 use std::io::ErrorKind;

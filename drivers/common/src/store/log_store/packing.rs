@@ -1,4 +1,10 @@
 //! The layout of a row of entries. A row stores once what its consecutive entries have in common.
+//!
+//! The publications of one batch repeat their publisher's key and their signature. A commit
+//! therefore puts consecutive entries of a log into one row, called a *pack*. Each entry in it is a
+//! *member*, whose bytes are cut into `PARTS` *parts*. A member stores only the fields that differ
+//! from the previous one, and its *mask* says which those are. An entry that is alone or too large
+//! gets a plain row. `log_store.rs` specifies the bytes.
 
 use std::ops::ControlFlow;
 

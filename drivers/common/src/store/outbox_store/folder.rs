@@ -1,4 +1,10 @@
 //! The files of an outbox, their locks, and the steps of opening them.
+//!
+//! An outbox holds a publisher's facts until a station accepts them, and several processes may
+//! share it. Their locks show whether any has it open, which one sends, and which node is the last
+//! to leave. A process that finds itself alone begins a new *run*, in which each topic takes a new
+//! epoch. It also compares the database with the count in `outbox.synced`, and reports missing
+//! facts as a loss. Opening fails if the database has a damaged header or belongs to another node.
 
 use std::fs::{DirBuilder, File, TryLockError};
 use std::io;

@@ -1,4 +1,8 @@
 //! Shows what an outbox holds, and drops facts at an operator's request.
+//!
+//! `tidings outbox` uses these calls, and a node's `drain` follows its progress with `ends` and
+//! `waiting`. Each topic has a *queue*, which is *busy* while facts wait in it. A fact that can
+//! never be sent is *set aside* with a note, and stays until the operator drops it.
 
 use std::ops::ControlFlow;
 

@@ -1,4 +1,9 @@
 //! The tables of an outbox, and the encodings of their rows.
+//!
+//! Each topic has a *queue* of facts that wait for a station. A fact's *index* is its place in that
+//! queue, and differs from its sequence number, which starts again in each epoch. A fact that can
+//! never be sent is *set aside*. A *book* collects the numbers for a realm's next *tally*, the
+//! signed list of what was sent. `outbox_store.rs` specifies the bytes.
 
 use std::ops::Range;
 
