@@ -3,9 +3,9 @@
 //! A *route* forwards messages into, out of or within the *hub*, the bus of this process. An
 //! inbound route runs a `Feed` on a network subscription, and the others run a relay. If one route
 //! cannot be set up, none starts. Later failures appear in the route's status. An inbound route
-//! retries a fact while its destination is unavailable. It ends if its subscription lags, or if a
-//! fact fails or times out. With `skip_failed`, it passes a fact that the workers have rejected or
-//! failed. `restart` resumes from its last checkpoint.
+//! waits while its workers are busy or absent. It ends if its subscription lags, or if a fact fails
+//! or times out. With `skip_failed`, it passes a fact that the workers have rejected or failed.
+//! `restart` resumes from its last checkpoint.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -3,6 +3,11 @@
 //! A commit appends its changes to the journal, and rewrites buckets of about the same size. So the
 //! bytes written for an entry do not depend on the number of topics. When the sweep has been round
 //! the table, the changes from before that round are needless.
+//!
+//! A topic's *last value* is its newest entry, apart from those that arrived out of their
+//! publisher's order. The *buckets* are a hash table that finds it by topic, and the *marks* have
+//! one bit for each entry. The *journal* has the changes that those two may still lack on disk, and
+//! the *sweep* is the rewriting of the buckets in turn.
 
 use std::ops::{ControlFlow, RangeInclusive};
 
