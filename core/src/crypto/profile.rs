@@ -2,7 +2,7 @@
 
 use core::fmt;
 
-/// A set of signature algorithms. A client or station accepts only its own profile, and peers
+/// The signature scheme in use. A client or station accepts only its own profile, and peers
 /// cannot negotiate another.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Profile(pub(super) Kind);
@@ -22,6 +22,7 @@ impl Profile {
     #[cfg(feature = "sim")]
     pub(crate) const FAKE: Self = Self(Kind::Fake);
 
+    /// The profiles of this build. Only a station's log uses the list, and stations need `alloc`.
     #[cfg(feature = "alloc")]
     pub(crate) const ALL: &[Self] = &[
         Self::ED25519,
@@ -29,7 +30,7 @@ impl Profile {
         Self::FAKE,
     ];
 
-    /// Returns the name used in the handshake and in id derivation.
+    /// Returns the name used in the handshake, and to derive node ids and key ids.
     pub const fn name(self) -> &'static str {
         match self.0 {
             Kind::Ed25519 => "ed25519",

@@ -1,9 +1,12 @@
 //! A map for message ids that are inserted in ascending order.
+//!
+//! A `Group` keeps its leases in one, and the `Tracker` its open receipts and their deadlines. The
+//! map has no size limit, so they enforce `max_unacked` and `max_in_flight` themselves.
 
 use alloc::collections::VecDeque;
 
-/// A sorted queue with tombstones. A lookup takes constant time for the oldest id and among
-/// consecutive ids, and uses binary search otherwise. The owner limits the size.
+/// A sorted queue with tombstones. A lookup takes constant time for the oldest id and for those
+/// that follow it without a gap, and uses binary search otherwise.
 pub(super) struct IdMap<V> {
     /// The first slot is never a tombstone.
     slots: VecDeque<(u64, Option<V>)>,

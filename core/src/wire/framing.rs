@@ -1,4 +1,4 @@
-//! Length-prefixed framing (WIRE.md section 1).
+//! Length-prefixed framing (WIRE.md section 1). The body of a frame is a CBOR map.
 
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;
@@ -26,13 +26,15 @@ pub const MAX_MAX_FRAME: u32 = 0xff_ffff;
 /// publication.
 pub const MAX_HEAD: usize = 128;
 
-/// The longest object that fits into a frame for a peer with this `max_frame`.
+/// The longest signed object, such as a publication or a record, that fits into a frame for a peer
+/// with this `max_frame`.
 #[cfg(feature = "alloc")]
 pub(crate) fn max_object(max_frame: u32) -> usize {
     (max_frame as usize).saturating_sub(MAX_HEAD)
 }
 
-/// The maximum number of bytes between an `event`'s id and its publication.
+/// The maximum number of bytes between an `event`'s id and its publication: 11 for `via`, 16 for
+/// `offset`, 9 for `version`, 17 for `frame_type` and 12 for the key `publication`.
 #[cfg(feature = "alloc")]
 pub(crate) const EVENT_REST: usize = 65;
 
@@ -119,7 +121,7 @@ pub fn event_head(out: &mut Vec<u8>, id: u64, via: Via, offset: u64, publication
     });
 }
 
-/// The maximum encoded size of the map head, the `id` key and its value.
+/// The maximum encoded size of the CBOR map's head (1), the `id` key (3) and its value (9).
 #[cfg(feature = "alloc")]
 const EVENT_ID: usize = 13;
 
@@ -164,7 +166,8 @@ impl EventStart {
         usize::from(self.len)
     }
 
-    /// Overwrites the id of every frame in `frames`. The old ids must have the same encoded length.
+    /// Corrects `frames` that were encoded for another subscription, by overwriting each id. The
+    /// old ids must have the same encoded length.
     #[inline]
     pub(crate) fn put_right(&self, mut frames: &mut [u8]) {
         let id = self.id.get(..self.len()).unwrap_or_default();
@@ -196,6 +199,7 @@ pub fn publish_head(out: &mut Vec<u8>, id: u64, route: Route, publication_len: u
     });
 }
 
+/// Appends the head of a frame. Its prefix also counts the `tail` bytes that the caller sends next.
 #[cfg(feature = "alloc")]
 fn split_frame(out: &mut Vec<u8>, tail: usize, write: impl FnOnce(&mut Vec<u8>)) {
     let mark = begin_frame(out);

@@ -32,7 +32,10 @@ pub struct Ended {
     pub log: String,
 }
 
-/// The process is killed when this is dropped.
+/// The process of a publisher, a subscriber or a server. It is killed when this is dropped.
+///
+/// A run lasts until `wait` or `stop` returns, even if the process ends earlier. Between runs,
+/// the methods that need a process panic.
 pub struct Party {
     child: Option<Child>,
     /// Collects the logs of all runs.
@@ -89,7 +92,7 @@ impl Party {
         self.child.as_mut().unwrap().try_wait().unwrap().is_some()
     }
 
-    /// Waits until the process logs `text`. Returns false if it ends without that.
+    /// Waits until the process logs `text`. Returns false if it ends or `PATIENCE` runs out first.
     pub fn logs(&mut self, text: &str) -> bool {
         comes_true(|| self.has_ended() || self.log().contains(text));
         self.log().contains(text)

@@ -23,7 +23,8 @@ impl Peer {
         Self::of_two_keys::<D>(stream, role, key, key)
     }
 
-    /// Creates a peer that uses a separate key for TLS.
+    /// Creates a peer that uses test key number `channel` for TLS, and number `key` for the link's
+    /// own handshake.
     pub(crate) fn of_two_keys<D: Driver>(
         stream: TcpStream,
         role: Role,
@@ -43,6 +44,7 @@ impl Peer {
             ..LinkSettings::new(Profile::ED25519, key.public_key(), role)
         };
         let start = Self::now().mono;
+        // The arrays are the handshake's nonces, which need not be random here.
         let link = match role {
             Role::Station => Link::accept(start, settings, binding, [7; 32]),
             _ => Link::dial(start, settings, None, binding, [8; 32]),
@@ -58,11 +60,12 @@ impl Peer {
         Now::new(tidings::Instant::ORIGIN, WallMs::new(1_790_000_000_000))
     }
 
-    /// The next body, or `None` when the other side closed.
+    /// The next body, or `None` when the other side closed. Panics if the read times out.
     pub(crate) fn read(&mut self) -> Option<Vec<u8>> {
         self.wire.frame(1 << 20)
     }
 
+    /// Writes the frames that the link has queued to the socket.
     pub(crate) fn say(&mut self) {
         let mut out = Vec::new();
         while self.link.poll_transmit(&mut out) {}

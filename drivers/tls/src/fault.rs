@@ -10,7 +10,7 @@ use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerInco
 pub enum ConfigFault {
     /// The public key is not canonical or has small order. Generate a new key.
     BadKeyForm,
-    /// The key's profile is not `ed25519`.
+    /// The key's signature profile is not `ed25519`.
     Profile,
     /// The crypto provider was built without TLS 1.3.
     Provider,
@@ -133,7 +133,8 @@ impl TlsFault {
             Error::AlertReceived(
                 AlertDescription::UnsupportedCertificate | AlertDescription::CertificateRequired,
             ) => Self::NoRawKey,
-            // `RequireAlpn` withheld the key.
+            // `RequireAlpn` withholds the station's key from a client that offers no ALPN, and
+            // rustls reports that as a missing certificate.
             Error::General(text) if text.contains("no server certificate") => Self::WrongAlpn,
             Error::AlertReceived(_) => Self::Refused,
             Error::InvalidMessage(

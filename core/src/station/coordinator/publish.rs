@@ -12,8 +12,8 @@
 //!
 //! A publication that passes every step is *admitted*. One that meets an *obstacle*, such as a slow
 //! reader, waits in `Flow` and is checked again later. A copy is acknowledged but normally not
-//! appended again, so a publisher can safely resend. On a backbone it is appended, and the readers
-//! drop it. A refusal goes to the publisher and to the operator.
+//! appended again, so a publisher can safely resend. On a backbone, where stations share a log, it
+//! is appended, and the readers drop it. A refusal goes to the publisher and to the operator.
 //!
 //! The station *turns back* a batch-signed publication if a reader needs it with a single
 //! signature. The publisher then sends the publication again. One with the capability `resend` does
@@ -98,8 +98,8 @@ impl Station {
         if self.draining {
             return Err(PublishRefusal::Draining.into());
         }
-        // A batch signature makes a publication longer. If only that exceeds the limit,
-        // `check_fences` turns the publication back for a single signature.
+        // A batch signature makes a publication longer by its Merkle path. If only that exceeds the
+        // limit, `check_fences` turns the publication back for a single signature.
         let path = if self.links.has_batches(link) {
             wire::MAX_BATCH_OVERHEAD
         } else {
@@ -127,6 +127,7 @@ impl Station {
         (input.origin, input.verified) = (Some((link, frame.id)), verified);
         match access {
             Ok(()) => Ok(input),
+            // Here `Draining` means that the records which might admit the sender are unavailable.
             Err(temporary) if temporary.reason == PublishRefusal::Draining => {
                 Err(self.fence(&input, temporary))
             }
@@ -166,6 +167,9 @@ impl Station {
     }
 
     /// Returns why a publication must go back to its publisher, if it must.
+    ///
+    /// It also starts a fence if a batch-signed publication is too long, or if a single signature
+    /// is needed by a reader here (`fallback`) or by a peer that wants the topic (`claimants`).
     fn check_fences(&mut self, link: LinkId, input: &Submission<'_>) -> Option<Cause> {
         let publication = &input.publication;
         if let Some(cause) = self.flow.fences.check(link, publication) {
@@ -195,7 +199,8 @@ impl Station {
         let fingerprint = match self.verify(now, input)? {
             Some(Lookup::New(fingerprint)) => Some(fingerprint),
             None => None,
-            // This entry of a peer's log may be a copy. Storing it twice is better than losing it.
+            // Only an entry of a peer's log has a `floor`. This one may be a copy, but storing it
+            // twice is better than losing it.
             Some(Lookup::Evicted) if input.floor.is_some() => None,
             Some(Lookup::Evicted) => {
                 self.faults.add(ObjectFault::Duplicate);

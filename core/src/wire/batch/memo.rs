@@ -1,10 +1,14 @@
 //! Reuses node hashes between the paths of neighbouring publications.
+//!
+//! A publisher signs the Merkle root of a batch, and each member carries its path to that root.
+//! The verifier keeps one memo for the members that arrive in frames of their own. It needs none
+//! for a *run*, a frame with several members whose root the receiver has already computed.
 
 use super::{MAX_PATH, Node, SignedRoot, parent};
 use crate::PublicationHash;
 use crate::wire::Publication;
 
-/// The inputs and the result of the last hash at each step of a path.
+/// The last hash at each step of a path, as `[left, right, parent]`.
 ///
 /// Outside a run, a batch in order then costs about one node hash per member. A result is reused
 /// only for identical inputs, so unverified paths cannot change a root.
@@ -18,6 +22,7 @@ impl PathMemo {
         publication: &Publication<'_>,
         hash: &PublicationHash,
     ) -> Option<SignedRoot> {
+        // Only a member of a run has this field, which holds its root. The path is in `batch`.
         if publication.proof.is_some() {
             return publication.signed_root(hash);
         }

@@ -8,13 +8,14 @@ use crate::terminal::format::count;
 use crate::terminal::stderr::log;
 use crate::values::realm;
 
-/// `name` is that of the log's realm. A filter that the settings omit stays, because a forgotten
-/// flag must delete nothing.
+/// `name` is that of the log's realm. A filter that the settings omit stays, because leaving out
+/// a flag must delete nothing.
 pub(super) fn apply(
     store: &mut LogStore,
     name: &str,
     keep: &KeepSettings,
 ) -> Result<(), LogStoreError> {
+    // The first segment of a filter names its realm.
     let is_own = |filter: &&str| realm::name(None, filter) == name;
     // The new filters come first, so that they take over the values of those that they replace.
     for filter in keep.keep_last.iter().map(String::as_str).filter(is_own) {

@@ -2,7 +2,11 @@
 //!
 //! A *grant* is a signed permission to get a group's keys from the *distributor*. A *pass* lets a
 //! node that is no member read for a short time. Its holder shows it together with the grants of
-//! the *inviter*, the member that has signed it.
+//! the *inviter*, the member that has signed it. An *invitation* is the JSON text with which a node
+//! joins, and carries its grants or its pass.
+//!
+//! The distributor may *extend* some grants: it accepts them after their expiry, as long as their
+//! node is still a member.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -27,20 +31,22 @@ pub enum GrantSource {
 
 impl GrantSource {
     /// Returns the grants that `node` may be able to use now. Only the distributor knows whether it
-    /// extends an expired one. A pass comes first.
+    /// extends an expired one. If there is a pass, it is the first item of the list.
     pub(crate) fn usable(&self, node: NodeId, now: WallMs) -> Result<Vec<Vec<u8>>, FileError> {
         self.select(node, now, true)
     }
 
-    /// Fails if `node` depends on the distributor to extend its grants.
+    /// Checks that `node` has a grant that is valid now, without an extension by the distributor.
     ///
     /// # Errors
-    /// No grant for `node` is valid now.
+    /// No grant is valid now, or too many are. It also fails if the file cannot be read, or if the
+    /// pass is for another node or is not valid now.
     pub fn check_unexpired(&self, node: NodeId, now: WallMs) -> Result<(), FileError> {
         self.select(node, now, false).map(drop)
     }
 
-    /// Whether any of its grants is for `node`, even one that is not valid now.
+    /// Whether any of its grants is for `node`, even one that is not valid now. This is false for
+    /// the holder of a pass, because the grants are the inviter's.
     pub(crate) fn names(&self, node: NodeId) -> bool {
         let is_own = |bytes: &Vec<u8>| {
             Grant::decode_unverified(bytes).is_ok_and(|grant| grant.audience == node)

@@ -1,7 +1,10 @@
 //! Checks the publications that a program sends to a scripted station.
 //!
 //! A program may publish by itself or from its standard input, may wait for each answer, and may
-//! exit once it has an outcome. So the cases demand one publication, and judge whatever follows.
+//! exit once it has an outcome. So most cases demand one publication, and judge whatever follows.
+//!
+//! A *numbering* is the series of `seq` numbers of one publisher, topic, epoch and route. `tbs` is
+//! the signed part of a publication, which stays the same when the program resends it.
 
 use std::time::{Duration, Instant};
 
@@ -60,6 +63,7 @@ fn many_lines(rig: &mut Rig) -> Checked {
 }
 
 /// The lines grow beyond the station's `max_frame`. The connection checks each frame's length.
+/// A program may give up whatever does not fit, so this case demands no publication.
 fn small_frames(rig: &mut Rig) -> Checked {
     rig.offer_lines();
     let mut station = Station::on(rig.connect_with(RESEND, MIN_MAX_FRAME)?);
@@ -89,7 +93,7 @@ fn answers(rig: &mut Rig) -> Checked {
             let mut later = station.route(rig, BURST)?;
             rig.offer_lines();
             later.extend(station.route(rig, LINGER)?);
-            // Without `resend`, section 9.2 lets a publisher repeat whatever was refused.
+            // Without `resend`, WIRE.md section 9.2 lets a publisher repeat whatever was refused.
             match refusal.is_none() || station.connection.supports(RESEND) {
                 true => expect_no_repeat(&later),
                 false => Ok(()),
@@ -135,6 +139,9 @@ fn resend(rig: &mut Rig) -> Checked {
     station.expect_again(rig, &unanswered)
 }
 
+/// After a *passing* (temporary) refusal, a station also refuses the later publications of that
+/// numbering, which is called a *fence*. A program that announces `resend` must wait for those
+/// answers, and then send them all again in order (WIRE.md section 9.9).
 fn passing_refusal(rig: &mut Rig) -> Checked {
     use PublishRefusal::{DedupFull, Draining, WindowFull};
     for refusal in [WindowFull, DedupFull, Draining] {
@@ -323,6 +330,7 @@ impl Station {
         wait_for("a whole publication", rig.timeout, || self.poll(rig))
     }
 
+    /// Collects the publications that arrive in this time, and answers each with `routed`.
     fn route(&mut self, rig: &Rig, time: Duration) -> Checked<Vec<Sent>> {
         self.gather(rig, time, Connection::queue_routed)
     }

@@ -17,6 +17,8 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
         "verify" => {
             let live = record.check_time(WallMs::new(entry.int("now")?));
             live.map_err(|reason| refused(reason.text()))?;
+            // A renewal keeps the version, so with the original dates it is the same record. The
+            // vectors are signed with fixed test keys, which `key_of` knows.
             let mut draft = record.renewal(record.issued_at());
             draft.expires_at = record.expires_at();
             let again = draft.sign(&key_of(record.signer_node())?)?;
@@ -30,7 +32,8 @@ pub(crate) fn run(entry: &Value) -> Result<Value> {
     }
 }
 
-/// The entry's `records`.
+/// The entry's `records`, which set up a trace. An invalid one fails the entry instead of counting
+/// as a refusal.
 pub(crate) fn listed(entry: &Value) -> Result<Vec<Record>> {
     let read = |record: &Value| {
         let bytes = base16ct::mixed::decode_vec(record.as_str().ok_or("a record must be hex")?)?;
@@ -80,11 +83,12 @@ fn fields(record: &Record) -> Result<Value> {
     Ok(out)
 }
 
-/// Adds the keys that only a term has.
+/// Adds the keys that only a term has. A term states a node's past and present memberships.
 pub(crate) fn add_term(out: &mut Value, term: &Term) {
     let ends = term.spans.iter().flat_map(|span| [span.start, span.end]);
     out["spans"] = ends.map(WallMs::as_millis).collect();
     out["name"] = term.name.as_deref().into();
+    // As on the wire, `lasting` is either 1 or absent.
     out["lasting"] = term.lasting.then_some(1).into();
     out["stolen_at"] = term.stolen_at.map(WallMs::as_millis).into();
     if let Some(inviter) = &term.inviter {

@@ -14,6 +14,8 @@ use crate::kit::{Kit, TIMEOUT, host, key, number, numbered, open, reserve_port, 
 /// Nodes and a station that have nothing to do use less than a tenth of a core together.
 pub fn idle_paused_lonely_and_closed_nodes_cost_no_time<D: ExtendedDriver>(driver: &D) {
     let kit = Kit::new(driver);
+    // Each participant's number selects its key. The last argument of `subscribe` is the number of
+    // stations that must accept.
     let station = kit.station(1);
     // A subscription keeps its node running.
     let _idle: Vec<_> = (10..30)
@@ -60,7 +62,7 @@ pub fn idle_paused_lonely_and_closed_nodes_cost_no_time<D: ExtendedDriver>(drive
         assert_eq!(number(&kit.fact(&mut paused)), n);
         assert_eq!(number(&kit.fact(&mut full)), n);
     }
-    // A driver retries the link when a reader finds its queue empty.
+    // A driver resumes reading a paused link when a reader finds its queue empty.
     let item = driver.next(&mut paused, Duration::from_millis(10));
     assert!(item.is_none(), "nothing, not {item:?}");
     until("the link runs again", || creditless.has_pong());

@@ -1,4 +1,8 @@
-//! Signs a pass with an inviter's invitation.
+//! `tidings invite FILE --id NODE --read FILTER`: signs a pass.
+//!
+//! A *pass* lets a node that is no member read for a short time. An *inviter* is a member that may
+//! sign passes, with the key in its own invitation. The result is a second invitation, which is
+//! for the node and carries the pass.
 
 use std::path::Path;
 
@@ -9,7 +13,8 @@ use tidings_common::{PassOptions, invite};
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
 
-/// Prints the invitation of `node`, with a pass that the inviter in the file `site` signs.
+/// Prints the invitation of `node`, with its pass. `site` is the JSON file that holds the
+/// inviter's own invitation.
 pub(super) fn run(site: &Path, node: NodeId, options: &PassOptions) -> Result<Exit, Failure> {
     if site.is_dir() {
         return Err(Failure::usage(format!(
@@ -17,6 +22,7 @@ pub(super) fn run(site: &Path, node: NodeId, options: &PassOptions) -> Result<Ex
             format::program()
         )));
     }
+    // `read_text` only reads the file, and parses no TOML.
     let invitation = invite(&tomlfile::read_text(site)?, node, options)?;
     print(&(format::printable_json(&invitation) + "\n")).map(|_| Exit::Done)
 }

@@ -1,4 +1,5 @@
-//! `tidings record find`: asks the stations about a member, an organisation or a delegate.
+//! `tidings record find`: asks the stations about a member, an organisation, one of its delegates
+//! or its distributors.
 
 use tidings::record::{Query, RecordError, Subject};
 
@@ -18,6 +19,8 @@ pub(super) async fn run(args: FindArgs) -> Result<Exit, Failure> {
             "cannot choose a realm. pass --trust REALM=KEYID, as tidings realm id prints it",
         ));
     };
+    // An organisation's record is its directory, and a distributor's is its advertisement.
+    // `subject` only names the wanted record in an error.
     let (subject, query) = match (args.who.clone(), args.delegate, args.distributors) {
         (Subject::Member(node), None, false) => (args.who, Query::Member(realm, node)),
         (Subject::Directory(org), None, false) => (args.who, Query::Directory(realm, org)),
@@ -39,6 +42,8 @@ pub(super) async fn run(args: FindArgs) -> Result<Exit, Failure> {
     let found = stations.node.find_records(query).await;
     node::close(&stations.node).await;
     let records = found.map_err(|error| {
+        // A result is never empty: `Denied` means that the stations have no valid record. After
+        // any other error, the answer is unknown.
         let exit = match error {
             RecordError::Denied(_) => Exit::Refused,
             _ => Exit::NoStation,
