@@ -201,6 +201,11 @@ impl Logs {
         }
     }
 
+    /// The number of external logs that make their publishers wait.
+    pub(super) fn full_external(&self) -> usize {
+        self.external.iter().filter(|log| log.is_full()).count()
+    }
+
     /// The state of each log that has history.
     pub(super) fn kept_realms(&self) -> Vec<KeptRealm> {
         let external = self.external.iter().filter_map(ExternalLog::status);

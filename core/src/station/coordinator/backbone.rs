@@ -13,6 +13,7 @@ use super::submission::Submission;
 use crate::backbone::{Event, Request};
 use crate::base::time::Now;
 use crate::code::{ObjectFault, PublishRefusal};
+use crate::station::flow::Wait;
 use crate::station::logs::{Decoder, DurableLog, Effect, LogState};
 use crate::station::types::{Origin, Rejection};
 use crate::wire::{Publication, Via};
@@ -32,8 +33,17 @@ impl Station {
     /// Handles input from the [backbone](crate::backbone). An unknown realm or id is ignored.
     pub fn handle_backbone(&mut self, now: Now, event: Event) {
         let now = self.advance_clock(now);
+        let (full_logs, was_relay_full) = (self.logs.full_external(), self.relay.is_full());
         let effects = self.dispatch_backbone_event(now, event);
         self.apply(now, effects.unwrap_or_default());
+        // Only new room wakes the waiting links, because each entry of a log is an event.
+        if self.logs.full_external() < full_logs {
+            self.release(Wait::Log);
+        }
+        if was_relay_full && !self.relay.is_full() {
+            self.release(Wait::Relay);
+        }
+        self.retry_parked(now);
         self.schedule_sweep(now);
     }
 

@@ -4,7 +4,7 @@ use tidings::backbone::{Event, Request};
 use tidings::code::PublishRefusal;
 use tidings::sim::{ExternalLog, LogDriver};
 use tidings::wire::{Frame, Phase, Position, ResumeOutcome, Subscribed};
-use tidings::{Intake, Publish, RealmId, Refusal, StationConfig};
+use tidings::{Action, Intake, Publish, Ready, RealmId, Refusal, StationConfig};
 
 use super::{MAX_ENTRY, config};
 use crate::common::{Fact, NOTHING, TOPIC, at, closed, realm, signer, station};
@@ -442,4 +442,32 @@ fn a_slow_transfer_is_no_outage() {
         backbone.handle(Event::Transferring { realm: realm() });
     }
     assert_eq!(backbone.read(PUBLISHER), ["routed 1"]);
+}
+
+#[test]
+fn a_waiting_link_is_woken_when_the_log_or_the_relay_has_room() {
+    // No answer is due on this link, so nothing else would wake it.
+    const QUIET: u64 = 3;
+    for one in [false, true] {
+        let mut backbone = BackboneStation::new(config(100));
+        let fact = |seq| Fact {
+            one,
+            ..Fact::numbered(seq)
+        };
+        let nodes = &mut backbone.nodes;
+        assert!((1..100).any(|seq| nodes.send_publish(PUBLISHER, fact(seq)) == Intake::Later));
+        assert_eq!(nodes.send_publish(QUIET, fact(1)), Intake::Later);
+        assert_eq!(nodes.read(QUIET), NOTHING);
+        while nodes.station.poll_action().is_some() {}
+
+        backbone.drive(50);
+        for (id, _) in std::mem::take(&mut backbone.driver.forwards) {
+            let result = Some(Ok(true));
+            backbone.handle(Event::Forwarded { id, result });
+        }
+        let link = Ready::Link(backbone.nodes.links[&QUIET].id);
+        let mut actions = std::iter::from_fn(|| backbone.nodes.station.poll_action());
+        assert!(actions.any(|action| matches!(action, Action::Ready(ready) if ready == link)));
+        assert_eq!(backbone.nodes.send(QUIET, None), Intake::Open);
+    }
 }
