@@ -229,7 +229,7 @@ impl Mesh {
             let rival = self.rivals.get_mut(&peer.station);
             let rival = rival.filter(|rival| rival.check_at <= now.mono)?;
             let silence = peer.silence(now.mono, links);
-            let verdict = rival.check(now.mono, silence, peer.reader.horizon.mono);
+            let verdict = rival.check(now.mono, silence, peer.reader.answered_sync);
             peer.reader.sync_now(now.mono);
             Some((peer.station, verdict?))
         })?;

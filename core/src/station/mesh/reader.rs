@@ -29,6 +29,8 @@ pub(super) struct FeedReader {
     pub(super) position: Option<Position>,
     /// Everything that the peer admitted before this time has arrived or has been reported.
     pub(super) horizon: Now,
+    /// When the last answered `feed_sync` was sent. Unlike `horizon`, only an answer moves it.
+    pub(super) answered_sync: Instant,
 }
 
 impl FeedReader {
@@ -37,6 +39,7 @@ impl FeedReader {
             state: State::Closed,
             position: None,
             horizon: now,
+            answered_sync: now.mono,
         }
     }
 
@@ -79,6 +82,7 @@ impl FeedReader {
         let State::SyncSent(sent) = self.state else {
             return Err(LinkError::UnexpectedFrame);
         };
+        self.answered_sync = sent.mono;
         self.horizon = core::cmp::max_by_key(self.horizon, sent, |at| at.mono);
         self.state = State::SyncDue(now.saturating_add(SYNC_INTERVAL));
         Ok(())

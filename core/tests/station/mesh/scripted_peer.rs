@@ -6,7 +6,9 @@ use tidings::wire::{
 };
 use tidings::{Intake, LinkError, Station, StationLimits};
 
-use crate::common::{Fact, Far, NOTHING, TOPIC, at, counter, move_to, realm, signer, station};
+use crate::common::{
+    Fact, Far, NOTHING, TOPIC, at, closed, counter, move_to, realm, signer, station,
+};
 use crate::mesh::net::{MeshNet, id, limits, member};
 
 struct PeeredStation {
@@ -257,4 +259,17 @@ fn a_late_dial_replaces_even_the_preferred_link() {
         let frames = Far::peer(station, at(millis), signer(higher)).types(station, at(millis));
         assert!(frames[0].starts_with(expected), "{frames:?}");
     }
+}
+
+#[test]
+fn a_reported_outage_does_not_prove_that_the_old_link_is_alive() {
+    let mut station = station(member(0, 2));
+    move_to(&mut station, at(115_000));
+    let old = Far::peer(&mut station, at(115_000), signer(1));
+    move_to(&mut station, at(116_000));
+    let _rival = Far::peer(&mut station, at(116_000), signer(1));
+    // The station reports the outage at 120 s, and the old link counts as dead at 125 s.
+    move_to(&mut station, at(127_000));
+    let ended = Vec::from_iter(closed(&mut station).into_iter().map(|(link, _)| link));
+    assert_eq!(ended, [old.id]);
 }
