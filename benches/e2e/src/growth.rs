@@ -45,6 +45,9 @@ pub(crate) fn run(args: &Args, tidings: &Path) -> Result<()> {
         eprintln!("{members} members, in {}", folder.path().display());
         let site = Site { tidings, folder };
         let rows = site.run_jobs(members);
+        if !args.keep {
+            eprintln!("removing the members' folders, which takes minutes on some disks");
+        }
         rows.map_err(|error| format!("{error}. the processes logged:\n{}", site.last_logs()).into())
     };
     let members = args.members as usize;
