@@ -48,10 +48,16 @@ fn a_running_realm_follows_its_untrusted_stations() {
     assert!(site.read("alice/node.toml").contains(&line) && !line.contains("tcp://"));
     publish(&site, "alice", "-m hello").exits(0);
     wait_until(|| request(&http, "GET /healthz").0 == 200);
-    let _early = sub(&site, "early", "");
+    let early = sub(&site, "early", "");
     let service = service.awaits("uses this host's station");
 
+    // The revocation restarts the distributor. No member may ask for keys meanwhile, because its
+    // request would rightly become a dead letter.
+    drop(early);
+    let starts = || service.err().matches("distributor is ready").count();
+    let earlier_starts = starts();
     site.start("invite team --revoke relay").exits(0);
+    wait_until(|| starts() > earlier_starts);
     site.start("invite team bob").exits(0);
     assert!(!site.read("bob/node.toml").contains("tls://"));
     publish(&site, "bob", "-m hello").exits(0);
