@@ -105,6 +105,37 @@ fn an_existing_folder_keeps_its_30_days_until_the_setting_is_added() {
 }
 
 #[test]
+fn a_member_warns_once_of_its_expired_grant_even_if_the_file_is_gone() {
+    let Some(site) = Site::shifted() else { return };
+    let _up = up(&site, "");
+    invite(&site, &["alice", "bob"]);
+    let grant = |name: &str| {
+        let id = site.read(&format!("team/members/{name}.id"));
+        let issued = site.start(&format!("org grant team/org.key {id} --for 8h"));
+        site.write(&format!("{name}/node.grant"), issued.exits(0).out());
+    };
+    let [alice, bob] = ["alice", "bob"].map(|name| {
+        grant(name);
+        sub(&site, name, "").awaits("carried by")
+    });
+    std::fs::remove_file(site.folder.join("alice/node.grant")).unwrap();
+    let alice = alice.awaits("cannot use alice/node.grant");
+
+    site.shift("+7h");
+    let alice = alice.awaits("a grant in alice/node.grant ends at");
+    site.shift("+9h");
+    let alice = alice.awaits("a grant in alice/node.grant expired at");
+    let bob = bob.awaits("the grant has expired");
+
+    for (name, member) in [("alice", alice), ("bob", bob)] {
+        grant(name);
+        let log = member.awaits("loaded the new").err();
+        let is_warning = |line: &&str| line.contains("node.grant") && line.contains("expired");
+        assert_eq!(log.lines().filter(is_warning).count(), 1, "{log}");
+    }
+}
+
+#[test]
 fn a_realm_recovers_from_a_wrong_clock_and_keeps_its_revocations() {
     let Some(site) = Site::shifted() else { return };
     let mut service = up(&site, "");

@@ -7,7 +7,8 @@
 //!
 //! Without a usable grant, joining fails. A node with an outbox only warns, provided that one of
 //! the grants was issued to it, because it can store facts until a grant is usable. If the file
-//! becomes unusable later, the thread warns once, and the client keeps the previous grants.
+//! becomes unusable later, the thread warns once, and the client keeps the previous grants. The
+//! thread still warns when those end.
 
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::sync::{Arc, Mutex};
@@ -72,19 +73,21 @@ pub fn join_with_grants(
         log: node.context().log,
         group: (id, group),
         source,
-        last: grants,
+        in_use: usable.to_vec(),
+        error: grants.err(),
         warned: None,
     };
-    held.warn_of_end();
+    held.warn_of_end(wall());
     let (held, (stop, stopped)) = (Arc::new(Mutex::new(held)), channel());
     let followed = Arc::clone(&held);
     let follow = move || {
         while stopped.recv_timeout(RELOAD_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             let mut held = lock(&followed);
-            if reloads && held.reload().is_err() {
+            let now = wall();
+            if reloads && held.reload(now).is_err() {
                 return;
             }
-            held.warn_of_end();
+            held.warn_of_end(now);
         }
     };
     let thread = std::thread::Builder::new().name("tidings-grants".to_owned());
@@ -125,7 +128,7 @@ impl Context {
 /// Warns of a node's grants that end soon, unless that has been done.
 pub(super) fn warn_of_ends(context: &Context) {
     for follower in &*lock(&context.followers) {
-        lock(&follower.held).warn_of_end();
+        lock(&follower.held).warn_of_end(wall());
     }
 }
 
@@ -144,8 +147,10 @@ struct Held {
     log: Log,
     group: (GroupId, Group),
     source: GrantSource,
-    /// The last reading of the source.
-    last: Result<Grants, FileError>,
+    /// The grants with which the client joined last.
+    in_use: Grants,
+    /// Why the source was unusable at its last reading.
+    error: Option<FileError>,
     /// "ends" or "expired", as in the last warning, so that each is logged only once.
     warned: Option<&'static str>,
 }
@@ -153,39 +158,51 @@ struct Held {
 impl Held {
     /// Joins again if the grants have changed. An unusable file leaves the previous grants in use.
     /// Fails once the node has closed.
-    fn reload(&mut self) -> Result<(), Refusal> {
-        if self.is_current() {
+    fn reload(&mut self, now: WallMs) -> Result<(), Refusal> {
+        if self.is_current(now) {
             return Ok(());
         }
-        let read = self.source.usable(self.node, wall());
-        match &read {
-            _ if read == self.last => {}
+        match self.source.usable(self.node, now) {
+            Ok(grants) if self.is_unchanged(&grants) => {}
             Ok(grants) => {
-                join(&self.client, &self.group.1, grants)?;
+                join(&self.client, &self.group.1, &grants)?;
                 let text = format_args!("loaded the new {}", self.source);
                 self.log.info(Subject::Grant, text);
+                self.in_use = grants;
+                self.error = None;
                 self.warned = None;
             }
-            Err(error) => self.log.warn(Subject::Grant, format_args!("{error}")),
+            Err(error) if self.error.as_ref() == Some(&error) => {}
+            Err(error) => {
+                self.log.warn(Subject::Grant, format_args!("{error}"));
+                self.error = Some(error);
+                // Expiry is itself such an error, so `warn_of_end` must not report it again.
+                self.in_use.retain(|bytes| {
+                    Grant::decode_unverified(bytes)
+                        .is_ok_and(|grant| now < grant.expires_at || grant.is_extendable())
+                });
+            }
         }
-        self.last = read;
         Ok(())
     }
 
     /// Whether the source has just the grants in use, and none has expired. `reload` then stops
     /// early, so that an idle node does not verify the same signatures at every interval.
-    fn is_current(&self) -> bool {
-        let now = wall();
+    fn is_current(&self, now: WallMs) -> bool {
         let lasts = |bytes: &Vec<u8>| {
             Grant::decode_unverified(bytes).is_ok_and(|grant| now < grant.expires_at)
         };
-        self.last.as_ref().is_ok_and(|held| held.iter().all(lasts))
-            && self.source.read() == self.last
+        self.in_use.iter().all(lasts) && self.source.read().is_ok_and(|all| self.is_unchanged(&all))
+    }
+
+    /// Whether the last reading of the source gave the same grants.
+    fn is_unchanged(&self, grants: &Grants) -> bool {
+        self.error.is_none() && *grants == self.in_use
     }
 
     /// Warns once if a grant ends soon and no other outlasts it, and once more when it has ended.
-    fn warn_of_end(&mut self) {
-        let (now, all) = (wall(), self.last.iter().flatten());
+    fn warn_of_end(&mut self, now: WallMs) {
+        let all = self.in_use.iter();
         let grants = all.filter_map(|bytes| Grant::decode_unverified(bytes).ok());
         let lasts = |grant: &Grant<'_>| {
             now < grant.expires_at && !signedfile::is_ending(grant, now)
