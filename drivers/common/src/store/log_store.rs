@@ -108,6 +108,7 @@ mod locate;
 mod marks;
 mod meta;
 mod packing;
+mod panics;
 mod read;
 mod retention;
 mod serve;
@@ -165,7 +166,8 @@ struct Log {
     /// The most buckets to keep in memory.
     max_buckets: usize,
     spare: Spare,
-    /// Whether damage has stopped an append. Commits then fail until the store is opened again.
+    /// Whether damage has stopped an append, or a request has panicked. Commits then fail until the
+    /// store is opened again, and closing writes nothing.
     is_broken: bool,
     failures: Throttle,
     failed_reads: Throttle,

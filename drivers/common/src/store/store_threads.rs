@@ -3,8 +3,8 @@
 //! A store blocks on its disk, which must stall neither the links nor another realm. The driver
 //! calls `poll` to pass the station's requests to the threads, and each result returns through
 //! `handle`. The station has at most one request open for each store, so the channels need no
-//! limit. A disk failure is an ordinary result. If a thread panics, however, its request is never
-//! answered. After `stop`, `is_closed` tells the driver when all files are closed.
+//! limit. A disk failure is an ordinary result, and a store answers a request that panics in the
+//! same way. After `stop`, `is_closed` tells the driver when all files are closed.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{self, Receiver, Sender};

@@ -12,7 +12,8 @@ use rusqlite::Connection;
 use rusqlite::backup::{Backup, StepResult};
 use tidings::store::Event;
 
-use super::LogStore;
+use super::panics::PanicGuard;
+use super::{Log, LogStore};
 use crate::store::handover::{Job, Responder};
 use crate::store::store_threads::{Queue, Work};
 
@@ -36,10 +37,14 @@ impl LogStore {
         let responder = Responder::start(self.rows.path(), move |job| await_copy(&sender, job));
         // The responder must not wait for a thread that has panicked, so this is dropped first.
         let receiver = { receiver };
+        let mut guard = PanicGuard::new(Log::handle);
         for work in &receiver {
             match work {
-                Work::Request(request) => answer(self.handle(request)),
-                Work::Copy(job, result) => drop(result.send(self.copy(&job, &receiver, answer))),
+                Work::Request(request) => answer(guard.handle(&mut self.log, &self.rows, request)),
+                Work::Copy(job, result) => {
+                    let copied = self.copy(&job, &receiver, &mut guard, answer);
+                    result.send(copied).ok();
+                }
             }
         }
         drop(responder);
@@ -50,6 +55,7 @@ impl LogStore {
         &mut self,
         job: &Job,
         queue: &Receiver<Work>,
+        guard: &mut PanicGuard,
         answer: &dyn Fn(Event),
     ) -> Result<(), String> {
         let text = |error: rusqlite::Error| error.to_string();
@@ -59,7 +65,9 @@ impl LogStore {
         loop {
             let started = Instant::now();
             match queue.try_recv() {
-                Ok(Work::Request(request)) => answer(self.log.handle(&self.rows, request)),
+                Ok(Work::Request(request)) => {
+                    answer(guard.handle(&mut self.log, &self.rows, request))
+                }
                 // The responder waits for this copy before it asks for another.
                 Ok(Work::Copy(..)) | Err(TryRecvError::Empty) => {}
                 Err(TryRecvError::Disconnected) => job.stop(),

@@ -9,6 +9,7 @@ mod kept;
 mod limits;
 mod model;
 mod packs;
+mod panics;
 
 use std::fs;
 use std::path::{Path, PathBuf};
