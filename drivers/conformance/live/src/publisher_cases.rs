@@ -1,7 +1,7 @@
 //! Checks the publications that a program sends to a scripted station.
 //!
 //! A program may publish by itself or from its standard input, may wait for each answer, and may
-//! exit once it has an outcome. So most cases demand one publication, and judge whatever follows.
+//! exit once it has an outcome. So most cases demand one publication, and check any further ones.
 //!
 //! A *numbering* is the series of `seq` numbers of one publisher, topic, epoch and route. `tbs` is
 //! the signed part of a publication, which stays the same when the program resends it.
@@ -63,7 +63,7 @@ fn many_lines(rig: &mut Rig) -> Checked {
 }
 
 /// The lines grow beyond the station's `max_frame`. The connection checks each frame's length.
-/// A program may give up whatever does not fit, so this case demands no publication.
+/// A program may give up a line that does not fit, so this case demands no publication.
 fn small_frames(rig: &mut Rig) -> Checked {
     rig.offer_lines();
     let mut station = Station::on(rig.connect_with(RESEND, MIN_MAX_FRAME)?);
@@ -93,7 +93,7 @@ fn answers(rig: &mut Rig) -> Checked {
             let mut later = station.route(rig, BURST)?;
             rig.offer_lines();
             later.extend(station.route(rig, LINGER)?);
-            // Without `resend`, WIRE.md section 9.2 lets a publisher repeat whatever was refused.
+            // Without `resend`, WIRE.md section 9.2 lets a publisher repeat a refused publication.
             match refusal.is_none() || station.connection.supports(RESEND) {
                 true => expect_no_repeat(&later),
                 false => Ok(()),
