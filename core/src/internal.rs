@@ -1,78 +1,55 @@
-//! Plumbing between the core and the drivers of this project. It is unstable, and not part of the
-//! public interface.
+//! What the drivers of this project need beyond the public interface. It is unstable.
+//!
+//! This module only re-exports. Each rule lives in the module of its subject.
 
-pub mod backbone;
-pub mod issuer;
-pub mod kept_values;
-pub mod node;
-mod progress;
-mod requests;
-
-pub use self::progress::Progress;
-pub use self::requests::{Coverage, coverage, needs_resolver};
 pub use crate::collections::bulk::Bulk;
-use crate::rules::patience::{PATIENCE, PEER_PATIENCE};
-use crate::{Client, Duration, GroupId, Instant, NodeId, Now, Publish, Station, StationRef};
+pub use crate::endpoint::progress::{
+    DialStage, Progress, handle_dial_stage, is_advancing, plus_round_trips,
+};
+pub use crate::endpoint::requests::{Coverage, coverage, needs_resolver};
+pub use crate::endpoint::waits::{expect_waiting_calls, expects_keys, waiting};
+pub use crate::reader::peer_wait::peer_patience;
+pub use crate::station::driver_calls::is_slow_responder;
 
-/// A link with a shorter round trip is taken to be fast.
-const DISTANT: Duration = Duration::from_millis(250);
-
-/// A stage of a dial that only the driver sees.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum DialStage {
-    /// The station's name has resolved.
-    Resolved = 1,
-    /// The TCP connection is up.
-    Connected = 2,
+/// What the NATS driver and `tidings data` need, beyond [`crate::backbone`].
+pub mod backbone {
+    pub use crate::station::driver_calls::{finish_start, handle_log_state, start_without_records};
+    pub use crate::station::{LogReader, LogState, LogWriter, Piece, StreamReader, StreamWriter};
 }
 
-/// Reports that a dial has completed a stage, which counts as [`Progress`].
-pub fn handle_dial_stage(client: &mut Client, station: StationRef, stage: DialStage) {
-    client.handle_dial_stage(station, stage as u8);
+/// The parts of an endpoint for C, JavaScript and the settings of a target.
+pub mod endpoint {
+    pub use crate::endpoint::plumbing::Plumbing;
+    pub use crate::endpoint::settings::{
+        ORDER_TIMEOUT, RESEND_FOR, Resolve, address, resolve_with, settings,
+    };
+    pub use crate::pump::parts::Event;
+    pub use crate::tls::timeout::HANDSHAKE_TIMEOUT;
 }
 
-/// Whether a long frame or a backlog is advancing on one of the client's links.
-pub fn is_advancing(client: &Client, now: Instant) -> bool {
-    client.advancing_until().is_some_and(|until| now < until)
+/// The rules by which the key of a realm or an organisation admits, renews and revokes.
+pub mod issuer {
+    pub use crate::issuer::*;
 }
 
-/// Lengthens a timeout that suits a nearby station by `count` round trips to the farthest one. It
-/// adds whole seconds, so that the timeout stays as it is on a fast link.
-pub fn plus_round_trips(client: &Client, timeout: Duration, count: u32) -> Duration {
-    let extra = client.round_trip().saturating_mul(count);
-    timeout.saturating_add(Duration::from_secs(extra.as_secs()))
+/// The rules that a station shares with a store that keeps last values beyond its log.
+pub mod kept_values {
+    pub use crate::station::driver_calls::kept_filters as filters;
+    pub use crate::store::kept_values::{declare, is_kept, publisher_and_size, reaches};
 }
 
-/// How long a reader that ends after the history waits for a peer's part of it. On a distant link,
-/// that part may be among the bytes that are still arriving.
-pub fn peer_patience(client: &Client) -> Duration {
-    match client.round_trip() >= DISTANT && client.advancing_until().is_some() {
-        true => PATIENCE,
-        false => PEER_PATIENCE,
+/// The rules that an endpoint shares with the drivers' waiting calls, and the parts of the pump.
+pub mod node {
+    pub use serde::Serialize;
+
+    pub use crate::endpoint::waits::{
+        FINISH, KeyWait, Lack, ONE_PULL, ROOM, is_drained, is_finish_over, patience,
+    };
+    pub use crate::pump::cipher::{Cipher, is_tls_alert};
+    pub use crate::pump::parts::{Event, Next, Parts};
+
+    /// Blocks of epochs.
+    pub mod epochs {
+        pub use crate::endpoint::epoch_blocks::*;
     }
-}
-
-/// Promises that the caller repeats this request while it is refused as `GroupPending`. The member
-/// may then check its distributor and fetch its key only when it publishes.
-pub fn waiting(mut request: Publish) -> Publish {
-    request.waits = true;
-    request
-}
-
-/// Lets the joined groups be quiet before their first [`waiting`] publication. A publication that
-/// does not wait ends this for its group.
-pub fn expect_waiting_calls(client: &mut Client) {
-    client.expect_waiting_calls();
-}
-
-/// Whether a request for a group's keys is advancing, or may still be in a distributor's queue.
-pub fn expects_keys(client: &Client, group: GroupId) -> bool {
-    client.expects_keys(group)
-}
-
-/// Whether calls for `node` have queued at a station throughout the last 15 s, because it serves
-/// them more slowly than they come. The diagnostic `NearLimit` reports that as `slow_responder`.
-pub fn is_slow_responder(station: &Station, now: Now, node: NodeId) -> bool {
-    station.is_slow_responder(now, node)
 }

@@ -195,7 +195,7 @@
 //! `codegen-units = 1` and thin LTO also help.
 #![no_std]
 
-#[cfg(feature = "alloc")]
+#[cfg(any(feature = "alloc", feature = "__rustls"))]
 extern crate alloc;
 #[cfg(feature = "std")]
 extern crate std;
@@ -218,6 +218,8 @@ pub mod diagnostic;
 pub mod distributor;
 pub mod embedded;
 #[cfg(feature = "alloc")]
+pub mod endpoint;
+#[cfg(feature = "alloc")]
 pub mod grant;
 #[cfg(feature = "alloc")]
 pub mod hub;
@@ -225,6 +227,8 @@ pub mod inbound;
 #[cfg(feature = "alloc")]
 #[doc(hidden)]
 pub mod internal;
+#[cfg(feature = "alloc")]
+mod issuer;
 pub mod keyring;
 #[cfg(feature = "alloc")]
 pub mod latest;
@@ -253,6 +257,8 @@ pub mod store;
 pub mod table;
 #[cfg(feature = "alloc")]
 pub mod tally;
+#[cfg(any(feature = "alloc", feature = "__rustls"))]
+pub mod tls;
 pub mod topic;
 pub mod wire;
 
@@ -297,6 +303,8 @@ pub use collections::ring;
 pub use deprecated::{Numbering, RefusedInClear};
 #[cfg(feature = "alloc")]
 pub use diagnostic::FaultCounts;
+#[cfg(feature = "alloc")]
+pub use endpoint::Endpoint;
 pub use inbound::lane::Mode;
 pub use inbound::queue::OnFull;
 pub use link::Binding;

@@ -8,18 +8,19 @@
 //! reader with `until_now` ends at `CaughtUp`. If its subscription ends before that, it gets an
 //! error, so that a part of the history cannot pass for the whole.
 
+pub(crate) mod peer_wait;
 mod save_pace;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
-use core::ops::RangeInclusive;
 use core::task::Poll;
 
+use self::peer_wait::peer_patience;
 pub use self::save_pace::SavePace;
 use crate::code::{NoticeCode, SubscribeRefusal};
-use crate::internal::peer_patience;
 pub use crate::rules::patience::{PATIENCE, PEER_PATIENCE};
-use crate::{Client, Item, Misuse, Notice, SubscriptionId, WallMs};
+pub use crate::rules::twins::may_be_twins;
+use crate::{Client, Item, Misuse, Notice, SubscriptionId};
 
 /// Why a reader cannot return the next fact. It can read on after all but `Closed`.
 #[derive(Debug)]
@@ -155,10 +156,4 @@ impl Reader {
     pub fn committed(&self, client: &mut Client) -> Result<Vec<u8>, Misuse> {
         client.committed(self.id)
     }
-}
-
-/// Whether two publications of one number, with these lifetimes, are twins if their payloads are
-/// equal. A publisher signs a fact again only after its first signature has expired.
-pub fn may_be_twins(one: RangeInclusive<WallMs>, other: RangeInclusive<WallMs>) -> bool {
-    one.end() < other.start() || other.end() < one.start()
 }

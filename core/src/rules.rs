@@ -8,4 +8,6 @@ pub(crate) mod resend;
 #[cfg(feature = "alloc")]
 pub(crate) mod sequences;
 #[cfg(feature = "alloc")]
+pub(crate) mod twins;
+#[cfg(feature = "alloc")]
 pub(crate) mod verifier;

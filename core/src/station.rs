@@ -56,6 +56,7 @@ mod types;
 
 pub use self::config::{SlowSubscribers, StationConfig, ValidStationConfig};
 pub use self::coordinator::Station;
+pub(crate) use self::coordinator::driver_calls;
 pub use self::dead_letters::{DeadLetter, DeadLetterReason};
 pub use self::link_verifier::LinkVerifier;
 pub use self::logs::{LogReader, LogState, LogWriter, Piece, StreamReader, StreamWriter};

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use crate::reader::may_be_twins;
+use crate::rules::twins::may_be_twins;
 use crate::wire::{DEFAULT_TTL_MS, SKEW_MS};
 use crate::{Duration, WallMs};
 

@@ -1,6 +1,6 @@
-//! The encryption between a link and its socket, which the core leaves to `tidings-tls`.
+//! The encryption between a link and its socket.
 //!
-//! That crate implements `Cipher`. A pump's transport wraps it in `Secured`, which holds the TLS
+//! The module `tls` implements `Cipher`. A pump's transport wraps it in `Secured`, which holds the TLS
 //! records until the socket takes them. The link counts plaintext, so `Secured` converts each write
 //! back in proportion. After a failure or a close, it encrypts nothing more.
 

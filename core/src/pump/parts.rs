@@ -1,4 +1,4 @@
-//! A pump's `poll` and its parts. `tidings-tls` calls the parts, and adds steps between them.
+//! A pump's `poll` and its parts. `Endpoint` calls the parts, and adds steps between them.
 //!
 //! `next` is the pump's scheduler. It runs the timers, and then takes the first work that it finds,
 //! in this order: the client's actions, transports that have finished closing, output, items for

@@ -25,8 +25,8 @@ use super::hash::Hash;
 use super::keys::Keys;
 use super::{Options, Outcomes, START, Tally};
 use crate::crypto::Signer;
-use crate::internal::issuer::rig::{MemoryList, Store};
-use crate::internal::issuer::{Delivery, Issuer, Job, Order, Part, Renewal, Step};
+use crate::issuer::rig::{MemoryList, Store};
+use crate::issuer::{Delivery, Issuer, Job, Order, Part, Renewal, Step};
 use crate::record::{Record, Statement, Subject};
 use crate::{Duration, NodeId, Seed, WallMs};
 

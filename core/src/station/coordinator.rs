@@ -19,6 +19,7 @@ mod access;
 mod anycast;
 mod backbone;
 mod crowds;
+pub(crate) mod driver_calls;
 mod exchange;
 mod input;
 mod logs;

@@ -1,11 +1,15 @@
 //! What a store tells its station of the last values that it keeps beyond its log.
+//!
+//! Such a store serves a read of last values from any number on, even below its removed entries.
+//! It also names the late entries of each commit, with `Event::CommittedWithLate`.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::topic;
+use crate::store::Entry;
 use crate::wire::Publication;
+use crate::{NodeId, topic};
 
 /// About what a store needs for a kept value beside its signed object and its topic, in bytes.
 const OVERHEAD_BYTES: usize = 160;
@@ -21,11 +25,28 @@ pub struct KeptValues {
     pub(crate) topics: BTreeMap<Arc<str>, (u64, u64)>,
 }
 
+/// Declares that a store keeps the last values of `filters`. `topics` has the entry's number and
+/// the size of each value.
+pub fn declare(filters: Vec<Arc<str>>, topics: BTreeMap<Arc<str>, (u64, u64)>) -> KeptValues {
+    KeptValues { filters, topics }
+}
+
 /// Whether these filters keep the last value of a topic. A marker's empty topic has none.
 #[inline]
 pub fn is_kept(filters: &[Arc<str>], topic: &str) -> bool {
     let matches = |filter: &Arc<str>| !topic.is_empty() && topic::matches(filter, topic);
     filters.iter().any(matches)
+}
+
+/// Whether a filter matches a topic at or below `prefix`.
+pub fn reaches(filter: &str, prefix: &str) -> bool {
+    topic::matches(filter, prefix) || topic::overlaps(filter, &alloc::format!("{prefix}/**"))
+}
+
+/// Returns the publisher of a last value and the room that it takes, unless it ends with the log.
+pub fn publisher_and_size(entry: &Entry) -> Option<(NodeId, u64)> {
+    let publication = entry.publication()?;
+    Some((publication.publisher, kept_size(&publication)?))
 }
 
 /// The room that a publication takes as a kept value. `None` if it has a time to live, because it

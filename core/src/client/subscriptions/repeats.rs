@@ -19,7 +19,7 @@ use crate::base::time::WallMs;
 use crate::collections::TableKey;
 use crate::collections::key::KeyedHash;
 use crate::inbound::lane::Repeat;
-use crate::reader::may_be_twins;
+use crate::rules::twins::may_be_twins;
 
 /// Beyond this many entries the ring takes its full size, so a steady stream allocates no more.
 const SMALL: usize = 256;

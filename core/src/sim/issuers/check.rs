@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 
 use super::draw::{Command, DAY, HOSTS, NODES, Wish};
 use super::{MINUTE, describe, id};
-use crate::internal::issuer::Report;
-use crate::internal::issuer::rig::{Failure, MemoryList, Store};
+use crate::issuer::Report;
+use crate::issuer::rig::{Failure, MemoryList, Store};
 use crate::record::{Record, RecordKey, Subject};
 use crate::sim::Broken;
 use crate::sim::keys::Keys;

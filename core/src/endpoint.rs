@@ -1,0 +1,390 @@
+//! A whole node without I/O. It takes socket bytes and the time, and says what to do next.
+//!
+//! An [`Endpoint`] runs TLS, pulls its group's keys, seals, resends, reconnects and resumes. Its
+//! driver only connects, reads, writes, stores and sleeps. It needs an allocator, but no `std`,
+//! thread or clock. The page `crate::manual::driver` explains the loop, and
+//! `tidings_common::endpoint` opens an endpoint from an invitation and keeps its state in files.
+//!
+//! ```
+//! use tidings::crypto::SecretKey;
+//! use tidings::{Entropy, Instant, Now, Sources, WallMs};
+//! use tidings::endpoint::{Address, Endpoint, Settings, Step, Store};
+//!
+//! // A real driver reads its clocks, and takes its key and its entropy from a random source.
+//! let now = Now::new(Instant::ORIGIN, WallMs::new(1_790_000_000_000));
+//! let (key, entropy) = (SecretKey::from_seed([1; 32]), Entropy::from_os([2; 32]));
+//! # let station_id = SecretKey::from_seed([3; 32]).node_id();
+//! let (mut socket, mut saved_epoch) = (Vec::new(), 0);
+//!
+//! # if cfg!(not(any(feature = "tls", feature = "tls-aws-lc"))) { return Ok(()); }
+//! let settings = Settings::new(key).station(Address::tls(station_id, "station.example", 7400));
+//! let mut node = Endpoint::new(settings, Some(saved_epoch), now, entropy)?;
+//! node.read(now, "demo/**", Sources::Open)?;
+//! node.submit(now, "demo/hello", "hello")?;
+//! loop {
+//!     match node.poll(now) {
+//!         Step::Dial(station, _host, _port) => node.connected(now, station)?,
+//!         Step::Write(station, bytes) => {
+//!             socket.extend_from_slice(bytes);
+//!             let count = bytes.len();
+//!             node.wrote(now, station, count);
+//!         }
+//!         Step::Store(request @ Store::Epoch(block)) => {
+//!             saved_epoch = block.bound();
+//!             node.stored(request);
+//!         }
+//!         // A real driver reads from `wait.may_read` until `wait.deadline`, and goes on.
+//!         Step::Wait(_wait) => break,
+//!         other => println!("{other:?}"),
+//!     }
+//! }
+//! assert!(!socket.is_empty() && saved_epoch > 0);
+//! # Ok::<(), Box<dyn core::error::Error>>(())
+//! ```
+
+pub(crate) mod epoch_blocks;
+mod epochs;
+mod error;
+mod links;
+pub(crate) mod plumbing;
+mod positions;
+pub(crate) mod progress;
+pub(crate) mod requests;
+mod sending;
+pub(crate) mod settings;
+mod step;
+pub(crate) mod waits;
+
+use alloc::boxed::Box;
+
+use serde::Serialize;
+
+use self::epochs::Epochs;
+pub use self::epochs::Reservation;
+pub use self::error::Error;
+use self::links::Links;
+use self::plumbing::Plumbing;
+use self::positions::Positions;
+use self::sending::Sending;
+use self::settings::Resolve;
+pub use self::settings::{Address, Settings};
+pub use self::step::{Step, Store, Submission};
+use self::waits::{expect_waiting_calls, is_finish_over};
+use crate::pump::parts::{Next, Parts};
+use crate::tls::{TlsFault, TlsFaults};
+use crate::{
+    Action, Binding, Client, Entropy, Instant, Misuse, Now, Publish, RealmId, Refusal, Sources,
+    StationRef, Subscribe, SubscriptionId,
+};
+
+/// A node for a driver of your own. The [module](self) has an example.
+///
+/// Call [`poll`](Self::poll) in a loop, and again after every other call. No call blocks, and any
+/// order of calls is safe.
+#[derive(Debug)]
+pub struct Endpoint {
+    links: Links,
+    sending: Sending,
+    positions: Positions,
+    realm: Option<RealmId>,
+    resolver: Option<Box<dyn Resolve>>,
+    knows_members: bool,
+    /// Since when `finish` has waited for outcomes. It is `None` again once the client is closed.
+    finishing: Option<Instant>,
+}
+
+/// The application's calls.
+impl Endpoint {
+    /// Starts a node. Its first steps dial the stations.
+    ///
+    /// `saved_epoch` is the last stored [`Reservation::bound`], or `Some(0)` in a key's first run.
+    /// With `None`, the node stores no epochs. That suits a temporary key, but a lasting one then
+    /// relies on a wall clock that never goes back. `entropy` must be fresh at every start.
+    ///
+    /// # Errors
+    /// A setting, the key or a group cannot be used, or a TLS address lacks the feature `tls`.
+    pub fn new(
+        mut settings: Settings,
+        saved_epoch: Option<u64>,
+        now: Now,
+        entropy: Entropy,
+    ) -> Result<Self, Error> {
+        Ok(Self {
+            sending: Sending::default(),
+            positions: Positions::default(),
+            realm: settings.realm,
+            resolver: settings.resolver.take(),
+            knows_members: settings.knows_members,
+            finishing: None,
+            links: Links::new(settings, saved_epoch, now, entropy)?,
+        })
+    }
+
+    /// Publishes a value, which is sealed if a group covers its topic. [`Step::Settled`] brings the
+    /// result.
+    ///
+    /// The node needs no link or keys yet. It waits for those as long as it resends, by default
+    /// five minutes, and keeps the order of the calls.
+    ///
+    /// # Errors
+    /// The topic or the value is invalid, or the node is finishing. [`Refusal::WouldBlock`] says
+    /// that 256 submissions or 256 KiB are waiting, so try again after the next [`Step::Settled`].
+    pub fn submit<T: Serialize + ?Sized>(
+        &mut self,
+        now: Now,
+        topic: &str,
+        value: &T,
+    ) -> Result<Submission, Error> {
+        let request = Publish::new(self.realm_of(topic)?, topic, value);
+        self.submit_with(now, request.map_err(Error::Payload)?)
+    }
+
+    /// Like [`submit`](Self::submit), for a request with options such as a time to live.
+    ///
+    /// # Errors
+    /// As for `submit`.
+    pub fn submit_with(&mut self, now: Now, request: Publish) -> Result<Submission, Error> {
+        if self.finishing.is_some() {
+            return Err(Error::Refused(Refusal::Closed));
+        }
+        let submitted = self.sending.submit(&mut self.links, now, request);
+        submitted.map_err(Error::Refused)
+    }
+
+    /// Reads the facts that `sources` publish from now on, as [`Step::Item`]s.
+    ///
+    /// # Errors
+    /// The filter or the sources cannot be used. A station's refusal comes later, as a notice.
+    pub fn read(
+        &mut self,
+        now: Now,
+        filter: &str,
+        sources: Sources,
+    ) -> Result<SubscriptionId, Error> {
+        self.read_with(now, Subscribe::new(self.realm_of(filter)?, filter, sources))
+    }
+
+    /// Like [`read`](Self::read), for a request with options such as [`Subscribe::history`].
+    ///
+    /// To resume, pass a request with [`committing`](Subscribe::committing) in the first run, and
+    /// later one with [`resume_from`](Subscribe::resume_from) the last [`Store::Position`].
+    ///
+    /// # Errors
+    /// As for `read`.
+    pub fn read_with(&mut self, now: Now, request: Subscribe) -> Result<SubscriptionId, Error> {
+        self.check_sources(&request)?;
+        let client = self.links.pump.client_mut();
+        let subscribed = client.subscribe(now, request.reading());
+        let id = subscribed.map_err(|refused| Error::Refused(refused.reason))?;
+        expect_waiting_calls(client);
+        self.positions.add(client, id);
+        Ok(id)
+    }
+
+    /// Marks every item that `poll` has returned for this reader as processed. It is cheap enough
+    /// for every fact. A [`Store::Position`] follows within half a second, or within a minute for a
+    /// large fleet. After a crash, the next run repeats the facts since the stored position.
+    ///
+    /// # Errors
+    /// The reader has ended, does not resume, or is not in the ordered mode.
+    pub fn commit(&mut self, reader: SubscriptionId) -> Result<(), Misuse> {
+        self.positions.commit(self.links.pump.client_mut(), reader)
+    }
+
+    /// Stops or resumes [`Step::Item`] for a reader that is busy. Its backlog stays at the
+    /// stations.
+    pub fn hold_items(&mut self, reader: SubscriptionId, hold: bool) {
+        self.links.pump.hold_items(reader, hold);
+    }
+
+    /// Ends a reader, and asks to store its last commit. It gets no further item.
+    pub fn stop_reading(&mut self, now: Now, reader: SubscriptionId) {
+        self.hold_items(reader, false);
+        let client = self.links.pump.client_mut();
+        self.positions.end(client, reader);
+        if client.unsubscribe(now, reader).is_ok() {
+            while client.poll_item(reader).is_some() {}
+        }
+    }
+
+    /// Waits for the result of every submission, and then [closes](Self::close) the node. Keep
+    /// polling until [`Step::Finished`].
+    ///
+    /// Once every submission has its keys and its room, the node waits 60 s for the stations, and
+    /// longer while bytes advance.
+    pub fn finish(&mut self, now: Now) {
+        if !self.links.pump.is_closed() {
+            self.finishing.get_or_insert(now.mono);
+        }
+    }
+
+    /// Fails the submissions that have no result, asks to store the last commits, and closes the
+    /// links, which takes at most a second. Keep polling until [`Step::Finished`].
+    pub fn close(&mut self, now: Now) {
+        for reader in self.positions.readers() {
+            self.stop_reading(now, reader);
+        }
+        self.finishing = None;
+        self.client_mut().close(now);
+    }
+
+    /// The realm of a topic or a filter, for [`Publish::new`] and [`Subscribe::new`].
+    ///
+    /// # Errors
+    /// [`Error::NoRealm`].
+    pub fn realm_of(&self, topic: &str) -> Result<RealmId, Error> {
+        self.realm
+            .or_else(|| RealmId::of_topic(topic))
+            .ok_or(Error::NoRealm)
+    }
+
+    /// The client, for its id and its status.
+    pub fn client(&self) -> &Client {
+        self.links.pump.client()
+    }
+
+    /// The client, for calls, views, records and further groups. Leave its actions, links and
+    /// timers to the endpoint.
+    pub fn client_mut(&mut self) -> &mut Client {
+        self.links.pump.client_mut()
+    }
+
+    /// The address of a station.
+    pub fn address(&self, station: StationRef) -> Option<&Address> {
+        self.links.address(station)
+    }
+
+    /// How often TLS has failed, by cause.
+    pub fn tls_faults(&self) -> TlsFaults {
+        self.links.faults
+    }
+}
+
+/// The driver's calls.
+impl Endpoint {
+    /// Runs the timers, and returns the next step.
+    pub fn poll(&mut self, now: Now) -> Step<'_> {
+        // An attempt can cause work even if it fails, such as a request for keys.
+        let mut has_retried = false;
+        let next = loop {
+            if let Some(request) = self.poll_store(now) {
+                return Step::Store(request);
+            }
+            match self.links.next(now) {
+                Next::Other(Action::Settle { ticket, outcome })
+                    if let Some(id) = self.sending.settle(ticket) =>
+                {
+                    return Step::Settled(id, outcome.accepted().map_err(Error::NotAccepted));
+                }
+                Next::Other(Action::Ask { ask, question, .. }) if self.resolver.is_some() => {
+                    if let Some(answer) = self.resolver.as_mut().and_then(|it| it.resolve(question))
+                    {
+                        // A question that has timed out needs no answer.
+                        self.client_mut().answer(now, ask, answer).ok();
+                    }
+                }
+                Next::Idle if self.sending.has_waiting() && !has_retried => {
+                    has_retried = true;
+                    // The wait for outcomes begins when the client has the last submission.
+                    self.finishing = self.finishing.map(|_| now.mono);
+                    if let Some((id, refusal)) = self.sending.retry(&mut self.links, now) {
+                        return Step::Settled(id, Err(Error::Refused(refusal)));
+                    }
+                }
+                Next::Idle if self.is_ready_to_close(now) => self.close(now),
+                Next::Idle if self.links.have_ended() && self.positions.is_empty() => {
+                    return Step::Finished;
+                }
+                next => break next,
+            }
+        };
+        self.links.step(now, next, self.positions.deadline())
+    }
+
+    /// Reports that a [`Step::Dial`] has succeeded. The node then runs TLS, unless the station's
+    /// address is a plain one.
+    ///
+    /// # Errors
+    /// [`Misuse::NotDialled`] if the node does not want this connection. Close the new socket.
+    /// [`Misuse::LocalNotAllowed`] for an [`Address::secured`], which needs `connected_with`.
+    pub fn connected(&mut self, now: Now, station: StationRef) -> Result<(), Misuse> {
+        self.links.connected(now, station, None)
+    }
+
+    /// Like [`connected`](Self::connected), for a connection that the driver has secured itself.
+    /// The node reads and writes its plaintext.
+    ///
+    /// # Errors
+    /// [`Misuse::NotDialled`], or [`Misuse::LocalNotAllowed`] if the station needs TLS.
+    pub fn connected_with(
+        &mut self,
+        now: Now,
+        station: StationRef,
+        binding: Binding,
+    ) -> Result<(), Misuse> {
+        self.links.connected(now, station, Some(binding))
+    }
+
+    /// Reports that a [`Step::Dial`] has failed. The node dials again later.
+    ///
+    /// `reason` is a short code such as `connection_refused`, which the node's reports and status
+    /// show. `tidings_common::endpoint::dial_failure` finds the code of an I/O error.
+    pub fn failed(&mut self, now: Now, station: StationRef, reason: &'static str) {
+        self.links.failed(now, station, reason);
+    }
+
+    /// Reports that a read or a write has failed, or that the stream has ended. A [`Step::Close`]
+    /// follows, and the node dials again later.
+    pub fn disconnected(&mut self, now: Now, station: StationRef) {
+        self.failed(now, station, TlsFault::Io.text());
+    }
+
+    /// Takes all of these bytes from a station's socket. An empty slice does not end the stream.
+    ///
+    /// A station that is not in [`may_read`](crate::pump::Wait::may_read) may bring 1 MiB more.
+    /// Its link then ends, and the readers resume on the next one.
+    pub fn received(&mut self, now: Now, station: StationRef, bytes: &[u8]) {
+        self.links.pump.received(now, station, bytes);
+    }
+
+    /// Reports that the socket has accepted the first `count` bytes of a [`Step::Write`].
+    ///
+    /// Pass 0 if it is full. The node then offers the bytes again after the next [`Step::Wait`].
+    pub fn wrote(&mut self, now: Now, station: StationRef, count: usize) {
+        self.links.pump.wrote(now, station, count);
+    }
+
+    /// Reports that the request of a [`Step::Store`] would survive a power cut.
+    pub fn stored(&mut self, request: Store) {
+        match request {
+            Store::Epoch(reservation) => self.links.epoch_stored(reservation),
+            Store::Position(id, position) => self.positions.handle_answer(id, Some(position)),
+        }
+    }
+
+    /// Reports that the request of a [`Step::Store`] has failed. For an epoch, the submission that
+    /// needs it fails. For a position, the node asks again later, unless the reader has ended.
+    pub fn store_failed(&mut self, request: Store) {
+        match request {
+            Store::Epoch(_) if self.sending.has_waiting() => self.links.epochs = Epochs::Failed,
+            Store::Epoch(_) => self.links.epochs = Epochs::Idle,
+            Store::Position(id, _) => self.positions.handle_answer(id, None),
+        }
+    }
+
+    fn poll_store(&mut self, now: Now) -> Option<Store> {
+        let epoch = self.links.epochs.poll_request().map(Store::Epoch);
+        epoch.or_else(|| {
+            self.positions
+                .poll_request(self.links.pump.client_mut(), now.mono)
+        })
+    }
+
+    fn is_ready_to_close(&self, now: Now) -> bool {
+        let Some(since) = self.finishing.filter(|_| !self.sending.has_waiting()) else {
+            return false;
+        };
+        let waited = now.mono.saturating_since(since);
+        !self.sending.has_sent() || is_finish_over(self.client(), now.mono, waited)
+    }
+}

@@ -1,0 +1,148 @@
+//! Decides when a wait for a station has stalled.
+//!
+//! Each completed stage of connecting and of pulling a key restarts the wait once. A stage counts
+//! again only after a fact was accepted, so a link that keeps failing cannot prolong the wait.
+
+use crate::{Client, Duration, Instant, LinkState, LinkStatus, StationRef};
+
+/// How long a stage of connecting may take, beyond the time that the stage before it took.
+const CONNECT_PATIENCE: Duration = Duration::from_secs(5);
+/// The round trips that a stage may take on an established link.
+const ROUND_TRIPS: u32 = 3;
+/// The longest time that advancing bytes count as progress. The slowest link carries 1 MiB in it.
+const MAX_TRANSIT: Duration = Duration::from_secs(20 * 60);
+/// The time for the outbox to record the answer that has ended a transit.
+const AFTER_TRANSIT: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Stage {
+    /// With the last [`DialStage`], or 0.
+    Dialling(u8),
+    Handshaking,
+    /// With the stage of the key pull.
+    Linked(u8),
+}
+
+/// Follows a client on its way to an accepted fact.
+#[derive(Clone, Copy, Debug)]
+pub struct Progress {
+    /// The stage at the last update.
+    current: Stage,
+    /// The stages that have restarted the wait since the last accepted fact, a bit for each.
+    counted: u64,
+    moved_at: Instant,
+    /// How long the last stage took.
+    last_stage: Duration,
+    /// When the bytes of facts were last known to advance.
+    advanced_at: Option<Instant>,
+}
+
+impl Progress {
+    /// Starts a wait. Start a new one whenever a station has accepted a fact.
+    pub fn new(client: &Client, now: Instant) -> Self {
+        Self {
+            current: Stage::of(client),
+            counted: 0,
+            moved_at: now,
+            last_stage: Duration::ZERO,
+            advanced_at: None,
+        }
+    }
+
+    /// Notes whether the client has completed a stage. Call it before the other methods.
+    pub fn update(&mut self, client: &Client, now: Instant) {
+        let stage = Stage::of(client);
+        if stage > self.current && self.counted & stage.bit() == 0 {
+            // Stages of connecting may have passed between two updates. A pull may be yet to come.
+            self.counted |= stage.bit() | (stage.min(Stage::Linked(0)).bit() - 1);
+            self.last_stage = now.saturating_since(self.moved_at);
+            self.moved_at = now;
+        }
+        self.current = stage;
+    }
+
+    /// Whether the client has no link, but is making an attempt that follows no failure.
+    pub fn is_connecting(&self, client: &Client) -> bool {
+        let is_hopeful = |link: LinkStatus| {
+            matches!(link.state, LinkState::Dialling | LinkState::Handshaking)
+                && link.dial_failure.is_none()
+                && link.last_error.is_none()
+        };
+        !client.has_link() && client.has_link_that(is_hopeful)
+    }
+
+    /// Lengthens a default `timeout` to what the current stage may need on a distant link.
+    pub fn allowance(&self, client: &Client, timeout: Duration) -> Duration {
+        match self.is_connecting(client) {
+            true => timeout.max(CONNECT_PATIENCE + self.last_stage.min(CONNECT_PATIENCE)),
+            false => plus_round_trips(client, timeout, ROUND_TRIPS),
+        }
+    }
+
+    /// The time since the wait began or last restarted.
+    pub fn stalled_for(&self, now: Instant) -> Duration {
+        now.saturating_since(self.moved_at)
+    }
+
+    /// Reports that facts are on their way, so that advancing bytes count as progress.
+    pub fn handle_sending(&mut self, client: &Client, now: Instant) {
+        if is_advancing(client, now) && self.stalled_for(now) < MAX_TRANSIT {
+            self.advanced_at = Some(now);
+        }
+    }
+
+    /// Whether the wait goes on because those bytes advance, or have just stopped.
+    pub fn is_in_transit(&self, now: Instant) -> bool {
+        self.advanced_at
+            .is_some_and(|at| now.saturating_since(at) < AFTER_TRANSIT)
+    }
+}
+
+impl Stage {
+    fn of(client: &Client) -> Self {
+        let is_handshaking = |link: LinkStatus| link.state == LinkState::Handshaking;
+        if client.has_link() {
+            Self::Linked(client.pull_stage())
+        } else if client.has_link_that(is_handshaking) {
+            Self::Handshaking
+        } else {
+            Self::Dialling(client.dial_stage())
+        }
+    }
+
+    /// A later stage has a higher bit.
+    fn bit(self) -> u64 {
+        1 << match self {
+            Self::Dialling(stage) => stage.min(2),
+            Self::Handshaking => 3,
+            Self::Linked(stage) => 4 + stage.min(32),
+        }
+    }
+}
+
+/// A stage of a dial that only the driver sees.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DialStage {
+    /// The station's name has resolved.
+    Resolved = 1,
+    /// The TCP connection is up.
+    Connected = 2,
+}
+
+/// Reports that a dial has completed a stage, which counts as [`Progress`].
+pub fn handle_dial_stage(client: &mut Client, station: StationRef, stage: DialStage) {
+    client.handle_dial_stage(station, stage as u8);
+}
+
+/// Whether a long frame or a backlog is advancing on one of the client's links.
+pub fn is_advancing(client: &Client, now: Instant) -> bool {
+    client.advancing_until().is_some_and(|until| now < until)
+}
+
+/// Lengthens a timeout that suits a nearby station by `count` round trips to the farthest one. It
+/// adds whole seconds, so that the timeout stays as it is on a fast link.
+pub fn plus_round_trips(client: &Client, timeout: Duration, count: u32) -> Duration {
+    let extra = client.round_trip().saturating_mul(count);
+    timeout.saturating_add(Duration::from_secs(extra.as_secs()))
+}

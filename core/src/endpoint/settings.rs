@@ -1,0 +1,195 @@
+//! What an endpoint starts from.
+
+use alloc::boxed::Box;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
+use crate::crypto::SecretKey;
+use crate::tls::NodeKey;
+use crate::{Answer, Batches, ClientConfig, Duration, Group, NodeId, Question, RealmId};
+
+/// How long `open` waits for a missing number. A busy machine may need this for half a ring.
+pub const ORDER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a node from `open` resends.
+pub const RESEND_FOR: Duration = Duration::from_secs(300);
+
+/// Answers the client's questions within `poll`. A question without an answer times out.
+pub trait Resolve: core::fmt::Debug + Send {
+    /// Answers one question.
+    fn resolve(&mut self, question: Question) -> Option<Answer>;
+}
+
+pub(super) type RandomSource = fn() -> Option<[u8; 32]>;
+
+/// Where a station listens, and which key it must have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Address {
+    /// A host name, or an IP address without brackets.
+    pub host: String,
+    /// The TCP port.
+    pub port: u16,
+    /// The station's id. Without one, the link is plain.
+    pub(super) tls: Option<NodeId>,
+    /// Whether the driver secures the link, so that the endpoint runs no TLS for it.
+    pub(super) is_secured_by_driver: bool,
+}
+
+impl Address {
+    /// A station that proves this id in TLS. The endpoint needs the feature `tls` or `tls-aws-lc`.
+    pub fn tls(station: NodeId, host: impl Into<String>, port: u16) -> Self {
+        address(host.into(), port, Some(station))
+    }
+
+    /// A station that proves this id on a connection which the driver secures itself, and reports
+    /// with [`connected_with`](super::Endpoint::connected_with). This needs no feature.
+    pub fn secured(station: NodeId, host: impl Into<String>, port: u16) -> Self {
+        Self {
+            is_secured_by_driver: true,
+            ..Self::tls(station, host, port)
+        }
+    }
+
+    /// A station without TLS. Returns `None` unless `socket` is a loopback address.
+    pub fn local(socket: SocketAddr) -> Option<Self> {
+        let (ip, port) = (socket.ip(), socket.port());
+        ip.is_loopback()
+            .then(|| address(ip.to_string(), port, None))
+    }
+
+    pub(super) fn needs_tls(&self) -> bool {
+        self.tls.is_some() && !self.is_secured_by_driver
+    }
+}
+
+/// The key, stations and groups of an [`Endpoint`](super::Endpoint).
+///
+/// A program with files need not build these: `tidings_common::endpoint::open` takes an invitation,
+/// a `node.toml` or an address.
+#[derive(Debug)]
+#[must_use = "pass the settings to `Endpoint::new`"]
+pub struct Settings {
+    pub(super) key: NodeKey,
+    pub(super) config: ClientConfig,
+    pub(super) addresses: Vec<Address>,
+    pub(super) groups: Vec<Group>,
+    pub(super) realm: Option<RealmId>,
+    pub(super) dial_timeout: Option<Duration>,
+    pub(super) random_source: RandomSource,
+    pub(super) forwards_questions: bool,
+    pub(super) resolver: Option<Box<dyn Resolve>>,
+    /// Whether the driver can answer who the members are.
+    pub(super) knows_members: bool,
+}
+
+impl Settings {
+    /// A node with the defaults of the drivers' `open`. It signs batches, resends for five minutes,
+    /// dials again within 8 s, and waits 2 s for a missing number.
+    pub fn new(key: SecretKey) -> Self {
+        Self::with_signer(NodeKey::new(key)).configure(|config| config.batches(Batches::Sign))
+    }
+
+    /// Like [`new`](Self::new), for a signer that may fail, such as a secure element. It signs each
+    /// publication before its number is used.
+    pub fn with_signer(key: NodeKey) -> Self {
+        let config = ClientConfig::new(key.clone())
+            .batches(Batches::Accept)
+            .resend_for(RESEND_FOR)
+            .retry_promptly()
+            .order_timeout(ORDER_TIMEOUT);
+        Self::from_parts(key, config, Vec::new())
+    }
+
+    fn from_parts(key: NodeKey, config: ClientConfig, addresses: Vec<Address>) -> Self {
+        Self {
+            key,
+            config,
+            addresses,
+            groups: Vec::new(),
+            realm: None,
+            dial_timeout: None,
+            random_source: || None,
+            forwards_questions: false,
+            resolver: None,
+            knows_members: false,
+        }
+    }
+
+    /// Adds a station. The first one is `StationRef(0)`.
+    pub fn station(mut self, address: Address) -> Self {
+        self.config = self.config.station(address.tls);
+        if address.tls.is_none() {
+            self.config = self.config.allow_local(true);
+        }
+        self.addresses.push(address);
+        self
+    }
+
+    /// Joins a sealed group at the start. To [pull its keys](Group::pull_keys), the node needs its
+    /// grants as the group's [token](Group::token), and must [trust](ClientConfig::trust) the
+    /// realm.
+    pub fn group(mut self, group: Group) -> Self {
+        self.groups.push(group);
+        self
+    }
+
+    /// Sets the realm of every topic. By default, a topic's first segment names its realm.
+    pub fn realm(mut self, realm: RealmId) -> Self {
+        self.realm = Some(realm);
+        self
+    }
+
+    /// Changes the core's settings, such as its limits and realm keys. Do not add stations here.
+    pub fn configure(mut self, change: impl FnOnce(ClientConfig) -> ClientConfig) -> Self {
+        self.config = change(self.config);
+        self
+    }
+
+    /// Ends a dial that has no result after this time with [`Step::Close`](super::Step::Close). By
+    /// default the driver times its own dials.
+    pub fn dial_timeout(mut self, timeout: Duration) -> Self {
+        self.dial_timeout = Some(timeout);
+        self
+    }
+
+    /// Mixes fresh bytes from `source` into the entropy before each link, sealed publication and
+    /// block of epochs. A cloned or restored machine would otherwise repeat its original's nonces.
+    pub fn random_source(mut self, source: fn() -> Option<[u8; 32]>) -> Self {
+        self.random_source = source;
+        self
+    }
+
+    /// Leaves the client's questions to the driver, as
+    /// [`Pump::forward_questions`](crate::pump::Pump::forward_questions) does. A member that
+    /// trusts its realm and pulls its keys asks none.
+    pub fn forward_questions(mut self) -> Self {
+        (self.forwards_questions, self.knows_members) = (true, true);
+        self
+    }
+}
+
+/// Settings without any default. `config` has the stations already, and `addresses` may be empty.
+pub fn settings(key: NodeKey, config: ClientConfig, addresses: Vec<Address>) -> Settings {
+    Settings::from_parts(key, config, addresses)
+}
+
+/// Lets `resolver` answer the questions. It may know only group keys, and no members.
+pub fn resolve_with(
+    settings: Settings,
+    resolver: Box<dyn Resolve>,
+    knows_members: bool,
+) -> Settings {
+    let mut settings = settings.forward_questions();
+    (settings.resolver, settings.knows_members) = (Some(resolver), knows_members);
+    settings
+}
+
+/// An address that the caller has checked. Without `tls`, its link is plain.
+pub fn address(host: String, port: u16, tls: Option<NodeId>) -> Address {
+    Address {
+        host,
+        port,
+        tls,
+        is_secured_by_driver: false,
+    }
+}

@@ -1,0 +1,54 @@
+//! What an endpoint asks of its driver.
+
+use alloc::vec::Vec;
+
+#[cfg(doc)]
+use super::Endpoint;
+use super::{Error, Reservation};
+use crate::pump::Wait;
+use crate::{Accepted, Action, Item, StationRef, SubscriptionId};
+
+/// The next thing that the driver of an [`Endpoint`] must do.
+#[derive(Debug)]
+#[must_use = "the driver must carry out every step"]
+#[non_exhaustive]
+pub enum Step<'a> {
+    /// Close the socket of this station, or give up its dial. No call follows.
+    Close(StationRef),
+    /// Open a TCP connection to this host and port, and give up any earlier attempt for the
+    /// station. Then call [`Endpoint::connected`] or [`Endpoint::failed`].
+    Dial(StationRef, &'a str, u16),
+    /// The endpoint has closed, and nothing is left to do. Leave the loop.
+    Finished,
+    /// Pass this fact or notice to the application. A notice may report
+    /// [a loss](crate::Notice::is_loss), or that a station refuses the reader.
+    Item(SubscriptionId, Item),
+    /// Log an [`Action::Report`], which says for example why a station cannot be reached. The other
+    /// actions matter only after calls of [`Endpoint::client_mut`].
+    Other(Action),
+    /// A submission has its result. Each gets exactly one.
+    Settled(Submission, Result<Accepted, Error>),
+    /// Store this durably. Then pass it to [`Endpoint::stored`] or [`Endpoint::store_failed`].
+    Store(Store),
+    /// Sleep until the deadline, until a listed socket is ready, or until the application has a
+    /// call. Pass what you read to [`Endpoint::received`]. No other step permits sleeping.
+    Wait(Wait<'a>),
+    /// Write some of these bytes to this station's socket, and call [`Endpoint::wrote`].
+    Write(StationRef, &'a [u8]),
+}
+
+/// What must outlast this run. Each value replaces the previous one of its kind and reader.
+///
+/// The driver may go on polling while it stores. It gets no newer value before it has answered.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Store {
+    /// The greatest epoch that the key may use. Submissions wait until it is stored.
+    Epoch(Reservation),
+    /// A reader's position, for [`resume_from`](crate::Subscribe::resume_from) in the next run.
+    Position(SubscriptionId, Vec<u8>),
+}
+
+/// Names one call of [`Endpoint::submit`]. A later call gets a greater value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Submission(pub(super) u64);

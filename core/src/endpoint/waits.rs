@@ -1,0 +1,113 @@
+//! How long a publication and `finish` wait, and for what. The drivers' waiting calls share these
+//! rules with `Endpoint`.
+
+use super::progress::is_advancing;
+use crate::code::UnopenedReason;
+use crate::rules::patience::PATIENCE;
+use crate::{Client, Duration, GroupId, GroupStatus, Instant, Publish, Refusal, SubscriptionId};
+
+/// Covers one step of a pull that times out, and a retry.
+pub const ONE_PULL: Duration = Duration::from_secs(20);
+/// How long a publication waits for room, beyond the time for which others are resent.
+pub const ROOM: Duration = Duration::from_secs(30);
+/// How long `finish` waits for outcomes, unless bytes are still advancing. A node replaces a silent
+/// link within this time.
+pub const FINISH: Duration = Duration::from_secs(60);
+
+/// How long a node waits for a station or for keys: as long as it resends.
+pub fn patience(client: &Client) -> Duration {
+    client.resends_for().unwrap_or(PATIENCE)
+}
+
+/// Whether `finish` gives up on the outcomes for which it has `waited`.
+pub fn is_finish_over(client: &Client, now: Instant, waited: Duration) -> bool {
+    waited >= FINISH && !is_advancing(client, now)
+}
+
+/// Whether a subscription has no item left but `Ended`, after which its position is gone.
+pub fn is_drained(client: &Client, id: SubscriptionId) -> bool {
+    client.is_drained(id)
+}
+
+/// Promises that the caller repeats this request while it is refused as `GroupPending`. The member
+/// may then check its distributor and fetch its key only when it publishes.
+pub fn waiting(mut request: Publish) -> Publish {
+    request.waits = true;
+    request
+}
+
+/// Lets the joined groups be quiet before their first [`waiting`] publication. A publication that
+/// does not wait ends this for its group.
+pub fn expect_waiting_calls(client: &mut Client) {
+    client.expect_waiting_calls();
+}
+
+/// Whether a request for a group's keys is advancing, or may still be in a distributor's queue.
+pub fn expects_keys(client: &Client, group: GroupId) -> bool {
+    client.expects_keys(group)
+}
+
+/// What a refused publication can wait for.
+#[derive(Clone, Copy, Debug)]
+#[expect(clippy::exhaustive_enums, reason = "a driver must handle every case")]
+pub enum Lack {
+    /// This epoch must be stored.
+    Epoch(u64),
+    /// The keys of a group, whose last request may have failed. [`KeyWait`] decides how long.
+    Keys(GroupId, Option<UnopenedReason>),
+    /// A link with room in its window, for at most this time.
+    Room(Duration),
+}
+
+impl Lack {
+    /// Returns `None` if waiting does not help.
+    pub fn of(client: &Client, refusal: Refusal) -> Option<Self> {
+        match refusal {
+            Refusal::EpochNotKept { epoch } => Some(Self::Epoch(epoch)),
+            Refusal::Group { group, reason } => Some(Self::Keys(group, Some(reason))),
+            Refusal::GroupPending { group } => Some(Self::Keys(group, None)),
+            // Resent publications can fill the window for their whole duration.
+            _ => refusal
+                .is_passing()
+                .then(|| Self::Room(patience(client) + ROOM)),
+        }
+    }
+}
+
+/// One call's wait for the keys of a group.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct KeyWait {
+    failed: Option<UnopenedReason>,
+}
+
+impl KeyWait {
+    /// Returns why the wait goes on, unless it is routine.
+    ///
+    /// # Errors
+    /// The call has `waited` for its `limit`, or the last request `failed` for a lasting reason.
+    pub fn check(
+        &mut self,
+        client: &Client,
+        group: GroupId,
+        failed: Option<UnopenedReason>,
+        waited: Duration,
+        limit: Duration,
+    ) -> Result<Option<UnopenedReason>, Refusal> {
+        self.failed = failed.or(self.failed);
+        if self.failed.is_none() && waited < ONE_PULL && is_routine(client, group) {
+            return Ok(None);
+        }
+        let reason = self.failed.unwrap_or(UnopenedReason::NoDistributor);
+        match reason.is_passing() && waited < limit {
+            true => Ok(Some(reason)),
+            false => Err(Refusal::Group { group, reason }),
+        }
+    }
+}
+
+/// Whether a member that has had keys merely checks or renews them, as it does after each pause.
+/// On a distant link that takes seconds, which deserve neither a warning nor an error.
+fn is_routine(client: &Client, group: GroupId) -> bool {
+    let is_healthy = |status: GroupStatus| status.policy.is_some() && status.failed.is_none();
+    client.group(group).is_some_and(is_healthy) && client.has_link()
+}

@@ -1,0 +1,16 @@
+//! How long a reader waits for the history of a station's peers.
+
+use crate::rules::patience::{PATIENCE, PEER_PATIENCE};
+use crate::{Client, Duration};
+
+/// A link with a shorter round trip is taken to be fast.
+const DISTANT: Duration = Duration::from_millis(250);
+
+/// How long a reader that ends after the history waits for a peer's part of it. On a distant link,
+/// that part may be among the bytes that are still arriving.
+pub fn peer_patience(client: &Client) -> Duration {
+    match client.round_trip() >= DISTANT && client.advancing_until().is_some() {
+        true => PATIENCE,
+        false => PEER_PATIENCE,
+    }
+}

@@ -1,0 +1,37 @@
+//! The calls of a station that only this project's drivers make. They are functions rather than
+//! methods, so that they stay out of the public interface.
+
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use super::Station;
+use crate::station::config::StationConfig;
+use crate::station::logs::LogState;
+use crate::{NodeId, Now, RealmId};
+
+/// Makes a station start without its records. Handshakes then wait for [`finish_start`], so that
+/// nodes use other stations meanwhile, and no request is refused for lack of a record.
+pub fn start_without_records(config: StationConfig) -> StationConfig {
+    config.start_without_records()
+}
+
+/// Lets the waiting handshakes continue.
+pub fn finish_start(station: &mut Station) {
+    station.finish_start();
+}
+
+/// Passes on what the store of an external log has just said about it.
+pub fn handle_log_state(station: &mut Station, now: Now, realm: RealmId, state: LogState) {
+    station.handle_log_state(now, realm, state);
+}
+
+/// The filters whose last values a station keeps in a realm.
+pub fn kept_filters(station: &Station, realm: RealmId) -> Vec<Arc<str>> {
+    station.kept_filters(realm).to_vec()
+}
+
+/// Whether calls for `node` have queued at a station throughout the last 15 s, because it serves
+/// them more slowly than they come. The diagnostic `NearLimit` reports that as `slow_responder`.
+pub fn is_slow_responder(station: &Station, now: Now, node: NodeId) -> bool {
+    station.is_slow_responder(now, node)
+}
