@@ -9,10 +9,10 @@ require() {
     command -v "$1" >/dev/null || { echo "$1 is missing: apt-get install $2" >&2; exit 2; }
 }
 
-# The example makes cargo select the features of `cargo test --workspace`, so both share one build.
+# Shares one build with `cargo test --workspace`. The example makes cargo select the same features.
 build_workspace() {
-    "${CARGO:-cargo}" build --locked --workspace --lib --bin tidings --bin tidings-exchange \
-        --example own_loop "$@"
+    "${CARGO:-cargo}" build --locked --profile test --workspace --lib --bin tidings \
+        --bin tidings-exchange --example own_loop "$@"
 }
 
 # cross TRIPLE STD_CRATES CARGO_ARGUMENT...: runs cargo for another target. Without a prebuilt

@@ -68,7 +68,7 @@ def build_commands(releases: list[Release]) -> None:
     cargo(ROOT, "build", "--locked", "--bin=tidings", "--example=own_loop")
     write_mirror(releases)
     examples = [f"--example={release.command.name}" for release in releases]
-    cargo(MIRROR, "build", *examples, "--config=profile.dev.package.tidings.opt-level=0")
+    cargo(MIRROR, "build", *examples, "--config=profile.test.package.tidings.opt-level=0")
 
 
 def check_programs(releases: list[Release]) -> None:
@@ -86,7 +86,7 @@ def check_programs(releases: list[Release]) -> None:
 
 def cargo(workspace: Path, *arguments: str, **environment: str) -> None:
     places = [f"--manifest-path={workspace}/Cargo.toml", f"--target-dir={TARGET}"]
-    command = ["cargo", *arguments, "--workspace", *places]
+    command = ["cargo", *arguments, "--profile=test", "--workspace", *places]
     # Cargo reads the compiler flags from the `.cargo` folder of its working directory.
     subprocess.run(command, cwd=ROOT, env=os.environ | environment, check=True)
 

@@ -42,7 +42,10 @@ pub(crate) fn tidings(args: &[&str]) -> Command {
 pub(crate) fn example(name: &str) -> PathBuf {
     let command = PathBuf::from(env!("CARGO_BIN_EXE_tidings"));
     let example = command.with_file_name("examples").join(name);
-    assert!(example.exists(), "run cargo build --workspace --examples");
+    assert!(
+        example.exists(),
+        "run cargo build --profile test --workspace --examples"
+    );
     example
 }
 

@@ -1,7 +1,7 @@
 //! The programs of the guide, and `own_loop`, beside the command.
 //!
 //! These tests run examples of other crates. Unless all of `cargo test --workspace` runs, build
-//! them first with `cargo build --workspace --examples`.
+//! them first with `cargo build --profile test --workspace --examples`.
 
 use std::thread::sleep;
 use std::time::Duration;

@@ -2,7 +2,7 @@
 //! Python.
 //!
 //! These tests run examples of other crates. Unless all of `cargo test --workspace` runs, build
-//! them first with `cargo build --workspace --examples`.
+//! them first with `cargo build --profile test --workspace --examples`.
 //!
 //! By default only `sealed_tokio_short` runs. Scripts select the ignored runs by name:
 //! `.ci/run full` plays the other short ones, `.ci/run soak` those at full length, and
