@@ -1,13 +1,12 @@
 //! Deterministic simulation and test peers (feature `sim`).
 //!
-//! - [`Net`] connects clients and stations in one thread, on a clock that the test advances.
-//!   Stations that list each other as peers form a mesh.
-//! - [`ScriptedStation`] refuses, withholds, delays and restarts on command. It runs in a `Net` or
-//!   under your own driver.
+//! - [`ScriptedStation`] refuses, withholds, delays and restarts on command, to test a driver.
 //! - [`run()`] generates hosts, limits, subscriptions, publications and faults from a seed. It then
 //!   checks every stream against a record of the frames on the wire. The result depends only on the
 //!   seed and the [`Options`].
 //! - [`shrink()`] removes acts (planned operations and faults) from a failing run.
+//!
+//! To test an application against a private realm, use the module `testbed` (feature `testbed`).
 //!
 //! [`FAKE_PROFILE`] replaces signatures with a cheap hash. Machines that use it reject every other
 //! profile, and all other machines reject it.

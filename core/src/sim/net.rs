@@ -247,6 +247,25 @@ impl Net {
     }
 
     /// Adds a scripted station and returns its index among all stations.
+    ///
+    /// ```
+    /// use tidings::sim::{FrameKind, Net, Script, ScriptedStation, fake_signer};
+    /// use tidings::{ClientConfig, Duration, Outcome, Publish, RealmId, StationConfig};
+    ///
+    /// let mut net = Net::new(1);
+    /// let mut peer = ScriptedStation::new(|| StationConfig::new(fake_signer(1)), net.now())?;
+    /// peer.set_script(Script::default().withhold(FrameKind::Published));
+    /// let station = net.scripted_station(peer);
+    /// let client = net.client(ClientConfig::new(fake_signer(2)), &[station]);
+    /// net.run_for(Duration::from_secs(1));
+    ///
+    /// let now = net.now();
+    /// let request = Publish::raw(RealmId::of_name("demo"), "demo/ticks", vec![0x01]);
+    /// let ticket = net.at(client).publish(now, request).expect("the link is up");
+    /// net.run_for(Duration::from_secs(10));
+    /// assert_eq!(net.settled(client), [(ticket, Outcome::Unknown)]);
+    /// # Ok::<(), tidings::ConfigError>(())
+    /// ```
     pub fn scripted_station(&mut self, station: ScriptedStation) -> usize {
         self.add_station_host(Some(Kind::Scripted(Box::new(station))))
     }

@@ -163,27 +163,21 @@ impl ScriptedLink {
 
 /// A real [`Station`] that refuses, withholds, delays and restarts on command.
 ///
-/// Add it to a [`Net`](super::Net), or drive it through [`Machine`] with your own driver. Check
-/// `poll_timeout` after writing too, because a delay starts in `poll_transmit`.
+/// Drive it through [`Machine`], like any station. Check `poll_timeout` after writing too, because
+/// a delay starts in `poll_transmit`.
 ///
 /// Use it only in tests. It accepts unencrypted links, and its nonces are predictable.
 ///
 /// ```
-/// use tidings::sim::{FrameKind, Net, Script, ScriptedStation, fake_signer};
-/// use tidings::{ClientConfig, Duration, Outcome, Publish, RealmId, StationConfig};
+/// use tidings::crypto::SecretKey;
+/// use tidings::sim::{FrameKind, Script, ScriptedStation};
+/// use tidings::{Instant, Now, StationConfig, WallMs};
 ///
-/// let mut net = Net::new(1);
-/// let mut peer = ScriptedStation::new(|| StationConfig::new(fake_signer(1)), net.now())?;
-/// peer.set_script(Script::default().withhold(FrameKind::Published));
-/// let station = net.scripted_station(peer);
-/// let client = net.client(ClientConfig::new(fake_signer(2)), &[station]);
-/// net.run_for(Duration::from_secs(1));
-///
-/// let now = net.now();
-/// let request = Publish::raw(RealmId::of_name("demo"), "demo/ticks", vec![0x01]);
-/// let ticket = net.at(client).publish(now, request).expect("the link is up");
-/// net.run_for(Duration::from_secs(10));
-/// assert_eq!(net.settled(client), [(ticket, Outcome::Unknown)]);
+/// let now = Now::new(Instant::ORIGIN, WallMs::new(1_790_000_000_000));
+/// let config = || StationConfig::new(SecretKey::from_seed([1; 32]));
+/// let mut station = ScriptedStation::new(config, now)?;
+/// // Publishers now get no answer.
+/// station.set_script(Script::default().withhold(FrameKind::Published));
 /// # Ok::<(), tidings::ConfigError>(())
 /// ```
 pub struct ScriptedStation {

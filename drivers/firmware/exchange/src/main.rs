@@ -3,8 +3,8 @@
 //! A fifth node sends sealed facts to the firmware. The firmware's line is cut for the second of
 //! three rounds. `drivers/firmware/run` starts this program.
 //!
-//! With `--tls` in place of the C example, which has no TLS, the station listens on `tls://`. With
-//! `--member`, it runs the test in `member.rs` instead.
+//! With `--tls` in place of the C example, the station listens on `tls://`, and no C node takes
+//! part. With `--member`, it runs the test in `member.rs` instead.
 
 mod bridge;
 mod device;
