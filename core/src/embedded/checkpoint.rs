@@ -95,7 +95,7 @@ pub(super) fn read(
     let r = &mut Reader::new(bytes);
     map(r, 3)?;
     let mut lanes = Reader::new(key(r, "lanes")?.skip()?);
-    (key(r, "version")?.unsigned()? == VERSION.into()).then_some(())?;
+    (key(r, "version")?.unsigned()? == u64::from(VERSION)).then_some(())?;
     let station = match key(r, "stations")?.array()? {
         0 => None,
         1 => Some(read_station(r)?),
