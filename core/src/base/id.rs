@@ -121,6 +121,39 @@ impl NodeId {
     }
 }
 
+/// A node id is 64 hex digits in every format. Python, JavaScript and the command show it that way,
+/// and a payload's map cannot have bytes as keys.
+#[cfg(feature = "alloc")]
+impl serde::Serialize for NodeId {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+/// Accepts hex digits in either case.
+#[cfg(feature = "alloc")]
+impl<'de> serde::Deserialize<'de> for NodeId {
+    fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        use serde::de::{Error, Unexpected, Visitor};
+
+        struct Hex;
+
+        impl Visitor<'_> for Hex {
+            type Value = NodeId;
+
+            fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str("a node id of 64 hex digits")
+            }
+
+            fn visit_str<E: Error>(self, text: &str) -> Result<NodeId, E> {
+                NodeId::from_hex(text).map_err(|_| E::invalid_value(Unexpected::Str(text), &self))
+            }
+        }
+
+        deserializer.deserialize_str(Hex)
+    }
+}
+
 impl KeyId {
     /// The id of a key that is not a node's identity.
     pub fn of_key(profile: &str, key: &[u8]) -> Self {
