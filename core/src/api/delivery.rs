@@ -9,7 +9,7 @@ use crate::code::{ObjectFault, UnopenedReason};
 use crate::crypto::{OpenError, PeriodKey, Profile, SealContext, Subkey};
 use crate::inbound::lane::Repeat;
 use crate::record::Record;
-use crate::wire::{self, Body, Freshness, PayloadError, Publication, Via};
+use crate::wire::{self, Body, DecodeError, Freshness, PayloadError, Publication, Via};
 use crate::{NodeId, PublicationHash, RealmId, StationRef};
 
 /// A verified, wanted, readable publication. Cloning shares its bytes.
@@ -384,7 +384,8 @@ impl Delivery {
         from.get(start..end).unwrap_or_default()
     }
 
-    /// Deserialises the payload.
+    /// Deserialises the payload, in the compact or the human-readable forms of `T`. See
+    /// [`wire::from_payload`].
     ///
     /// # Errors
     /// The payload does not match `T`.
@@ -394,6 +395,17 @@ impl Delivery {
             true => wire::from_checked(self.payload()),
             false => wire::from_payload(self.payload()),
         }
+    }
+
+    /// Like [`Self::decode`], but the error has the message of `T`'s own `Deserialize`
+    /// implementation, such as what is wrong with a date.
+    ///
+    /// It is slower, so a busy reader calls it only after `decode` has failed.
+    ///
+    /// # Errors
+    /// The payload does not match `T`.
+    pub fn decode_detailed<'de, T: serde::Deserialize<'de>>(&'de self) -> Result<T, DecodeError> {
+        wire::from_payload_detailed(self.payload())
     }
 
     /// Returns the signed object as received, for storing, verifying again or forwarding.

@@ -5,17 +5,21 @@
 //! - `None` and `()` become `null`, so `Some(())` decodes as `None`.
 //! - A `char` becomes text.
 //! - Floats become binary64 and must be finite. Integers must fit in `i64`.
-//! - `is_human_readable` is false.
+//! - `is_human_readable` is false, except inside [`HumanReadable`] and when decoding tries again.
 
 mod de;
+mod detailed;
+mod error;
+mod human_readable;
 mod ser;
 
 use alloc::vec::Vec;
-use core::fmt;
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::de::from_checked;
+pub use self::detailed::DecodeError;
+pub use self::error::PayloadError;
+pub use self::human_readable::HumanReadable;
 use super::cbor::{Bounds, CborFault, MAX_DEPTH, MAX_ITEMS, Simples, walk};
 
 /// The maximum nesting depth of a payload. The enclosing publication uses one level.
@@ -24,66 +28,6 @@ pub const MAX_PAYLOAD_DEPTH: usize = MAX_DEPTH - 1;
 /// The maximum number of items in an outgoing payload. The rest are reserved for the enclosing
 /// publication.
 pub const MAX_PAYLOAD_ITEMS: u32 = MAX_ITEMS - 64;
-
-/// The reason a payload cannot be encoded or decoded.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-#[non_exhaustive]
-pub enum PayloadError {
-    /// The bytes are not canonical CBOR. Encode them with [`to_payload`].
-    Cbor(CborFault),
-    /// The type's `Serialize` or `Deserialize` implementation failed.
-    Custom,
-    /// A field occurs twice while reading.
-    DuplicateField(&'static str),
-    /// Two map keys have the same encoding.
-    DuplicateKey,
-    /// A float is NaN or infinite.
-    Float,
-    /// An integer does not fit in `i64`. Send it as text or bytes.
-    IntegerRange,
-    /// The number of items does not match the type.
-    InvalidLength,
-    /// The CBOR type does not match the Rust type.
-    InvalidType,
-    /// The value is out of range for the type.
-    InvalidValue,
-    /// A map key is neither text nor an integer.
-    KeyKind,
-    /// A required field is missing.
-    MissingField(&'static str),
-    /// The value is nested more than 63 levels deep.
-    TooDeep,
-    /// The value has more than 131,008 items.
-    TooManyItems,
-    /// The type rejects an unknown field.
-    UnknownField,
-    /// An enum variant the type does not know.
-    UnknownVariant,
-}
-
-impl fmt::Display for PayloadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Cbor(fault) => return write!(f, "not canonical CBOR: {fault}"),
-            Self::DuplicateField(name) => return write!(f, "field `{name}` occurs twice"),
-            Self::MissingField(name) => return write!(f, "field `{name}` is missing"),
-            Self::Custom => "the type's serde implementation failed",
-            Self::DuplicateKey => "duplicate map key",
-            Self::Float => "a float that is not finite",
-            Self::IntegerRange => "an integer outside the range of i64",
-            Self::InvalidLength => "wrong number of items for the type",
-            Self::InvalidType => "the value has the wrong type",
-            Self::InvalidValue => "invalid value for the type",
-            Self::KeyKind => "a map key that is neither text nor integer",
-            Self::TooDeep => "over 63 levels deep",
-            Self::TooManyItems => "over 131008 items",
-            Self::UnknownField => "unknown field",
-            Self::UnknownVariant => "unknown enum variant",
-        })
-    }
-}
-
-impl core::error::Error for PayloadError {}
 
 /// Encodes a value as a payload.
 ///
@@ -95,11 +39,32 @@ pub fn to_payload<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, PayloadEr
 
 /// Validates and decodes a payload. The result may borrow from `bytes`.
 ///
+/// Some types, such as `IpAddr` and `Uuid`, have a compact form and a human-readable one. This
+/// function first decodes the value in the compact forms, which [`to_payload`] writes. If that
+/// fails, it decodes the whole value again in the human-readable forms, which other languages
+/// send. That second pass also accepts bytes for a sequence such as `Vec<u8>`, except inside a
+/// tagged, untagged or flattened type, where the field needs `serde_bytes`.
+///
 /// # Errors
-/// The bytes are not canonical CBOR or do not match `T`.
+/// The bytes are not canonical CBOR or do not match `T`. If both passes fail, the error is that of
+/// the first.
 pub fn from_payload<'de, T: Deserialize<'de>>(bytes: &'de [u8]) -> Result<T, PayloadError> {
     check_received(bytes).map_err(PayloadError::Cbor)?;
     from_checked(bytes)
+}
+
+/// Like [`from_payload`], but the error has the message of `T`'s own `Deserialize` implementation.
+///
+/// # Errors
+/// The bytes are not canonical CBOR or do not match `T`.
+pub fn from_payload_detailed<'de, T: Deserialize<'de>>(bytes: &'de [u8]) -> Result<T, DecodeError> {
+    check_received(bytes).map_err(DecodeError::not_cbor)?;
+    de::decode(bytes, DecodeError::of_passes)
+}
+
+/// Decodes a payload that has already been validated.
+pub(crate) fn from_checked<'de, T: Deserialize<'de>>(bytes: &'de [u8]) -> Result<T, PayloadError> {
+    de::decode(bytes, |failed| failed.first)
 }
 
 /// Checks that `bytes` is one canonical value within 63 levels and 131,008 items.

@@ -209,10 +209,6 @@ fn payload_errors_name_the_field() {
         ),
         (PayloadError::DuplicateField("a"), "field `a` occurs twice"),
         (PayloadError::MissingField("a"), "field `a` is missing"),
-        (
-            PayloadError::Custom,
-            "the type's serde implementation failed",
-        ),
         (PayloadError::DuplicateKey, "duplicate map key"),
         (
             PayloadError::IntegerRange,
@@ -222,18 +218,34 @@ fn payload_errors_name_the_field() {
             PayloadError::InvalidLength,
             "wrong number of items for the type",
         ),
-        (PayloadError::InvalidType, "the value has the wrong type"),
-        (PayloadError::InvalidValue, "invalid value for the type"),
         (
             PayloadError::KeyKind,
             "a map key that is neither text nor integer",
         ),
         (PayloadError::TooDeep, "over 63 levels deep"),
-        (PayloadError::TooManyItems, "over 131008 items"),
+        (
+            PayloadError::TooManyItems,
+            "over 131008 items (in Rust, send a `Vec<u8>` with `serde_bytes`)",
+        ),
         (PayloadError::UnknownField, "unknown field"),
         (PayloadError::UnknownVariant, "unknown enum variant"),
     ] {
         assert_eq!(reads(error), text);
+    }
+}
+
+#[test]
+fn payload_errors_that_the_wrapper_may_prevent_name_it() {
+    let advice = "a tagged, untagged or flattened type may have to be sent as `HumanReadable`";
+    for (error, reason) in [
+        (
+            PayloadError::Custom,
+            "the type's serde implementation failed (when decoding, `decode_detailed` says why)",
+        ),
+        (PayloadError::InvalidType, "the value has the wrong type"),
+        (PayloadError::InvalidValue, "invalid value for the type"),
+    ] {
+        assert_eq!(reads(error), format!("{reason}; {advice}"));
     }
 }
 

@@ -314,6 +314,7 @@ fn scheme_1_is_decrypted_if_the_build_supports_it() {
         panic!("{items:?}")
     };
     assert_eq!(fact.decode::<u64>(), Ok(77));
+    assert_eq!(fact.decode_detailed::<u64>(), Ok(77));
     assert_eq!(told(&items), ["1", "unopened 2 tag_invalid"]);
 }
 

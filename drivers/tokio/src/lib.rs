@@ -83,6 +83,7 @@ pub use subscription::Subscription;
 pub use tidings::crypto::SecretKey;
 pub use tidings::pass::segment;
 pub use tidings::store::Retention;
+pub use tidings::wire::HumanReadable;
 pub use tidings::{
     self, Accepted, ClientConfig, ClientLimits, Delivery, Group, GroupId, Item, KeyId, Mode,
     NodeId, NotAccepted, Notice, OnFull, Outcome, Publish, RealmId, Refusal, Refused,

@@ -1,11 +1,12 @@
 //! A serde serialiser that sorts map keys and enforces the payload limits.
 
 use alloc::vec::Vec;
-use core::fmt::Display;
+use core::mem;
 use core::ops::Range;
 
 use serde::{Serialize, Serializer, ser};
 
+use super::human_readable::MARKER;
 use super::{MAX_PAYLOAD_DEPTH, MAX_PAYLOAD_ITEMS, PayloadError};
 use crate::wire::cbor::{Counter, Writer, major};
 
@@ -14,21 +15,17 @@ pub(super) fn to_vec<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, Payloa
         out: Vec::new(),
         depth: 0,
         items: 0,
+        human_readable: false,
     };
     value.serialize(&mut to)?;
     Ok(to.out)
-}
-
-impl ser::Error for PayloadError {
-    fn custom<T: Display>(_: T) -> Self {
-        Self::Custom
-    }
 }
 
 struct To {
     out: Vec<u8>,
     depth: usize,
     items: u32,
+    human_readable: bool,
 }
 
 impl To {
@@ -109,7 +106,7 @@ impl<'a> Serializer for &'a mut To {
     type SerializeStructVariant = Map<'a>;
 
     fn is_human_readable(&self) -> bool {
-        false
+        self.human_readable
     }
 
     fn serialize_bool(self, value: bool) -> Result<(), PayloadError> {
@@ -210,12 +207,20 @@ impl<'a> Serializer for &'a mut To {
         self.serialize_str(variant)
     }
 
+    /// Inlined, so that the compiler compares the names.
+    #[inline]
     fn serialize_newtype_struct<T: Serialize + ?Sized>(
         self,
-        _: &'static str,
+        name: &'static str,
         value: &T,
     ) -> Result<(), PayloadError> {
-        value.serialize(self)
+        if name != MARKER {
+            return value.serialize(self);
+        }
+        let outer = mem::replace(&mut self.human_readable, true);
+        let result = value.serialize(&mut *self);
+        self.human_readable = outer;
+        result
     }
 
     fn serialize_newtype_variant<T: Serialize + ?Sized>(

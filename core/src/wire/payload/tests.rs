@@ -1,6 +1,8 @@
+use core::fmt::Debug;
+use core::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::borrow::ToOwned;
 use std::collections::BTreeMap;
-use std::string::String;
+use std::string::{String, ToString};
 use std::vec;
 use std::vec::Vec;
 
@@ -8,6 +10,7 @@ use proptest::prelude::*;
 use serde::{Deserialize, Serialize};
 
 use super::*;
+use crate::NodeId;
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 enum Shape {
@@ -176,10 +179,9 @@ fn unrepresentable_values_are_refused() {
     let items = MAX_PAYLOAD_ITEMS as usize;
     let bytes = to_payload(&vec![0u8; items - 1]).unwrap();
     assert_eq!(check_payload(&bytes), Ok(()));
-    assert_eq!(
-        to_payload(&vec![0u8; items]).err(),
-        Some(PayloadError::TooManyItems)
-    );
+    let error = to_payload(&vec![0u8; items]).unwrap_err();
+    assert_eq!(error, PayloadError::TooManyItems);
+    assert!(error.to_string().contains("`serde_bytes`"), "{error}");
 }
 
 #[test]
@@ -278,7 +280,7 @@ fn small_types_round_trip() {
 }
 
 #[test]
-fn a_type_that_refuses_a_value_says_so() {
+fn a_type_that_refuses_both_passes_gives_the_error_of_the_first() {
     #[derive(Debug)]
     struct Refuses;
     impl Serialize for Refuses {
@@ -288,11 +290,10 @@ fn a_type_that_refuses_a_value_says_so() {
     }
     impl<'de> Deserialize<'de> for Refuses {
         fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-            assert!(
-                !from.is_human_readable(),
-                "ids and times take their binary form"
-            );
-            Err(serde::de::Error::custom("never"))
+            Err(match from.is_human_readable() {
+                false => serde::de::Error::custom("never"),
+                true => serde::de::Error::missing_field("only the second pass reports this"),
+            })
         }
     }
     assert_eq!(to_payload(&Refuses), Err(PayloadError::Custom));
@@ -317,4 +318,84 @@ fn a_field_that_comes_twice_is_refused_by_name() {
         from_payload::<Renamed>(b"\xa2\x61a\x01\x61b\x02"),
         Err(PayloadError::DuplicateField("a"))
     );
+}
+
+/// Release 0.1.5 writes and reads these bytes.
+#[test]
+fn types_with_two_forms_keep_their_compact_bytes() {
+    fn check<'de, T: Debug + PartialEq + Serialize + Deserialize<'de>>(value: T, bytes: &'de [u8]) {
+        assert_eq!(to_payload(&value).unwrap(), bytes);
+        assert_eq!(from_payload(bytes), Ok(value));
+    }
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Host(Ipv4Addr);
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    #[serde(tag = "type")]
+    enum Tagged {
+        Login { port: u16 },
+    }
+    let host = Ipv4Addr::new(10, 0, 0, 1);
+    check(Host(host), b"\x84\x0a\0\0\x01");
+    check(IpAddr::from(host), b"\xa1\x62V4\x84\x0a\0\0\x01");
+    check(
+        SocketAddr::from((host, 80)),
+        b"\xa1\x62V4\x82\x84\x0a\0\0\x01\x18\x50",
+    );
+    check(vec![1u8, 200], b"\x82\x01\x18\xc8");
+    check([1u8, 200], b"\x82\x01\x18\xc8");
+    check(
+        Tagged::Login { port: 22 },
+        b"\xa2\x64port\x16\x64type\x65Login",
+    );
+}
+
+#[test]
+fn human_readable_forms_are_decoded_without_the_wrapper() {
+    #[derive(Debug, PartialEq, Deserialize)]
+    struct Login<'a> {
+        by: &'a str,
+        from: IpAddr,
+    }
+    let from = IpAddr::from([10, 0, 0, 1]);
+    assert_eq!(from_payload(b"\x6810.0.0.1"), Ok(from));
+    assert_eq!(
+        from_payload(b"\xa2\x62by\x62me\x64from\x6810.0.0.1"),
+        Ok(Login { by: "me", from })
+    );
+}
+
+#[test]
+fn bytes_are_decoded_as_a_sequence() {
+    let bytes = b"\x42\x01\xc8";
+    assert_eq!(from_payload(bytes), Ok(vec![1u8, 200]));
+    assert_eq!(from_payload(bytes), Ok([1u8, 200]));
+    assert_eq!(from_payload(b"\x40"), Ok(Vec::<u8>::new()));
+    assert_eq!(from_payload(b"\x82\x41\x07\x08"), Ok((vec![7u8], 8)));
+
+    let refused = Some(PayloadError::InvalidType);
+    assert_eq!(from_payload::<[u8; 1]>(bytes).err(), refused);
+    assert_eq!(from_payload::<[u8; 3]>(bytes).err(), refused);
+    assert_eq!(from_payload::<Vec<i8>>(bytes).err(), refused);
+    assert_eq!(from_payload::<Vec<u8>>(b"\x62hi").err(), refused);
+
+    static LARGE: [u8; 200_000] = [7; 200_000];
+    let large = to_payload(&Bytes(&LARGE)).unwrap();
+    assert!(from_payload::<Vec<u8>>(&large).unwrap() == LARGE);
+}
+
+#[test]
+fn a_node_id_is_hex_text_and_can_be_a_key() {
+    let (id, hex) = (NodeId::new([0xab; 32]), "ab".repeat(32));
+    let bytes = [b"\x78\x40", hex.as_bytes()].concat();
+    assert_eq!(to_payload(&id).unwrap(), bytes);
+    assert_eq!(serde_json::to_value(id).unwrap(), hex.as_str());
+    assert_eq!(from_payload(&bytes), Ok(id));
+
+    let read = |text: &str| from_payload::<NodeId>(&to_payload(text).unwrap());
+    assert_eq!(read(&"AB".repeat(32)), Ok(id));
+    assert_eq!(read(&"ab".repeat(31)), Err(PayloadError::InvalidValue));
+    assert_eq!(read(&"xy".repeat(32)), Err(PayloadError::InvalidValue));
+
+    let by_node = BTreeMap::from([(id, 1u8)]);
+    assert_eq!(from_payload(&to_payload(&by_node).unwrap()), Ok(by_node));
 }
