@@ -33,6 +33,10 @@ def cbor():
     for entry in entries("cbor"):
         if "hex" in entry:
             yield bytes([entry["payload"]]) + bytes.fromhex(entry["hex"])
+    # An address in each form, and a value that only the second pass of typed decoding accepts.
+    yield b"\x01\x84\x0a\x00\x00\x01"
+    yield b"\x01\x6810.0.0.1"
+    yield b"\x01\xa1\x61a\x82\x6810.0.0.1\x42\x01\x02"
 
 
 def frame():

@@ -1,9 +1,17 @@
-//! The CBOR validator agrees with its model, and accepted values encode to the same bytes.
+//! The CBOR validator agrees with its model, and accepted values encode to the same bytes. Typed
+//! decoding accepts what the model's tree predicts, in either pass.
 
 #![no_main]
 
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::net::{IpAddr, Ipv4Addr};
+
 use libfuzzer_sys::fuzz_target;
 use tidings::wire::cbor::{Reader, Value, Writer, check};
+use tidings::wire::{
+    DecodeError, HumanReadable, PayloadError, from_payload, from_payload_detailed,
+};
 use tidings_fuzz::cbor::{Tree, parse};
 
 fuzz_target!(|data: &[u8]| {
@@ -24,6 +32,7 @@ fuzz_target!(|data: &[u8]| {
         let mut again = Vec::new();
         write(&mut Writer::new(&mut again), tree);
         assert_eq!(again, bytes, "a value has one encoding");
+        decode_typed(bytes, tree);
     }
     // The reader must terminate on unvalidated bytes.
     let mut reader = Reader::new(bytes);
@@ -33,6 +42,56 @@ fuzz_target!(|data: &[u8]| {
         left = reader.rest().len();
     }
 });
+
+/// Decodes types that need the second pass for some of their forms.
+fn decode_typed(bytes: &[u8], tree: &Tree) {
+    let items = match tree {
+        Tree::Array(items) => items.iter().map(byte).collect::<Option<Vec<u8>>>(),
+        _ => None,
+    };
+    let compact = items
+        .as_deref()
+        .and_then(|items| <[u8; 4]>::try_from(items).ok());
+    let (sequence, readable) = match tree {
+        Tree::Bytes(bytes) => (Some(bytes.clone()), None),
+        Tree::Text(text) => (None, text.parse::<Ipv4Addr>().ok()),
+        _ => (items, None),
+    };
+    assert_eq!(
+        agreed(from_payload(bytes), from_payload_detailed(bytes)),
+        sequence
+    );
+    assert_eq!(
+        agreed(from_payload(bytes), from_payload_detailed(bytes)),
+        compact.map(Ipv4Addr::from).or(readable)
+    );
+    assert_eq!(
+        agreed(from_payload(bytes), from_payload_detailed(bytes)),
+        readable.map(HumanReadable)
+    );
+    type Nested = BTreeMap<String, (Option<IpAddr>, Vec<u8>)>;
+    agreed::<Nested>(from_payload(bytes), from_payload_detailed(bytes));
+}
+
+fn byte(tree: &Tree) -> Option<u8> {
+    match tree {
+        Tree::Integer(value) => u8::try_from(*value).ok(),
+        _ => None,
+    }
+}
+
+/// Checks that both calls agree, and that a message is safe to print. Returns their value.
+fn agreed<T: Debug + PartialEq>(
+    plain: Result<T, PayloadError>,
+    detailed: Result<T, DecodeError>,
+) -> Option<T> {
+    if let Err(error) = &detailed {
+        let message = error.to_string();
+        assert!(message.len() <= 1024 && !message.contains(char::is_control));
+    }
+    assert_eq!(plain, detailed.map_err(|error| error.kind()));
+    plain.ok()
+}
 
 fn read(reader: &mut Reader<'_>) -> Tree {
     match reader.value().expect("checked bytes hold values") {
