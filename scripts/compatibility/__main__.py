@@ -21,11 +21,12 @@ import wire
 from releases import RELEASES, Release, build_commands, check_programs
 from scene import Check, Failure
 
-# Each job's checks, and how many of them run at once. A stream needs the whole machine.
+# Each job's checks, and how many of them run at once. Those of `files` and `wire` spend much of
+# their time waiting, but a stream needs the whole machine.
 SCENES = {
-    "files": (files.checks, 3),
+    "files": (files.checks, 6),
     "packages": (packages.checks, 2),
-    "wire": (wire.checks, 4),
+    "wire": (wire.checks, 6),
     "streams": (streams.checks, 1),
 }
 

@@ -8,14 +8,16 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+import backbones
 import derived_keys
 import epochs
 import history
 import outbox
 import passes
 import positions
+import relays
 import terms
-from releases import CURRENT, FIFTH, FIRST, FOURTH, THIRD, Release
+from releases import CURRENT, FIFTH, FIRST, FOURTH, SIXTH, THIRD, Release
 from scene import EXIT_REFUSED, LINES, Check, Failure, Scene, objects, shifted_clock
 
 
@@ -40,6 +42,9 @@ def checks(release: Release) -> Iterator[Check]:
     if release.is_at_least(FIFTH):
         yield from outbox.checks(release)
         yield from passes.checks(release)
+        yield from backbones.checks(release)
+    if release.is_at_least(SIXTH):
+        yield from relays.checks(release)
 
 
 def check_node_files(released: Path) -> None:

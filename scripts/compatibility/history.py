@@ -1,16 +1,16 @@
 """Checks kept realms, signed exports and the folders of `up`, for the releases that have them."""
 
 import secrets
-import sqlite3
 from collections.abc import Callable, Iterator
-from contextlib import closing
 from functools import partial
 from pathlib import Path
 
-from releases import CURRENT, FIFTH, FOURTH, Release
+from formats import expect_format, query
+from releases import CURRENT, FIFTH, FOURTH, SIXTH, Release
 from scene import EXIT_REFUSED, LINES, Check, Failure, Process, Scene
 
 KEEP = "--data data --keep demo"
+SMALL = f"{KEEP} --keep-bytes 1MiB"
 EXPORT = "--since start --until-now"
 ALL = "".join(LINES)
 # Enough lines for a publisher to sign in batches, which a log of format 2 stores as packs.
@@ -19,15 +19,23 @@ UP = "up team --group demo/acme --listen tls://127.0.0.1:PORT"
 
 
 def file_checks(release: Release) -> Iterator[Check]:
-    old = release.command
-    # The current station leaves format 3 only if it cannot close its log.
+    old, newest = release.command, format_while_running(release)
+    # From 0.1.5 on, a station leaves format 3 if it cannot close its log.
     for name, end, version in [("stopped", Process.stop, 2), ("killed", Process.kill, 3)]:
-        yield f"the kept log of a {name} station", partial(check_log, old, end)
+        shared = min(version, newest)
+        yield f"log format {shared} of a {name} station", partial(check_log, old, end, shared)
         if release.is_at_least(FOURTH):
-            yield f"both versions append to a {name} station's log", partial(check_packs, old, end)
-        if version == 3 or not release.is_at_least(FOURTH):
+            packs = partial(check_packs, old, end, shared)
+            yield f"both versions append to a {name} station's log", packs
+        if version > newest:
             refusal = partial(check_refusal, old, end, version)
             yield f"it refuses format {version} of a {name} station", refusal
+    if release == FIFTH:
+        refusal = partial(check_refusal, old, Process.stop, 4, "--keep-last demo/**")
+        yield "it refuses format 4", refusal
+    if release.is_at_least(SIXTH):
+        for name, one, other in release.directions:
+            yield f"kept values in a {name} log of format 4", partial(check_kept_values, one, other)
     yield "a signed export", partial(check_export, old)
     if release.is_at_least(FIFTH):
         # Only a finite time gives a new folder random keys. `derived_keys.py` covers the default.
@@ -40,7 +48,7 @@ def file_checks(release: Release) -> Iterator[Check]:
         yield "periods.keys of form 2", partial(check_up, old, "--keep demo=30d", 2)
         yield "it opens a refusing log", partial(check_refusing_log, old)
     if release.is_at_least(FOURTH):
-        yield "a backup", partial(check_backup, old)
+        yield f"a backup of format {newest}", partial(check_backup, old, newest)
         for name, one, other in release.directions:
             yield f"invitations of a {name} up", partial(check_invitations, one, other)
 
@@ -51,7 +59,14 @@ def wire_checks(release: Release) -> Iterator[Check]:
         yield f"a kept mesh that a {name} station joins", partial(check_kept_mesh, other, one)
 
 
-def check_log(released: Path, end: Callable[[Process], None]) -> None:
+def format_while_running(release: Release) -> int:
+    """Returns the format of a log without kept values, while this release appends to it."""
+    if release.is_at_least(SIXTH):
+        return 3
+    return 2 if release.is_at_least(FOURTH) else 1
+
+
+def check_log(released: Path, end: Callable[[Process], None], version: int) -> None:
     """The log keeps its entries, its last values, its station's id and its readers' positions."""
     with Scene() as scene:
         station = scene.station(released, KEEP)
@@ -63,6 +78,7 @@ def check_log(released: Path, end: Callable[[Process], None]) -> None:
         first.expect(stdout="".join(LINES[:100]))
         # A killed station leaves its newest entries in the write-ahead log.
         end(station)
+        expect_format(scene, "data", version)
 
         at = scene.station(CURRENT, KEEP).flag
         scene.start(CURRENT, f"{sub} --until-now {at}").expect(stdout="".join(LINES[100:]))
@@ -72,12 +88,14 @@ def check_log(released: Path, end: Callable[[Process], None]) -> None:
         scene.start(CURRENT, f"{read} {EXPORT}").expect(stdout=f"{ALL}old\nnew\n")
 
 
-def check_refusal(released: Path, end: Callable[[Process], None], version: int) -> None:
+def check_refusal(
+    released: Path, end: Callable[[Process], None], version: int, flags: str = ""
+) -> None:
     """A release names a format that it does not know, and leaves the log whole."""
     with Scene() as scene:
         # A killed station leaves the new version in the write-ahead log alone.
-        for binary, ending in [(released, Process.stop), (CURRENT, end)]:
-            station = scene.station(binary, KEEP)
+        for binary, more, ending in [(released, "", Process.stop), (CURRENT, flags, end)]:
+            station = scene.station(binary, f"{KEEP} {more}")
             scene.run(binary, f"pub demo/lines input {station.flag}")
             ending(station)
         refusing = scene.station(released, KEEP)
@@ -87,8 +105,8 @@ def check_refusal(released: Path, end: Callable[[Process], None], version: int) 
         scene.start(CURRENT, f"sub demo/lines --from open {EXPORT} {at}").expect(stdout=ALL + ALL)
 
 
-def check_packs(released: Path, end: Callable[[Process], None]) -> None:
-    """Each version reads the packs that the other has written in format 2, and appends its own."""
+def check_packs(released: Path, end: Callable[[Process], None], version: int) -> None:
+    """Each version reads the packs that the other has left in this format, and appends its own."""
     with Scene() as scene:
         scene.write("burst", BURST)
         for runs, binary in enumerate([released, CURRENT, released], start=1):
@@ -99,18 +117,39 @@ def check_packs(released: Path, end: Callable[[Process], None]) -> None:
             last = scene.start(binary, f"sub demo/* --from open --last --until-now {station.flag}")
             last.expect(stdout=LINES[-1])
             end(station)
-            if binary == CURRENT and end == Process.kill:
+            if binary == CURRENT and end == Process.kill and version == 2:
                 # A start and a stop return the log to format 2.
                 station = scene.station(CURRENT, KEEP)
                 station.wait_for("--station ")
                 station.stop()
+            expect_format(scene, "data", version)
 
-        with closing(sqlite3.connect(next(scene.folder.glob("data/*.sqlite")))) as log:
-            (version,) = log.execute("PRAGMA user_version").fetchone()
-            (rows,) = log.execute("SELECT count(*) FROM entries").fetchone()
+        rows = query(scene, "data", "SELECT count(*) FROM entries")
         # Unless all three runs have written packs, one of them alone has this many rows.
-        if version != 2 or rows >= BURST.count("\n"):
-            raise Failure(f"a run wrote no packs: the log has format {version} and {rows} rows")
+        if rows >= BURST.count("\n"):
+            raise Failure(f"a run wrote no packs: the log has {rows} rows")
+
+
+def check_kept_values(writer: Path, reader: Path) -> None:
+    """Only the log tells the other version which last values outlast their entries."""
+    with Scene() as scene:
+        write_flood(scene)
+        runs = [
+            (writer, "--keep-last demo/set/*", ["a", "b"], "a1\nb1\n"),
+            (reader, "", ["a", "c"], "b1\na2\nc2\n"),
+            (writer, "", ["d"], "b1\na2\nc2\nd3\n"),
+        ]
+        for run, (binary, flags, topics, expected) in enumerate(runs, start=1):
+            station = scene.station(binary, f"{SMALL} {flags}")
+            for topic in topics:
+                scene.run(binary, f"pub demo/set/{topic} -m {topic}{run} {station.flag}")
+            scene.run(binary, f"pub demo/flood flood {station.flag}")
+            sub = f"sub demo/set/* --from open --last --until-now {station.flag}"
+            scene.start(binary, sub).expect(stdout=expected)
+            station.stop()
+            expect_format(scene, "data", 4)
+            if (kept := query(scene, "data", "SELECT count(*) FROM kept")) != expected.count("\n"):
+                raise Failure(f"run {run} has left {kept} values that are older than the log")
 
 
 def check_refusing_log(released: Path) -> None:
@@ -127,25 +166,30 @@ def check_refusing_log(released: Path) -> None:
 
 def check_full_log(writer: Path, reader: Path) -> None:
     """Only the log tells the other version that it must not evict."""
-    small = f"{KEEP} --keep-bytes 1MiB"
     with Scene() as scene:
-        station = scene.station(writer, f"{small} --keep-full refuse")
+        station = scene.station(writer, f"{SMALL} --keep-full refuse")
         scene.run(writer, f"pub demo/lines input {station.flag}")
         station.stop()
 
-        station = scene.station(reader, small)
-        scene.write("flood", "".join(f"{secrets.token_urlsafe(75_000)}\n" for _ in range(20)))
+        station = scene.station(reader, SMALL)
+        write_flood(scene)
         scene.start(writer, f"pub demo/flood flood {station.flag}")
         station.wait_for("log_full")
         sub = scene.start(reader, f"sub demo/lines --from open {EXPORT} {station.flag}")
         sub.expect(stdout=ALL)
 
 
-def check_backup(released: Path) -> None:
+def write_flood(scene: Scene) -> None:
+    """Writes the file `flood`, whose lines are twice as much as a `SMALL` log can hold."""
+    scene.write("flood", "".join(f"{secrets.token_urlsafe(75_000)}\n" for _ in range(20)))
+
+
+def check_backup(released: Path, version: int) -> None:
     """The current command checks and serves the backup of a running released station."""
     with Scene() as scene:
         scene.run(released, f"pub demo/lines input {scene.station(released, KEEP).flag}")
         scene.run(released, "data backup data backup")
+        expect_format(scene, "backup", version)
         scene.run(CURRENT, "data check backup")
         at = scene.station(CURRENT, "--data backup --keep demo").flag
         scene.start(CURRENT, f"sub demo/lines --from open {EXPORT} {at}").expect(stdout=ALL)

@@ -6,9 +6,10 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
+from formats import expect_format
 from history import ALL, EXPORT, UP, member
 from positions import expect_key
-from releases import CURRENT, FIFTH, Release
+from releases import CURRENT, FIFTH, SIXTH, Release
 from scene import LINES, Check, Failure, Scene
 from terms import start_up, wait_until
 
@@ -19,17 +20,20 @@ DESK = "--config desk/node.toml --from invited"
 def checks(release: Release) -> Iterator[Check]:
     old = release.command
     for name, one, other in release.directions:
-        yield f"the outbox of a killed {name} publisher", partial(check_backlog, old, one, other)
+        # An outbox keeps the format with which it was created.
+        creator, version = (one, 2) if release.is_at_least(SIXTH) else (old, 1)
+        backlog = partial(check_backlog, creator, version, one, other)
+        yield f"outbox format {version} of a killed {name} publisher", backlog
         yield f"{name} tallies, exports and saved keys", partial(check_audit, old, one, other)
     if release == FIFTH:
         yield "it refuses an outbox of format 2", partial(check_refusal, old)
 
 
-def check_backlog(released: Path, writer: Path, reader: Path) -> None:
+def check_backlog(creator: Path, version: int, writer: Path, reader: Path) -> None:
     """The other version sends what a closed and a killed run have stored, once and in order."""
     with Scene() as scene:
         up = start_up(scene, writer, UP)
-        invite(scene, released)
+        invite(scene, creator)
         scene.run(writer, f"pub {member('pump')} -m sent")
         up.stop()
         scene.run(writer, f"pub {member('pump')} -m stored --wait 0s")
@@ -37,12 +41,14 @@ def check_backlog(released: Path, writer: Path, reader: Path) -> None:
         publisher.send(ALL)
         wait_until("the lines are stored", lambda: waiting(scene, reader) == len(LINES) + 1)
         publisher.kill()
+        expect_format(scene, "pump/outbox", version)
 
         start_up(scene, writer, "up team")
         scene.run(reader, f"outbox send {PUMP}")
         scene.run(writer, f"pub {member('pump')} -m last")
         sub = scene.start(writer, f"sub demo/acme/** {DESK} {EXPORT}")
         sub.expect(stdout=f"sent\nstored\n{ALL}last\n")
+        expect_format(scene, "pump/outbox", version)
 
 
 def check_audit(released: Path, writer: Path, reader: Path) -> None:

@@ -58,7 +58,10 @@ THIRD = Release("0.1.2", "5ff95525")
 FOURTH = Release("0.1.3", "2f879e0d")
 # This one added outboxes, tallies, terms, passes, derived keys and logs that refuse when full.
 FIFTH = Release("0.1.4", "97fef204")
-RELEASES = [FIRST, SECOND, THIRD, FOURTH, FIFTH]
+# This one added outbox format 2, positions of version 2, log formats 3 and 4, stream layout 2, the
+# backups of a backbone, and relays.
+SIXTH = Release("0.1.5", "7b137460")
+RELEASES = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH]
 
 
 def build_commands(releases: list[Release]) -> None:

@@ -163,8 +163,9 @@ class Scene(ExitStack):
         subscriber.wait_for("carried by [1-9]")
         return subscriber
 
-    def station(self, binary: Path, flags: str = "") -> Station:
-        process = self.start(binary, f"station --listen {self.scheme}://127.0.0.1:0 {flags}")
+    def station(self, binary: Path, flags: str = "", under: Sequence[str] = ()) -> Station:
+        arguments = f"station --listen {self.scheme}://127.0.0.1:0 {flags}"
+        process = self.start(binary, arguments, under=under)
         return Station(process.child, process.stdout, process.stderr)
 
     def peer(self, binary: Path, key: str, peer: str, keeps: bool = False) -> Station:
@@ -188,12 +189,16 @@ class Scene(ExitStack):
 
     def backbone(self) -> str:
         """Starts JetStream, and returns the flags that put a station on it."""
+        return f"--backbone {self.nats()} --backbone-realm demo"
+
+    def nats(self, store: str = "nats") -> str:
+        """Starts JetStream on the folder `store`, and returns its URL."""
         server = shutil.which("nats-server") or shutil.which("/usr/sbin/nats-server")
         if not server:
             raise Failure("nats-server is missing: install it, for example with apt-get")
-        nats = self.start(Path(server), "--jetstream --store_dir nats --addr 127.0.0.1 --port -1")
-        host = nats.wait_for(r"client connections on (\S+)\n")[1]
-        return f"--backbone nats://{host} --backbone-realm demo"
+        flags = f"--jetstream --store_dir {store} --addr 127.0.0.1 --port -1"
+        host = self.start(Path(server), flags).wait_for(r"client connections on (\S+)\n")[1]
+        return f"nats://{host}"
 
 
 def objects(lines: str) -> list[dict[str, Any]]:

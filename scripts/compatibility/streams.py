@@ -1,7 +1,4 @@
-"""Mixes released and current processes at full speed, where publishers sign in batches.
-
-Also mixes their stations on one JetStream stream.
-"""
+"""Mixes released and current processes at full speed, where publishers sign in batches."""
 
 import json
 import threading
@@ -10,14 +7,12 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
-from releases import CURRENT, FIFTH, FIRST, Release
-from scene import LINES, TIMEOUT, Check, Failure, Process, Scene, Station
+from releases import CURRENT, FIRST, Release
+from scene import TIMEOUT, Check, Failure, Process, Scene, Station
 
 # These lines exceed the station's ring and a subscriber's queue, so the publisher has to wait.
 SLOW_LINES = 4000
 SLOW_RING = 1000
-# A released station would append two heartbeats in this many seconds, and a current one none.
-IDLE = 11
 
 
 def checks(release: Release) -> Iterator[Check]:
@@ -31,39 +26,6 @@ def checks(release: Release) -> Iterator[Check]:
         yield "batches from a current publisher", partial(check_batches, CURRENT, old)
     for name, station, others in release.directions:
         yield f"slow readers at a {name} station", partial(check_slow_readers, old, station, others)
-    if release == FIFTH:
-        yield "a released station joins an idle stream", partial(check_idle_stream, old)
-        yield "a released station refuses an uploaded stream", partial(check_upload, old)
-
-
-def check_idle_stream(released: Path) -> None:
-    """Readers at both stations cross a time without heartbeats, and get no gap."""
-    with Scene() as scene:
-        flags = f"{scene.backbone()} --keep demo"
-        new, sub = scene.station(CURRENT, flags), "demo/lines --from open"
-        live = scene.subscribe(released, f"{sub} --count {2 * len(LINES)} {new.flag}")
-        scene.start(released, f"pub demo/lines input {new.flag}").expect()
-        scene.run(released, f"sub {sub} --since start --until-now --resume at {new.flag}")
-        time.sleep(IDLE)
-        old = scene.station(released, flags)
-        scene.start(CURRENT, f"pub demo/lines input {old.flag}").expect()
-        live.expect(stdout="".join(2 * LINES))
-        for start, runs in [("--resume at", 1), ("--since 1h", 2)]:
-            reader = scene.start(released, f"sub {sub} {start} --until-now {old.flag}")
-            reader.expect(stdout="".join(runs * LINES))
-
-
-def check_upload(released: Path) -> None:
-    """A released log can be uploaded. Released nodes read it, but only at a current station."""
-    with Scene() as scene:
-        local, backbone = scene.station(released, "--data data --keep demo"), scene.backbone()
-        scene.start(released, f"pub demo/lines input {local.flag}").expect()
-        local.stop()
-        scene.run(CURRENT, f"data upload data {backbone}")
-        scene.station(released, backbone).wait_for("upgrade this station")
-        at = scene.station(CURRENT, f"{backbone} --keep demo").flag
-        reader = scene.start(released, f"sub demo/lines --from open --since 1h --until-now {at}")
-        reader.expect(stdout="".join(LINES))
 
 
 def check_join(released: Path, layout: str) -> None:

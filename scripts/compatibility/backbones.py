@@ -1,0 +1,115 @@
+"""Passes idle streams, uploaded streams and the backups of a backbone between versions."""
+
+import json
+import time
+from collections.abc import Iterator
+from functools import partial
+from pathlib import Path
+
+from formats import expect_format, expect_layout
+from history import ALL, EXPORT, KEEP, UP, member
+from releases import CURRENT, FIFTH, SIXTH, Release
+from scene import EXIT_REFUSED, LINES, Check, Failure, Scene, shifted_clock
+from terms import start_up
+
+# A station of 0.1.4 would append two heartbeats in this many seconds, and a later one none.
+IDLE = 11
+REPLAY = f"sub {member('bob')} --from invited {EXPORT}"
+
+
+def checks(release: Release) -> Iterator[Check]:
+    old = release.command
+    if release == FIFTH:
+        yield "a released station joins an idle stream", partial(check_idle_stream, old)
+        yield "it refuses a stream of layout 2", partial(check_refusal, old)
+    if release.is_at_least(SIXTH):
+        for name, one, other in release.directions:
+            yield f"a {name} stream of layout 2", partial(check_upload, one, other)
+            yield f"a {name} host on a backbone, and its backup", partial(check_backup, one, other)
+
+
+def check_idle_stream(released: Path) -> None:
+    """Readers at both stations cross a time without heartbeats, and get no gap."""
+    with Scene() as scene:
+        flags = f"{scene.backbone()} --keep demo"
+        new, sub = scene.station(CURRENT, flags), "demo/lines --from open"
+        live = scene.subscribe(released, f"{sub} --count {2 * len(LINES)} {new.flag}")
+        scene.start(released, f"pub demo/lines input {new.flag}").expect()
+        scene.run(released, f"sub {sub} --since start --until-now --resume at {new.flag}")
+        time.sleep(IDLE)
+        old = scene.station(released, flags)
+        scene.start(CURRENT, f"pub demo/lines input {old.flag}").expect()
+        live.expect(stdout="".join(2 * LINES))
+        for start, runs in [("--resume at", 1), ("--since 1h", 2)]:
+            reader = scene.start(released, f"sub {sub} {start} --until-now {old.flag}")
+            reader.expect(stdout="".join(runs * LINES))
+
+
+def check_refusal(released: Path) -> None:
+    """A released log can be uploaded. Released nodes read it, but only at a current station."""
+    with Scene() as scene:
+        local, backbone = scene.station(released, KEEP), scene.backbone()
+        scene.start(released, f"pub demo/lines input {local.flag}").expect()
+        local.stop()
+        scene.run(CURRENT, f"data upload data {backbone}")
+        expect_layout(scene, "nats", 2)
+        scene.station(released, backbone).wait_for("upgrade this station")
+        at = scene.station(CURRENT, f"{backbone} --keep demo").flag
+        reader = scene.start(released, f"sub demo/lines --from open --since 1h --until-now {at}")
+        reader.expect(stdout=ALL)
+
+
+def check_upload(writer: Path, reader: Path) -> None:
+    """Both versions serve an upload with its original times, and append to it."""
+    with Scene() as scene:
+        earlier = shifted_clock("-2h")
+        local = scene.station(reader, KEEP, under=earlier)
+        scene.start(reader, f"pub demo/lines input {local.flag}", under=earlier).expect()
+        local.stop()
+        backbone = scene.backbone()
+        scene.run(writer, f"data upload data {backbone}")
+        expect_layout(scene, "nats", 2)
+
+        stations, appended = [], ""
+        for binary, text in [(reader, "first"), (writer, "second")]:
+            stations.append(scene.station(binary, f"{backbone} --keep demo"))
+            scene.run(binary, f"pub demo/lines -m {text} {stations[-1].flag}")
+            appended += f"{text}\n"
+        for station in stations:
+            sub = f"sub demo/lines --from open --until-now {station.flag}"
+            scene.start(reader, f"{sub} --since start").expect(stdout=ALL + appended)
+            scene.start(reader, f"{sub} --since 1h").expect(stdout=appended)
+        expect_layout(scene, "nats", 2)
+
+
+def check_backup(writer: Path, reader: Path) -> None:
+    """The other version takes over a host. It also serves its backup, and restores the streams."""
+    with Scene() as scene:
+        up = start_up(scene, writer, f"{UP} --backbone {scene.nats()}")
+        for name in ("alice", "bob", "revoked"):
+            scene.run(writer, f"invite team {name}")
+        scene.run(writer, f"pub {member('alice')} input")
+        scene.run(writer, "invite team --revoke revoked")
+        backup = scene.start(writer, "data backup team copy")
+        backup.output()
+        backup.wait_for(f"downloaded {len(LINES)} publications and 0 gaps")
+        up.stop()
+        expect_format(scene, "copy/data", 2)
+        if len(json.loads(scene.read("copy/streams.json"))) != 1:
+            raise Failure("the backup lacks the bookmark of its stream")
+
+        scene.run(reader, "data check copy")
+        # A host that misread its bookmark would mark a gap.
+        for arguments in ("up team", "up copy --alone --listen tls://127.0.0.1:PORT"):
+            up = start_up(scene, reader, arguments)
+            scene.start(writer, REPLAY).expect(stdout=ALL)
+            up.stop()
+
+        scene.run(reader, f"data upload copy --backbone {scene.nats('restored')}")
+        expect_layout(scene, "restored", 2)
+        start_up(scene, reader, "up copy")
+        # Only the bookmark says that later publications may be lost.
+        replay = scene.start(writer, REPLAY)
+        replay.expect(code=1, stdout=ALL)
+        replay.wait_for("gap")
+        scene.start(writer, f"pub {member('revoked')} -m no --wait 1s").expect(EXIT_REFUSED)
