@@ -58,6 +58,15 @@
 //!
 //! `outbox-v2/` holds a closed outbox of `NODE` with pages of 1 KiB. Two runs have stored 1 to 20
 //! on `demo/a`.
+//!
+//! Release 0.1.5 wrote the next three sets. In each, `NODE` published 1 to 20.
+//!
+//! `stream-v2/` holds a stream of layout 2, as NATS 2.9 has stored it. After the upload, a station
+//! appended 21.
+//!
+//! `backup-v1/` holds the backup of a host on a backbone. Its facts are sealed.
+//!
+//! `relay-v1/` holds the folder of an untrusted station, which admits only members.
 #![cfg(unix)]
 
 use std::fs;
@@ -67,6 +76,7 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use crate::backbone::nats::{Nats, log_stream};
 use crate::common::{
     Running, Station, Subscriber, folder, numbers, run, stderr, stdout, tidings, wait_until,
 };
@@ -94,10 +104,7 @@ impl Files {
 
     fn of(set: &str) -> Self {
         let copy = folder(set);
-        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR"))
-            .join("tests/compatibility")
-            .join(set);
-        copy_privately(&fixtures, &copy);
+        copy_set(set, &copy);
         Self(copy)
     }
 
@@ -124,6 +131,12 @@ impl Files {
         let output = fs::read_to_string(self.path("output")).unwrap();
         output.lines().map(|line| line.parse().unwrap()).collect()
     }
+}
+
+fn copy_set(set: &str, to: &Path) {
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/compatibility");
+    fs::create_dir_all(to).unwrap();
+    copy_privately(&fixtures.join(set), to);
 }
 
 fn copy_privately(from: &Path, to: &Path) {
@@ -416,6 +429,23 @@ fn a_prepared_folder_keeps_its_untrusted_station_and_the_flags_of_its_last_start
 }
 
 #[test]
+fn a_stream_of_layout_2_keeps_its_uploaded_and_its_appended_entries() {
+    let Some(mut nats) = Nats::start("") else {
+        return;
+    };
+    nats.restart(|folder| {
+        let streams = folder.join("store/jetstream/$G/streams");
+        copy_set("stream-v2", &streams.join(log_stream()));
+    });
+    let station = nats.station(&["--keep", "demo=forever"]);
+    let (from, at) = (format!("--from={NODE}"), &station.address);
+    let sub = ["sub", "demo/a", &from, "--since=start", "--until-now"];
+    let replay = run(&[&sub[..], &["--station", at]].concat());
+    assert!(replay.status.success(), "{}", stderr(&replay));
+    assert_eq!(stdout(&replay), numbers(1, 22));
+}
+
+#[test]
 fn an_invitation_keeps_its_key_and_its_grant() {
     const CAROL: &str = "14103adef88df3e8865b99d9297500f48f033b67baa522f4cbb1e1704ac95f5f";
     let config = NodeConfig::load(Files::of("invitation-v1").path("invitation.json")).unwrap();
@@ -533,4 +563,57 @@ fn an_outbox_with_small_pages_delivers_its_facts() {
     let from = format!("--from={NODE}");
     let replay = run(&["sub", "demo/a", &from, "--since=start", "--until-now", &at]);
     assert_eq!(stdout(&replay), numbers(1, 21));
+}
+
+/// These sets have memberships, which expire, so the tests set the clock back.
+#[cfg(target_os = "linux")]
+mod with_members {
+    use super::copy_set;
+    use crate::common::numbers;
+    use crate::common::raw_publisher::wall;
+    use crate::daily_use::site::Site;
+
+    /// A site with `NODE`'s key and this set. Its clock begins an hour after the set was written.
+    fn site_with(set: &str) -> Option<Site> {
+        const WRITTEN_AT_SECONDS: i64 = 1_798_778_392;
+        let site = Site::shifted()?;
+        let now = i64::try_from(wall() / 1000).unwrap();
+        site.shift(&format!("{:+}", WRITTEN_AT_SECONDS + 3600 - now));
+        copy_set("v1", &site.folder);
+        copy_set(set, &site.folder.join(set));
+        Some(site)
+    }
+
+    #[test]
+    fn a_relays_folder_keeps_its_station_its_members_and_its_history() {
+        const RELAY: &str = "5f2dc485c2ba58081c65da0ffd59cf8bba456bd687bcc90141a7cfe26eaa4e04";
+        const TRUST: &str = "demo=e9e96512a8cee57c23204764f11f3221d1d6aadef520e4b1dec1a9bea7d7d220";
+        let Some(site) = site_with("relay-v1") else {
+            return;
+        };
+        let relay =
+            site.start("station --config relay-v1/station.toml --listen tls://127.0.0.1:PORT");
+        let _relay = relay.awaits("listening on");
+        let at = format!("--station tls://{RELAY}@127.0.0.1:PORT --trust {TRUST}");
+        let replay = "sub demo/a --key node.key --from invited --since start --until-now";
+        let replay = site.start(&format!("{replay} {at}")).exits(0);
+        assert_eq!(replay.out(), numbers(1, 21));
+        site.start(&format!("pub demo/a -m stranger {at}")).exits(4);
+    }
+
+    #[test]
+    fn a_backup_of_a_backbone_serves_its_sealed_history_alone() {
+        let Some(site) = site_with("backup-v1") else {
+            return;
+        };
+        site.start("data check backup-v1").exits(0);
+        let (operator, port) = ("backup-v1/operator.toml", format!(":{}", site.port()));
+        site.write(operator, site.read(operator).replace(":7400", &port));
+        let up = site.start("up backup-v1 --alone --listen tcp://127.0.0.1:PORT");
+        let _up = up.awaits("is ready");
+        site.start("invite backup-v1 carol").exits(0);
+        let replay = "sub demo/acme/a --config carol/node.toml --from invited --since start";
+        let replay = site.start(&format!("{replay} --until-now")).exits(0);
+        assert_eq!(replay.out(), numbers(1, 21));
+    }
 }

@@ -28,7 +28,7 @@ mod proof;
 mod rules;
 mod shared_key;
 mod signals;
-mod site;
+pub(crate) mod site;
 mod slow_shutdown;
 mod standard_tls;
 mod streams;
