@@ -20,10 +20,10 @@ mod adoption;
 mod confirmed;
 mod extension;
 mod issued;
+#[cfg(any(feature = "sim", feature = "testbed"))]
+pub(crate) mod memory;
 mod order;
 mod renewal;
-#[cfg(any(test, feature = "sim"))]
-pub(crate) mod rig;
 mod schedule;
 mod step;
 mod submission;

@@ -165,6 +165,7 @@
 //! | `fast` | precomputed tables for faster signing (30 KB) |
 //! | `simd` | hashing of four publications at once in optimised builds with AVX2; implies `std` |
 //! | `aws-lc` | sealing with AWS-LC, about five times as fast; needs a C compiler; implies `std` |
+//! | `testbed` | the module `testbed`: stations, a private realm and nodes in memory, for tests |
 //! | `sim` | a simulated network and fake signatures for tests |
 //! | `aes-gcm` | decryption of payloads sealed with AES-256-GCM (scheme 1) |
 //! | `defmt` | `defmt::Format` for the events and refusals of [`embedded`] |
@@ -257,6 +258,8 @@ pub mod store;
 pub mod table;
 #[cfg(feature = "alloc")]
 pub mod tally;
+#[cfg(feature = "testbed")]
+pub mod testbed;
 #[cfg(any(feature = "alloc", feature = "__rustls"))]
 pub mod tls;
 pub mod topic;

@@ -29,7 +29,7 @@ mod generate;
 mod group_keys;
 mod hash;
 mod held_subscription;
-mod issuers;
+pub(crate) mod issuers;
 mod keys;
 mod latest;
 mod link_progress;

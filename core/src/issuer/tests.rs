@@ -1,10 +1,11 @@
 use alloc::string::String;
 use alloc::vec;
 
-use super::rig::{Failure, MemoryList, Store};
+use super::memory::{Failure, MemoryList};
 use super::*;
 use crate::crypto::SecretKey;
 use crate::record::{Statement, Term};
+use crate::sim::issuers::store::Store;
 use crate::{Duration, Instant, Now};
 
 const HOUR: u64 = 3_600_000;

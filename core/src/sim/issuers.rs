@@ -12,6 +12,7 @@
 
 mod check;
 mod draw;
+pub(crate) mod store;
 
 use alloc::boxed::Box;
 use alloc::rc::Rc;
@@ -21,11 +22,12 @@ use alloc::{format, vec};
 
 use self::check::Oracle;
 use self::draw::{Act, Command, DAY, HOSTS, Mishap, Wish};
+use self::store::Store;
 use super::hash::Hash;
 use super::keys::Keys;
 use super::{Options, Outcomes, START, Tally};
 use crate::crypto::Signer;
-use crate::issuer::rig::{MemoryList, Store};
+use crate::issuer::memory::MemoryList;
 use crate::issuer::{Delivery, Issuer, Job, Order, Part, Renewal, Step};
 use crate::record::{Record, Statement, Subject};
 use crate::{Duration, NodeId, Seed, WallMs};

@@ -4,9 +4,10 @@ use alloc::format;
 use alloc::vec::Vec;
 
 use super::draw::{Command, DAY, HOSTS, NODES, Wish};
+use super::store::Store;
 use super::{MINUTE, describe, id};
 use crate::issuer::Report;
-use crate::issuer::rig::{Failure, MemoryList, Store};
+use crate::issuer::memory::{Failure, MemoryList};
 use crate::record::{Record, RecordKey, Subject};
 use crate::sim::Broken;
 use crate::sim::keys::Keys;

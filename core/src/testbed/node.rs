@@ -1,0 +1,112 @@
+//! The driver of one of the bed's endpoints, and what that node has stored.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use super::host::Host;
+use super::wires::{Socket, Wires};
+use crate::endpoint::plumbing::Plumbing;
+use crate::endpoint::{Settings, Step, Store};
+use crate::{Endpoint, Entropy, Group, Instant, Now, StationRef, SubscriptionId};
+
+#[derive(Debug, Default)]
+pub(super) struct NodeDriver {
+    /// The group of the node's invitation, with its grant.
+    pub(super) group: Option<Group>,
+    /// Whether the node neither submits, reads nor suspends. It then needs no poll before the next
+    /// timer of its client, although a `Wait` asks for one every 5 s.
+    pub(super) has_only_timers: bool,
+    pub(super) positions: BTreeMap<SubscriptionId, Vec<u8>>,
+    epoch: u64,
+    /// `None` while the node is stopped.
+    pub(super) endpoint: Option<Endpoint>,
+    sockets: BTreeMap<StationRef, Socket>,
+    is_finished: bool,
+}
+
+impl NodeDriver {
+    #[track_caller]
+    pub(super) fn start(&mut self, settings: Settings, now: Now, entropy: Entropy) {
+        let started = Endpoint::new(settings, Some(self.epoch), now, entropy);
+        self.endpoint = Some(started.expect("the node cannot start"));
+    }
+
+    /// Forgets all that the node has not stored. The caller closes its sockets.
+    pub(super) fn stop(&mut self) {
+        self.endpoint = None;
+        self.sockets.clear();
+        self.is_finished = false;
+    }
+
+    /// Carries out steps until the node waits, and returns its deadline. The steps for the
+    /// application go to `steps`.
+    pub(super) fn turn(
+        &mut self,
+        host: Host,
+        now: Now,
+        wires: &mut Wires,
+        steps: &mut Vec<Step<'static>>,
+    ) -> Option<Instant> {
+        let endpoint = self.endpoint.as_mut()?;
+        while !self.is_finished {
+            match endpoint.poll(now) {
+                Step::Close(station) => {
+                    if let Some(socket) = self.sockets.remove(&station) {
+                        wires.close(socket);
+                    }
+                }
+                Step::Dial(station, _, port) => match wires.connect(host, port) {
+                    Ok(socket) if endpoint.connected(now, station).is_ok() => {
+                        let earlier = self.sockets.insert(station, socket);
+                        assert!(earlier.is_none(), "a second connection to one station");
+                    }
+                    Ok(socket) => wires.close(socket),
+                    Err(reason) => endpoint.failed(now, station, reason),
+                },
+                Step::Store(request) => {
+                    match &request {
+                        Store::Epoch(block) => {
+                            assert!(block.bound() > self.epoch, "the stored epoch falls");
+                            self.epoch = block.bound();
+                        }
+                        Store::Position(reader, position) => {
+                            self.positions.insert(*reader, position.clone());
+                        }
+                    }
+                    endpoint.stored(request);
+                }
+                Step::Wait(wait) => {
+                    let (deadline, may_read) = (wait.deadline, wait.may_read.to_vec());
+                    assert!(deadline > now.mono, "the driver would spin");
+                    let mut is_idle = true;
+                    for station in may_read {
+                        match wires.read(self.sockets[&station]) {
+                            Some(bytes) if bytes.is_empty() => continue,
+                            Some(bytes) => endpoint.received(now, station, &bytes),
+                            None => endpoint.disconnected(now, station),
+                        }
+                        is_idle = false;
+                    }
+                    if is_idle {
+                        let timer = endpoint.poll_timeout().filter(|_| self.has_only_timers);
+                        return Some(timer.map_or(deadline, |at| at.max(deadline)));
+                    }
+                }
+                Step::Write(station, bytes) => {
+                    let count = wires.write(self.sockets[&station], bytes);
+                    endpoint.wrote(now, station, count);
+                }
+                // The other steps borrow nothing, but only building them again can show that.
+                Step::Finished => {
+                    assert!(self.sockets.is_empty(), "a connection outlasts its node");
+                    self.is_finished = true;
+                    steps.push(Step::Finished);
+                }
+                Step::Item(reader, item) => steps.push(Step::Item(reader, item)),
+                Step::Other(action) => steps.push(Step::Other(action)),
+                Step::Settled(id, result) => steps.push(Step::Settled(id, result)),
+            }
+        }
+        None
+    }
+}
