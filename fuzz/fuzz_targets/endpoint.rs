@@ -8,9 +8,9 @@
 
 #![no_main]
 
-#[path = "../../drivers/tls/tests/endpoint/rig.rs"]
-mod rig;
-#[path = "../../drivers/tls/tests/endpoint/script.rs"]
+#[path = "../../core/tests/endpoint/driver.rs"]
+mod driver;
+#[path = "../../core/tests/endpoint/script.rs"]
 mod script;
 
 libfuzzer_sys::fuzz_target!(|data: &[u8]| {

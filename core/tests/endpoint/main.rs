@@ -1,0 +1,7 @@
+//! Tests of `Endpoint` on the test bed, and of the bed itself.
+
+mod application;
+mod bed;
+mod driver;
+mod driving;
+mod script;
