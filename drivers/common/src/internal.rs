@@ -7,6 +7,7 @@ pub mod logs;
 pub use crate::files::checkpoint_file::cache_only_small_checkpoints;
 #[cfg(feature = "files")]
 pub use crate::files::node::settings::{Extras, check_granted_group, settings_without_files};
+pub use crate::machine::log_abandoned;
 #[cfg(feature = "files")]
 pub use crate::node::steps::distance::{
     first_link_while_advancing, is_advancing, plus_round_trips,

@@ -118,6 +118,12 @@ pub fn log_subscription(request: &Subscribe) {
     tracing::info!(target: "tidings", subscription = request.to_string(), "subscribing");
 }
 
+/// Logs that a node or a station has closed because its tasks or its thread are gone. That is no
+/// warning, because it is usual at the end of a program.
+pub fn log_abandoned(cause: &str) {
+    tracing::info!(target: "tidings", cause, "closed without a call to close");
+}
+
 /// The number of established links.
 pub fn links_up(client: &Client) -> usize {
     let links = client.status().links;

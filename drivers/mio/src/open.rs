@@ -236,6 +236,10 @@ impl Driver for Node {
         self.shared().lock().ended
     }
 
+    fn is_abandoned(&self) -> bool {
+        self.shared().lock().is_abandoned
+    }
+
     fn try_publish(&self, request: Publish) -> Result<Pending, Refused<Publish>> {
         Self::try_publish(self, request)
     }

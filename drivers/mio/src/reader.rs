@@ -93,6 +93,9 @@ impl Reader {
     /// - [`NodeError::Delayed`], after five minutes without a key or a lookup. With `until_now`,
     ///   also after 10 s without the part of a station in a mesh.
     /// - [`NodeError::TimedOut`], after [`set_timeout`](Self::set_timeout).
+    ///
+    /// [`NodeError::Wait`] is final. It means that the node's thread has died, or that the node was
+    /// closed before the history of `until_now` was complete.
     pub fn next_fact(&mut self) -> Result<Option<Delivery>, NodeError> {
         while let Some(item) = self.next()? {
             if let Some(fact) = self.reading.fact(item)? {
@@ -106,8 +109,8 @@ impl Reader {
     /// [`Notice::is_loss`](tidings::Notice::is_loss).
     ///
     /// # Errors
-    /// The node was closed before the history of [`until_now`](Read::until_now) was complete,
-    /// or the timeout has expired.
+    /// The timeout has expired, the node's thread has died, or the node was closed before the
+    /// history of [`until_now`](Read::until_now) was complete.
     #[expect(
         clippy::should_implement_trait,
         reason = "a loss is an error, and no end"
@@ -117,10 +120,12 @@ impl Reader {
         let next = subscription.wait_for_queue(self.timeout, |queue, client| {
             queue.count(reading.poll(client))
         });
-        next.unwrap_or_else(|| match subscription.node.is_closed() {
-            true => Err(NodeError::Wait(WaitError::Ended)),
-            false => Err(NodeError::TimedOut),
-        })
+        match next {
+            Some(Ok(None)) => reading.check_end(&subscription.node).map(|()| None),
+            Some(next) => next,
+            None if subscription.node.is_closed() => Err(NodeError::Wait(WaitError::Ended)),
+            None => Err(NodeError::TimedOut),
+        }
     }
 
     /// Limits the wait for each item. By default, there is no limit.

@@ -8,17 +8,20 @@
 //!
 //! The thread ends when the driver has closed, when polling fails, or in a panic. In each case
 //! `End` drops the sockets, sets `ended` and wakes every waiter, so that no call waits for a thread
-//! that is gone.
+//! that is gone. In the last two cases the machine is *abandoned*, and `End` also closes it, so that
+//! it refuses later calls.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::ErrorKind;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::task;
 use std::time::Duration;
 
 use mio::{Events, Poll, Registry, Token, Waker};
 use tidings::{Action, AskId, Client, Instant, Now, Outcome, Question, Ready, Ticket};
+use tidings_common::internal::log_abandoned;
 use tidings_common::{Hosted, ResolverThread, StartError, Step, StoreThreads, timeouts};
 
 use crate::poll_driver::{PollDriver, STEPS};
@@ -50,6 +53,8 @@ pub(crate) struct State<M> {
     wakers: Vec<task::Waker>,
     /// The thread has ended.
     pub(crate) ended: bool,
+    /// The thread has ended before the driver had closed.
+    pub(crate) is_abandoned: bool,
 }
 
 /// Whether a handle that has work for the thread must wake it.
@@ -163,6 +168,7 @@ impl<M: Hosted + Send + 'static> Shared<M> {
                 turns: 0,
                 wakers: Vec::new(),
                 ended: false,
+                is_abandoned: false,
             }),
             turnstile: Mutex::default(),
             waker,
@@ -351,6 +357,12 @@ struct End<'a, M: Hosted + Send + 'static>(&'a Shared<M>);
 impl<M: Hosted + Send + 'static> Drop for End<'_, M> {
     fn drop(&mut self) {
         let mut state = self.0.lock();
+        let is_abandoned = !state.driver.is_closed();
+        if is_abandoned {
+            state.is_abandoned = true;
+            // Closing may repeat the panic that has ended the thread, which would abort the process.
+            catch_unwind(AssertUnwindSafe(|| state.driver.close())).ok();
+        }
         state.driver.kill();
         state.stores.stop();
         state.ended = true;
@@ -358,5 +370,8 @@ impl<M: Hosted + Send + 'static> Drop for End<'_, M> {
         state.wakers.extend(unsettled.into_values());
         self.0.end_turn(state);
         self.0.items.notify_all();
+        if is_abandoned {
+            log_abandoned("its thread has panicked, or cannot poll its sockets");
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Further cases for the tokio and mio drivers, which share more calls than `Driver` demands. This
 //! module is unstable, and not part of the public interface.
 
+pub mod abandoned;
 pub mod creditless;
 mod extended_driver;
 pub mod idle;

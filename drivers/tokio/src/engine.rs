@@ -8,6 +8,9 @@
 //! However a link's task ends, dropping its `LinkHandle` reports the link as down. Closing lets the
 //! links say goodbye, while killing drops their sockets. Both refuse new links and wake the waiting
 //! calls. The timer's task ends when the last socket and store have closed.
+//!
+//! A handle can outlive its runtime, whose shutdown drops all tasks. The engine is then *abandoned*:
+//! a `TaskGuard` closes it, so that no call waits for tasks that are gone.
 
 mod wake;
 
@@ -23,6 +26,7 @@ use tidings::{
     Action, Binding, Instant, LinkEvent, LinkId, LinkVerifier, Misuse, Now, Outcome, Ready,
     StationRef, Turn,
 };
+use tidings_common::internal::log_abandoned;
 use tidings_common::{Clock, Hosted, IoCounters, LinkTask, Reporter, StoreThreads, timeouts};
 use tidings_tls::TlsFaults;
 use tokio::runtime::Handle;
@@ -126,6 +130,8 @@ pub(crate) enum Lifecycle {
 pub(crate) struct State<H> {
     pub(crate) host: H,
     pub(crate) lifecycle: Lifecycle,
+    /// Whether the engine closed because its tasks were gone.
+    pub(crate) is_abandoned: bool,
     pub(crate) io: IoCounters,
     links: BTreeMap<LinkId, Entry>,
     paused: BTreeSet<LinkId>,
@@ -244,6 +250,7 @@ impl<H: Host> Engine<H> {
             state: Mutex::new(State {
                 host,
                 lifecycle: Lifecycle::Running,
+                is_abandoned: false,
                 io: IoCounters::default(),
                 links: BTreeMap::new(),
                 paused: BTreeSet::new(),
@@ -261,7 +268,7 @@ impl<H: Host> Engine<H> {
             timer: Notify::new(),
             reporter,
         });
-        engine.runtime.spawn(run_timer(Arc::clone(&engine)));
+        engine.runtime.spawn(run_timer(TaskGuard::new(&engine)));
         engine
     }
 
@@ -419,6 +426,18 @@ impl<H: Host> Engine<H> {
         });
     }
 
+    /// Closes a running engine whose tasks are gone.
+    fn abandon(self: &Arc<Self>) {
+        let mut was_running = false;
+        self.end(Lifecycle::Closing, |state, now, after| {
+            (was_running, state.is_abandoned) = (true, true);
+            state.host.close(now, after);
+        });
+        if was_running {
+            log_abandoned("its tokio runtime has shut down, or its timer task has panicked");
+        }
+    }
+
     /// Drops all sockets without a goodbye.
     pub(crate) fn begin_kill(self: &Arc<Self>) {
         self.end(Lifecycle::Killed, |_, _, _| {});
@@ -538,13 +557,52 @@ impl<H: Host> Drop for LinkHandle<H> {
     }
 }
 
+/// Abandons the engine if the task that holds this guard is dropped before its end.
+pub(crate) struct TaskGuard<H: Host> {
+    engine: Arc<Engine<H>>,
+    is_armed: bool,
+    survives_panic: bool,
+}
+
+impl<H: Host> TaskGuard<H> {
+    fn new(engine: &Arc<Engine<H>>) -> Self {
+        Self {
+            engine: Arc::clone(engine),
+            is_armed: true,
+            survives_panic: false,
+        }
+    }
+
+    /// The guard of a link's task. A runtime may drop that task before the timer's, and the core
+    /// would then report a failed link. A panic ends only that link.
+    pub(crate) fn for_link(engine: &Arc<Engine<H>>) -> Self {
+        let mut guard = Self::new(engine);
+        guard.survives_panic = true;
+        guard
+    }
+
+    /// Call this when the task has reached its end.
+    pub(crate) fn disarm(mut self) {
+        self.is_armed = false;
+    }
+}
+
+impl<H: Host> Drop for TaskGuard<H> {
+    fn drop(&mut self) {
+        if self.is_armed && !(self.survives_panic && std::thread::panicking()) {
+            self.engine.abandon();
+        }
+    }
+}
+
 /// The timer task. It sleeps until the core's deadline passes or moves earlier.
-async fn run_timer<H: Host>(engine: Arc<Engine<H>>) {
+async fn run_timer<H: Host>(guard: TaskGuard<H>) {
+    let engine = Arc::clone(&guard.engine);
     loop {
         let deadline = {
             let mut state = engine.lock();
             if state.lifecycle != Lifecycle::Running && state.all_closed() {
-                return;
+                return guard.disarm();
             }
             state.armed = state.host.machine().poll_timeout();
             state.armed

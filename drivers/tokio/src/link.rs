@@ -23,7 +23,7 @@ use tokio::io::Interest;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::engine::{Engine, Host, Lifecycle, LinkHandle, Writer};
+use crate::engine::{Engine, Host, Lifecycle, LinkHandle, TaskGuard, Writer};
 use crate::transport::{Connected, Stream};
 
 /// A task that keeps reading yields after this time. One read can take milliseconds to verify, so
@@ -125,6 +125,8 @@ struct Wait {
 
 /// Runs a link until it ends.
 async fn run<H: Host>(task: Arc<Shared<H>>, engine: Arc<Engine<H>>, wake: Arc<Notify>) {
+    // A local is dropped before the argument `task`, which reports the link as down.
+    let guard = TaskGuard::for_link(&engine);
     loop {
         let next = task.lock().step();
         match next {
@@ -147,6 +149,7 @@ async fn run<H: Host>(task: Arc<Shared<H>>, engine: Arc<Engine<H>>, wake: Arc<No
             Next::End => break,
         }
     }
+    guard.disarm();
     task.lock().finish();
 }
 

@@ -243,6 +243,10 @@ impl Driver for Node {
         self.engine().lock().lifecycle != Lifecycle::Running
     }
 
+    fn is_abandoned(&self) -> bool {
+        self.engine().lock().is_abandoned
+    }
+
     fn try_publish(&self, request: Publish) -> Result<Pending, Refused<Publish>> {
         Self::try_publish(self, request)
     }

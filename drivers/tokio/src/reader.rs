@@ -84,6 +84,9 @@ impl Reader {
     /// - [`NodeError::StationRefused`], if the stations have withdrawn the subscription.
     /// - [`NodeError::Delayed`], after five minutes without a key or a lookup. With `until_now`,
     ///   also after 10 s without the part of a station in a mesh.
+    ///
+    /// [`NodeError::Wait`] is final. It means that the node's runtime has shut down, or that the
+    /// node was closed before the history of `until_now` was complete.
     pub async fn next_fact(&mut self) -> Result<Option<Delivery>, NodeError> {
         while let Some(item) = self.next().await? {
             if let Some(fact) = self.reading.fact(item)? {
@@ -97,11 +100,17 @@ impl Reader {
     /// [`Notice::is_loss`](tidings::Notice::is_loss).
     ///
     /// # Errors
-    /// The node was closed before the history of [`until_now`](Read::until_now) was complete.
+    /// The node's runtime has shut down, or the node was closed before the history of
+    /// [`until_now`](Read::until_now) was complete.
     pub async fn next(&mut self) -> Result<Option<Item>, NodeError> {
         let (subscription, reading) = (&mut self.subscription, &mut self.reading);
-        poll_fn(|cx| subscription.poll_queue(cx, |queue, client| queue.count(reading.poll(client))))
-            .await
+        let next = poll_fn(|cx| {
+            subscription.poll_queue(cx, |queue, client| queue.count(reading.poll(client)))
+        });
+        match next.await {
+            Ok(None) => reading.check_end(&subscription.node).map(|()| None),
+            next => next,
+        }
     }
 
     /// Marks everything that was read as done, so that the next run continues after it.

@@ -237,7 +237,7 @@ fn start_stores(engine: &Arc<Engine<StationHost>>, stores: Stores) -> Result<(),
 }
 
 /// A running station. Dropping it closes it in the background, provided that the runtime keeps
-/// running.
+/// running. If the runtime shuts down first, the station closes with it.
 pub struct StationServer {
     engine: Arc<Engine<StationHost>>,
     id: NodeId,
@@ -389,7 +389,7 @@ impl StationServer {
         self.engine.with(|state, now| state.host.station.drain(now));
         self.engine
             .wait(timeouts::DRAIN, |state| {
-                state.host.station.is_drained().then_some(())
+                (state.is_abandoned || state.host.station.is_drained()).then_some(())
             })
             .await;
         self.close().await;

@@ -80,6 +80,12 @@ pub trait Driver: NodeHandle {
 
     fn is_closed(&self) -> bool;
 
+    /// Whether the node has closed because its tasks or its thread are gone. The program has not
+    /// asked for that, so `flush` and readers fail where they would otherwise end quietly.
+    fn is_abandoned(&self) -> bool {
+        false
+    }
+
     fn try_publish(&self, request: Publish) -> Result<Self::Pending, Refused<Publish>>;
 
     fn tls_faults(&self) -> TlsFaults;

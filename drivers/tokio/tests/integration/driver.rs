@@ -19,7 +19,7 @@ use tokio::runtime::Runtime;
 
 /// The driver, with secure links or plain ones.
 pub(crate) struct On<const SECURE: bool> {
-    runtime: Runtime,
+    pub(crate) runtime: Runtime,
 }
 
 impl<const SECURE: bool> Driver for On<SECURE> {

@@ -1,5 +1,7 @@
 //! The driver's integration tests. They share one binary, so that their waits overlap.
 
+#[cfg(feature = "files")]
+mod abandoned;
 mod backpressure;
 mod batches;
 mod cancel;

@@ -201,6 +201,7 @@ impl<N: Driver> Read<N> {
         handle_subscribed(&node, &filter);
         let reading = Reading {
             rules: Reader::new(id, self.until_now),
+            until_now: self.until_now,
             saver: None,
             client: node.detached(),
             filter,

@@ -23,6 +23,7 @@ use crate::{ClientRef, NodeError, WaitError};
 #[derive(Debug)]
 pub struct Reading {
     pub(super) rules: Reader,
+    pub(super) until_now: bool,
     pub(super) saver: Option<PositionSaver>,
     pub(super) client: ClientRef,
     pub(super) filter: String,
@@ -40,6 +41,19 @@ impl Reading {
         match self.rules.poll(client) {
             Poll::Ready(next) => Some(next.map_err(node_error)),
             Poll::Pending => None,
+        }
+    }
+
+    /// Call this when [`poll`](Self::poll) has returned the end, outside the driver's lock.
+    ///
+    /// # Errors
+    /// The node was [abandoned](Driver::is_abandoned), so the reader has missed facts that the
+    /// program expects. With `until_now`, the end means that the history was complete.
+    #[cold]
+    pub fn check_end(&self, node: &impl Driver) -> Result<(), NodeError> {
+        match !self.until_now && node.is_abandoned() {
+            true => Err(NodeError::Wait(WaitError::Ended)),
+            false => Ok(()),
         }
     }
 

@@ -299,6 +299,9 @@ pub fn flush(node: &impl Driver) -> impl FnMut() -> Option<Result<(), NodeError>
                 .then_some(Err(NodeError::Refused(Refusal::Closed)));
         };
         node.context().failures.handle_flushed();
-        Some(result.map_err(NodeError::NotAccepted))
+        Some(match result {
+            Ok(()) if node.is_abandoned() => Err(NodeError::Refused(Refusal::Closed)),
+            result => result.map_err(NodeError::NotAccepted),
+        })
     }
 }

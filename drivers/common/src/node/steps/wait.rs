@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use tidings::Refusal;
 use web_time::Instant;
 
 use super::{Driver, Subject};
@@ -86,6 +87,9 @@ pub(super) fn patience(node: &impl Driver) -> Duration {
 /// Explains why the node has no link. Returns `None` if it has one.
 pub fn unreachable(node: &impl Driver) -> Option<NodeError> {
     let status = node.poll_client(|client, _| (links_up(client) == 0).then(|| client.status()))?;
+    if node.is_abandoned() {
+        return Some(NodeError::Refused(Refusal::Closed));
+    }
     Some(NodeError::unreachable(&status, node.tls_faults()))
 }
 
