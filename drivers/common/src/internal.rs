@@ -18,6 +18,7 @@ pub use crate::node::steps::finishing::drain_while_advancing;
 pub use crate::node::steps::grants::join_granted_group;
 #[cfg(feature = "files")]
 pub use crate::node::steps::target::{parse_target, target_with};
+pub use crate::report::with_current_subscriber;
 #[cfg(feature = "files")]
 pub use crate::settings::endpoint::{endpoint_settings, granted_settings};
 #[cfg(feature = "data")]

@@ -6,6 +6,8 @@ use std::sync::Arc;
 
 use tidings::code::{CloseReason, DiagnosticCode};
 use tidings::diagnostic::Diagnostic;
+use tracing::dispatcher;
+use tracing::subscriber::NoSubscriber;
 
 type Callback = dyn Fn(Diagnostic) + Send + Sync;
 
@@ -42,6 +44,16 @@ impl Reporter {
 impl fmt::Debug for Reporter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Reporter")
+    }
+}
+
+/// Lets `work` log to this thread's `tracing` subscriber when it runs on another thread.
+pub fn with_current_subscriber<T>(work: impl FnOnce() -> T) -> impl FnOnce() -> T {
+    let subscriber = dispatcher::get_default(Clone::clone);
+    // Setting any subscriber would turn off the fallback from `tracing` to `log`.
+    move || match subscriber.is::<NoSubscriber>() {
+        true => work(),
+        false => dispatcher::with_default(&subscriber, work),
     }
 }
 

@@ -501,6 +501,11 @@ impl<H: Host> Engine<H> {
         self.next_after(&self.chores, poll).await
     }
 
+    /// Waits until the engine begins to close. Cancel safe.
+    pub(crate) async fn closed(self: &Arc<Self>) {
+        self.next_after(&self.chores, |_| None::<()>).await;
+    }
+
     async fn next_after<R>(
         self: &Arc<Self>,
         signal: &Notify,

@@ -47,9 +47,12 @@ mod reader;
 #[cfg(feature = "files")]
 mod latest;
 
+mod blocking;
 mod deprecated;
 mod dial;
+mod disk_queue;
 mod engine;
+mod epochs;
 mod groups;
 #[cfg(feature = "hub")]
 pub mod hub;

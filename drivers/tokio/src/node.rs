@@ -31,6 +31,7 @@ use tidings_tls::TlsFaults;
 use tokio::sync::oneshot;
 
 use crate::dial::Dialler;
+use crate::disk_queue::DiskQueue;
 use crate::engine::{AfterUnlock, Engine, Host, Lifecycle, Tuning};
 use crate::verify::{self, Pool, PoolHost};
 use crate::{AddressError, EpochFile, IoCounters, StartError, WaitError};
@@ -267,7 +268,7 @@ impl NodeBuilder {
     }
 
     /// Starts the node on the current runtime. It connects in the background and reconnects until
-    /// it is closed.
+    /// it is closed. With an [`epoch_file`](Self::epoch_file), this call blocks to test that file.
     ///
     /// # Errors
     /// [`StartError`].
@@ -308,12 +309,15 @@ impl NodeBuilder {
         engine.with(|_, _| ());
         let node = Node {
             shared: Arc::new(Shared {
+                publishing_queue: DiskQueue::new(engine.runtime.clone()),
+                #[cfg(feature = "files")]
+                positions_queue: DiskQueue::new(engine.runtime.clone()),
                 engine,
                 id,
                 epochs: parts.epochs,
                 #[cfg(feature = "files")]
                 context,
-                publish_queue: tokio::sync::Mutex::new(()),
+                room_queue: tokio::sync::Mutex::new(()),
             }),
         };
         #[cfg(feature = "files")]
@@ -330,7 +334,13 @@ struct Shared {
     #[cfg(feature = "files")]
     context: tidings_common::node::Context,
     /// Publications that wait for room, first come first served.
-    publish_queue: tokio::sync::Mutex<()>,
+    room_queue: tokio::sync::Mutex<()>,
+    /// Publications that wait for the epoch file or the outbox.
+    publishing_queue: Arc<DiskQueue>,
+    /// Starting readers that wait for their position files. A reader therefore never finds its file
+    /// locked by a start that was cancelled.
+    #[cfg(feature = "files")]
+    positions_queue: Arc<DiskQueue>,
 }
 
 impl Drop for Shared {
@@ -512,8 +522,17 @@ impl Node {
         &self.shared.context
     }
 
-    pub(crate) fn publish_queue(&self) -> &tokio::sync::Mutex<()> {
-        &self.shared.publish_queue
+    pub(crate) fn room_queue(&self) -> &tokio::sync::Mutex<()> {
+        &self.shared.room_queue
+    }
+
+    pub(crate) fn publishing_queue(&self) -> &Arc<DiskQueue> {
+        &self.shared.publishing_queue
+    }
+
+    #[cfg(feature = "files")]
+    pub(crate) fn positions_queue(&self) -> &Arc<DiskQueue> {
+        &self.shared.positions_queue
     }
 }
 

@@ -2,19 +2,30 @@
 //!
 //! A *step* is a closure that returns `None` until its call has a result. `until` repeats it after
 //! each change of the node, and at least every `TICK`.
+//!
+//! Work that waits for the disk runs on blocking threads. The exception is the write with which
+//! `submit` stores a fact in an outbox, because a cancelled call could not undo that.
 
+use std::future::poll_fn;
+use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::task::{self, Poll, Waker};
 use std::time::Duration;
 
 use serde::Serialize;
-use tidings::{Accepted, Client, Group, GroupId, Now, Publish, Refused};
-use tidings_common::node::{self as steps, Context, DrainLimit, Driver, LASTING, TICK};
+use tidings::{Accepted, Client, Group, GroupId, Now, Publish, Refusal, Refused};
+use tidings_common::internal::join_granted_group;
+use tidings_common::node::{self as steps, Context, DrainLimit, Driver, LASTING, TICK, unstored};
 use tidings_common::{ClientRef, EpochFile};
 use tidings_tls::TlsFaults;
 use tokio::time::timeout;
 
 use crate::engine::Lifecycle;
-use crate::{Node, NodeBuilder, NodeError, Pending, Target};
+use crate::epochs::Turn;
+use crate::{Node, NodeBuilder, NodeError, Pending, Target, blocking, runtime};
+
+/// The pause between two attempts at an outbox that is locked.
+const LOCK_PAUSE: Duration = Duration::from_millis(1);
 
 /// # Opening and sending
 impl Node {
@@ -43,8 +54,13 @@ impl Node {
     /// # Ok(()) }
     /// ```
     pub async fn open(target: impl Into<Target>) -> Result<Self, NodeError> {
-        let node = NodeBuilder::from(target.into().settings()?).start()?;
-        node.until(steps::connect(&node)?).await?;
+        let target = target.into();
+        let start = move || {
+            let node = NodeBuilder::from(target.settings()?).start()?;
+            join_granted_group(&node).map(|_| node)
+        };
+        let node = blocking::run(&runtime::current()?, start).await?;
+        node.until(steps::ready(&node)).await?;
         Ok(node)
     }
 
@@ -78,7 +94,7 @@ impl Node {
 
     pub(crate) async fn send_request(&self, request: Publish) -> Result<Accepted, NodeError> {
         if steps::uses_outbox(self, &request) {
-            return self.in_turn(steps::store(self, request)).await;
+            return Box::pin(self.store(request)).await;
         }
         let mut pending = self.enqueue(request).await?;
         let mut step = steps::outcome(self);
@@ -89,12 +105,30 @@ impl Node {
         }
     }
 
+    /// Stores a fact in the outbox on a blocking thread, and waits for its sync.
+    async fn store(&self, request: Publish) -> Result<Accepted, NodeError> {
+        let node = self.clone();
+        let append = move || {
+            let mut step = steps::submit(&node, request);
+            loop {
+                match step() {
+                    Some(result) => return result,
+                    None => std::thread::sleep(LOCK_PAUSE),
+                }
+            }
+        };
+        self.publishing_queue().run(append).await?;
+        self.until(steps::synced(self)).await?;
+        Ok(Accepted::Stored)
+    }
+
     /// Like [`send`](Self::send), but waits only for room, so that publications share signatures
     /// and frames. Call [`flush`](Self::flush) or [`finish`](Self::finish) for the outcomes.
     /// A cancelled call has sent nothing.
     ///
     /// With an outbox, it returns once the fact would survive the death of the process. The calling
-    /// thread does that write, and a sync follows within a second.
+    /// thread does that write, and a sync follows within a second. The write can block when SQLite
+    /// empties its log, which it does after every 4 MB. `send` never blocks.
     ///
     /// # Errors
     /// This publication was not sent. The outcomes of earlier ones are never returned here.
@@ -115,7 +149,10 @@ impl Node {
         value: &T,
     ) -> Result<(), NodeError> {
         let request = steps::publication(self, topic, value)?;
-        self.in_turn(steps::submit(self, request)).await
+        if let Some(prepare) = unstored::take_outbox_preparation(self) {
+            self.publishing_queue().push(prepare);
+        }
+        self.publish_with(unstored::submit(self, request)).await
     }
 
     /// Like [`submit`](Self::submit), for a request with its own realm, time to live or route. The
@@ -124,7 +161,8 @@ impl Node {
     /// # Errors
     /// The publication was not sent.
     pub async fn enqueue(&self, request: Publish) -> Result<Pending, NodeError> {
-        self.in_turn(steps::enqueue(self, request)).await
+        let step = unstored::enqueue(self, request, |request| self.offer(None, request));
+        self.publish_with(step).await
     }
 
     /// Waits for the outcome of everything that was submitted so far. With an outbox, it waits
@@ -143,8 +181,9 @@ impl Node {
     /// [`NodeError::NotDrained`] says why they have not. Without an outbox, also the errors of
     /// [`flush`](Self::flush).
     pub async fn drain(&self, timeout: Duration) -> Result<(), NodeError> {
-        self.until(steps::drain(self, DrainLimit::within(timeout)))
-            .await
+        let node = self.clone();
+        let drain = async move { attempts(steps::drain(&node, DrainLimit::within(timeout))).await };
+        self.until_drained(drain).await
     }
 
     /// Flushes for up to a minute, or for longer while a slow link advances, and closes the node.
@@ -155,7 +194,9 @@ impl Node {
     /// # Errors
     /// As for [`flush`](Self::flush). Publications that still have no answer count as unknown.
     pub async fn finish(&self) -> Result<(), NodeError> {
-        let flushed = self.until(steps::finish(self, None)).await;
+        let node = self.clone();
+        let finish = async move { attempts(steps::finish(&node, None)).await };
+        let flushed = self.until_drained(finish).await;
         self.close().await;
         flushed?;
         self.flush().await
@@ -189,6 +230,70 @@ impl Node {
         self.until(steps::keys(self, group, within.into())).await
     }
 
+    /// Like `in_turn`, for a step of `unstored`. It stores the epochs that the step asks for.
+    async fn publish_with<T>(
+        &self,
+        mut step: impl FnMut() -> Option<Result<T, NodeError>>,
+    ) -> Result<T, NodeError> {
+        tokio::task::consume_budget().await;
+        if self.publishing_queue().is_clear()
+            && let Some(done) = step()
+            && missing_epoch(&done).is_none()
+        {
+            return done;
+        }
+        // The box keeps the future of the usual call small.
+        Box::pin(self.keep_publishing(step)).await
+    }
+
+    async fn keep_publishing<T>(
+        &self,
+        mut step: impl FnMut() -> Option<Result<T, NodeError>>,
+    ) -> Result<T, NodeError> {
+        loop {
+            let mut turn = Turn::take(self).await;
+            let changed = loop {
+                // This future sees every change after its creation.
+                let changed = self.engine().changed.notified();
+                let Some(done) = step() else { break changed };
+                match missing_epoch(&done) {
+                    Some(epoch) if turn.store(epoch).await? => {}
+                    _ => return done,
+                }
+            };
+            drop(turn);
+            timeout(TICK, changed).await.ok();
+        }
+    }
+
+    /// Like `until`, for the [`attempts`] of a step that drains. Those read and commit an outbox, so
+    /// each then runs on a blocking thread.
+    async fn until_drained<T: Send + 'static>(
+        &self,
+        attempts: impl Future<Output = T> + Send + 'static,
+    ) -> T {
+        let mut attempts = Box::pin(attempts);
+        loop {
+            let changed = self.engine().changed.notified();
+            let attempt = move || {
+                let mut context = task::Context::from_waker(Waker::noop());
+                match attempts.as_mut().poll(&mut context) {
+                    Poll::Ready(done) => ControlFlow::Break(done),
+                    Poll::Pending => ControlFlow::Continue(attempts),
+                }
+            };
+            let attempted = match self.context().has_outbox() {
+                true => blocking::run(&self.engine().runtime, attempt).await,
+                false => attempt(),
+            };
+            attempts = match attempted {
+                ControlFlow::Break(done) => return done,
+                ControlFlow::Continue(attempts) => attempts,
+            };
+            timeout(TICK, changed).await.ok();
+        }
+    }
+
     /// Like `until`, for a step that a loop may repeat. Other tasks get a turn first.
     pub(crate) async fn in_turn<T>(&self, mut step: impl FnMut() -> Option<T>) -> T {
         tokio::task::consume_budget().await;
@@ -209,6 +314,20 @@ impl Node {
             }
             timeout(TICK, changed).await.ok();
         }
+    }
+}
+
+/// Attempts a step once in each poll. Unlike a step, an async block around this can own its node,
+/// and so move to another thread.
+fn attempts<T>(mut step: impl FnMut() -> Option<T>) -> impl Future<Output = T> {
+    poll_fn(move |_| step().map_or(Poll::Pending, Poll::Ready))
+}
+
+/// The epoch that a step of `unstored` asks for.
+fn missing_epoch<T>(result: &Result<T, NodeError>) -> Option<u64> {
+    match result {
+        Err(NodeError::Refused(Refusal::EpochNotKept { epoch })) => Some(*epoch),
+        _ => None,
     }
 }
 

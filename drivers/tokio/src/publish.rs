@@ -2,7 +2,7 @@
 //!
 //! These are the lower-level calls, which return the core's refusals and outcomes as they are.
 //! `try_publish` offers a publication once, and returns a `Pending` for its outcome. `publish`
-//! retries while room or keys are missing. Callers that wait for room line up at `publish_queue`,
+//! retries while room or keys are missing. Callers that wait for room line up at `room_queue`,
 //! so that only the first of them retries when room appears.
 
 use std::fmt;
@@ -17,8 +17,9 @@ use tidings_common::requests::{self, publish_timeout};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use crate::Node;
+use crate::epochs::Turn;
 use crate::node::NodeHost;
+use crate::{EpochFile, Node};
 
 /// How long [`Node::publish`] waits for room before it refuses the publication.
 pub const PUBLISH_TIMEOUT: Duration = tidings_common::timeouts::PUBLISH;
@@ -51,22 +52,22 @@ impl Node {
     /// # Ok(()) }
     /// ```
     pub async fn publish(&self, request: Publish) -> Result<Outcome, Refused<Publish>> {
-        let mut refused = match self.try_publish(request) {
+        let mut refused = match self.try_publish_in_turn(request).await {
             Ok(pending) => return Ok(pending.await),
             Err(refused) => refused,
         };
         let deadline = Instant::now() + publish_timeout(self);
-        let mut publish_queue = None;
+        let mut room_queue = None;
         loop {
             let waited = match refused.reason {
-                Refusal::WouldBlock if publish_queue.is_none() => {
-                    let taken = timeout_at(deadline, self.publish_queue().lock()).await;
-                    taken.map(|taken| publish_queue = Some(taken))
+                Refusal::WouldBlock if room_queue.is_none() => {
+                    let taken = timeout_at(deadline, self.room_queue().lock()).await;
+                    taken.map(|taken| room_queue = Some(taken))
                 }
                 Refusal::WouldBlock => timeout_at(deadline, self.ready_to_publish()).await,
                 Refusal::GroupPending { group } => {
                     // Let other publications pass while this one waits for keys.
-                    publish_queue = None;
+                    room_queue = None;
                     timeout_at(deadline, self.keys_answered(group)).await
                 }
                 _ => return Err(refused),
@@ -74,9 +75,9 @@ impl Node {
             if waited.is_err() {
                 return Err(refused);
             }
-            match self.try_publish(refused.request) {
+            match self.try_publish_in_turn(refused.request).await {
                 Ok(pending) => {
-                    drop(publish_queue);
+                    drop(room_queue);
                     return Ok(pending.await);
                 }
                 Err(again) => refused = again,
@@ -85,7 +86,7 @@ impl Node {
     }
 
     /// Publishes without waiting for the outcome. The first publication on a topic may block to
-    /// write the epoch file.
+    /// write the epoch file, whereas the async calls write it on another thread.
     ///
     /// # Errors
     /// Returns the publication with the reason for its refusal. No sequence number was used. After
@@ -107,6 +108,37 @@ impl Node {
     /// # Ok(()) }
     /// ```
     pub fn try_publish(&self, request: Publish) -> Result<Pending, Refused<Publish>> {
+        self.offer(self.epochs(), request)
+    }
+
+    /// Like `try_publish`, but awaits the epoch file instead of blocking. Cancel safe.
+    pub(crate) async fn try_publish_in_turn(
+        &self,
+        mut request: Publish,
+    ) -> Result<Pending, Refused<Publish>> {
+        let mut turn = Turn::take(self).await;
+        loop {
+            let refused = match self.offer(None, request) {
+                Ok(pending) => return Ok(pending),
+                Err(refused) => refused,
+            };
+            let Refusal::EpochNotKept { epoch } = refused.reason else {
+                return Err(refused);
+            };
+            // A failure of the file is in the log.
+            if !Box::pin(turn.store(epoch)).await.unwrap_or(false) {
+                return Err(refused);
+            }
+            request = refused.request;
+        }
+    }
+
+    /// Offers a publication to the client once. With `epochs`, it blocks to store a new epoch there.
+    pub(crate) fn offer(
+        &self,
+        epochs: Option<&EpochFile>,
+        request: Publish,
+    ) -> Result<Pending, Refused<Publish>> {
         let (settle, outcome) = oneshot::channel();
         let mut settle = Some(settle);
         let publish = |request: Publish, kept: Option<u64>| {
@@ -129,7 +161,7 @@ impl Node {
                 }
             })
         };
-        let ticket = requests::publish_with_epochs(self, self.epochs(), request, publish)?;
+        let ticket = requests::publish_with_epochs(self, epochs, request, publish)?;
         Ok(Pending {
             node: self.clone(),
             ticket,

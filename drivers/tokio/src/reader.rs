@@ -41,11 +41,22 @@ impl AsyncNode for Node {
     type Reader = Reader;
 
     async fn start_reader(read: Read<Self>) -> Result<Reader, NodeError> {
-        let mut starting = read.subscribe()?;
-        let (node, file) = (starting.node.clone(), starting.file.take());
-        let mut reader = Reader::from(starting);
-        node.until(reader.reading.accepted(&node, file)).await?;
-        Ok(reader)
+        let disk = read.node_if_blocking().map(Self::positions_queue).cloned();
+        let subscribe = move || {
+            read.subscribe().map(|mut starting| {
+                let file = starting.file.take();
+                (Reader::from(starting), file)
+            })
+        };
+        let (mut reader, file) = match &disk {
+            Some(disk) => disk.run(subscribe).await?,
+            None => subscribe()?,
+        };
+        let node = reader.subscription.node.clone();
+        node.until(reader.reading.accepted(&node, None)).await?;
+        let Some(disk) = disk else { return Ok(reader) };
+        disk.run(move || reader.reading.save_in(file).map(|()| reader))
+            .await
     }
 }
 
@@ -53,8 +64,9 @@ impl AsyncNode for Node {
 ///
 /// A reader waits out an absent station, a late distributor and a failed membership lookup.
 ///
-/// Its waits are cancel safe. Starting it, dropping it and returning a loss block briefly to save
-/// the position file.
+/// Its waits are cancel safe. With a position file, it blocks for a save when it returns a loss and
+/// when it is dropped, because the program may exit next. To avoid the latter, drop it in
+/// `spawn_blocking`.
 #[derive(Debug)]
 pub struct Reader {
     reading: Reading,

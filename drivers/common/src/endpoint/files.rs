@@ -59,22 +59,22 @@ impl Files {
     /// The file cannot be written. The node has been told, so the driver may log this and go on.
     pub fn store(&mut self, node: &mut Endpoint, mut request: Store) -> Result<(), NodeError> {
         let result = match (&mut request, &self.epochs) {
-            (Store::Epoch(block), Some(file)) => reserve(file, node, block).map_err(FileError::new),
+            (Store::Epoch(block), Some(file)) => reserve(file, node, block),
             (Store::Position(reader, position), _)
                 if let Some(file) = self.positions.get_mut(reader) =>
             {
-                file.save(position).map_err(file_error)
+                file.save(position).map_err(|error| file_error(error).into())
             }
             _ => Err(FileError::new(
                 "there is no file for this request. start the reader with Files::resume, or store its position yourself",
-            )),
+            ).into()),
         };
         match result {
             Ok(()) => node.stored(request),
             Err(_) => node.store_failed(request),
         }
         self.release_ended(node);
-        Ok(result?)
+        result
     }
 
     fn release_ended(&mut self, node: &Endpoint) {
@@ -83,13 +83,19 @@ impl Files {
     }
 }
 
-fn reserve(file: &EpochFile, node: &mut Endpoint, block: &mut Reservation) -> Result<(), String> {
+fn reserve(
+    file: &EpochFile,
+    node: &mut Endpoint,
+    block: &mut Reservation,
+) -> Result<(), NodeError> {
     file.claim_with(|kept| node.client_mut().skip_epochs(kept))?;
     let updated = file.update(|stored| {
         block.raise_above(stored);
         block.bound()
     });
-    updated.map(drop).map_err(|error| file.describe(error))
+    updated
+        .map(drop)
+        .map_err(|error| file.describe(error).into())
 }
 
 fn file_error(error: CheckpointFileError) -> FileError {

@@ -78,6 +78,25 @@ impl From<StateFileError> for EpochFileError {
     }
 }
 
+/// An epoch file cannot be used. The message names the file and the next step.
+#[derive(Debug)]
+pub struct EpochFailure {
+    pub(crate) message: String,
+}
+
+impl fmt::Display for EpochFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+#[cfg(feature = "files")]
+impl From<EpochFailure> for crate::NodeError {
+    fn from(failure: EpochFailure) -> Self {
+        Self::File(crate::files::FileError::new(failure.message))
+    }
+}
+
 /// Stores the epochs of one key, so that they increase across restarts even if the clock is set
 /// back. Several processes may share the file. Its folder must be writable.
 #[derive(Debug)]
@@ -96,7 +115,7 @@ pub struct EpochFile {
 pub(crate) struct LateClaim {
     pub(crate) key: PathBuf,
     /// Checks the epoch file of a key, given both paths.
-    pub(crate) prepare: fn(&Path, &Path) -> Result<(), String>,
+    pub(crate) prepare: fn(&Path, &Path) -> Result<(), EpochFailure>,
     pub(crate) is_done: AtomicBool,
 }
 
@@ -221,13 +240,13 @@ impl EpochFile {
 
     /// Claims the file for a running node, unless that has been done.
     #[inline]
-    pub(crate) fn claim_late(&self, node: &impl NodeHandle) -> Result<(), String> {
+    pub(crate) fn claim_late(&self, node: &impl NodeHandle) -> Result<(), EpochFailure> {
         self.claim_with(|kept| node.with_client(|client, _| client.skip_epochs(kept)))
     }
 
     /// Like [`claim_late`](Self::claim_late). `skip` must pass the stored epoch to the client.
     #[inline]
-    pub(crate) fn claim_with(&self, skip: impl FnOnce(u64)) -> Result<(), String> {
+    pub(crate) fn claim_with(&self, skip: impl FnOnce(u64)) -> Result<(), EpochFailure> {
         let is_due = |late: &&LateClaim| !late.is_done.load(Ordering::Acquire);
         let Some(late) = self.late.as_ref().filter(is_due) else {
             return Ok(());
@@ -242,8 +261,19 @@ impl EpochFile {
         Ok(())
     }
 
-    pub(crate) fn describe(&self, error: EpochFileError) -> String {
-        format!("cannot use {}: {error}", self.path.display())
+    /// Claims the file if necessary, and reserves a new block for a client that has refused `epoch`.
+    /// Returns the bound for `Client::epochs_kept`. `skip` is as for `claim_with`.
+    pub(crate) fn reserve(&self, epoch: u64, skip: impl FnOnce(u64)) -> Result<u64, EpochFailure> {
+        self.claim_with(skip)?;
+        // A claim makes the client skip the stored epochs, which may include `epoch`.
+        let needed = epoch.max(self.kept() + 1);
+        self.keep(needed).map_err(|error| self.describe(error))
+    }
+
+    pub(crate) fn describe(&self, error: EpochFileError) -> EpochFailure {
+        EpochFailure {
+            message: format!("cannot use {}: {error}", self.path.display()),
+        }
     }
 
     /// Reads and replaces the stored epoch under the file's lock. Returns the new value.

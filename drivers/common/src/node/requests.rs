@@ -17,6 +17,7 @@ use tidings::{
     SubscriptionId, Ticket,
 };
 
+pub use crate::files::epoch::EpochFailure;
 use crate::{ClientRef, EpochFile, Hosted, IncomingCall, NodeError, WaitError, timeouts};
 
 /// The number of items that a subscriber reads between retries of paused links. A link that has
@@ -167,12 +168,32 @@ pub fn publish_with_epochs<T>(
     request: Publish,
     attempt: impl FnMut(Publish, Option<u64>) -> Result<T, Refused<Publish>>,
 ) -> Result<T, Refused<Publish>> {
-    if let Some(Err(error)) = epochs.map(|epochs| epochs.claim_late(node)) {
-        tracing::error!(target: "tidings", "publication refused: {error}");
+    if let Some(Err(failure)) = epochs.map(|epochs| epochs.claim_late(node)) {
+        log_refusal(&failure);
         let reason = Refusal::EpochNotKept { epoch: 0 };
         return Err(Refused { reason, request });
     }
     EpochFile::publish(epochs, request, attempt)
+}
+
+/// Stores a block of epochs after the client has refused `epoch`, and lets the client use it. This
+/// blocks for the disk, so a driver that must not block calls it on another thread.
+///
+/// # Errors
+/// The file cannot be used. That is also logged.
+pub fn reserve_epochs(
+    node: &impl NodeHandle,
+    file: &EpochFile,
+    epoch: u64,
+) -> Result<(), EpochFailure> {
+    let skip = |kept| node.with_client(|client, _| client.skip_epochs(kept));
+    let upto = file.reserve(epoch, skip).inspect_err(log_refusal)?;
+    node.with_client(|client, _| client.epochs_kept(upto));
+    Ok(())
+}
+
+fn log_refusal(failure: &EpochFailure) {
+    tracing::error!(target: "tidings", "publication refused: {failure}");
 }
 
 /// Publishes with fresh entropy, after the epochs up to `kept` have been stored.

@@ -26,6 +26,7 @@ mod read;
 mod reading;
 mod sending;
 pub(crate) mod target;
+pub mod unstored;
 mod viewing;
 mod wait;
 
@@ -46,9 +47,10 @@ pub(crate) use self::outbox::Outbox;
 pub use self::read::{AsyncNode, BlockingNode, Read, Since, Starting};
 pub use self::reading::Reading;
 pub use self::sending::{
-    clearing, clearing_in, enqueue, flush, keys, outcome, publication, store, submit, uses_outbox,
+    clearing, clearing_in, enqueue, flush, keys, outcome, publication, store, submit, synced,
+    uses_outbox,
 };
-pub use self::target::{Target, connect, first_link};
+pub use self::target::{Target, connect, first_link, ready};
 pub use self::viewing::Viewing;
 pub use self::wait::{DrainLimit, LASTING, log_unanswered, unreachable};
 use crate::files::{FileError, GrantSource};
@@ -128,6 +130,10 @@ impl Context {
         let realm = RealmId::of_topic(name).ok_or(NodeError::NoRealm)?;
         self.first_realm.get_or_init(|| (name.to_owned(), realm));
         Ok(realm)
+    }
+
+    pub fn has_outbox(&self) -> bool {
+        self.outbox.is_some()
     }
 
     /// Logs the failed submissions that no flush has returned. Call it after the client has closed.

@@ -196,7 +196,7 @@ impl Destination<Delivery> for Network {
             other => unavailable(format!("the publication's outcome is {other:?}")),
         };
         let request = Publish::raw(self.realm, &self.topic, fact.payload().to_vec());
-        match self.node.try_publish(request) {
+        match self.node.try_publish_in_turn(request).await {
             Ok(pending) => Answer::Later(Box::pin(async move { convert(pending.await) })),
             Err(refused) => Answer::Now(match self.node.publish(refused.request).await {
                 Ok(outcome) => convert(outcome),

@@ -21,6 +21,8 @@ mod hub_holding;
 mod open;
 mod planted_bugs;
 mod publishing;
+#[cfg(feature = "files")]
+mod slow_disk;
 mod sockets;
 mod tls;
 #[cfg(feature = "websocket")]

@@ -10,7 +10,7 @@ use tidings::crypto::{SecretKey, Signer};
 use tidings::{Batches, Client, Group, NodeId, RealmId};
 
 use super::{NodeConfig, check_tally};
-use crate::files::epoch::LateClaim;
+use crate::files::epoch::{EpochFailure, LateClaim};
 use crate::files::grants::GrantSource;
 use crate::files::group_keys::load_group_keys;
 use crate::files::key::{epoch_file, load_key, prepare_epochs};
@@ -198,7 +198,11 @@ impl NodeConfig {
         } else {
             settings.late_claim = Some(LateClaim {
                 key: key.to_owned(),
-                prepare: |key, file| prepare_epochs(key, file).map_err(|error| error.to_string()),
+                prepare: |key, file| {
+                    prepare_epochs(key, file).map_err(|error| EpochFailure {
+                        message: error.to_string(),
+                    })
+                },
                 is_done: false.into(),
             });
         }

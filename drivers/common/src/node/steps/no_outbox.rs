@@ -11,7 +11,7 @@ use tidings::{NodeId, Publish};
 use super::wait::{Chosen, DrainLimit};
 use super::{Driver, Log};
 use crate::files::FileError;
-use crate::{ClientRef, NodeError};
+use crate::{ClientRef, EpochFile, NodeError};
 
 #[derive(Debug)]
 pub(crate) enum Outbox {}
@@ -34,7 +34,11 @@ impl Outbox {
         match *self {}
     }
 
-    pub(super) fn append(&self, _: &impl Driver, _: Publish) -> Step {
+    pub(super) fn take_preparation(&self) -> Option<Box<dyn FnOnce() + Send>> {
+        match *self {}
+    }
+
+    pub(super) fn append(&self, _: &impl Driver, _: Option<&EpochFile>, _: Publish) -> Step {
         match *self {}
     }
 

@@ -20,7 +20,7 @@ mod worker;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use tidings::{NodeId, Publish, Refusal, outbox};
@@ -35,7 +35,7 @@ use super::{Log, Subject};
 use crate::files::FileError;
 use crate::store::outbox_store::{Appended, Cause, Entry, Folder, OutboxStore};
 pub use crate::store::outbox_store::{Status, TopicStatus};
-use crate::{ClientRef, NodeError};
+use crate::{ClientRef, EpochFile, NodeError};
 
 /// How long a fact waits for the write lock. Only a stopped process holds it for that long.
 const LOCK_PATIENCE: Duration = Duration::from_secs(30);
@@ -51,6 +51,8 @@ pub(crate) struct Outbox {
     /// A warning about facts that were missing when the outbox was opened. It is logged at the
     /// start.
     loss: Option<String>,
+    /// Whether `take_preparation` has been called.
+    is_prepared: AtomicBool,
 }
 
 /// The result of one attempt to store a fact.
@@ -73,6 +75,7 @@ impl Outbox {
             limit,
             reported: totals.set_aside.into(),
             loss,
+            is_prepared: false.into(),
         };
         if let Some(every) = tally {
             let (files, every) = (&outbox.shared.files, every.as_millis() as u64);
@@ -93,14 +96,27 @@ impl Outbox {
         }
     }
 
-    /// The step that stores a fact, so that it survives this process.
+    /// Returns the work that opens the callers' connection and writes the spare file, once.
+    pub(super) fn take_preparation(&self) -> Option<Box<dyn FnOnce() + Send>> {
+        if self.is_prepared.swap(true, Ordering::Relaxed) {
+            return None;
+        }
+        let (files, limit) = (Arc::clone(&self.shared.files), self.limit);
+        // After a failure, the next append tries again and returns the error.
+        Some(Box::new(move || {
+            files.with_caller(|store| store.prepare_append(limit));
+        }))
+    }
+
+    /// The step that stores a fact, so that it survives this process. A new epoch goes to `epochs`.
     pub(super) fn append(
         &self,
         node: &impl Host,
+        epochs: Option<&EpochFile>,
         request: Publish,
     ) -> impl FnMut() -> Option<Result<(), NodeError>> {
         let (request, mut wait) = (request.covering_group(), Wait::default());
-        move || match self.try_append(node, &request) {
+        move || match self.try_append(node, epochs, &request) {
             Ok(Attempt::Locked) if wait.elapsed() < LOCK_PATIENCE => None,
             Ok(Attempt::Locked) => Some(Err(self.error(&Cause::InUse))),
             Ok(Attempt::Stored) => Some(Ok(())),
@@ -108,7 +124,12 @@ impl Outbox {
         }
     }
 
-    fn try_append(&self, node: &impl Host, request: &Publish) -> Result<Attempt, NodeError> {
+    fn try_append(
+        &self,
+        node: &impl Host,
+        epochs: Option<&EpochFile>,
+        request: &Publish,
+    ) -> Result<Attempt, NodeError> {
         let admitted = node.access(|client, now| Ok((outbox::admit(client, request)?, now)));
         let (fact, now) = admitted.map_err(NodeError::Refused)?;
         if fact.group_len > 0 {
@@ -139,7 +160,7 @@ impl Outbox {
                 None => return Err(NodeError::Refused(Refusal::Closed)),
                 Some(Ok(Appended::Stored)) => return Ok(Attempt::Stored),
                 Some(Ok(Appended::NeedsEpoch(after))) => {
-                    entry.epoch = Some(node.new_epoch(request, after)?);
+                    entry.epoch = Some(node.new_epoch(epochs, request, after)?);
                 }
                 Some(Ok(Appended::Full(why))) => {
                     let folder = self.shared.files.folder().path().display();

@@ -173,7 +173,13 @@ impl<N: Driver> Read<N> {
         self
     }
 
-    /// Subscribes without waiting.
+    /// Returns the node if the reader has a position file, for which `subscribe` blocks.
+    #[doc(hidden)]
+    pub fn node_if_blocking(&self) -> Option<&N> {
+        self.file.as_ref().map(|_| &self.node)
+    }
+
+    /// Subscribes without waiting for a station.
     ///
     /// # Errors
     /// The request or the position file cannot be used.
@@ -272,7 +278,13 @@ impl Reading {
         }
     }
 
-    fn save_in(&mut self, file: Option<CheckpointFile>) -> Result<(), NodeError> {
+    /// Saves the first position in `file`, which blocks, and starts the thread for later ones. A
+    /// driver that must not block passes no file to `accepted`, and then calls this on another
+    /// thread.
+    ///
+    /// # Errors
+    /// The file cannot be written, or the thread cannot start.
+    pub fn save_in(&mut self, file: Option<CheckpointFile>) -> Result<(), NodeError> {
         let start = |file| PositionSaver::start(file, self.client.clone(), self.rules, self.log);
         self.saver = file.map(start).transpose()?;
         Ok(())

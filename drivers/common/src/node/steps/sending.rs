@@ -11,6 +11,9 @@
 //! Each of these two waits has a limit, and ends in an error that names the cause. A refusal that
 //! waiting cannot mend is an error at once. `outcome` and `flush` need no limit, because the client
 //! settles each publication by its deadline.
+//!
+//! A step stores an epoch when the client needs one, which blocks. The steps in `unstored` leave
+//! that to a driver that has another thread for it.
 
 use std::task::Poll;
 use std::time::Duration;
@@ -25,7 +28,7 @@ use super::wait::{self, Wait};
 use super::{Context, Driver, Outbox, Subject};
 use crate::files::FileError;
 use crate::formats::times;
-use crate::{NodeError, requests};
+use crate::{EpochFile, NodeError, requests};
 
 /// A publication in the realm of its topic.
 ///
@@ -60,7 +63,9 @@ pub fn enqueue<N: Driver>(
     node: &N,
     request: Publish,
 ) -> impl FnMut() -> Option<Result<N::Pending, NodeError>> {
-    offer(node, request, |request| node.try_publish(request))
+    offer(node, node.epochs(), request, |request| {
+        node.try_publish(request)
+    })
 }
 
 /// The step that waits for the outcome of `send`. It takes the outcome, if there is one yet.
@@ -107,7 +112,7 @@ pub fn store(
 }
 
 /// The step that waits until the facts in the outbox would survive a power cut.
-fn synced(node: &impl Driver) -> impl FnMut() -> Option<Result<(), NodeError>> {
+pub fn synced(node: &impl Driver) -> impl FnMut() -> Option<Result<(), NodeError>> {
     let mut sync = node.context().outbox.as_ref().map(Outbox::sync);
     move || sync.as_mut().map_or(Some(Ok(())), |sync| sync())
 }
@@ -118,9 +123,17 @@ pub fn submit(
     node: &impl Driver,
     request: Publish,
 ) -> impl FnMut() -> Option<Result<(), NodeError>> {
+    submit_with(node, node.epochs(), request)
+}
+
+pub(super) fn submit_with(
+    node: &impl Driver,
+    epochs: Option<&EpochFile>,
+    request: Publish,
+) -> impl FnMut() -> Option<Result<(), NodeError>> {
     let mut step = match outbox_for(node, &request) {
-        Some(outbox) => Destination::Outbox(outbox.append(node, request)),
-        None => Destination::Client(submit_to_client(node, request)),
+        Some(outbox) => Destination::Outbox(outbox.append(node, epochs, request)),
+        None => Destination::Client(submit_to_client(node, epochs, request)),
     };
     move || match &mut step {
         Destination::Outbox(append) => append(),
@@ -136,18 +149,18 @@ enum Destination<O, C> {
 
 fn submit_to_client(
     node: &impl Driver,
+    epochs: Option<&EpochFile>,
     request: Publish,
 ) -> impl FnMut() -> Option<Result<(), NodeError>> {
-    let mut step = offer(node, request.submitted(), |request| {
+    let mut step = offer(node, epochs, request.submitted(), move |request| {
         let mut failed = None;
-        let result =
-            requests::publish_with_epochs(node, node.epochs(), request, |request, kept| {
-                node.poll_client(|client, now| {
-                    let result = requests::publish(client, now, request, kept);
-                    failed = client.submissions().1.zip(Some(now.mono));
-                    result.map(drop)
-                })
-            });
+        let result = requests::publish_with_epochs(node, epochs, request, |request, kept| {
+            node.poll_client(|client, now| {
+                let result = requests::publish(client, now, request, kept);
+                failed = client.submissions().1.zip(Some(now.mono));
+                result.map(drop)
+            })
+        });
         // A program that submits without end may not flush for a long time.
         if let Some((failed, now)) = failed {
             node.context()
@@ -172,8 +185,9 @@ fn submit_to_client(
 }
 
 /// The step that repeats `attempt` while the client refuses the request for a temporary reason.
-fn offer<T>(
+pub(super) fn offer<T>(
     node: &impl Driver,
+    epochs: Option<&EpochFile>,
     request: Publish,
     attempt: impl Fn(Publish) -> Result<T, Refused<Publish>>,
 ) -> impl FnMut() -> Option<Result<T, NodeError>> {
@@ -190,7 +204,7 @@ fn offer<T>(
             Some(Lack::Keys(group, failed)) => {
                 for_keys.check(node, group, failed, wait::patience(node))
             }
-            Some(Lack::Epoch(_)) => Some(epoch_error(node, reason)),
+            Some(Lack::Epoch(_)) => Some(epoch_error(node, epochs, reason)),
             Some(Lack::Room(limit)) if !node.is_closed() => {
                 let is_over = for_room.is_over(limit, || wait::log_stations(node, limit));
                 is_over.then(|| wait::unreachable(node).unwrap_or(NodeError::Refused(reason)))
@@ -202,14 +216,16 @@ fn offer<T>(
 }
 
 /// Finds out why the epoch file cannot be used.
-pub(super) fn epoch_error(node: &impl Driver, refusal: Refusal) -> NodeError {
-    let cause = node.epochs().and_then(|epochs| {
+pub(super) fn epoch_error(
+    node: &impl Driver,
+    epochs: Option<&EpochFile>,
+    refusal: Refusal,
+) -> NodeError {
+    let cause = epochs.and_then(|epochs| {
         let unwritable = || epochs.check().map_err(|error| epochs.describe(error));
         epochs.claim_late(node).and_then(|()| unwritable()).err()
     });
-    cause.map_or(NodeError::Refused(refusal), |cause| {
-        FileError::new(cause).into()
-    })
+    cause.map_or(NodeError::Refused(refusal), NodeError::from)
 }
 
 /// The step that waits for the first keys of a group, which also bring its seal policy.

@@ -181,11 +181,16 @@ pub fn connect(
     node: &impl Driver,
 ) -> Result<impl FnMut() -> Option<Result<(), NodeError>>, NodeError> {
     join_granted_group(node)?;
+    Ok(ready(node))
+}
+
+/// The step of [`connect`], for a driver that has called `join_granted_group` on another thread.
+pub fn ready(node: &impl Driver) -> impl FnMut() -> Option<Result<(), NodeError>> {
     if node.context().outbox.is_some() {
         node.lock_client(tidings::internal::expect_waiting_calls);
     }
     let mut first_link = node.context().outbox.is_none().then(|| first_link(node));
-    Ok(move || first_link.as_mut().map_or(Some(Ok(())), |step| step()))
+    move || first_link.as_mut().map_or(Some(Ok(())), |step| step())
 }
 
 /// The step of [`connect`], for a driver that has no threads and joins its group itself.

@@ -71,6 +71,12 @@ impl OutboxStore {
         self.write(|rows| number::append(rows, header::totals(rows)?, entry))
     }
 
+    /// Writes the spare file if it is missing, so that the next append need not wait for its sync.
+    pub(crate) fn prepare_append(&mut self, limit: u64) -> Result<(), Cause> {
+        self.end_burst()?;
+        self.measure(limit).map(drop)
+    }
+
     fn append_to_burst(&mut self, entry: &Entry<'_>) -> Result<Appended, Cause> {
         // The journal must not be overwritten before its facts are committed.
         while !self.is_bursting() {

@@ -8,7 +8,7 @@ use tidings::{Client, Now, Publish, Refused, outbox};
 
 use crate::node::steps::sending::epoch_error;
 use crate::node::steps::{Context, Driver, wait};
-use crate::{ClientRef, NodeError, requests};
+use crate::{ClientRef, EpochFile, NodeError, requests};
 
 /// Access to the client and the time, which is all that the outbox's worker needs.
 pub(in crate::node::steps) trait Access {
@@ -25,7 +25,12 @@ pub(in crate::node::steps) trait Host: Access {
     fn unreachable(&self) -> Option<NodeError>;
 
     /// Takes an epoch from the client, as a publication on a new topic does.
-    fn new_epoch(&self, request: &Publish, after: u64) -> Result<u64, NodeError>;
+    fn new_epoch(
+        &self,
+        epochs: Option<&EpochFile>,
+        request: &Publish,
+        after: u64,
+    ) -> Result<u64, NodeError>;
 }
 
 impl Access for ClientRef {
@@ -54,14 +59,19 @@ impl<N: Driver> Host for N {
         wait::unreachable(self)
     }
 
-    fn new_epoch(&self, request: &Publish, after: u64) -> Result<u64, NodeError> {
+    fn new_epoch(
+        &self,
+        epochs: Option<&EpochFile>,
+        request: &Publish,
+        after: u64,
+    ) -> Result<u64, NodeError> {
         let attempt = |request, kept: Option<u64>| {
             self.poll_client(|client, now| {
                 kept.into_iter().for_each(|upto| client.epochs_kept(upto));
                 outbox::new_epoch(client, now, after).map_err(|reason| Refused { reason, request })
             })
         };
-        let epoch = requests::publish_with_epochs(self, self.epochs(), request.clone(), attempt);
-        epoch.map_err(|refused| epoch_error(self, refused.reason))
+        let epoch = requests::publish_with_epochs(self, epochs, request.clone(), attempt);
+        epoch.map_err(|refused| epoch_error(self, epochs, refused.reason))
     }
 }

@@ -63,7 +63,7 @@ impl Outbox {
         let store = context.outbox.take().ok_or_else(none)?;
         store.log_loss(context.log);
         tidings::internal::expect_waiting_calls(node.client_mut());
-        let lent = Lent::new(&mut node, now, &context, None);
+        let lent = Lent::new(&mut node, now, &context);
         let outbox = Self {
             worker: Some(Worker::new(&store.shared, &lent, context.log)),
             store,
@@ -105,8 +105,8 @@ impl Outbox {
         if !outbox::takes(&request) {
             return Ok(node.submit_with(now, request).map(drop)?);
         }
-        let lent = Lent::new(node, now, &self.context, self.epochs.as_deref());
-        let mut append = self.store.append(&lent, request);
+        let lent = Lent::new(node, now, &self.context);
+        let mut append = self.store.append(&lent, self.epochs.as_deref(), request);
         loop {
             // Each attempt blocks for the lock of another process, and the step limits their time.
             if let Some(result) = append() {
@@ -182,7 +182,7 @@ impl Outbox {
 
     fn turn(&mut self, node: &mut Endpoint, now: Now) {
         self.store.shared.is_woken.store(false, Ordering::Relaxed);
-        let lent = Lent::new(node, now, &self.context, None);
+        let lent = Lent::new(node, now, &self.context);
         if let Some(drain) = &mut self.drain
             && let Some(drained) = self.store.poll_drain(&lent, drain)
         {
@@ -226,21 +226,14 @@ struct Lent<'a> {
     node: RefCell<&'a mut Endpoint>,
     now: Now,
     context: &'a Context,
-    epochs: Option<&'a EpochFile>,
 }
 
 impl<'a> Lent<'a> {
-    fn new(
-        node: &'a mut Endpoint,
-        now: Now,
-        context: &'a Context,
-        epochs: Option<&'a EpochFile>,
-    ) -> Self {
+    fn new(node: &'a mut Endpoint, now: Now, context: &'a Context) -> Self {
         Self {
             node: RefCell::new(node),
             now,
             context,
-            epochs,
         }
     }
 }
@@ -266,14 +259,17 @@ impl Host for Lent<'_> {
         (links_up(node.client()) == 0).then(explain)
     }
 
-    fn new_epoch(&self, _: &Publish, after: u64) -> Result<u64, NodeError> {
+    fn new_epoch(
+        &self,
+        epochs: Option<&EpochFile>,
+        _: &Publish,
+        after: u64,
+    ) -> Result<u64, NodeError> {
         self.access(|client, now| {
             let mut taken = outbox::new_epoch(client, now, after);
-            if let (Err(Refusal::EpochNotKept { epoch }), Some(file)) = (taken, self.epochs) {
-                file.claim_with(|kept| client.skip_epochs(kept))
-                    .map_err(FileError::new)?;
-                let kept = file.keep(epoch.max(file.kept() + 1));
-                client.epochs_kept(kept.map_err(|error| FileError::new(file.describe(error)))?);
+            if let (Err(Refusal::EpochNotKept { epoch }), Some(file)) = (taken, epochs) {
+                let upto = file.reserve(epoch, |kept| client.skip_epochs(kept))?;
+                client.epochs_kept(upto);
                 taken = outbox::new_epoch(client, now, after);
             }
             taken.map_err(NodeError::Refused)
