@@ -48,6 +48,18 @@ pub enum StartError {
     IncompleteRuntime,
 }
 
+impl StartError {
+    /// The kind of the I/O error that has caused this one, if there is such a cause.
+    pub fn io_kind(&self) -> Option<io::ErrorKind> {
+        match self {
+            Self::Bind { kind, .. } | Self::Io { kind } => Some(*kind),
+            Self::EpochFile(error) => error.io_kind(),
+            Self::PortInUse { .. } => Some(io::ErrorKind::AddrInUse),
+            _ => None,
+        }
+    }
+}
+
 impl fmt::Display for StartError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -69,6 +69,11 @@ impl Service {
         Some(self.0.incoming(request?))
     }
 
+    /// Iterates over the requests, until the node has closed.
+    pub fn requests(&self) -> impl Iterator<Item = IncomingCall> {
+        std::iter::from_fn(|| self.next(Duration::MAX))
+    }
+
     /// Whether any station passes calls to this service now.
     ///
     /// # Errors

@@ -95,6 +95,11 @@ impl Latest {
         change.ok_or(NodeError::TimedOut)
     }
 
+    /// Iterates over the results of [`changed`](Self::changed), until the node has closed.
+    pub fn changes(&self) -> impl Iterator<Item = Result<Change, NodeError>> {
+        std::iter::from_fn(|| self.changed().transpose())
+    }
+
     /// Limits the wait for each change. By default, there is no limit.
     pub fn set_timeout(&mut self, timeout: Duration) {
         self.timeout = timeout;

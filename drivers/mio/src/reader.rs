@@ -128,6 +128,20 @@ impl Reader {
         }
     }
 
+    /// Iterates over the results of [`next_fact`](Self::next_fact). The iterator continues after
+    /// each error that is not final.
+    pub fn facts(&mut self) -> impl Iterator<Item = Result<Delivery, NodeError>> {
+        let mut has_ended = false;
+        std::iter::from_fn(move || {
+            if has_ended {
+                return None;
+            }
+            let next = self.next_fact().transpose();
+            has_ended = matches!(next, Some(Err(NodeError::Wait(_))));
+            next
+        })
+    }
+
     /// Limits the wait for each item. By default, there is no limit.
     pub fn set_timeout(&mut self, timeout: Duration) {
         self.timeout = timeout;

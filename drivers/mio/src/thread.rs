@@ -8,8 +8,8 @@
 //!
 //! The thread ends when the driver has closed, when polling fails, or in a panic. In each case
 //! `End` drops the sockets, sets `ended` and wakes every waiter, so that no call waits for a thread
-//! that is gone. In the last two cases the machine is *abandoned*, and `End` also closes it, so that
-//! it refuses later calls.
+//! that is gone. In the last two cases the machine is *abandoned*, and `End` also closes it, so
+//! that it refuses later calls.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -360,7 +360,8 @@ impl<M: Hosted + Send + 'static> Drop for End<'_, M> {
         let is_abandoned = !state.driver.is_closed();
         if is_abandoned {
             state.is_abandoned = true;
-            // Closing may repeat the panic that has ended the thread, which would abort the process.
+            // Closing may repeat the panic that has ended the thread, which would abort the
+            // process.
             catch_unwind(AssertUnwindSafe(|| state.driver.close())).ok();
         }
         state.driver.kill();

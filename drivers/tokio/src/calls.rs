@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use futures_core::Stream;
 use tidings::RealmId;
 use tidings::call::{Call, CallError};
 use tidings::distributor::DistributorConfig;
 use tidings_common::OutgoingCall;
 use tidings_common::requests::{NodeHandle, OpenService};
 
+use crate::unfold::unfold;
 use crate::{Distributor, DistributorError, IncomingCall, Node, RemovedFile};
 
 /// # Calls between nodes
@@ -93,6 +95,13 @@ impl Service {
     pub async fn next(&self) -> Option<IncomingCall> {
         let request = self.0.node().next(|client| self.0.poll_request(client));
         Some(self.0.incoming(request.await?))
+    }
+
+    /// Turns the service into a stream of its requests. Dropping the stream ends the service.
+    pub fn into_stream(self) -> impl Stream<Item = IncomingCall> + Send + Unpin {
+        unfold(self, |service: Self| async {
+            Some((service.next().await?, service))
+        })
     }
 
     /// Whether any station passes calls to this service now.

@@ -1,9 +1,9 @@
 //! Keeps a node's calls in order while some of them wait for the disk.
 //!
 //! A call hands its blocking work to the queue as a *job*, and one blocking thread runs the jobs in
-//! order. Meanwhile the runtime polls later calls, which must not overtake the first. So a call that
-//! finds the queue in use takes a *place* in a line, and waits for its turn. While the queue is
-//! clear, a call only reads one flag.
+//! order. Meanwhile the runtime polls later calls, which must not overtake the first. So a call
+//! that finds the queue in use takes a *place* in a line, and waits for its turn. While the queue
+//! is clear, a call only reads one flag.
 //!
 //! A program may stop polling a future that has a place, and then await another call. That would
 //! never end behind a fair mutex. Here, a call passes the places before it once the line has stood
@@ -66,7 +66,8 @@ impl DiskQueue {
         self.is_clear.load(Ordering::Acquire)
     }
 
-    /// Runs `work` after all earlier calls and jobs. If this call is cancelled, `work` may still run.
+    /// Runs `work` after all earlier calls and jobs. If this call is cancelled, `work` may still
+    /// run.
     #[cfg(feature = "files")]
     pub(crate) async fn run<T: Send + 'static>(
         self: &Arc<Self>,

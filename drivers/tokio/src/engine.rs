@@ -9,8 +9,8 @@
 //! links say goodbye, while killing drops their sockets. Both refuse new links and wake the waiting
 //! calls. The timer's task ends when the last socket and store have closed.
 //!
-//! A handle can outlive its runtime, whose shutdown drops all tasks. The engine is then *abandoned*:
-//! a `TaskGuard` closes it, so that no call waits for tasks that are gone.
+//! A handle can outlive its runtime, whose shutdown drops all tasks. The engine is then
+//! *abandoned*: a `TaskGuard` closes it, so that no call waits for tasks that are gone.
 
 mod wake;
 

@@ -1,9 +1,11 @@
 //! The current value of each topic. [`tidings::latest`] has the rules, and this file waits.
 
+use futures_core::Stream;
 use tidings::latest::{Change, Obstacle, Status};
 use tidings::{Accepted, Delivery, Sources};
 use tidings_common::node::{Viewing, clearing};
 
+use crate::unfold::unfold;
 use crate::{Node, NodeError};
 
 /// # Current state
@@ -82,5 +84,12 @@ impl Latest {
     /// Returns `None` when the node has closed. Cancel safe.
     pub async fn changed(&self) -> Option<Change> {
         self.view.node().in_turn(|| self.view.poll_change()).await
+    }
+
+    /// Turns the view into a stream of the results of [`changed`](Self::changed).
+    pub fn into_stream(self) -> impl Stream<Item = Change> + Send + Unpin {
+        unfold(self, |view: Self| async {
+            Some((view.changed().await?, view))
+        })
     }
 }

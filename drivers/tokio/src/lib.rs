@@ -65,6 +65,7 @@ mod server;
 mod shortcuts;
 mod subscription;
 mod transport;
+mod unfold;
 mod verify;
 #[cfg(feature = "websocket")]
 mod websocket;

@@ -364,9 +364,9 @@ impl Drop for Shared {
 /// handle closes it in the background, provided that the runtime keeps running. Use [`Node::close`]
 /// to wait for that.
 ///
-/// The node's tasks run on the runtime that started it. If that runtime shuts down, the node closes,
-/// and calls from other runtimes fail at once. So do not share a node between `#[tokio::test]`s,
-/// because each has its own runtime.
+/// The node's tasks run on the runtime that started it. If that runtime shuts down, the node
+/// closes, and calls from other runtimes fail at once. So do not share a node between
+/// `#[tokio::test]`s, because each has its own runtime.
 #[derive(Clone)]
 pub struct Node {
     shared: Arc<Shared>,

@@ -266,8 +266,8 @@ impl Node {
         }
     }
 
-    /// Like `until`, for the [`attempts`] of a step that drains. Those read and commit an outbox, so
-    /// each then runs on a blocking thread.
+    /// Like `until`, for the [`attempts`] of a step that drains. Those read and commit an outbox,
+    /// so each then runs on a blocking thread.
     async fn until_drained<T: Send + 'static>(
         &self,
         attempts: impl Future<Output = T> + Send + 'static,

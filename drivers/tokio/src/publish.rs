@@ -133,7 +133,8 @@ impl Node {
         }
     }
 
-    /// Offers a publication to the client once. With `epochs`, it blocks to store a new epoch there.
+    /// Offers a publication to the client once. With `epochs`, it blocks to store a new epoch
+    /// there.
     pub(crate) fn offer(
         &self,
         epochs: Option<&EpochFile>,

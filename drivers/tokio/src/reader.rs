@@ -2,9 +2,11 @@
 
 use std::future::poll_fn;
 
+use futures_core::Stream;
 use tidings::{Delivery, Item, Sources, Subscribe, SubscriptionStatus};
 use tidings_common::node::{AsyncNode, Reading, Starting};
 
+use crate::unfold::unfold;
 use crate::{Node, NodeError, Read, Subscription};
 
 /// # Reading
@@ -123,6 +125,21 @@ impl Reader {
             Ok(None) => reading.check_end(&subscription.node).map(|()| None),
             next => next,
         }
+    }
+
+    /// Turns the reader into a stream of the results of [`next_fact`](Self::next_fact). The stream
+    /// continues after each error that is not final.
+    ///
+    /// A stream cannot [`commit`](Self::commit), because its combinators may read ahead of the
+    /// facts that the program has handled. If you keep a position, call `next_fact` in a loop
+    /// instead.
+    pub fn into_stream(self) -> impl Stream<Item = Result<Delivery, NodeError>> + Send + Unpin {
+        unfold(Some(self), |reader: Option<Self>| async {
+            let mut reader = reader?;
+            let next = reader.next_fact().await.transpose()?;
+            let is_final = matches!(next, Err(NodeError::Wait(_)));
+            Some((next, (!is_final).then_some(reader)))
+        })
     }
 
     /// Marks everything that was read as done, so that the next run continues after it.

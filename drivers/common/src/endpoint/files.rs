@@ -10,7 +10,8 @@ use tidings_tls::internal::Plumbing;
 
 use crate::files::FileError;
 use crate::files::checkpoint_file::cache_only_small_checkpoints;
-use crate::{CheckpointFile, CheckpointFileError, EpochFile, NodeError, secrets};
+use crate::node::steps::position::file_error;
+use crate::{CheckpointFile, EpochFile, NodeError, secrets};
 
 /// The files of one [`Endpoint`], from [`open`](super::open). Its calls block for the disk.
 #[derive(Debug)]
@@ -63,7 +64,7 @@ impl Files {
             (Store::Position(reader, position), _)
                 if let Some(file) = self.positions.get_mut(reader) =>
             {
-                file.save(position).map_err(|error| file_error(error).into())
+                file.save(position).map_err(file_error)
             }
             _ => Err(FileError::new(
                 "there is no file for this request. start the reader with Files::resume, or store its position yourself",
@@ -96,8 +97,4 @@ fn reserve(
     updated
         .map(drop)
         .map_err(|error| file.describe(error).into())
-}
-
-fn file_error(error: CheckpointFileError) -> FileError {
-    FileError::new(error.to_string())
 }

@@ -57,7 +57,7 @@ impl CheckpointFile {
         let failed = |error| cannot_save(path, error);
         let file = StateFile::new(path).map_err(failed)?;
         let lock = file.try_lock().map_err(failed)?;
-        let checkpoint = read(path, realm, filter).map_err(|why| cannot_resume(path, &why))?;
+        let checkpoint = read(path, realm, filter)?;
         file.check().map_err(failed)?;
         Ok(Self {
             path: path.to_owned(),
@@ -83,7 +83,7 @@ impl CheckpointFile {
         match &self.checkpoint {
             Some(checkpoint) => request
                 .resume_from(checkpoint)
-                .map_err(|_| cannot_resume(&self.path, &malformed())),
+                .map_err(|_| cannot_resume(&self.path, &malformed(), None)),
             None => Ok(request.committing()),
         }
     }
@@ -98,11 +98,14 @@ impl CheckpointFile {
         }
         let frame = checkpoint_text(self.realm, &self.filter, &[]);
         if (frame.len() + 2 * checkpoint.len()) as u64 > MAX_BYTES {
-            return Err(CheckpointFileError(format!(
-                "cannot save positions in {}: they exceed {} MiB. lower the limit resting_lanes",
-                self.path.display(),
-                MAX_BYTES >> 20
-            )));
+            return Err(CheckpointFileError::new(
+                None,
+                format!(
+                    "cannot save positions in {}: they exceed {} MiB. lower the limit resting_lanes",
+                    self.path.display(),
+                    MAX_BYTES >> 20
+                ),
+            ));
         }
         let replaced = self
             .file
@@ -143,15 +146,21 @@ fn text_parts(realm: RealmId, filter: &str, checkpoint: &[u8]) -> impl Iterator<
     [start].into_iter().chain(digits).chain([end])
 }
 
-fn read(path: &Path, realm: RealmId, filter: &str) -> Result<Option<Vec<u8>>, String> {
+fn read(path: &Path, realm: RealmId, filter: &str) -> Result<Option<Vec<u8>>, CheckpointFileError> {
+    let invalid = |why: String| cannot_resume(path, &why, None);
     let mut bytes = Bulk::default();
     match File::open(path).and_then(|file| file.take(MAX_BYTES + 1).read_to_end(&mut bytes)) {
-        Ok(length) if length as u64 > MAX_BYTES => return Err(malformed()),
+        Ok(length) if length as u64 > MAX_BYTES => return Err(invalid(malformed())),
         Ok(_) => {}
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(format!("{error}. check the path and its permissions")),
+        Err(error) => {
+            let why = format!("{error}. check the path and its permissions");
+            return Err(cannot_resume(path, &why, Some(error.kind())));
+        }
     }
-    parse_checkpoint(&bytes, realm, filter).map(Some)
+    parse_checkpoint(&bytes, realm, filter)
+        .map(Some)
+        .map_err(invalid)
 }
 
 /// Reads the content of a checkpoint file.
@@ -192,23 +201,45 @@ fn malformed() -> String {
 }
 
 fn cannot_save(path: &Path, error: StateFileError) -> CheckpointFileError {
-    CheckpointFileError(format!(
-        "cannot save positions in {}: {error}",
-        path.display()
-    ))
+    let message = format!("cannot save positions in {}: {error}", path.display());
+    CheckpointFileError::new(error.io_kind(), message)
 }
 
-fn cannot_resume(path: &Path, why: &str) -> CheckpointFileError {
-    CheckpointFileError(format!("cannot resume from {}: {why}", path.display()))
+fn cannot_resume(path: &Path, why: &str, io_kind: Option<ErrorKind>) -> CheckpointFileError {
+    let message = format!("cannot resume from {}: {why}", path.display());
+    CheckpointFileError::new(io_kind, message)
 }
 
 /// A [`CheckpointFile`] cannot be used. The message names the file and the next step.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct CheckpointFileError(String);
+#[derive(Clone, PartialEq, Eq)]
+pub struct CheckpointFileError {
+    message: String,
+    io_kind: Option<ErrorKind>,
+}
+
+impl CheckpointFileError {
+    fn new(io_kind: Option<ErrorKind>, message: String) -> Self {
+        Self { message, io_kind }
+    }
+
+    /// The kind of the I/O error that has caused this one, if there is such a cause.
+    pub fn io_kind(&self) -> Option<ErrorKind> {
+        self.io_kind
+    }
+}
+
+/// Shows only the message, because `main` prints this form.
+impl fmt::Debug for CheckpointFileError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("CheckpointFileError")
+            .field(&self.message)
+            .finish()
+    }
+}
 
 impl fmt::Display for CheckpointFileError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&self.message)
     }
 }
 

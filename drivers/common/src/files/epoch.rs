@@ -45,6 +45,19 @@ pub enum EpochFileError {
     Utf16,
 }
 
+impl EpochFileError {
+    /// The kind of the I/O error that has caused this one, if there is such a cause.
+    pub fn io_kind(&self) -> Option<io::ErrorKind> {
+        match self {
+            Self::Corrupt | Self::Utf16 => None,
+            Self::Exists => Some(io::ErrorKind::AlreadyExists),
+            Self::Io(kind) => Some(*kind),
+            Self::Missing => Some(io::ErrorKind::NotFound),
+            Self::Replace(error) => error.io_kind(),
+        }
+    }
+}
+
 impl fmt::Display for EpochFileError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let next =
@@ -82,6 +95,11 @@ impl From<StateFileError> for EpochFileError {
 #[derive(Debug)]
 pub struct EpochFailure {
     pub(crate) message: String,
+    #[cfg_attr(
+        not(feature = "files"),
+        expect(dead_code, reason = "only `NodeError` has it")
+    )]
+    pub(crate) io_kind: Option<io::ErrorKind>,
 }
 
 impl fmt::Display for EpochFailure {
@@ -93,7 +111,7 @@ impl fmt::Display for EpochFailure {
 #[cfg(feature = "files")]
 impl From<EpochFailure> for crate::NodeError {
     fn from(failure: EpochFailure) -> Self {
-        Self::File(crate::files::FileError::new(failure.message))
+        Self::File(crate::files::FileError::new(failure.message).caused_by(failure.io_kind))
     }
 }
 
@@ -261,8 +279,8 @@ impl EpochFile {
         Ok(())
     }
 
-    /// Claims the file if necessary, and reserves a new block for a client that has refused `epoch`.
-    /// Returns the bound for `Client::epochs_kept`. `skip` is as for `claim_with`.
+    /// Claims the file if necessary, and reserves a new block for a client that has refused
+    /// `epoch`. Returns the bound for `Client::epochs_kept`. `skip` is as for `claim_with`.
     pub(crate) fn reserve(&self, epoch: u64, skip: impl FnOnce(u64)) -> Result<u64, EpochFailure> {
         self.claim_with(skip)?;
         // A claim makes the client skip the stored epochs, which may include `epoch`.
@@ -273,6 +291,7 @@ impl EpochFile {
     pub(crate) fn describe(&self, error: EpochFileError) -> EpochFailure {
         EpochFailure {
             message: format!("cannot use {}: {error}", self.path.display()),
+            io_kind: error.io_kind(),
         }
     }
 

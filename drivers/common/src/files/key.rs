@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 
 use crate::formats::FileError;
 use crate::formats::secret::{hex, random_seed, read_secret, unhex, write_new};
-use crate::{EpochFile, StateFile, StateFileError};
+use crate::{EpochFile, EpochFileError, StateFile, StateFileError};
 
 const HEAD: &str = "tidings-key-v1 ed25519 ";
 const MAX_BYTES: u64 = 256;
@@ -30,6 +30,7 @@ pub fn create_key(file: impl AsRef<Path>) -> Result<SecretKey, FileError> {
             "cannot write {} beside the key: {error}. remove both and try again",
             epochs.display()
         ))
+        .caused_by(error.io_kind())
     })?;
     Ok(key)
 }
@@ -96,11 +97,11 @@ pub(super) fn prepare_epochs(key: &Path, epochs: &Path) -> Result<(), FileError>
         }
         file.check()
     };
-    prepare().map_err(|error| {
+    prepare().map_err(|error: EpochFileError| {
         FileError::new(format!(
             "cannot use {}: {error}. a publisher needs its key file and a writable epoch file; --epochs FILE or node.epochs names another place",
             epochs.display()
-        ))
+        )).caused_by(error.io_kind())
     })
 }
 

@@ -121,18 +121,20 @@ impl NodeConfig {
     pub fn load(file: impl AsRef<Path>) -> Result<Self, FileError> {
         let file = file.as_ref();
         let folder = file.parent().unwrap_or_else(|| Path::new(""));
-        let refuse = |faults: Vec<_>| tomlfile::config_error(file, &faults);
-        let text = tomlfile::read_config(file).map_err(refuse)?;
+        let text = tomlfile::read_text(file)?;
         if let Some(invited) = Self::if_invitation(&text) {
             let file = file.display();
             return invited.map_err(|why| FileError::new(format!("cannot use {file}: {why}")));
         }
+        let mut io_kind = None;
         let config = tomlfile::parse(file, &text, |top, context| {
             top.section("station", context);
             let node = top.section("node", context);
-            node.map_or_else(Self::default, |node| Self::read(node, folder, context))
+            let config = node.map_or_else(Self::default, |node| Self::read(node, folder, context));
+            io_kind = context.io_kind;
+            config
         });
-        config.map_err(refuse)
+        config.map_err(|faults| tomlfile::config_error(file, &faults).caused_by(io_kind))
     }
 
     /// Reads the output of `tidings invite --json`. If the invitation has no key, set `key` or call
@@ -242,15 +244,15 @@ impl NodeConfig {
     /// Reads the keys in the order in which an error lists them.
     fn read_keys(&mut self, section: &mut Section<'_>, folder: &Path, context: &mut Context<'_>) {
         self.stations = addresses(section, "stations", context, |_| Ok(()));
-        self.key = file_path(section, "key", folder, context, |file| load_key(file));
+        self.key = checked_file(section, "key", folder, context, |file| load_key(file));
         self.epochs = path(section, "epochs", folder, context);
         self.realm = realm(section, context);
         self.trust = trust(section, context);
-        self.keys = file_path(section, "keys", folder, context, |file| {
+        self.keys = checked_file(section, "keys", folder, context, |file| {
             load_group_keys(file)
         });
         self.group = group(section, context);
-        self.grant = file_path(section, "grant", folder, context, |file| {
+        self.grant = checked_file(section, "grant", folder, context, |file| {
             signedfile::read(file, signedfile::GRANT)
         });
         if self.grant.is_some() && self.group.is_none() {
@@ -259,7 +261,7 @@ impl NodeConfig {
                 "a grant needs a group. add node.group",
             );
         }
-        self.sources = file_path(section, "sources", folder, context, |file| {
+        self.sources = checked_file(section, "sources", folder, context, |file| {
             SourcesFile::load(file)
         });
         self.outbox = path(section, "outbox", folder, context);
@@ -343,6 +345,21 @@ fn realm(section: &mut Section<'_>, context: &mut Context<'_>) -> Option<String>
         context.report(&section.key("realm"), realm::NAME_RULE);
     }
     Some(name)
+}
+
+/// Like `file_path`, and notes the kind of an I/O error.
+fn checked_file<T>(
+    section: &mut Section<'_>,
+    key: &'static str,
+    folder: &Path,
+    context: &mut Context<'_>,
+    load: impl FnOnce(&Path) -> Result<T, FileError>,
+) -> Option<PathBuf> {
+    let mut io_kind = None;
+    let load = |file: &Path| load(file).inspect_err(|error| io_kind = error.io_kind());
+    let file = file_path(section, key, folder, context, load);
+    context.io_kind = context.io_kind.or(io_kind);
+    file
 }
 
 #[cfg(test)]

@@ -35,6 +35,7 @@ impl SourcesFile {
                 file.display(),
                 textfile::describe(&error)
             ))
+            .caused_by(error.kind())
         })?;
         let publishers = tomlfile::parse(file, &text, |top, context| {
             let realms = top.sections("realm", context).into_iter();
@@ -84,14 +85,12 @@ impl SourcesFile {
     /// A name is invalid, the list exceeds 1 MiB, or the file cannot be written.
     pub fn save(&self, file: impl AsRef<Path>) -> Result<(), FileError> {
         let file = file.as_ref();
-        let saved = self.text().and_then(|text| {
-            StateFile::new(file)
-                .and_then(|file| file.replace(text.as_bytes()))
-                .map_err(|error| error.to_string())
-        });
-        saved.map_err(|why| {
+        let refuse = |why: String| {
             FileError::new(format!("cannot save sources in {}: {why}", file.display()))
-        })
+        };
+        let text = self.text().map_err(refuse)?;
+        let saved = StateFile::new(file).and_then(|file| file.replace(text.as_bytes()));
+        saved.map_err(|error| refuse(error.to_string()).caused_by(error.io_kind()))
     }
 
     fn text(&self) -> Result<String, String> {

@@ -29,6 +29,16 @@ pub enum StateFileError {
     NotAFile,
 }
 
+impl StateFileError {
+    /// The kind of the I/O error that has caused this one, if there is such a cause.
+    pub fn io_kind(&self) -> Option<ErrorKind> {
+        match self {
+            Self::Io(kind) => Some(*kind),
+            _ => None,
+        }
+    }
+}
+
 impl fmt::Display for StateFileError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

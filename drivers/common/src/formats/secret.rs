@@ -21,13 +21,14 @@ pub(crate) fn write_new(file: &Path, kind: &str, text: &str) -> Result<(), FileE
             "cannot write {kind} file {shown}: it exists, and a key is never overwritten. choose another name"
         )),
         _ => FileError::new(format!("cannot write {kind} file {shown}: {error}. choose another place")),
-    })?;
+    }.caused_by(error.kind()))?;
     out.write_all(text.as_bytes())
         .and_then(|()| out.sync_all())
         .map_err(|error| {
             FileError::new(format!(
                 "cannot write {kind} file {shown}: {error}. remove it and try again"
             ))
+            .caused_by(error.kind())
         })
 }
 
@@ -47,7 +48,7 @@ pub(crate) fn replace(
         Ok(())
     };
     rename().map_err(|error: crate::StateFileError| {
-        FileError::new(format!("cannot use {}: {error}", file.display()))
+        FileError::new(format!("cannot use {}: {error}", file.display())).caused_by(error.io_kind())
     })
 }
 
@@ -61,11 +62,14 @@ pub fn read_secret(
 ) -> Result<Zeroizing<String>, FileError> {
     let shown = file.display();
     let refuse = |why: String| FileError::new(format!("cannot use {kind} file {shown}: {why}"));
-    let metadata = std::fs::metadata(file).map_err(|error| match error.kind() {
-        std::io::ErrorKind::NotFound => refuse(format!(
-            "no such file. create one with tidings {maker} {shown}"
-        )),
-        _ => refuse(textfile::describe(&error)),
+    let metadata = std::fs::metadata(file).map_err(|error| {
+        match error.kind() {
+            std::io::ErrorKind::NotFound => refuse(format!(
+                "no such file. create one with tidings {maker} {shown}"
+            )),
+            _ => refuse(textfile::describe(&error)),
+        }
+        .caused_by(error.kind())
     })?;
     // Opening a FIFO would block until it has a writer.
     if !metadata.is_file() {
@@ -83,9 +87,14 @@ pub fn read_secret(
             )));
         }
     }
-    textfile::read(file, max_bytes).map_err(|error| match error.kind() {
-        std::io::ErrorKind::InvalidData => refuse(format!("not a tidings {kind} file: {error}")),
-        _ => refuse(textfile::describe(&error)),
+    textfile::read(file, max_bytes).map_err(|error| {
+        match error.kind() {
+            std::io::ErrorKind::InvalidData => {
+                refuse(format!("not a tidings {kind} file: {error}"))
+            }
+            _ => refuse(textfile::describe(&error)),
+        }
+        .caused_by(error.kind())
     })
 }
 

@@ -33,8 +33,8 @@ pub fn read_tagged(
     tags: &[&'static str],
 ) -> Result<Vec<(&'static str, Vec<u8>)>, FileError> {
     let refuse = |why: &str| FileError::new(format!("cannot use {}: {why}", file.display()));
-    let text =
-        textfile::read(file, MAX_BYTES).map_err(|error| refuse(&textfile::describe(&error)))?;
+    let text = textfile::read(file, MAX_BYTES)
+        .map_err(|error| refuse(&textfile::describe(&error)).caused_by(error.kind()))?;
     let mut objects = Vec::new();
     for (line, number) in text.lines().map(str::trim).zip(1..) {
         if line.is_empty() || line.starts_with('#') {

@@ -50,19 +50,24 @@ pub fn first(faults: &[Fault]) -> String {
 
 /// Like [`read_config`], for a file that is not parsed as TOML.
 pub fn read_text(file: &Path) -> Result<String, FileError> {
-    read_config(file).map_err(|faults| config_error(file, &faults))
+    let text = textfile::read(file, MAX_CONFIG_BYTES);
+    text.map(|text| text.to_string())
+        .map_err(|error| config_error(file, &[unreadable(file, &error)]).caused_by(error.kind()))
 }
 
 /// Reads the text of a configuration file.
 pub fn read_config(file: &Path) -> Result<String, Vec<Fault>> {
-    match textfile::read(file, MAX_CONFIG_BYTES) {
-        Ok(text) => Ok(text.to_string()),
-        Err(error) => Err(vec![Fault {
-            file: file.to_owned(),
-            line: 0,
-            key: String::new(),
-            what: format!("cannot be read: {}", textfile::describe(&error)),
-        }]),
+    let text = textfile::read(file, MAX_CONFIG_BYTES);
+    text.map(|text| text.to_string())
+        .map_err(|error| vec![unreadable(file, &error)])
+}
+
+fn unreadable(file: &Path, error: &std::io::Error) -> Fault {
+    Fault {
+        file: file.to_owned(),
+        line: 0,
+        key: String::new(),
+        what: format!("cannot be read: {}", textfile::describe(error)),
     }
 }
 
@@ -121,6 +126,8 @@ pub struct Context<'t> {
     text: &'t str,
     lines: BTreeMap<String, usize>,
     pub faults: Vec<Fault>,
+    /// The first I/O error among the files that the configuration names.
+    pub(crate) io_kind: Option<std::io::ErrorKind>,
 }
 
 impl<'t> Context<'t> {
@@ -130,6 +137,7 @@ impl<'t> Context<'t> {
             text,
             lines: BTreeMap::new(),
             faults: Vec::new(),
+            io_kind: None,
         }
     }
 

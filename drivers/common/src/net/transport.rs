@@ -367,13 +367,22 @@ pub fn would_block(error: &io::Error) -> bool {
 
 /// The failure code for a connection error.
 pub fn dial_failure(error: &io::Error) -> &'static str {
-    match error.kind() {
-        ErrorKind::ConnectionRefused => "connection_refused",
-        ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable => "unreachable",
-        ErrorKind::TimedOut => "connect_timeout",
-        _ => TlsFault::Io.text(),
-    }
+    let known = DIAL_FAILURES.iter().find(|(kind, _)| *kind == error.kind());
+    known.map_or(TlsFault::Io.text(), |(_, code)| code)
 }
+
+/// The first kind of error that has this code from [`dial_failure`].
+pub(crate) fn dial_failure_kind(code: &str) -> Option<ErrorKind> {
+    let known = DIAL_FAILURES.iter().find(|(_, known)| *known == code);
+    known.map(|(kind, _)| *kind)
+}
+
+const DIAL_FAILURES: [(ErrorKind, &str); 4] = [
+    (ErrorKind::ConnectionRefused, "connection_refused"),
+    (ErrorKind::HostUnreachable, "unreachable"),
+    (ErrorKind::NetworkUnreachable, "unreachable"),
+    (ErrorKind::TimedOut, "connect_timeout"),
+];
 
 #[cfg(test)]
 pub(crate) mod tests;

@@ -153,6 +153,19 @@ pub enum DistributorError {
     Write(StateFileError),
 }
 
+impl DistributorError {
+    /// The kind of the I/O error that has caused this one, if there is such a cause.
+    pub fn io_kind(&self) -> Option<ErrorKind> {
+        match self {
+            Self::Read(kind) => Some(*kind),
+            #[cfg(feature = "files")]
+            Self::Store(error) => error.io_kind(),
+            Self::Write(error) => error.io_kind(),
+            _ => None,
+        }
+    }
+}
+
 impl fmt::Display for DistributorError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

@@ -1,6 +1,8 @@
 //! The error of a node's calls that wait.
 
-use std::fmt;
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::{fmt, io};
 
 use tidings::code::SubscribeRefusal;
 use tidings::outbox::Cause;
@@ -10,11 +12,14 @@ use tidings::{
 };
 use tidings_tls::{TlsFault, TlsFaults};
 
+use crate::net::transport::dial_failure_kind;
 use crate::{AddressError, StartError, WaitError};
 
 /// Why opening a node, sending or reading has failed.
 ///
-/// `Debug` writes the same message as `Display`, because `main` prints that form.
+/// `Debug` writes the same message as `Display`, because `main` prints that form. The message
+/// includes that of the error in a variant, so `source` skips that error. It returns an
+/// [`io::Error`] if there is an [`io_kind`](Self::io_kind).
 #[non_exhaustive]
 pub enum NodeError {
     /// The station's address is invalid.
@@ -69,6 +74,23 @@ pub enum NodeError {
 }
 
 impl NodeError {
+    /// The kind of the I/O error that has caused this one, if there is such a cause.
+    ///
+    /// # Examples
+    /// ```
+    /// let error = tidings_common::NodeError::Unreachable("connection_refused");
+    /// assert_eq!(error.io_kind(), Some(std::io::ErrorKind::ConnectionRefused));
+    /// ```
+    pub fn io_kind(&self) -> Option<io::ErrorKind> {
+        match self {
+            #[cfg(feature = "files")]
+            Self::File(error) | Self::OutboxFull(error) => error.io_kind(),
+            Self::Start(error) => error.io_kind(),
+            Self::Unreachable(code) => dial_failure_kind(code),
+            _ => None,
+        }
+    }
+
     /// For drivers: explains why a node has no link.
     #[doc(hidden)]
     pub fn unreachable(status: &ClientStatus, faults: TlsFaults) -> Self {
@@ -170,7 +192,21 @@ impl fmt::Debug for NodeError {
     }
 }
 
-impl core::error::Error for NodeError {}
+impl core::error::Error for NodeError {
+    fn source(&self) -> Option<&(dyn core::error::Error + 'static)> {
+        Some(io_error(self.io_kind()?))
+    }
+}
+
+/// The one error of each kind. `source` returns a reference, but the drivers' errors keep only a
+/// kind, so that they can be cloned and compared.
+fn io_error(kind: io::ErrorKind) -> &'static io::Error {
+    static ERRORS: Mutex<BTreeMap<io::ErrorKind, &io::Error>> = Mutex::new(BTreeMap::new());
+    let mut errors = ERRORS.lock().unwrap_or_else(PoisonError::into_inner);
+    errors
+        .entry(kind)
+        .or_insert_with(|| Box::leak(Box::new(kind.into())))
+}
 
 impl From<AddressError> for NodeError {
     fn from(error: AddressError) -> Self {

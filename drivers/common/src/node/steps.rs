@@ -21,7 +21,7 @@ pub mod outbox;
 #[cfg(not(feature = "outbox"))]
 #[path = "steps/no_outbox.rs"]
 mod outbox;
-mod position;
+pub(crate) mod position;
 mod read;
 mod reading;
 mod sending;

@@ -256,9 +256,10 @@ impl OutboxStore {
         let growth = bytes.saturating_sub(self.rows.path().metadata()?.len());
         // The commit itself writes a few more pages.
         match self.folder.reserve().room() {
-            Some(room) if growth > 0 && room < growth + 8 * PAGE_BYTES => {
-                Err(Cause::Io("the disk is nearly full".into()))
-            }
+            Some(room) if growth > 0 && room < growth + 8 * PAGE_BYTES => Err(Cause::Io(
+                "the disk is nearly full".into(),
+                Some(std::io::ErrorKind::StorageFull),
+            )),
             _ => Ok(()),
         }
     }

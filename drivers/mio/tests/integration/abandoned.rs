@@ -11,10 +11,23 @@ use tidings_mio::{
 };
 use tidings_suite::internal::abandoned::AbandoningDriver;
 
-use crate::common::{TIMEOUT, realm};
+use crate::common::{TIMEOUT, dialling, realm, station};
 use crate::driver::Mio;
 
 tidings_suite::__abandoned!(Mio<false>);
+
+#[test]
+fn the_facts_of_a_reader_end_after_a_final_error() {
+    let station = station();
+    let (node, abandon) = Mio::open_mortal(dialling(2, &station.address()));
+    let mut reader = node.read("suite/a", Sources::Open).start().unwrap();
+    abandon();
+    let results = Vec::from_iter(reader.facts().take(2));
+    assert!(matches!(
+        results[..],
+        [Err(NodeError::Wait(WaitError::Ended))]
+    ));
+}
 
 /// Panics on the thread that wakes it.
 struct Fatal;

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use tidings::call::Call;
 use tidings_mio::{Node, NodeError, Sources};
 
-use crate::common::{TIMEOUT, dialling, station};
+use crate::common::{TIMEOUT, dialling, realm, station};
 
 const TOPIC: &str = "demo/a";
 
@@ -53,6 +54,40 @@ fn a_reader_times_out_and_ends_with_its_node() {
 }
 
 #[test]
+fn the_facts_of_a_reader_continue_after_a_timeout_and_end_with_its_node() {
+    let station = station();
+    let node = Node::open(station.address()).unwrap();
+    let mut reader = node.read(TOPIC, Sources::Open).start().unwrap();
+    reader.set_timeout(Duration::from_millis(10));
+    let mut facts = reader.facts();
+    assert!(matches!(facts.next(), Some(Err(NodeError::TimedOut))));
+    node.send(TOPIC, &1).unwrap();
+    assert_eq!(
+        facts.find_map(Result::ok).unwrap().decode::<u8>().unwrap(),
+        1
+    );
+    node.close();
+    assert!(facts.next().is_none());
+}
+
+#[test]
+fn the_requests_of_a_service_end_with_its_node() {
+    let station = station();
+    let [server, caller] = [(); 2].map(|()| Node::open(station.address()).unwrap());
+    let service = server.serve(realm(), "ping", TIMEOUT).unwrap();
+    let serving = std::thread::spawn(move || {
+        let answered = service.requests().map(|request| request.reply("pong"));
+        answered.filter(Result::is_ok).count()
+    });
+    for _ in 0..2 {
+        let call = Call::new(realm(), server.id(), "ping", "");
+        assert_eq!(caller.call(&call).unwrap(), b"pong");
+    }
+    server.close();
+    assert_eq!(serving.join().unwrap(), 2);
+}
+
+#[test]
 fn a_flush_counts_the_publications_without_an_answer() {
     let station = station();
     let settings = dialling(2, &station.address()).resend_for(Duration::from_secs(1));
@@ -89,8 +124,11 @@ fn current_values_wait_for_a_change_time_out_and_end_with_their_node() {
     assert!(matches!(state.changed(), Err(NodeError::TimedOut)));
     state.set_timeout(TIMEOUT);
     node.clear(TOPIC).unwrap();
-    assert!(matches!(state.changed(), Ok(Some(Change::Removed(_)))));
+    assert!(matches!(
+        state.changes().next(),
+        Some(Ok(Change::Removed(_)))
+    ));
     node.finish().unwrap();
-    while state.changed().unwrap().is_some() {}
+    assert!(state.changes().all(|change| change.is_ok()));
     assert_eq!(state.status(), Status::Offline);
 }

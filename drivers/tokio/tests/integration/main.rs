@@ -24,6 +24,8 @@ mod publishing;
 #[cfg(feature = "files")]
 mod slow_disk;
 mod sockets;
+#[cfg(feature = "files")]
+mod streams;
 mod tls;
 #[cfg(feature = "websocket")]
 mod websocket;

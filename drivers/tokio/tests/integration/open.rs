@@ -122,6 +122,51 @@ async fn only_a_publication_touches_the_epoch_file_and_its_epoch_follows_the_sto
 }
 
 #[tokio::test]
+async fn an_error_has_the_kind_of_its_cause_and_that_cause_as_its_source() {
+    use std::error::Error;
+    use std::io::ErrorKind::{ConnectionRefused, NotFound};
+
+    let (folder, (station, node)) = (tempfile::tempdir().unwrap(), open().await);
+    let (folder, key_file) = (folder.path(), folder.path().join("node.key"));
+    create_key(&key_file).unwrap();
+    fs::remove_file(epoch_file(&key_file)).unwrap();
+    let open = async |more| Node::open(config(folder, &station, more)).await;
+    let settings = |address: &str| NodeSettings::new(key(2)).station(address).unwrap();
+    let absent = settings(&closed_address()).resend_for(Duration::from_secs(1));
+    let no_epochs = settings(&station.address()).epoch_file(folder.join("none"));
+    let resume = |file| node.read(TOPIC, Sources::Open).resume(folder.join(file));
+    let member = open("key = 'node.key'").await.unwrap();
+    let mut cases = vec![
+        (Node::open(folder.join("none")).await.err(), Some(NotFound)),
+        (open("key = 'none'").await.err(), Some(NotFound)),
+        (open("sources = 'none'").await.err(), Some(NotFound)),
+        (
+            open("group = 'demo/a'\ngrant = 'none'").await.err(),
+            Some(NotFound),
+        ),
+        (Node::open(no_epochs).await.err(), Some(NotFound)),
+        (member.send(TOPIC, &1).await.err(), Some(NotFound)),
+        (resume("none/file").await.err(), Some(NotFound)),
+        (Node::open(absent).await.err(), Some(ConnectionRefused)),
+        (open("unknown = 1").await.err(), None),
+        (resume("node.toml").await.err(), None),
+        (node.send("*/a", &1).await.err(), None),
+    ];
+    if cfg!(all(unix, feature = "outbox")) {
+        let error = open("key = 'node.key'\noutbox = 'node.key/outbox'")
+            .await
+            .err();
+        cases.push((error, Some(std::io::ErrorKind::NotADirectory)));
+    }
+    for (error, kind) in cases {
+        let error = error.unwrap();
+        assert_eq!(error.io_kind(), kind, "{error}");
+        let source = error.source().map(|source| source.downcast_ref().unwrap());
+        assert_eq!(source.map(std::io::Error::kind), kind, "{error}");
+    }
+}
+
+#[tokio::test]
 async fn the_realm_of_a_file_holds_for_every_topic() {
     let (folder, (station, plain)) = (tempfile::tempdir().unwrap(), open().await);
     let node = Node::open(config(folder.path(), &station, "realm = 'other'"))

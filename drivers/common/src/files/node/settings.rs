@@ -201,6 +201,7 @@ impl NodeConfig {
                 prepare: |key, file| {
                     prepare_epochs(key, file).map_err(|error| EpochFailure {
                         message: error.to_string(),
+                        io_kind: error.io_kind(),
                     })
                 },
                 is_done: false.into(),

@@ -139,6 +139,8 @@ impl Drop for PositionSaver {
     }
 }
 
-pub(super) fn file_error(error: CheckpointFileError) -> NodeError {
-    FileError::new(error.to_string()).into()
+pub(crate) fn file_error(error: CheckpointFileError) -> NodeError {
+    FileError::new(error.to_string())
+        .caused_by(error.io_kind())
+        .into()
 }

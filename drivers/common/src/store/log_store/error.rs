@@ -60,7 +60,7 @@ impl fmt::Display for LogStoreError {
                 f,
                 "another process uses {path}. stop it, or give each station its own folder"
             ),
-            Cause::Full(cause) | Cause::Io(cause) => write!(
+            Cause::Full(cause) | Cause::Io(cause, _) => write!(
                 f,
                 "cannot open {path}: {cause}. check the path, its permissions, the disk and its \
                  free space"

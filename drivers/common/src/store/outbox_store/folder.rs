@@ -180,6 +180,11 @@ impl Folder {
         let path = self.database();
         let path = path.display();
         let remedy = "restore a copy of the folder, or move it away to start an empty outbox";
+        let io_kind = match cause {
+            Cause::Full(_) => Some(io::ErrorKind::StorageFull),
+            Cause::Io(_, kind) => *kind,
+            _ => None,
+        };
         FileError::new(match cause {
             Cause::Damaged(why) => format!("{path} is damaged ({why}). {remedy}"),
             Cause::Foreign => format!("{path} is not a tidings outbox. {remedy}"),
@@ -192,10 +197,11 @@ impl Folder {
             Cause::InUse => {
                 format!("another process has kept {path} locked. check whether it is stopped")
             }
-            Cause::Full(why) | Cause::Io(why) => format!(
+            Cause::Full(why) | Cause::Io(why, _) => format!(
                 "cannot use {path}: {why}. check its permissions, the disk and its free space"
             ),
         })
+        .caused_by(io_kind)
     }
 
     pub(super) fn database(&self) -> PathBuf {

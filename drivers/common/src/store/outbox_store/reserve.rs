@@ -42,7 +42,7 @@ impl Reserve {
             // SQLite reports a lack of room for its shared memory as an I/O error.
             let is_full = match result {
                 Err(Cause::Full(_)) => true,
-                Err(Cause::Io(_)) => matches!(self.probe(STEP_BYTES), Err(Cause::Full(_))),
+                Err(Cause::Io(..)) => matches!(self.probe(STEP_BYTES), Err(Cause::Full(_))),
                 _ => false,
             };
             if !is_full || !self.release().unwrap_or(false) {

@@ -119,6 +119,9 @@ fn append(
     };
     match number::append(rows, header::totals(rows)?, &entry)? {
         Appended::Stored => Ok(()),
-        _ => Err(Cause::Io("too many topics wait to store a tally".into())),
+        _ => Err(Cause::Io(
+            "too many topics wait to store a tally".into(),
+            None,
+        )),
     }
 }

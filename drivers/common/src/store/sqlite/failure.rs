@@ -21,14 +21,15 @@ pub(crate) enum Cause {
     InUse,
     /// The disk is full.
     Full(String),
-    Io(String),
+    /// Any other failure. SQLite's own errors have no kind.
+    Io(String, Option<ErrorKind>),
 }
 
 impl From<io::Error> for Cause {
     fn from(error: io::Error) -> Self {
         match error.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Self::Full(error.to_string()),
-            _ => Self::Io(error.to_string()),
+            kind => Self::Io(error.to_string(), Some(kind)),
         }
     }
 }
@@ -37,8 +38,8 @@ impl From<StateFileError> for Cause {
     fn from(error: StateFileError) -> Self {
         match error {
             StateFileError::InUse => Self::InUse,
-            StateFileError::Io(kind) => Self::Io(kind.to_string()),
-            _ => Self::Io("it is not a regular file".into()),
+            StateFileError::Io(kind) => Self::Io(kind.to_string(), Some(kind)),
+            _ => Self::Io("it is not a regular file".into(), None),
         }
     }
 }
@@ -52,7 +53,7 @@ impl From<Error> for Cause {
         } else if is_damage(&error) {
             Self::Damaged(error.to_string())
         } else {
-            Self::Io(error.to_string())
+            Self::Io(error.to_string(), None)
         }
     }
 }

@@ -105,7 +105,8 @@ impl Shared {
             let cause = state.last_sync_error.as_ref().map(FileError::to_string);
             let cause = cause.as_deref().unwrap_or("its thread has ended");
             let fate = "the facts are in the outbox, but may not survive a power cut";
-            Err(FileError::new(format!("{fate}: {cause}")))
+            let io_kind = state.last_sync_error.as_ref().and_then(FileError::io_kind);
+            Err(FileError::new(format!("{fate}: {cause}")).caused_by(io_kind))
         })
     }
 
