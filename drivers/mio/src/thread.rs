@@ -357,9 +357,9 @@ struct End<'a, M: Hosted + Send + 'static>(&'a Shared<M>);
 impl<M: Hosted + Send + 'static> Drop for End<'_, M> {
     fn drop(&mut self) {
         let mut state = self.0.lock();
-        let is_abandoned = !state.driver.is_closed();
+        state.is_abandoned = !state.driver.is_closed();
+        let is_abandoned = state.is_abandoned;
         if is_abandoned {
-            state.is_abandoned = true;
             // Closing may repeat the panic that has ended the thread, which would abort the
             // process.
             catch_unwind(AssertUnwindSafe(|| state.driver.close())).ok();

@@ -9,7 +9,7 @@ use tidings_common::internal::with_current_subscriber;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
-/// Starts `work`, and returns a future for its result.
+/// Runs `work` on a blocking thread. If this call is cancelled, `work` may still run.
 #[cfg(feature = "files")]
 pub(crate) async fn run<T: Send + 'static>(
     runtime: &Handle,

@@ -367,8 +367,10 @@ pub fn would_block(error: &io::Error) -> bool {
 
 /// The failure code for a connection error.
 pub fn dial_failure(error: &io::Error) -> &'static str {
-    let known = DIAL_FAILURES.iter().find(|(kind, _)| *kind == error.kind());
-    known.map_or(TlsFault::Io.text(), |(_, code)| code)
+    match DIAL_FAILURES.iter().find(|(kind, _)| *kind == error.kind()) {
+        Some((_, code)) => code,
+        None => TlsFault::Io.text(),
+    }
 }
 
 /// The first kind of error that has this code from [`dial_failure`].

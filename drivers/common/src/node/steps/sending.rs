@@ -63,9 +63,7 @@ pub fn enqueue<N: Driver>(
     node: &N,
     request: Publish,
 ) -> impl FnMut() -> Option<Result<N::Pending, NodeError>> {
-    offer(node, node.epochs(), request, |request| {
-        node.try_publish(request)
-    })
+    offer::<true, _>(node, request, |request| node.try_publish(request))
 }
 
 /// The step that waits for the outcome of `send`. It takes the outcome, if there is one yet.
@@ -123,17 +121,17 @@ pub fn submit(
     node: &impl Driver,
     request: Publish,
 ) -> impl FnMut() -> Option<Result<(), NodeError>> {
-    submit_with(node, node.epochs(), request)
+    submit_with::<true>(node, request)
 }
 
-pub(super) fn submit_with(
+pub(super) fn submit_with<const STORES_EPOCHS: bool>(
     node: &impl Driver,
-    epochs: Option<&EpochFile>,
     request: Publish,
 ) -> impl FnMut() -> Option<Result<(), NodeError>> {
+    let epochs = epoch_file::<STORES_EPOCHS>(node);
     let mut step = match outbox_for(node, &request) {
         Some(outbox) => Destination::Outbox(outbox.append(node, epochs, request)),
-        None => Destination::Client(submit_to_client(node, epochs, request)),
+        None => Destination::Client(submit_to_client::<STORES_EPOCHS>(node, request)),
     };
     move || match &mut step {
         Destination::Outbox(append) => append(),
@@ -147,13 +145,12 @@ enum Destination<O, C> {
     Client(C),
 }
 
-fn submit_to_client(
+fn submit_to_client<const STORES_EPOCHS: bool>(
     node: &impl Driver,
-    epochs: Option<&EpochFile>,
     request: Publish,
 ) -> impl FnMut() -> Option<Result<(), NodeError>> {
-    let mut step = offer(node, epochs, request.submitted(), move |request| {
-        let mut failed = None;
+    let mut step = offer::<STORES_EPOCHS, _>(node, request.submitted(), |request| {
+        let (epochs, mut failed) = (epoch_file::<STORES_EPOCHS>(node), None);
         let result = requests::publish_with_epochs(node, epochs, request, |request, kept| {
             node.poll_client(|client, now| {
                 let result = requests::publish(client, now, request, kept);
@@ -185,9 +182,8 @@ fn submit_to_client(
 }
 
 /// The step that repeats `attempt` while the client refuses the request for a temporary reason.
-pub(super) fn offer<T>(
+pub(super) fn offer<const STORES_EPOCHS: bool, T>(
     node: &impl Driver,
-    epochs: Option<&EpochFile>,
     request: Publish,
     attempt: impl Fn(Publish) -> Result<T, Refused<Publish>>,
 ) -> impl FnMut() -> Option<Result<T, NodeError>> {
@@ -204,7 +200,9 @@ pub(super) fn offer<T>(
             Some(Lack::Keys(group, failed)) => {
                 for_keys.check(node, group, failed, wait::patience(node))
             }
-            Some(Lack::Epoch(_)) => Some(epoch_error(node, epochs, reason)),
+            Some(Lack::Epoch(_)) => {
+                Some(epoch_error(node, epoch_file::<STORES_EPOCHS>(node), reason))
+            }
             Some(Lack::Room(limit)) if !node.is_closed() => {
                 let is_over = for_room.is_over(limit, || wait::log_stations(node, limit));
                 is_over.then(|| wait::unreachable(node).unwrap_or(NodeError::Refused(reason)))
@@ -213,6 +211,13 @@ pub(super) fn offer<T>(
         };
         error.map(Err)
     }
+}
+
+/// The file in which a step stores epochs. Steps call this at each use instead of keeping the
+/// result, so that the WebAssembly module, which has no such file, links none of its code.
+#[inline]
+fn epoch_file<const STORES_EPOCHS: bool>(node: &impl Driver) -> Option<&EpochFile> {
+    node.epochs().filter(|_| STORES_EPOCHS)
 }
 
 /// Finds out why the epoch file cannot be used.

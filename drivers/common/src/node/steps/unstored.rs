@@ -17,7 +17,7 @@ pub fn enqueue<T>(
     request: Publish,
     attempt: impl Fn(Publish) -> Result<T, Refused<Publish>>,
 ) -> impl FnMut() -> Option<Result<T, NodeError>> {
-    offer(node, None, request, attempt)
+    offer::<false, _>(node, request, attempt)
 }
 
 /// Like [`submit`](super::submit).
@@ -25,7 +25,7 @@ pub fn submit(
     node: &impl Driver,
     request: Publish,
 ) -> impl FnMut() -> Option<Result<(), NodeError>> {
-    submit_with(node, None, request)
+    submit_with::<false>(node, request)
 }
 
 /// Returns the blocking work that the first fact in an outbox would otherwise do itself. Only the

@@ -22,6 +22,10 @@ pub(crate) enum Cause {
     /// The disk is full.
     Full(String),
     /// Any other failure. SQLite's own errors have no kind.
+    #[cfg_attr(
+        not(feature = "outbox"),
+        expect(dead_code, reason = "only an outbox reads the kind")
+    )]
     Io(String, Option<ErrorKind>),
 }
 
