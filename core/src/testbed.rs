@@ -42,7 +42,11 @@
 //! keccak.opt-level = 2
 //! ml-kem.opt-level = 2
 //! sha2.opt-level = 2
+//! tidings.opt-level = 1
 //! ```
+//!
+//! The last line makes the first build several minutes longer. You can omit it if your tests cover
+//! only minutes of virtual time.
 //!
 //! # Time
 //!
@@ -54,6 +58,10 @@
 //! Anything that waits for a timer needs `run_for`. For example, a node dials again up to 8 s after
 //! its link was restored, and stores a commit half a second after the call. A minute is ample for
 //! both.
+//!
+//! Idle nodes still probe their links, so a test takes time in proportion to its nodes and its
+//! virtual hours. To cross weeks, [`suspend`](Testbed::suspend) the nodes and the
+//! [`distributor`](Testbed::distributor) meanwhile. The issuer keeps renewing their records.
 //!
 //! The wall clocks start in September 2026. Keys and entropy are fixed, so a test without TLS runs
 //! the same way each time. Never use the bed's keys outside a test.
