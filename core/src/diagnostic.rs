@@ -1,11 +1,11 @@
-//! Fault counters and rate-limited diagnostic reports.
+//! Fault counters, rate-limited diagnostic reports, and reports of single frames.
 
 use core::fmt;
 
-use crate::StationRef;
 use crate::base::time::{Duration, Instant};
 use crate::code::DiagnosticCode;
 use crate::code::ObjectFault;
+use crate::{LinkId, NodeId, StationRef};
 
 /// After a report, repeats of its code are counted for this long and then reported together.
 pub const WINDOW: Duration = Duration::from_secs(10);
@@ -138,6 +138,40 @@ impl FaultCounts {
     pub fn iter(&self) -> impl Iterator<Item = (ObjectFault, u64)> + '_ {
         ObjectFault::ALL.iter().copied().zip(self.0)
     }
+}
+
+/// One frame on a link, for [`ClientConfig::on_frame`](crate::ClientConfig::on_frame) and
+/// [`StationConfig::on_frame`](crate::StationConfig::on_frame). It has nothing of the frame's
+/// content, so it is safe to log.
+///
+/// A frame counts as sent when `poll_transmit` returns it, which is before the driver writes it. It
+/// counts as received when `handle_input` consumes it. If an error ends the link, the complete
+/// frames in that input are its last ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FrameReport {
+    /// The link that carries the frame.
+    pub link: LinkId,
+    /// The node or station at the other end, while the link is established.
+    pub peer: Option<NodeId>,
+    /// Whether this side sends or receives the frame.
+    pub direction: Direction,
+    /// The frame's name in WIRE.md, such as `publish`. A run of publications is one frame, such as
+    /// `publish_run`. A type that this release does not know is `unknown`, and a frame that cannot
+    /// be decoded is `invalid`.
+    pub frame_type: &'static str,
+    /// The frame's length in bytes, with its length prefix and without the overhead of TLS.
+    pub size: usize,
+}
+
+/// Which way a frame travels.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::exhaustive_enums, reason = "a link has two directions")]
+pub enum Direction {
+    /// From the peer to this side.
+    Received,
+    /// From this side to the peer.
+    Sent,
 }
 
 #[cfg(test)]

@@ -26,6 +26,8 @@ pub(crate) mod connection;
 pub(crate) mod dialler;
 mod handshake;
 mod keepalive;
+#[cfg(feature = "alloc")]
+pub(crate) mod observer;
 mod peer;
 pub(crate) mod stall;
 #[cfg(feature = "alloc")]

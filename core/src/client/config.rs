@@ -13,7 +13,9 @@ use crate::api::limits::{ClientLimits, MOST, MOST_BYTES, MUST_MOST, MUST_MOST_BY
 use crate::collections::btree::BTreeMap;
 use crate::crypto::Signer;
 use crate::crypto::SignerBox;
+use crate::diagnostic::FrameReport;
 use crate::inbound::verdicts::{SourceLimits, SourceLimitsFault};
+use crate::link::observer::FrameObserver;
 use crate::link::{PROBE_EVERY, PROBE_EVERY_MAX, PROBE_EVERY_MIN};
 use crate::rules::resend;
 use crate::wire::{DEFAULT_MAX_FRAME, MAX_MAX_FRAME, MAX_TTL_MS, MIN_MAX_FRAME};
@@ -85,6 +87,7 @@ pub struct ClientConfig {
     pub(crate) limits: ClientLimits,
     held_per_key: Option<u32>,
     lookups_per_window: Option<u32>,
+    pub(crate) frames: FrameObserver,
 }
 
 impl ClientConfig {
@@ -110,6 +113,7 @@ impl ClientConfig {
             limits: ClientLimits::default(),
             held_per_key: None,
             lookups_per_window: None,
+            frames: FrameObserver::default(),
         }
     }
 
@@ -245,6 +249,25 @@ impl ClientConfig {
     #[must_use]
     pub fn probe_every(mut self, every: Duration) -> Self {
         self.probe_every = every;
+        self
+    }
+
+    /// Calls `callback` with the link, direction, type and size of each frame. Default: none.
+    ///
+    /// The callback runs inside `handle_input` and `poll_transmit`, where a driver may hold its
+    /// lock. So it must not block, panic or call the driver. Each frame is copied and decoded once
+    /// more for its report, whereas a client without a callback does no such work.
+    ///
+    /// ```
+    /// # use tidings::{ClientConfig, crypto::SecretKey};
+    /// # let key = SecretKey::from_seed([1; 32]);
+    /// let config = ClientConfig::new(key).on_frame(|frame| {
+    ///     eprintln!("{:?} {}, {} bytes", frame.direction, frame.frame_type, frame.size);
+    /// });
+    /// ```
+    #[must_use]
+    pub fn on_frame(mut self, callback: impl FnMut(FrameReport) + Send + 'static) -> Self {
+        self.frames = FrameObserver::new(callback);
         self
     }
 

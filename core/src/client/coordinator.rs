@@ -522,6 +522,7 @@ impl Client {
         let result = self.read_frames(link, &mut unread);
         input.advance(input.len() - unread.len());
         if let Err(error) = result {
+            self.observe_input(link, input);
             self.end_link(link, Ending::Error(error));
             input.clear();
         }
@@ -542,8 +543,11 @@ impl Client {
         if next.is_none_or(|ticket| self.publishing.signed(ticket).is_none()) {
             self.with_publishing(Publishing::sign_batch);
         }
-        self.links
-            .poll_transmit(link, out, |ticket| self.publishing.signed(ticket))
+        let signed = |ticket| self.publishing.signed(ticket);
+        let transmit = self.links.poll_transmit(link, out, signed);
+        let peer = || self.links.connections.remote_id(link);
+        self.config.frames.sent(link, peer, out, transmit.as_ref());
+        transmit
     }
 
     /// Reports that the transport has accepted this many bytes.

@@ -18,6 +18,8 @@ use crate::api::error::ConfigError;
 use crate::api::limits::{MOST, MOST_BYTES, MUST_MOST, MUST_MOST_BYTES, StationLimits};
 use crate::crypto::Signer;
 use crate::crypto::SignerBox;
+use crate::diagnostic::FrameReport;
+use crate::link::observer::FrameObserver;
 use crate::link::{PROBE_EVERY, PROBE_EVERY_MAX, PROBE_EVERY_MIN};
 use crate::record::Record;
 use crate::store::{Contents, KeptValues, Retention};
@@ -85,6 +87,7 @@ pub struct StationConfig {
     pub(super) records: RecordsConfig,
     /// Only the simulator clears this, to imitate a released station.
     pub(crate) has_credit: bool,
+    pub(super) frames: FrameObserver,
 }
 
 impl StationConfig {
@@ -110,6 +113,7 @@ impl StationConfig {
             slow_subscribers: SlowSubscribers::default(),
             records: RecordsConfig::default(),
             has_credit: true,
+            frames: FrameObserver::default(),
         }
     }
 
@@ -148,6 +152,14 @@ impl StationConfig {
     #[must_use]
     pub fn probe_every(mut self, every: Duration) -> Self {
         self.probe_every = every;
+        self
+    }
+
+    /// Calls `callback` with the link, direction, type and size of each frame, as
+    /// [`ClientConfig::on_frame`](crate::ClientConfig::on_frame) describes. Default: none.
+    #[must_use]
+    pub fn on_frame(mut self, callback: impl FnMut(FrameReport) + Send + 'static) -> Self {
+        self.frames = FrameObserver::new(callback);
         self
     }
 

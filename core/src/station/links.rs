@@ -136,7 +136,7 @@ impl Links {
 
     /// The identity of the node or station at the other end, if the link is established.
     pub(super) fn remote_id(&self, link: LinkId) -> Option<NodeId> {
-        Some(self.connections.get(link)?.peer()?.id)
+        self.connections.remote_id(link)
     }
 
     /// Whether the node on this link resends what the station refuses for a temporary reason.

@@ -6,6 +6,7 @@ mod bad_input;
 mod common;
 mod constants;
 mod deadlines;
+mod frame_reports;
 mod lifecycle;
 mod output;
 mod read_budget;

@@ -8,8 +8,6 @@
 //! the link must pause in the middle of a run, the frame stays in the driver's buffer, and the
 //! connection remembers how much of it was handled.
 
-use bytes::Buf;
-
 use super::Client;
 use super::host::ClientHost;
 use crate::api::action::{Intake, Outcome};
@@ -140,8 +138,16 @@ impl Client {
                     continue;
                 }
             }
-            input.advance(len);
+            let (frame, rest) = input.split_at(len);
+            self.observe_input(link, frame);
+            *input = rest;
         }
+    }
+
+    #[inline]
+    pub(super) fn observe_input(&mut self, link: LinkId, frames: &[u8]) {
+        let peer = || self.links.connections.remote_id(link);
+        self.config.frames.received(link, peer, frames);
     }
 
     /// Handles the frames of a run. If some are left, it says how the link must pause.

@@ -144,6 +144,11 @@ impl<T: PendingOutput> Connections<T> {
         self.table.iter_mut()
     }
 
+    /// The identity of the node or station at the other end, if the link is established.
+    pub(crate) fn remote_id(&self, link: LinkId) -> Option<NodeId> {
+        Some(self.get(link)?.peer()?.id)
+    }
+
     /// Whether the peer of a link has announced [`FLOW_CONTROL`].
     pub(crate) fn has_flow_control(&self, link: LinkId) -> bool {
         self.supports(link, FLOW_CONTROL)

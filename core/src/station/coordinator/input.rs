@@ -69,6 +69,7 @@ impl Station {
         let result = self.read_frames(now, link, &mut unread, verifier);
         input.advance(input.len() - unread.len());
         if let Err(error) = result {
+            self.observe_input(link, input);
             self.end_link(now, link, Ending::Error(error));
             input.clear();
         }
@@ -120,8 +121,16 @@ impl Station {
                 }
                 None => self.handshake(now, link, body)?,
             }
-            input.advance(taken);
+            let (frame, rest) = input.split_at(taken);
+            self.observe_input(link, frame);
+            *input = rest;
         }
+    }
+
+    #[inline]
+    fn observe_input(&mut self, link: LinkId, frames: &[u8]) {
+        let peer = || self.links.remote_id(link);
+        self.config.frames.received(link, peer, frames);
     }
 
     fn handshake(&mut self, now: Now, link: LinkId, body: &[u8]) -> Result<(), LinkError> {

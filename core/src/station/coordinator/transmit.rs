@@ -24,7 +24,7 @@ impl Station {
     /// Answers go first, then anycast publications, then the subscriptions in turn. One call
     /// appends several events if `out` has spare capacity.
     pub fn poll_transmit(&mut self, link: LinkId, out: &mut Vec<u8>) -> Option<Transmit> {
-        self.links.poll_transmit(link, out, |state, out| {
+        let transmit = self.links.poll_transmit(link, out, |state, out| {
             let reader = state.reader();
             let mut on_read = |queue| {
                 if self.flow.is_awaited(queue) && !state.queues_read.contains(&queue) {
@@ -78,7 +78,10 @@ impl Station {
                     .record(self.now, DiagnosticCode::DeliveryGap, INVALID_ENTRY);
             }
             out.shared
-        })
+        });
+        let peer = || self.links.remote_id(link);
+        self.config.frames.sent(link, peer, out, transmit.as_ref());
+        transmit
     }
 
     /// Gives a cursor that has output a turn on its link.

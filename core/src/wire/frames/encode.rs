@@ -12,7 +12,17 @@ use crate::wire::cbor::{Counter, Sink, SliceSink, TooSmall, Writer};
 
 impl Frame<'_> {
     /// Returns the value of the `frame_type` field.
+    #[inline]
     pub const fn frame_type(&self) -> &str {
+        match self {
+            Self::Unknown(name) => name,
+            _ => self.known_type(),
+        }
+    }
+
+    /// Like [`frame_type`](Self::frame_type), but `unknown` for [`Frame::Unknown`].
+    #[inline]
+    pub(crate) const fn known_type(&self) -> &'static str {
         match self {
             Self::CaughtUp(_) => "caught_up",
             Self::Challenge(_) => "challenge",
@@ -57,7 +67,7 @@ impl Frame<'_> {
             Self::SubscribePaced(_) => "subscribe_paced",
             Self::SubscribeTallied(_) => "subscribe_tallied",
             Self::Subscribed(_) => "subscribed",
-            Self::Unknown(name) => name,
+            Self::Unknown(_) => "unknown",
             Self::Unsubscribe(_) => "unsubscribe",
         }
     }

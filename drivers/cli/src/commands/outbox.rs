@@ -141,7 +141,7 @@ async fn send(args: SendArgs) -> Result<Exit, Failure> {
         return Ok(Exit::Done);
     }
     let settings = Target::from(config).settings().map_err(failure)?;
-    let node = Node::open(settings.log_with(node::log_sink())).await;
+    let node = Node::open(node::with_logs(settings)).await;
     let node = node.map_err(failure)?;
 
     let left = drain(&node, args.node.wait, node::CONNECT_TIMEOUT).await;

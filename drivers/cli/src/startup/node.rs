@@ -15,6 +15,7 @@ use super::failure::start_failure;
 use crate::settings::node_args::NodeArgs;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format;
+use crate::terminal::logging;
 use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
 
@@ -62,8 +63,15 @@ pub(crate) fn start(args: &NodeArgs) -> Result<Node, Failure> {
     start_with(args.merged().subscriber()?)
 }
 
+/// Sends a node's warnings to the command's log, and its frames if the log shows them.
+pub(crate) fn with_logs(settings: NodeSettings) -> NodeSettings {
+    settings
+        .log_with(log_sink())
+        .configure(logging::node_frames)
+}
+
 /// The subcommands report outages and outcomes in their own words.
-pub(crate) fn log_sink() -> Log {
+fn log_sink() -> Log {
     Log::to(|subject, text| {
         if matches!(subject, Subject::Grant | Subject::Keys | Subject::Outbox) {
             log(text);
@@ -72,7 +80,7 @@ pub(crate) fn log_sink() -> Log {
 }
 
 pub(crate) fn start_with(settings: NodeSettings) -> Result<Node, Failure> {
-    let builder = NodeBuilder::from(settings.log_with(log_sink()));
+    let builder = NodeBuilder::from(with_logs(settings));
     // Only a distributor gives that diagnostic a reason.
     let builder = builder.on_report(|report| {
         if report.code == DiagnosticCode::ClockJumped && !report.reason.is_empty() {

@@ -12,6 +12,7 @@ use super::logs;
 use crate::files::keyfile;
 use crate::settings::station::StationPart;
 use crate::terminal::exit::Failure;
+use crate::terminal::logging;
 use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
 
@@ -56,7 +57,7 @@ pub(crate) async fn start(
 ) -> Result<Option<(StationServer, Option<RecordStoreHealth>)>, Failure> {
     warn_of_left_secret(settings);
     let mut records = None;
-    let builder = settings.apply(builder);
+    let builder = settings.apply(builder).configure(logging::station_frames);
     let started = match settings.backbone.is_requested() {
         true => Shutdown::cancels(backbone::start(settings, builder, health)).await,
         false => Some(start_locally(settings, builder, opened, &mut records).await),

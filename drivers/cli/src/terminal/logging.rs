@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 use std::{fmt, io};
 
 use clap::{ArgAction, Args, ValueEnum};
-use tracing::field::Field;
+use tidings::diagnostic::{Direction, FrameReport};
+use tidings::{ClientConfig, StationConfig};
+use tracing::field::{Field, display};
 use tracing::level_filters::LevelFilter;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::filter::{Targets, filter_fn};
@@ -18,11 +20,15 @@ use super::stderr;
 /// Each log statement may write `BURST` lines per `WINDOW`.
 const BURST: u64 = 100;
 const WINDOW: Duration = Duration::from_secs(10);
+/// The target of the lines about single frames.
+const FRAMES: &str = "tidings::frames";
+/// Replaces `BURST` for those lines. So many still fit into the queue of standard error.
+const FRAME_BURST: u64 = 4000;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Logging")]
 pub(crate) struct LogArgs {
-    /// Also log links, subscriptions and diagnostics; repeat for more; overrides RUST_LOG
+    /// Also log links, subscriptions and diagnostics; repeat for more, -vvv for frames; overrides RUST_LOG
     #[arg(short, long, global = true, action = ArgAction::Count)]
     verbose: u8,
     /// The format of standard error
@@ -57,7 +63,8 @@ pub(crate) fn init(args: &LogArgs, service: bool) {
     let targets = match args.verbose {
         0 => from_environment().unwrap_or_else(|| default_targets(service)),
         1 => Targets::new().with_default(Level::INFO),
-        _ => Targets::new().with_default(Level::DEBUG),
+        2 => Targets::new().with_default(Level::DEBUG),
+        _ => Targets::new().with_default(Level::TRACE),
     };
     // Other crates may log payloads and credentials, so no setting enables them.
     let own = filter_fn(|event| event.target().starts_with("tidings"));
@@ -65,6 +72,36 @@ pub(crate) fn init(args: &LogArgs, service: bool) {
         .with(output)
         .with(RateLimit::default());
     subscriber.with(own).with(targets).init();
+}
+
+/// Makes a node report its frames, if the log shows them.
+pub(crate) fn node_frames(config: ClientConfig) -> ClientConfig {
+    match shows_frames() {
+        true => config.on_frame(log_frame),
+        false => config,
+    }
+}
+
+/// Makes a station report its frames, if the log shows them.
+pub(crate) fn station_frames(config: StationConfig) -> StationConfig {
+    match shows_frames() {
+        true => config.on_frame(log_frame),
+        false => config,
+    }
+}
+
+fn shows_frames() -> bool {
+    tracing::enabled!(target: FRAMES, Level::TRACE)
+}
+
+fn log_frame(frame: FrameReport) {
+    let (link, peer) = (display(frame.link), frame.peer.map(display));
+    let (frame_type, size) = (frame.frame_type, frame.size);
+    let direction = match frame.direction {
+        Direction::Received => "received",
+        Direction::Sent => "sent",
+    };
+    tracing::trace!(target: FRAMES, direction, frame_type, size, link, peer, "frame");
 }
 
 fn from_environment() -> Option<Targets> {
@@ -125,7 +162,11 @@ impl RateLimit {
 impl<S: Subscriber> Layer<S> for RateLimit {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
         let number = self.count(event.metadata().name(), Instant::now());
-        if number == BURST + 1 {
+        let burst = match event.metadata().target() {
+            FRAMES => FRAME_BURST,
+            _ => BURST,
+        };
+        if number == burst + 1 {
             event.record(&mut |field: &Field, text: &dyn fmt::Debug| {
                 if field.name() == "message" {
                     let message = format!("too frequent, omitted for up to {WINDOW:?}: {text:?}");
@@ -133,7 +174,7 @@ impl<S: Subscriber> Layer<S> for RateLimit {
                 }
             });
         }
-        number <= BURST
+        number <= burst
     }
 }
 

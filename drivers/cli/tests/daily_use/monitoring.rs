@@ -191,6 +191,57 @@ fn json_logs_have_links_and_sources_but_no_payloads_or_control_characters() {
 }
 
 #[test]
+fn the_highest_verbosity_logs_frames_without_their_content() {
+    let site = Site::new();
+    let logs = "-vvv --log-format json";
+    let up = format!("up team --group demo/acme --listen tcp://127.0.0.1:PORT {logs}");
+    let up = site.start(&up).awaits("invite team");
+    site.start("invite team pump").exits(0);
+    let reader = format!("sub demo/acme/a --from open --config pump/node.toml --count 1 {logs}");
+    let reader = site.start(&reader).awaits("carried by");
+    site.start("invite team desk").exits(0);
+    let publish = |topic: &str, flags: &str| {
+        let line = format!("pub {topic} -m confidential --config desk/node.toml {flags}");
+        site.start(&line).exits(0).err()
+    };
+    // The first publication is not sealed, so its frames have the text itself.
+    let unsealed = publish("demo/public", logs);
+    assert!(!publish("demo/public", "-vv").contains("tidings::frames"));
+    let sealed = publish("demo/acme/a", logs);
+    let (reader, up) = (reader.exits(0).err(), up.stops("-TERM", 0).err());
+
+    let frames = |log: &str| {
+        let events = log
+            .lines()
+            .map(|line| serde_json::from_str(line).expect(line));
+        Vec::from_iter(events.filter(|event: &Value| event["target"] == "tidings::frames"))
+    };
+    let size = |log: &str, direction: &str, frame_type: &str| {
+        let is_wanted = |it: &Value| it["direction"] == direction && it["frame_type"] == frame_type;
+        let frame = frames(log).into_iter().find(is_wanted);
+        frame.expect(frame_type)["size"].as_u64().unwrap()
+    };
+    assert_eq!(
+        size(&sealed, "sent", "opener"),
+        size(&up, "received", "opener")
+    );
+    assert!(size(&unsealed, "sent", "publish") > size(&unsealed, "received", "published"));
+    assert!(size(&reader, "received", "event") > 0 && size(&up, "sent", "event") > 0);
+
+    // A member's token is its grant, which it sends when it pulls its keys.
+    let grants = ["pump", "desk"].map(|name| site.read(&format!("{name}/node.grant")));
+    let fields = "direction frame_type level link message peer size target timestamp";
+    for log in [unsealed, sealed, reader, up] {
+        assert!(log.contains("link up") && !log.contains("confidential"));
+        assert!(grants.iter().all(|grant| !log.contains(grant.trim())));
+        for frame in frames(&log) {
+            let mut keys = frame.as_object().unwrap().keys();
+            assert!(keys.all(|key| fields.split(' ').any(|it| it == key)));
+        }
+    }
+}
+
+#[test]
 fn rust_log_selects_events_and_never_stops_a_run() {
     let site = Site::new();
     let publish = |filter| {
