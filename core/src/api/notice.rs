@@ -189,7 +189,8 @@ pub enum Notice {
     /// Only a [`reading`](crate::Subscribe::reading) subscription gets this notice: after a second,
     /// and then every five minutes.
     Delayed {
-        /// The code of the last failure, such as `no_distributor`.
+        /// The code of the last failure, such as `no_distributor`. It is `no_station` or
+        /// `wrong_clock` if this node cannot ask for a key.
         reason: &'static str,
         /// The time since the first failure.
         waited: Duration,

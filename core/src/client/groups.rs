@@ -15,6 +15,7 @@
 mod activity;
 mod archive;
 mod joined;
+mod local_cause;
 mod outage;
 mod pulling;
 mod pulls;
@@ -28,6 +29,7 @@ use alloc::vec::Vec;
 
 use self::joined::{Conditions, JoinedGroup};
 pub(super) use self::joined::{KeyUpdate, Readiness};
+pub(super) use self::local_cause::LocalCause;
 pub(super) use self::pulls::{AttemptId, Lookup, Task};
 use self::requests::{KeyRequest, Requests};
 use self::unsealed::Unsealed;

@@ -21,7 +21,8 @@ pub enum Error {
     NotAccepted(NotAccepted),
     /// The value cannot be encoded.
     Payload(PayloadError),
-    /// The node refused the request, and has sent nothing.
+    /// The node refused the request, and has sent nothing. A wait for a group's keys ends as
+    /// [`Refusal::NoStation`] or [`Refusal::WrongClock`] if the node could not ask for them.
     Refused(Refusal),
     /// The key cannot be used for TLS, or the crate was built without TLS.
     Tls(ConfigFault),
@@ -41,6 +42,9 @@ impl fmt::Display for Error {
             Self::Refused(Refusal::EpochNotKept { .. }) => {
                 f.write_str("the epoch was not stored; check the store, and answer each Step::Store")
             }
+            Self::Refused(Refusal::NoStation) => f.write_str(
+                "no station is connected; check the network, the address and the station",
+            ),
             Self::Refused(reason) => Cause::Local(*reason).fmt(f),
             Self::Tls(fault) => fault.fmt(f),
             Self::UnknownMembers => f.write_str(

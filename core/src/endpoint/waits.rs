@@ -81,7 +81,8 @@ pub struct KeyWait {
 }
 
 impl KeyWait {
-    /// Returns why the wait goes on, unless it is routine.
+    /// Returns why the wait goes on, unless it is routine. If the node cannot ask for keys, that
+    /// is `NoStation` or `WrongClock` instead of a failure of the group's distributor.
     ///
     /// # Errors
     /// The call has `waited` for its `limit`, or the last request `failed` for a lasting reason.
@@ -92,15 +93,16 @@ impl KeyWait {
         failed: Option<UnopenedReason>,
         waited: Duration,
         limit: Duration,
-    ) -> Result<Option<UnopenedReason>, Refusal> {
+    ) -> Result<Option<Refusal>, Refusal> {
         self.failed = failed.or(self.failed);
         if self.failed.is_none() && waited < ONE_PULL && is_routine(client, group) {
             return Ok(None);
         }
         let reason = self.failed.unwrap_or(UnopenedReason::NoDistributor);
+        let refusal = client.explain_refusal(Refusal::Group { group, reason });
         match reason.is_passing() && waited < limit {
-            true => Ok(Some(reason)),
-            false => Err(Refusal::Group { group, reason }),
+            true => Ok(Some(refusal)),
+            false => Err(refusal),
         }
     }
 }

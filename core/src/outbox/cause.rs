@@ -6,7 +6,6 @@
 use core::fmt;
 
 use crate::code::PublishRefusal;
-use crate::wire::SKEW_MS;
 use crate::{Client, Outcome, Refusal};
 
 /// Why the rows of a topic wait.
@@ -26,8 +25,6 @@ pub enum Cause {
     /// The oldest row is so long that it has expired in transit.
     TooSlow,
     Unanswered,
-    /// The node gets no keys, which its clock may explain.
-    WrongClock,
 }
 
 impl Cause {
@@ -47,21 +44,10 @@ impl Cause {
         }
     }
 
-    /// Replaces a failure to get keys with `WrongClock` if this clock is far from a station's. Such
-    /// a node finds no valid record of a distributor, so its message would blame the distributor.
+    /// Names this node's link or clock if that is why it gets no keys.
     pub(super) fn explained_by(self, client: &Client) -> Self {
-        let is_off = |offset: i64| offset.unsigned_abs() > SKEW_MS;
-        let offsets = || {
-            client
-                .status()
-                .links
-                .into_iter()
-                .map(|it| it.clock_offset_ms)
-        };
         match self {
-            Self::Local(Refusal::Group { .. }) if offsets().flatten().any(is_off) => {
-                Self::WrongClock
-            }
+            Self::Local(refusal) => Self::Local(client.explain_refusal(refusal)),
             other => other,
         }
     }
@@ -98,10 +84,6 @@ impl fmt::Display for Cause {
             Self::TooSlow => f.write_str(
                 "the link is so slow that a long fact has expired in transit. it is tried again \
                  in an hour, and set aside after three attempts; use a faster link",
-            ),
-            Self::WrongClock => f.write_str(
-                "cannot get the group's keys, and this host's clock was over five minutes off \
-                 that of its station when it connected; correct the clocks",
             ),
             Self::Unanswered => f.write_str("no station has answered; check the stations"),
         }

@@ -4,6 +4,7 @@ mod access;
 mod bursts;
 mod derived;
 mod distant;
+mod local_causes;
 mod outages;
 mod passes;
 mod periods;

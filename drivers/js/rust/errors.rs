@@ -68,6 +68,9 @@ impl Failure {
             NodeError::Refused(tidings::Refusal::Group { reason, .. }) => {
                 vec![("reason", reason.text().into())]
             }
+            NodeError::Refused(tidings::Refusal::WrongClock) => {
+                vec![("reason", "wrong_clock".into())]
+            }
             NodeError::StationRefused(reason) => vec![("reason", reason.text().into())],
             _ => Vec::new(),
         };

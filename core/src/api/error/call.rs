@@ -110,6 +110,9 @@ pub enum Refusal {
     /// A subscription with [`until`](crate::Subscribe::until) starts after that time or with the
     /// last values, keeps a position, or asks for tallies.
     BadUntil,
+    /// A call has waited in vain for a group's keys, and this node's clock is over five minutes off
+    /// that of its stations. Correct the clocks. Only the calls that wait return this.
+    WrongClock,
 }
 
 impl Refusal {
@@ -117,7 +120,9 @@ impl Refusal {
     pub const fn is_passing(self) -> bool {
         match self {
             Self::Group { reason, .. } => reason.is_passing(),
-            Self::GroupPending { .. } | Self::NoStation | Self::WouldBlock => true,
+            Self::GroupPending { .. } | Self::NoStation | Self::WouldBlock | Self::WrongClock => {
+                true
+            }
             _ => false,
         }
     }
@@ -181,6 +186,7 @@ impl fmt::Display for Refusal {
             Self::WouldBlock => {
                 f.write_str("the publish windows are full: try again after the next answer")
             }
+            Self::WrongClock => f.write_str("cannot get the group's keys: this host's clock is over five minutes off that of its station (wrong_clock); correct the clocks"),
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::api::action::{Action, Ready};
 use crate::api::delivery::{Delivery, PolicyCheck};
 use crate::base::time::{Now, WallMs};
 use crate::client::admission::Admission;
-use crate::client::groups::{Groups, Readiness};
+use crate::client::groups::{Groups, LocalCause, Readiness};
 use crate::client::reports::Reports;
 use crate::client::signature_checks::SignatureChecks;
 use crate::client::subscriptions::types::{Host, KeyAccess, Opening};
@@ -105,11 +105,8 @@ impl Host for ClientHost<'_> {
         if let Some(group) = group.filter(|_| self.groups.is_temporary(reason))
             && let Some(since) = self.groups.wait_out(now, group, waiter, self.actions)
         {
-            // A node with a wrong clock reaches no distributor, so name the clock as the cause.
-            let reason = match self.groups.conditions.has_wrong_clock {
-                true => "wrong_clock",
-                false => reason.text(),
-            };
+            let cause = LocalCause::of(reason, self.groups.conditions);
+            let reason = cause.map_or(reason.text(), LocalCause::text);
             return Opening::Delayed(Delay { reason, since });
         }
         fact.set_unopened(reason);

@@ -7,11 +7,11 @@
 use super::Client;
 use super::purpose::Waiter;
 use crate::call::CallId;
-use crate::client::groups::{AttemptId, Task};
+use crate::client::groups::{AttemptId, LocalCause, Task};
 use crate::code::UnopenedReason;
 use crate::crypto::PeriodKey;
 use crate::wire::Publication;
-use crate::{GroupId, Now};
+use crate::{GroupId, Now, Refusal};
 
 impl Client {
     /// For the check of an export: the key of a sealed publication, as a replay would get it.
@@ -39,6 +39,19 @@ impl Client {
 
     pub(crate) fn expects_keys(&self, group: GroupId) -> bool {
         self.groups.expects_answer(group)
+    }
+
+    /// Replaces a refusal that blames the distributor, if this node's link or clock is the cause.
+    pub(crate) fn explain_refusal(&self, refusal: Refusal) -> Refusal {
+        match refusal {
+            Refusal::Group { group, reason } if self.groups.pulls_keys(group) => {
+                // A wait can end before the first pull does, which updates the conditions.
+                let mut conditions = self.groups.conditions;
+                conditions.has_wrong_clock = self.clock_error().is_some();
+                LocalCause::of(reason, conditions).map_or(refusal, LocalCause::refusal)
+            }
+            _ => refusal,
+        }
     }
 
     /// Performs the tasks of all groups. The caller must then run `update_calls`.

@@ -235,7 +235,11 @@ impl Sender<'_> {
                 ),
                 "split it, or raise max_frame and publication_bytes in the configuration",
             ),
-            (NodeError::Refused(Refusal::Group { .. }), _) => Err(sealing::no_keys(error)),
+            (
+                NodeError::Refused(Refusal::Group { .. } | Refusal::WrongClock)
+                | NodeError::Unreachable(_),
+                _,
+            ) => Err(sealing::no_keys(error)),
             (NodeError::File(_) | NodeError::Refused(Refusal::EpochNotKept { .. }), Some(file))
                 if !self.has_outbox =>
             {

@@ -89,8 +89,14 @@ fn warn_of_unusable_group(error: &NodeError) {
 
 /// Ends a run whose wait for keys has failed.
 pub(crate) fn no_keys(error: &NodeError) -> Failure {
-    let NodeError::Refused(Refusal::Group { reason, .. }) = *error else {
-        return Failure::new(Exit::Refused, error.to_string());
+    let reason = match *error {
+        NodeError::Refused(Refusal::Group { reason, .. }) => reason,
+        NodeError::Refused(Refusal::WrongClock) => {
+            let now = format::utc(format::now());
+            return Failure::new(Exit::Refused, format!("{error}. this host's shows {now}"));
+        }
+        NodeError::Unreachable(_) => return Failure::new(Exit::NoStation, error.to_string()),
+        _ => return Failure::new(Exit::Refused, error.to_string()),
     };
     let code = reason.explain();
     let advice = match reason {

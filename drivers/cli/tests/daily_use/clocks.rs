@@ -9,8 +9,11 @@ use tidings::pump::LinkIo;
 use tidings::{
     Binding, Entropy, LinkEvent, Now, Publish, RealmId, Seed, Station, StationConfig, Turn, WallMs,
 };
+use tidings_common::internal::join_granted_group;
+use tidings_tokio::{NodeBuilder, NodeError, Target};
 
 use crate::common::raw_publisher::wall;
+use crate::common::shifted_clock;
 use crate::daily_use::site::Site;
 
 /// Serves one connection with a clock that is `minutes` ahead. A subscriber receives five facts of
@@ -90,6 +93,36 @@ fn drops_are_reported_before_the_end_and_name_the_clock() {
         sub.logged("dropped 5")
             .logged("this host's clock is about 10 min ahead of");
     }
+}
+
+#[test]
+fn a_member_without_keys_names_its_clock_or_its_link_and_not_the_distributor() {
+    let Some(site) = Site::shifted() else { return };
+    let up = site.start("up team --group demo/acme --listen tcp://127.0.0.1:PORT");
+    let up = up.awaits("invite team");
+    site.start("invite team pump").exits(0);
+    let clock = site.folder.join("own-clock");
+    shifted_clock::set(&clock, "+1h");
+    for command in ["pub -m x", "sub --from open"] {
+        let line = format!("{command} demo/acme/a --config pump/node.toml --wait 3s");
+        let run = site.start_with(&line, |it| it.env("FAKETIME_TIMESTAMP_FILE", &clock));
+        let log = run.exits(4).logged("correct the clocks").err();
+        assert!(!log.contains("distributor"), "{log}");
+    }
+
+    up.stops("-TERM", 0);
+    let settings = Target::from(site.folder.join("pump/node.toml")).settings();
+    let settings = settings.unwrap().resend_for(Duration::from_secs(2));
+    let mut runtime = tokio::runtime::Builder::new_current_thread();
+    let error = runtime.enable_all().build().unwrap().block_on(async {
+        let node = NodeBuilder::from(settings).start().unwrap();
+        assert!(join_granted_group(&node).unwrap().is_some());
+        node.send("demo/acme/a", &1).await.unwrap_err()
+    });
+    assert!(
+        matches!(error, NodeError::Unreachable("connection_refused")),
+        "{error}"
+    );
 }
 
 #[test]

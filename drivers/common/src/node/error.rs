@@ -147,6 +147,9 @@ impl fmt::Display for NodeError {
             Self::Delayed("outstanding") => f.write_str(
                 "the history lacks the part of another station (outstanding), which is not lost; check the links between the stations, then read on",
             ),
+            Self::Delayed("no_station") => f.write_str(
+                "facts have waited five minutes for a key, because no station is connected (no_station); check the network and the stations, then read on",
+            ),
             Self::Delayed("wrong_clock") => f.write_str(
                 "facts have waited five minutes for a key, because this host's clock differs from the station's (wrong_clock); set the clock that is wrong, then read on",
             ),

@@ -54,11 +54,18 @@ const EXPORTS: &[Row] = &[
     ],
 ];
 
-const DELAYS: &[Row] = &[[
-    "wrong_clock",
-    "this host's clock is more than five minutes from the station's, so it gets no keys",
-    "set the clock that is wrong",
-]];
+const DELAYS: &[Row] = &[
+    [
+        "no_station",
+        "no station is connected, so the node cannot ask for keys",
+        "check the network and the stations",
+    ],
+    [
+        "wrong_clock",
+        "this host's clock is more than five minutes from the station's, so it gets no keys",
+        "set the clock that is wrong",
+    ],
+];
 
 const MESH: &[Row] = &[
     [

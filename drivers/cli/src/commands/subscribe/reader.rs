@@ -64,7 +64,7 @@ pub(super) struct Reader<'a> {
     not_kept: BTreeSet<StationRef>,
     is_caught_up: bool,
     /// How long facts had waited for a key or a lookup at the last notice, while they still wait.
-    delayed_for: Option<Duration>,
+    delayed_for: Option<(Duration, &'static str)>,
     patience: Patience,
     progress: Progress,
     advice: Advice,
@@ -227,8 +227,15 @@ impl<'a> Reader<'a> {
         if !self.args.history.ends() {
             return Ok(());
         }
-        if self.delayed_for >= Some(PATIENCE) {
-            let line = "cannot read the history: facts still wait for a key or a lookup. check the distributor and the stations";
+        if let Some((_, reason)) = self.delayed_for.filter(|(waited, _)| *waited >= PATIENCE) {
+            let next = match reason {
+                "no_station" => "check the network and the stations",
+                "wrong_clock" => "correct the clocks",
+                _ => "check the distributor and the stations",
+            };
+            let line = format!(
+                "cannot read the history: facts still wait for a key or a lookup ({reason}). {next}"
+            );
             return Err(Failure::new(Exit::Lost, line));
         }
         self.patience.check(&status, &self.node, &self.args.node)
@@ -262,8 +269,8 @@ impl<'a> Reader<'a> {
                     self.printer.notice(self.output.buffer(), &notice);
                 }
             }
-            Item::Notice(notice) if let Notice::Delayed { waited, .. } = *notice => {
-                self.delayed_for = Some(waited);
+            Item::Notice(notice) if let Notice::Delayed { waited, reason } = *notice => {
+                self.delayed_for = Some((waited, reason));
                 log(notice);
             }
             Item::Notice(notice) => {

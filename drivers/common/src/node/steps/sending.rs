@@ -280,19 +280,35 @@ impl KeyWait {
         }
         let waited = self.wait.elapsed();
         let checked = node.lock_client(|it| self.rules.check(it, group, failed, waited, limit));
-        let reason = match checked {
-            Ok(reason) => reason?,
-            Err(refusal) => return Some(NodeError::Refused(refusal)),
+        let refusal = match checked {
+            Ok(refusal) => refusal?,
+            Err(refusal) => return Some(key_error(node, refusal)),
         };
-        let refusal = Refusal::Group { group, reason };
-        let log = || {
-            let limit = times::duration(limit);
-            let text = format_args!("waiting up to {limit} for the group's keys ({reason})");
-            context.log.warn(Subject::Keys, text);
-        };
+        let log = || log_key_wait(node, refusal, limit);
         let is_over = node.is_closed() || self.wait.is_over(limit, log);
-        is_over.then_some(NodeError::Refused(refusal))
+        is_over.then(|| key_error(node, refusal))
     }
+}
+
+/// The error at the end of a wait for keys. If the node has no link, it says why.
+fn key_error(node: &impl Driver, refusal: Refusal) -> NodeError {
+    match refusal {
+        // A closed node has no link either, but its stations are not to blame.
+        Refusal::NoStation if node.is_closed() => NodeError::Refused(Refusal::Closed),
+        Refusal::NoStation if let Some(error) = wait::unreachable(node) => error,
+        _ => NodeError::Refused(refusal),
+    }
+}
+
+fn log_key_wait(node: &impl Driver, refusal: Refusal, limit: Duration) {
+    let reason = match refusal {
+        Refusal::Group { reason, .. } => reason.text(),
+        Refusal::WrongClock => "wrong_clock",
+        _ => return wait::log_stations(node, limit),
+    };
+    let limit = times::duration(limit);
+    let text = format_args!("waiting up to {limit} for the group's keys ({reason})");
+    node.context().log.warn(Subject::Keys, text);
 }
 
 /// Fails if the configured group can never have keys.
