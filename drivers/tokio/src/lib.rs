@@ -34,9 +34,14 @@
 //! | `json` (default) | the lines of `tidings sub --json`, and the check of `tidings verify` |
 //! | `hub` (default) | in-process topics with workers and acknowledgements |
 //! | `store` | a station's records on disk |
+//! | `outbox` | a node's outbox: facts wait on disk, in SQLite, until a station accepts them |
 //! | `log-store` | kept realms: a station's publications on disk, in SQLite |
 //! | `websocket` | a station's listener for browsers |
 //! | `sim` | the simulator, as `tidings::sim` |
+//!
+//! This crate enables the rustls provider `aws_lc_rs`. If another dependency enables `ring`, its
+//! first TLS connection may panic. The repository's `docs/guide.md#features-and-neighbours` has the
+//! one line that prevents this, and names what else we enable in shared crates.
 
 // The documentation lists the methods of `Node` in the order of these modules.
 #[cfg(feature = "files")]
