@@ -23,8 +23,7 @@ async fn main() -> Result {
     send_while_sqlx_writes().await?;
     connect_to_nats(nats).await?;
     fetch_over_https(monitoring).await?;
-    shared::check_vectors();
-    Ok(())
+    shared::check_vectors()
 }
 
 async fn send_while_sqlx_writes() -> Result {

@@ -20,8 +20,7 @@ async fn main() -> Result {
     assert_eq!(network.receive().await?, 101);
     println!("the mio driver has sent a fact");
 
-    shared::check_vectors();
-    Ok(())
+    shared::check_vectors()
 }
 
 fn send_with_mio(station: String, number: i64) -> Result {

@@ -1,5 +1,8 @@
 //! What both programs do with tidings. They keep their files in the current folder.
 
+use std::fs;
+use std::path::Path;
+
 use tidings_tokio::files::{NodeConfig, create_key};
 use tidings_tokio::{Accepted, Node, Reader, Sources, StationServer, generate_key};
 
@@ -26,7 +29,7 @@ impl Network {
         let address = station.address();
         let table =
             format!("[node]\nstations = ['{address}']\nkey = 'node.key'\noutbox = 'outbox'");
-        std::fs::write("node.toml", table)?;
+        fs::write("node.toml", table)?;
         let sender = Node::open(NodeConfig::load("node.toml")?).await?;
         Ok(Self {
             station,
@@ -50,16 +53,25 @@ impl Network {
     }
 }
 
-/// Shows that these versions of the dependencies give the specified bytes, such as those of X-Wing.
-pub fn check_vectors() {
-    let reports = tidings_conformance::run_builtin();
-    for report in &reports {
-        assert!(report.failed.is_empty(), "{report:#?}");
+/// The vectors whose bytes come from dependencies: X-Wing, the ciphers, signatures and JSON. The
+/// others would take minutes without optimisation.
+const VECTORS: [(&str, &str); 3] = [
+    ("calls", include_str!("../../vectors/calls.json")),
+    ("seal", include_str!("../../vectors/seal.json")),
+    ("exports", include_str!("../../vectors/exports.json")),
+];
+
+pub fn check_vectors() -> Result {
+    let folder = Path::new("vectors");
+    fs::create_dir(folder)?;
+    for (family, text) in VECTORS {
+        fs::write(folder.join(family).with_extension("json"), text)?;
     }
-    let passed: u64 = reports
-        .iter()
-        .map(|each| each.accepted + each.refused)
-        .sum();
-    assert!(passed > 0);
-    println!("{passed} vectors have passed");
+    let reports = tidings_conformance::run(folder)?;
+    assert_eq!(reports.len(), VECTORS.len());
+    for report in reports {
+        assert!(report.failed.is_empty(), "{report:#?}");
+        println!("{report:?}");
+    }
+    Ok(())
 }
