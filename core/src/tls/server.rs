@@ -1,6 +1,5 @@
 //! The side that answers. The dialler's `client_hello` decides how it presents its key.
 
-use alloc::boxed::Box;
 use alloc::vec;
 use std::fmt;
 use std::sync::{Arc, OnceLock};

@@ -106,7 +106,7 @@ impl Host for ClientHost<'_> {
             && let Some(since) = self.groups.wait_out(now, group, waiter, self.actions)
         {
             let cause = LocalCause::of(reason, self.groups.conditions);
-            let reason = cause.map_or(reason.text(), LocalCause::text);
+            let reason = cause.map_or_else(|| reason.text(), LocalCause::text);
             return Opening::Delayed(Delay { reason, since });
         }
         fact.set_unopened(reason);

@@ -1,5 +1,8 @@
 //! An embedded node against a station on aws-lc.
 
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
 use bytes::BytesMut;
 
 use super::*;

@@ -1,5 +1,7 @@
 //! The portable provider against aws-lc.
 
+use alloc::vec::Vec;
+
 use bytes::BytesMut;
 use rustls::crypto::SupportedKxGroup;
 use rustls::crypto::aws_lc_rs::{default_provider, kx_group};

@@ -2,6 +2,7 @@
 
 mod certificates;
 
+use alloc::vec;
 use std::sync::Arc;
 
 use rustls::client::AlwaysResolvesClientRawPublicKeys;
@@ -17,7 +18,7 @@ use super::*;
 use crate::crypto::{Profile, SecretKey, Signer};
 use crate::link::{HandshakeStep, Link, LinkSettings};
 use crate::tls::verifier::Verifier;
-use crate::tls::{ALPN, NodeKey, Tls, key};
+use crate::tls::{ALPN, NodeKey, Tls, raw_key};
 use crate::wire::{FrameSplit, Role, next_frame};
 use crate::{LinkError, Now, WallMs};
 
@@ -95,7 +96,7 @@ impl Odd {
     }
 
     fn certified(self) -> Arc<CertifiedKey> {
-        let shown = CertificateDer::from(key::encode(&self.shown));
+        let shown = CertificateDer::from(raw_key::encode(&self.shown));
         let signer = Arc::new(NodeKey::new(secret(self.signs)));
         Arc::new(CertifiedKey::new(vec![shown], signer))
     }

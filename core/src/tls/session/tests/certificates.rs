@@ -1,5 +1,6 @@
 //! Diallers without raw public keys.
 
+use alloc::vec;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 
 use rustls::RootCertStore;
