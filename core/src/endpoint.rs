@@ -2,22 +2,23 @@
 //!
 //! An [`Endpoint`] runs TLS, pulls its group's keys, seals, resends, reconnects and resumes. Its
 //! driver only connects, reads, writes, stores and sleeps. It needs an allocator, but no `std`,
-//! thread or clock. The page `crate::manual::driver` explains the loop, and
-//! `tidings_common::endpoint` opens an endpoint from an invitation and keeps its state in files.
+//! thread or clock. The [front page](crate) shows that loop on a socket, and the
+//! [manual](crate::manual::driver) explains each step. `tidings_common::endpoint` opens an endpoint
+//! from an invitation and keeps its state in files.
 //!
 //! ```
 //! use tidings::crypto::SecretKey;
-//! use tidings::{Entropy, Instant, Now, Sources, WallMs};
 //! use tidings::endpoint::{Address, Endpoint, Settings, Step, Store};
+//! use tidings::{Entropy, Instant, Now, Sources, WallMs};
 //!
 //! // A real driver reads its clocks, and takes its key and its entropy from a random source.
 //! let now = Now::new(Instant::ORIGIN, WallMs::new(1_790_000_000_000));
 //! let (key, entropy) = (SecretKey::from_seed([1; 32]), Entropy::from_os([2; 32]));
-//! # let station_id = SecretKey::from_seed([3; 32]).node_id();
 //! let (mut socket, mut saved_epoch) = (Vec::new(), 0);
 //!
-//! # if cfg!(not(any(feature = "tls", feature = "tls-aws-lc"))) { return Ok(()); }
-//! let settings = Settings::new(key).station(Address::tls(station_id, "station.example", 7400));
+//! // On a network, use `Address::tls`.
+//! let station = Address::local("127.0.0.1:7400".parse()?).ok_or("not loopback")?;
+//! let settings = Settings::new(key).station(station);
 //! let mut node = Endpoint::new(settings, Some(saved_epoch), now, entropy)?;
 //! node.read(now, "demo/**", Sources::Open)?;
 //! node.submit(now, "demo/hello", "hello")?;
@@ -56,6 +57,7 @@ mod step;
 pub(crate) mod waits;
 
 use alloc::boxed::Box;
+use alloc::vec::Vec;
 
 use serde::Serialize;
 
@@ -70,11 +72,12 @@ use self::settings::Resolve;
 pub use self::settings::{Address, Settings};
 pub use self::step::{Step, Store, Submission};
 use self::waits::{expect_waiting_calls, is_finish_over};
+use crate::latest::ViewId;
 use crate::pump::parts::{Next, Parts};
 use crate::tls::{TlsFault, TlsFaults};
 use crate::{
-    Action, Binding, Client, Entropy, Instant, Misuse, Now, Publish, RealmId, Refusal, Sources,
-    StationRef, Subscribe, SubscriptionId,
+    Action, Binding, Client, Entropy, Instant, LinkState, Misuse, Now, Publish, RealmId, Refusal,
+    Sources, StationRef, Subscribe, SubscriptionId,
 };
 
 /// A node for a driver of your own. The [module](self) has an example.
@@ -89,6 +92,8 @@ pub struct Endpoint {
     realm: Option<RealmId>,
     resolver: Option<Box<dyn Resolve>>,
     knows_members: bool,
+    /// The stations that have a connection, but no [`Step::Linked`] for it yet.
+    unannounced: Vec<StationRef>,
     /// Since when `finish` has waited for outcomes. It is `None` again once the client is closed.
     finishing: Option<Instant>,
 }
@@ -115,6 +120,7 @@ impl Endpoint {
             realm: settings.realm,
             resolver: settings.resolver.take(),
             knows_members: settings.knows_members,
+            unannounced: Vec::new(),
             finishing: None,
             links: Links::new(settings, saved_epoch, now, entropy)?,
         })
@@ -207,6 +213,24 @@ impl Endpoint {
         }
     }
 
+    /// Opens a [view](crate::latest) of the newest fact of each topic, in a kept realm.
+    ///
+    /// [`Step::Other`] announces its changes with [`Ready::View`](crate::Ready::View). The client
+    /// has the further calls: [`view`](Client::view), [`poll_change`](Client::poll_change) and
+    /// [`close_view`](Client::close_view).
+    ///
+    /// # Errors
+    /// As for [`read`](Self::read).
+    pub fn latest(&mut self, now: Now, filter: &str, sources: Sources) -> Result<ViewId, Error> {
+        let request = Subscribe::new(self.realm_of(filter)?, filter, sources);
+        self.check_sources(&request)?;
+        let client = self.client_mut();
+        let opened = client.open_view(now, request.realm, filter, request.sources);
+        let view = opened.map_err(Error::Refused)?;
+        expect_waiting_calls(client);
+        Ok(view)
+    }
+
     /// Waits for the result of every submission, and then [closes](Self::close) the node. Keep
     /// polling until [`Step::Finished`].
     ///
@@ -243,8 +267,9 @@ impl Endpoint {
         self.links.pump.client()
     }
 
-    /// The client, for calls, views, records and further groups. Leave its actions, links and
-    /// timers to the endpoint.
+    /// The client, for [calls](Client::call), [services](Client::serve), records and further
+    /// groups. To replace a grant or a pass, [join](Client::join_group) the group again with the
+    /// new token. Leave the client's actions, links and timers to the endpoint.
     pub fn client_mut(&mut self) -> &mut Client {
         self.links.pump.client_mut()
     }
@@ -269,6 +294,9 @@ impl Endpoint {
         let next = loop {
             if let Some(request) = self.poll_store(now) {
                 return Step::Store(request);
+            }
+            if let Some(station) = self.poll_linked() {
+                return Step::Linked(station);
             }
             match self.links.next(now) {
                 Next::Other(Action::Settle { ticket, outcome })
@@ -308,7 +336,7 @@ impl Endpoint {
     /// [`Misuse::NotDialled`] if the node does not want this connection. Close the new socket.
     /// [`Misuse::LocalNotAllowed`] for an [`Address::secured`], which needs `connected_with`.
     pub fn connected(&mut self, now: Now, station: StationRef) -> Result<(), Misuse> {
-        self.links.connected(now, station, None)
+        self.start_link(now, station, None)
     }
 
     /// Like [`connected`](Self::connected), for a connection that the driver has secured itself.
@@ -322,7 +350,7 @@ impl Endpoint {
         station: StationRef,
         binding: Binding,
     ) -> Result<(), Misuse> {
-        self.links.connected(now, station, Some(binding))
+        self.start_link(now, station, Some(binding))
     }
 
     /// Reports that a [`Step::Dial`] has failed. The node dials again later.
@@ -370,6 +398,28 @@ impl Endpoint {
             Store::Epoch(_) => self.links.epochs = Epochs::Idle,
             Store::Position(id, _) => self.positions.handle_answer(id, None),
         }
+    }
+
+    fn start_link(
+        &mut self,
+        now: Now,
+        station: StationRef,
+        binding: Option<Binding>,
+    ) -> Result<(), Misuse> {
+        self.links.connected(now, station, binding)?;
+        if !self.unannounced.contains(&station) {
+            self.unannounced.push(station);
+        }
+        Ok(())
+    }
+
+    fn poll_linked(&mut self) -> Option<StationRef> {
+        let is_up = |station: &StationRef| {
+            let client = self.client();
+            client.has_link_that(|it| it.station == *station && it.state == LinkState::Up)
+        };
+        let at = self.unannounced.iter().position(is_up)?;
+        Some(self.unannounced.remove(at))
     }
 
     fn poll_store(&mut self, now: Now) -> Option<Store> {

@@ -5,24 +5,32 @@
 //! unreadable is delivered. The repository's `docs/guarantees.md` lists the exceptions, such as a
 //! station that withholds a publisher's last publications.
 //!
-//! **Most programs need a driver, and not this crate.** It has every rule of the protocol, but no
-//! sockets, clocks, threads or source of randomness.
+//! This crate has every rule of the protocol, but no sockets, clocks or threads. Its [`Endpoint`] is
+//! a whole *node*, which publishes and subscribes. A *driver* passes it bytes and the time, and
+//! carries out each step that it returns. This is the loop of the example `member`, which joins a
+//! private realm over TLS:
+//!
+// The example is tested against a real station, and does not compile without its other files.
+#![cfg_attr(
+    not(doctest),
+    doc = concat!("```\n", include_str!("../examples/member/driver.rs"), "```")
+)]
 //!
 //! | To do this | Start with |
 //! |---|---|
-//! | Send and read facts in async Rust | `tidings-tokio` |
-//! | Send and read facts in blocking Rust | `tidings-mio` |
-//! | Run a node on your own runtime or transport | [`Endpoint`](manual::driver) in `tidings-tls` |
+//! | Run a node on your own runtime or transport | [`endpoint`] and [`manual::driver`] |
+//! | Test a program against a whole realm in memory | the module `testbed`, of that feature |
 //! | Run a node without a heap | [`embedded`] |
-//! | Run a station in your own loop | [`Station`] and [the loop below](#the-driver-loop) |
+//! | Use a finished driver | `tidings-tokio`, or `tidings-mio` without async |
+//! | Run a station in your own loop | `PollDriver` in `tidings-mio`, or [a bare station](#the-driver-loop) |
 //! | Judge the security of a deployment | [`manual::threats`] |
 //!
-//! A *driver* passes in bytes and timestamps, and carries out the resulting [`Action`]s.
+//! A signed message is a *publication*, and a subscriber gets it as a *fact* ([`Delivery`]). The
+//! glossary in the repository's `docs/concepts.md` explains the other terms.
 //!
-//! A [`Client`] is the state machine of a *node*, which publishes and subscribes. A [`Station`] is
-//! that of the server which relays between nodes. The drivers wrap them as `Node` and
-//! `StationServer`. A signed message is a *publication*, and a subscriber gets it as a *fact*
-//! ([`Delivery`]). The glossary in the repository's `docs/concepts.md` explains the other terms.
+//! The next four sections describe the lower level. [`Client`] is the state machine inside an
+//! endpoint, and [`Station`] is that of the server which relays between nodes. Both return
+//! [`Action`]s. A [`Pump`](pump::Pump) is a client with link buffers, but without TLS or storage.
 //!
 //! # Four kinds of methods
 //!
@@ -59,9 +67,9 @@
 //!
 //! # The driver loop
 //!
-//! A node's driver needs only an [`Endpoint`](manual::driver), whose `poll` says what to do next. A
-//! station's driver runs the loop below itself. Each turn handles **input first, then output, then
-//! sleeps**:
+//! An [`Endpoint`] runs this loop for a node, and `PollDriver` in `tidings-mio` runs it for a station
+//! on sockets. The driver of a bare [`Station`] or [`Client`] runs it itself. Each turn handles
+//! **input first, then output, then sleeps**:
 //!
 //! 1. Read both clocks once, as a [`Now`].
 //! 2. Pass in what happened: `handle_input`, `handle_link`, `handle_dial_failed`, `handle_timeout`
@@ -144,7 +152,7 @@
 //!
 //! # Building blocks
 //!
-//! [`Client`] and [`Station`] need `alloc`. The modules below also work without a heap. Types that
+//! Those types need `alloc`. The modules below also work without a heap. Types that
 //! keep a table take their storage from the caller, as an array or a `Vec` of slots.
 //!
 //! | Module | Purpose |
@@ -161,12 +169,14 @@
 //! | Feature | Adds |
 //! |---|---|
 //! | `std` (default) | the standard library, and `alloc` |
-//! | `alloc` | [`Client`], [`Station`] and growable storage |
+//! | `alloc` | [`Endpoint`], [`Client`], [`Station`] and growable storage |
+//! | `tls` | [TLS](tls) for nodes, without a C compiler or `std` |
+//! | `tls-aws-lc` | TLS for nodes and stations, on AWS-LC; implies `aws-lc` and `fast` |
+//! | `testbed` | stations and a private realm in memory, on a clock that a test advances |
 //! | `fast` | precomputed tables for faster signing (30 KB) |
 //! | `simd` | hashing of four publications at once in optimised builds with AVX2; implies `std` |
 //! | `aws-lc` | sealing with AWS-LC, about five times as fast; needs a C compiler; implies `std` |
-//! | `testbed` | the module `testbed`: stations, a private realm and nodes in memory, for tests |
-//! | `sim` | a simulated network and fake signatures for tests |
+//! | `sim` | the simulator, which draws whole systems and their faults from a seed |
 //! | `aes-gcm` | decryption of payloads sealed with AES-256-GCM (scheme 1) |
 //! | `defmt` | `defmt::Format` for the events and refusals of [`embedded`] |
 //!

@@ -1,8 +1,8 @@
-//! The part of a driver that needs no I/O.
+//! The lower level of a driver: link buffers, and a client behind one `poll`.
 //!
-//! A [`Pump`] runs a [`Client`](crate::Client) behind one `poll`. Its driver only connects, reads,
-//! writes and sleeps. The [manual](crate::manual::driver) describes that loop, and the
-//! `Endpoint` of `tidings-tls`, which adds TLS and storage to a pump.
+//! This is the level below [`Endpoint`](crate::Endpoint), with which a node's driver should start.
+//! A [`Pump`] runs a [`Client`](crate::Client) behind the same kind of `poll`, but has no TLS and
+//! stores nothing. The [manual](crate::manual::driver) describes both.
 //!
 //! A station's driver, or one that schedules its links itself, keeps a [`LinkIo`] per link instead.
 //!

@@ -23,8 +23,12 @@ pub enum Step<'a> {
     /// Pass this fact or notice to the application. A notice may report
     /// [a loss](crate::Notice::is_loss), or that a station refuses the reader.
     Item(SubscriptionId, Item),
-    /// Log an [`Action::Report`], which says for example why a station cannot be reached. The other
-    /// actions matter only after calls of [`Endpoint::client_mut`].
+    /// The link to this station is established, until the next [`Close`](Self::Close). Nothing
+    /// must be done, but a [call](crate::Client::call) fails without a link.
+    Linked(StationRef),
+    /// Log an [`Action::Report`], which says for example why a station cannot be reached. An
+    /// [`Action::Ready`] announces the changes of a [view](Endpoint::latest), the result of a call
+    /// or the requests of a service. Take those from [`Endpoint::client_mut`].
     Other(Action),
     /// A submission has its result. Each gets exactly one.
     Settled(Submission, Result<Accepted, Error>),

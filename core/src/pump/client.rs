@@ -46,8 +46,8 @@ pub struct Wait<'a> {
 
 /// A [`Client`] that tells its driver what to do next, for any number of stations.
 ///
-/// It has no TLS and stores nothing. Most drivers use the `Endpoint` of `tidings-tls`, which
-/// adds both.
+/// It has no TLS and stores nothing. Most drivers use [`Endpoint`](crate::Endpoint), which adds
+/// both.
 ///
 /// The pump runs the timers, buffers each link, retries paused input and answers the client's
 /// questions. Call [`poll`](Self::poll) again after every other call, including commands through

@@ -103,6 +103,7 @@ impl NodeDriver {
                     steps.push(Step::Finished);
                 }
                 Step::Item(reader, item) => steps.push(Step::Item(reader, item)),
+                Step::Linked(station) => steps.push(Step::Linked(station)),
                 Step::Other(action) => steps.push(Step::Other(action)),
                 Step::Settled(id, result) => steps.push(Step::Settled(id, result)),
             }

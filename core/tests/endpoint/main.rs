@@ -2,6 +2,7 @@
 
 mod application;
 mod bed;
+mod beyond_facts;
 mod driver;
 mod driving;
 mod script;

@@ -38,6 +38,7 @@ pub use tidings_tls::endpoint::{
 use tidings_tls::internal::{Resolve, resolve_with};
 
 pub use self::files::Files;
+use crate::files::{FileError, NodeConfig};
 pub use crate::net::transport::dial_failure;
 #[cfg(feature = "outbox")]
 pub use crate::node::outbox::inline::Outbox;
@@ -48,7 +49,7 @@ use crate::{EpochFile, NodeError, ResolverThread, StartError, Target, generate_s
 /// Starts a node from an invitation, a `node.toml`, an address or any other [`Target`], with the
 /// defaults of the drivers' `open`. It does not wait for a station.
 ///
-/// The node stores epochs if its key has a file. It reads its grant file only now, so open it again
+/// The node stores epochs if its key has a file. It reads its grant file only now, so call [`renew`]
 /// when you have replaced that file. A [`Resolver`](crate::Resolver) of your own blocks `poll`
 /// while it answers. For a target with an outbox, call `Outbox::open` instead.
 ///
@@ -63,6 +64,22 @@ pub fn open(target: impl Into<Target>, now: Now) -> Result<(Endpoint, Files), No
         context.log.warn(Subject::Outbox, text);
     }
     Ok((node, files))
+}
+
+/// Gives a running node the grants or the pass of `target`, such as a new invitation or a
+/// `node.toml` whose grant file has changed. The node keeps its stations, readers and submissions.
+///
+/// # Errors
+/// The target cannot be read, or has no usable grant for this node. The node then keeps its grants.
+pub fn renew(node: &mut Endpoint, target: impl Into<Target>, now: Now) -> Result<(), NodeError> {
+    // The node may have locked the outbox.
+    let without_outbox = |config: &mut NodeConfig| (config.outbox, config.tally) = (None, None);
+    let (context, _) = target.into().settings_with(without_outbox)?.split_context();
+    let group = context.granted_group(node.client().id(), now.wall)?;
+    let missing = "the target has no grant. pass an invitation, or a node.toml with node.grant";
+    let group = group.ok_or_else(|| FileError::new(missing))?;
+    let joined = node.client_mut().join_group(now, group);
+    joined.map(drop).map_err(|it| NodeError::Refused(it.reason))
 }
 
 /// Also returns what an outbox needs.
@@ -99,7 +116,7 @@ impl From<Error> for NodeError {
             Error::Refused(reason) => Self::Refused(reason),
             Error::Tls(fault) => StartError::from(fault).into(),
             Error::UnknownMembers => Self::UnknownMembers,
-            _ => crate::files::FileError::new("update tidings-common to match tidings-tls").into(),
+            _ => FileError::new("update tidings-common to match tidings").into(),
         }
     }
 }

@@ -1,5 +1,17 @@
 //! The example drivers on `Endpoint`, as members of `up` over TLS.
 
+#[expect(
+    dead_code,
+    reason = "the test needs only the example's clock and socket"
+)]
+#[path = "../../../../core/examples/member/system.rs"]
+mod system;
+
+use tidings::{Item, Notice, Sources};
+use tidings_common::endpoint::{self, Endpoint, Step};
+use tidings_common::files::NodeConfig;
+
+use self::system::{Socket, now};
 use crate::common::{example, numbers, setting, shifted_clock, wait_until};
 use crate::daily_use::site::{Process, Site};
 
@@ -31,6 +43,87 @@ fn payloads(reader: &Process) -> String {
     items
         .filter_map(|it| Some(format!("{}\n", it["payload"].as_str()?)))
         .collect()
+}
+
+#[test]
+fn a_member_on_the_core_alone_sends_and_reads_sealed_facts() {
+    let (site, _up) = realm();
+    let invite = format!(
+        "invite team device --id {} --json",
+        site.keygen("device.key")
+    );
+    let invitation: serde_json::Value = site.start(&invite).exits(0).out().parse().unwrap();
+    let parts = ["/stations/0", "/trust/0", "/grant"];
+    let parts = parts.map(|it| invitation.pointer(it).unwrap().as_str().unwrap().trim());
+    let member = run(&site, "member", &format!("device.key {}", parts.join(" ")));
+
+    let greeting = read_history(&site, "demo/acme/hello --count 1 --json").out();
+    assert!(greeting.contains(r#""sealed":true"#), "{greeting}");
+    site.start("pub demo/acme/news --config bob/node.toml -m hello")
+        .exits(0);
+    wait_until(|| member.out().contains(r#"Ok("hello")"#));
+}
+
+/// Drives a node until it has an item that is `wanted`.
+fn read_until(node: &mut Endpoint, socket: &mut Socket, wanted: impl Fn(&Item) -> bool) {
+    wait_until(|| {
+        match node.poll(now()) {
+            Step::Dial(station, host, port) => {
+                socket.connect(host, port).unwrap();
+                node.connected(now(), station).unwrap();
+            }
+            Step::Write(station, bytes) => {
+                let count = socket.write(bytes).unwrap();
+                node.wrote(now(), station, count);
+            }
+            Step::Wait(wait) => match socket.read(wait) {
+                Some((station, Ok(bytes))) => node.received(now(), station, bytes),
+                Some((station, Err(_))) => node.disconnected(now(), station),
+                None => {}
+            },
+            Step::Close(_) => socket.close(),
+            Step::Item(_, item) => return wanted(&item),
+            _ => {}
+        }
+        false
+    });
+}
+
+#[test]
+fn a_running_endpoint_takes_a_new_pass_but_not_the_grant_of_another_node() {
+    let (site, _up) = realm();
+    let inviter = site.start("invite team site --inviter demo/acme/** --json");
+    site.write("site.json", inviter.exits(0).out());
+    let id = site.keygen("page.key");
+    let pass = |filter: &str| {
+        let pass = site.start(&format!("invite site.json --id {id} --read {filter}"));
+        let mut config = NodeConfig::from_invitation(&pass.exits(0).out()).unwrap();
+        config.key = Some(site.folder.join("page.key"));
+        config
+    };
+    site.start("pub demo/acme/news --config bob/node.toml -m hello")
+        .exits(0);
+
+    let (mut node, _files) = endpoint::open(pass("demo/acme/weather"), now()).unwrap();
+    let mut socket = Socket::new();
+    let realm = node.realm_of("demo/acme").unwrap();
+    let request = tidings::Subscribe::new(realm, "demo/acme/news", Sources::Invited);
+    let request = request.history(tidings::Start::Last);
+    node.read_with(now(), request).unwrap();
+    read_until(
+        &mut node,
+        &mut socket,
+        |item| matches!(item, Item::Notice(it) if matches!(**it, Notice::SubscriptionRefused { .. })),
+    );
+
+    endpoint::renew(&mut node, pass("demo/acme/news"), now()).unwrap();
+    let foreign = endpoint::renew(&mut node, site.read("alice.json").as_str(), now());
+    assert!(foreign.is_err());
+    read_until(
+        &mut node,
+        &mut socket,
+        |item| matches!(item, Item::Fact(fact) if fact.decode() == Ok("hello")),
+    );
 }
 
 #[test]
