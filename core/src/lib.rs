@@ -5,8 +5,8 @@
 //! unreadable is delivered. The repository's `docs/guarantees.md` lists the exceptions, such as a
 //! station that withholds a publisher's last publications.
 //!
-//! This crate has every rule of the protocol, but no sockets, clocks or threads. Its [`Endpoint`] is
-//! a whole *node*, which publishes and subscribes. A *driver* passes it bytes and the time, and
+//! This crate has every rule of the protocol, but no sockets, clocks or threads. Its [`Endpoint`]
+//! is a whole *node*, which publishes and subscribes. A *driver* passes it bytes and the time, and
 //! carries out each step that it returns. This is the loop of the example `member`, which joins a
 //! private realm over TLS:
 //!
@@ -22,7 +22,7 @@
 //! | Test a program against a whole realm in memory | the module `testbed`, of that feature |
 //! | Run a node without a heap | [`embedded`] |
 //! | Use a finished driver | `tidings-tokio`, or `tidings-mio` without async |
-//! | Run a station in your own loop | `PollDriver` in `tidings-mio`, or [a bare station](#the-driver-loop) |
+//! | Run a station in your own loop | `PollDriver` in `tidings-mio`, or [`Station`] |
 //! | Judge the security of a deployment | [`manual::threats`] |
 //!
 //! A signed message is a *publication*, and a subscriber gets it as a *fact* ([`Delivery`]). The
@@ -67,9 +67,9 @@
 //!
 //! # The driver loop
 //!
-//! An [`Endpoint`] runs this loop for a node, and `PollDriver` in `tidings-mio` runs it for a station
-//! on sockets. The driver of a bare [`Station`] or [`Client`] runs it itself. Each turn handles
-//! **input first, then output, then sleeps**:
+//! An [`Endpoint`] runs this loop for a node, and `PollDriver` in `tidings-mio` runs it for a
+//! station on sockets. The driver of a bare [`Station`] or [`Client`] runs it itself. Each turn
+//! handles **input first, then output, then sleeps**:
 //!
 //! 1. Read both clocks once, as a [`Now`].
 //! 2. Pass in what happened: `handle_input`, `handle_link`, `handle_dial_failed`, `handle_timeout`

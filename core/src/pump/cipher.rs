@@ -1,8 +1,8 @@
 //! The encryption between a link and its socket.
 //!
-//! The module `tls` implements `Cipher`. A pump's transport wraps it in `Secured`, which holds the TLS
-//! records until the socket takes them. The link counts plaintext, so `Secured` converts each write
-//! back in proportion. After a failure or a close, it encrypts nothing more.
+//! The module `tls` implements `Cipher`. A pump's transport wraps it in `Secured`, which holds the
+//! TLS records until the socket takes them. The link counts plaintext, so `Secured` converts each
+//! write back in proportion. After a failure or a close, it encrypts nothing more.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -49,9 +49,9 @@ use crate::{EpochFile, NodeError, ResolverThread, StartError, Target, generate_s
 /// Starts a node from an invitation, a `node.toml`, an address or any other [`Target`], with the
 /// defaults of the drivers' `open`. It does not wait for a station.
 ///
-/// The node stores epochs if its key has a file. It reads its grant file only now, so call [`renew`]
-/// when you have replaced that file. A [`Resolver`](crate::Resolver) of your own blocks `poll`
-/// while it answers. For a target with an outbox, call `Outbox::open` instead.
+/// The node stores epochs if its key has a file. It reads its grant file only now, so call
+/// [`renew`] when you have replaced that file. A [`Resolver`](crate::Resolver) of your own blocks
+/// `poll` while it answers. For a target with an outbox, call `Outbox::open` instead.
 ///
 /// # Errors
 /// A file, an address, a grant or a setting cannot be used.
