@@ -24,7 +24,9 @@ fn main() -> Result<()> {
     let [_, key_file, station, trust, _, grant] = &Vec::from_iter(std::env::args())[..] else {
         return Err("usage: member KEY_FILE STATION demo=KEY_ID tidings-grant-v1 GRANT".into());
     };
-    let seed = from_hex(std::fs::read_to_string(key_file)?.trim());
+    // The last word of a key file is the seed.
+    let key_text = std::fs::read_to_string(key_file)?;
+    let seed = key_text.split_whitespace().last().and_then(from_hex);
     let seed = seed.and_then(|bytes| bytes.try_into().ok());
     let key = SecretKey::from_seed(seed.ok_or("write the key file with tidings keygen")?);
     let station = parse_address(station).ok_or("write the station as tls://NODE_ID@HOST:PORT")?;
