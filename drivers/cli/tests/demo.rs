@@ -2,12 +2,20 @@
 
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use crate::common::{Running, folder, run, stderr, stdout, tidings};
 
+/// The demo's outages follow the clock, and six demos at once starve each other on two slow cores.
+fn take_turn() -> MutexGuard<'static, ()> {
+    static TURN: Mutex<()> = Mutex::new(());
+    TURN.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 #[test]
 fn it_balances_on_one_screen_within_20_seconds() {
+    let _turn = take_turn();
     let began = Instant::now();
     let output = run(&["demo"]);
     let text = stdout(&output);
@@ -48,6 +56,7 @@ fn it_balances_on_one_screen_within_20_seconds() {
 
 #[test]
 fn its_ledger_is_json_that_adds_up() {
+    let _turn = take_turn();
     let temporary = folder("demo");
     let mut demo = tidings(&["demo", "--json", "--seconds", "6"]);
     let output = demo.env("TMPDIR", &temporary).output().unwrap();
@@ -95,6 +104,7 @@ fn an_unusable_temporary_folder_is_named() {
 
 #[test]
 fn each_sabotage_is_found() {
+    let _turn = take_turn();
     let runs = [
         ("drop", "is missing"),
         ("dup", "arrived twice"),
@@ -118,6 +128,7 @@ fn each_sabotage_is_found() {
 
 #[test]
 fn a_newcomer_can_attach_with_the_line_it_prints() {
+    let _turn = take_turn();
     let mut command = tidings(&["demo", "--seconds", "6"]);
     command.stdout(Stdio::piped()).stderr(Stdio::null());
     let mut demo = Running::start(&mut command);
