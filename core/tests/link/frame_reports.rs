@@ -143,6 +143,7 @@ fn both_ends_report_every_frame_once_and_in_order() {
             20 => (1, 10, 10),
             30 => (0, 2, 100_000),
             40 => (1, 2, 100_000),
+            50 => (1, 1, 10),
             _ => (0, 0, 0),
         };
         for _ in 0..count {
