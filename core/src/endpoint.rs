@@ -157,7 +157,8 @@ impl Endpoint {
         submitted.map_err(Error::Refused)
     }
 
-    /// Reads the facts that `sources` publish from now on, as [`Step::Item`]s.
+    /// Reads the facts that `sources` publish from now on, as [`Step::Item`]s. After an outage, the
+    /// reader gets what the stations have kept, and a notice for anything else.
     ///
     /// # Errors
     /// The filter or the sources cannot be used. A station's refusal comes later, as a notice.

@@ -19,7 +19,7 @@
 //! | To do this | Start with |
 //! |---|---|
 //! | Run a node on your own runtime or transport | [`endpoint`] and [`manual::driver`] |
-//! | Test a program against a whole realm in memory | the module `testbed`, of that feature |
+//! | Test a program against a whole realm in memory | `testbed`, with the feature of that name |
 //! | Run a node without a heap | [`embedded`] |
 //! | Use a finished driver | `tidings-tokio`, or `tidings-mio` without async |
 //! | Run a station in your own loop | `PollDriver` in `tidings-mio`, or [`Station`] |

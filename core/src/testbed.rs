@@ -45,8 +45,8 @@
 //! tidings.opt-level = 1
 //! ```
 //!
-//! The last line makes the first build several minutes longer. You can omit it if your tests cover
-//! only minutes of virtual time.
+//! The example above then takes under a second, instead of about 13 s on a slow core. The last line
+//! makes the first build several minutes longer, and saves only about a second in such a test.
 //!
 //! # Time
 //!
@@ -57,7 +57,8 @@
 //!
 //! Anything that waits for a timer needs `run_for`. For example, a node dials again up to 8 s after
 //! its link was restored, and stores a commit half a second after the call. A minute is ample for
-//! both.
+//! both. A refusal comes at once, but a submission waits five minutes for an absent station or
+//! distributor.
 //!
 //! Idle nodes still probe their links, so a test takes time in proportion to its nodes and its
 //! virtual hours. To cross weeks, [`suspend`](Testbed::suspend) the nodes and the
@@ -202,6 +203,11 @@ impl Testbed {
 
     /// Revokes a member. Its node keeps running, but the stations refuse it, and the distributor
     /// gives it no further keys. A station that is cut or stopped learns of that when it returns.
+    ///
+    /// Its `submit` still succeeds, and the [result](Self::results) is an error. That is
+    /// [`Error::Refused`] if the node must first fetch keys, as after a pause. Otherwise a station
+    /// refuses the fact, and it is [`Error::NotAccepted`]. Readers of
+    /// [`Sources::Invited`](crate::Sources::Invited) still get the facts that it sent as a member.
     #[track_caller]
     pub fn revoke(&mut self, member: Host) {
         let realm = self.realm.as_mut().expect(NO_REALM);

@@ -22,7 +22,7 @@
 //!
 //! A driver that runs TLS itself creates one `Tls` from a [`NodeKey`], and one `Session` per
 //! connection. Both need `tls-aws-lc`. A session buffers at most one incoming record of 16 KiB and
-//! 64 KiB of output. The module `embedded`, of the feature `tls`, connects the node of
+//! 64 KiB of output. With the feature `tls`, the module `embedded` connects the node of
 //! [`crate::embedded`].
 //!
 //! A handshake exchanges 3,108 bytes. To measure its time, run

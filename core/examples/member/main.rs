@@ -26,7 +26,7 @@ fn main() -> Result<()> {
     };
     // The last word of a key file is the seed.
     let key_text = std::fs::read_to_string(key_file)?;
-    let seed = key_text.split_whitespace().last().and_then(from_hex);
+    let seed = key_text.split_whitespace().next_back().and_then(from_hex);
     let seed = seed.and_then(|bytes| bytes.try_into().ok());
     let key = SecretKey::from_seed(seed.ok_or("write the key file with tidings keygen")?);
     let station = parse_address(station).ok_or("write the station as tls://NODE_ID@HOST:PORT")?;

@@ -22,7 +22,8 @@ pub enum Error {
     /// The value cannot be encoded.
     Payload(PayloadError),
     /// The node refused the request, and has sent nothing. A wait for a group's keys ends as
-    /// [`Refusal::NoStation`] or [`Refusal::WrongClock`] if the node could not ask for them.
+    /// [`Refusal::NoStation`] or [`Refusal::WrongClock`] if the node could not ask for them. A
+    /// station's refusal is [`NotAccepted`](Self::NotAccepted) instead.
     Refused(Refusal),
     /// The key cannot be used for TLS, or the crate was built without TLS.
     Tls(ConfigFault),
