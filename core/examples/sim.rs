@@ -14,7 +14,7 @@
 //! | `--capacity` | Simulate slow and distant links, and crowds at a slow distributor. |
 //! | `--issuers` | Simulate a year of three hosts that issue with one key. |
 //! | `--kept` | Simulate kept realms, power cuts and readers of history. |
-//! | `--latest` | Simulate views of current values, with shared keys, restores and clears. |
+//! | `--latest` | Simulate views of sealed values, with shared keys, lapses, meshes and restores. |
 //! | `--mesh` | Simulate meshes of stations. |
 //! | `--membership` | Simulate revocations, lying stations and distributor restarts. |
 //! | `--resending` | Simulate short link faults that must lose nothing. |

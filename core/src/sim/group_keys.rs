@@ -12,7 +12,7 @@ use super::plan::{Fault, Plan};
 use super::report::Tally;
 use crate::code::{SealPolicy, UnopenedReason};
 use crate::crypto::{PeriodKey, Subkey};
-use crate::keyring::{KeyPeriod, KeySelector};
+use crate::keyring::{KeyPeriod, KeySelector, MAX_ROTATION_MS};
 use crate::wire::Publication;
 use crate::{Answer, AskId, Duration, Group, Instant, KeyPeriods, Rng, WallMs};
 
@@ -110,6 +110,21 @@ impl GroupKeys {
         group_keys.outsider = (outsider < plan.nodes.len() as u64).then_some(outsider as u8);
         group_keys.draws = Some(draw);
         group_keys
+    }
+
+    /// A distributor whose first key outlasts the run, but which may be slow and lose requests.
+    pub(super) fn slow(seed: u64) -> Self {
+        let mut draw = rng(seed, "secrets");
+        let mut one_of = |choices: [u64; 3]| choices[draw.below(3) as usize];
+        Self {
+            on: true,
+            rotation: MAX_ROTATION_MS,
+            gone: SLOW_ROTATION_MS,
+            slow: one_of([0, 20, 500]),
+            loses: one_of([0, 0, 5]),
+            draws: Some(draw),
+            ..Self::default()
+        }
     }
 
     /// Adds the key request counts to a tally.

@@ -1,28 +1,35 @@
 //! Runs in which views follow topics that several writers set and clear.
 //!
-//! Writers share keys, have wrong clocks and sign old numbers again. Lookups are slow, links fail,
-//! and stations restart from backups. The realm is kept by one station, a mesh or a backbone.
+//! Writers share keys, have wrong clocks and sign old numbers again. Their records lapse and return.
+//! Lookups and the keys of the sealed group are slow, links fail, and stations stop or restart from
+//! backups. The realm is kept by one station, a mesh or a backbone.
 //!
 //! | Rule | What it requires after each round has settled |
 //! |---|---|
 //! | `live` | Every view is live. |
 //! | `fresh` | It has the last values that a new plain subscription gets from a station. |
 //! | `changes` | Its changes add up to its values and its status. |
+//! | `last` | It shows the last of writes that were not concurrent. |
+//! | `back` | It has reported a gap if it shows a value that it has seen replaced. |
+//! | `quiet` | It has reported no gap while its one station has kept every write in order. |
 //!
 //! The plain subscription uses none of the view's rules. The retention removes nothing in a run.
 
 mod check;
 mod draw;
+mod writes;
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use self::draw::{Act, Payload, VIEWERS, WRITERS};
+use self::writes::{Write, Writes};
 use super::connection::LinkModel;
 use super::findings::Findings;
 use super::generate::{ms, rng};
+use super::group_keys::GroupKeys;
 use super::keys::Keys;
 use super::lookups::Lookups;
 use super::world::scenario::{DiskOp, LogOp, Scenario};
@@ -73,6 +80,8 @@ struct Viewer {
     /// What the changes have told it.
     values: BTreeMap<String, Delivery>,
     status: Status,
+    /// The topic and the payload of each value that a later write has replaced since the last gap.
+    replaced: BTreeSet<(String, u64)>,
 }
 
 /// The nodes are the writers, the viewers, and one checker for each station.
@@ -84,6 +93,8 @@ struct Site<'a> {
     viewers: Vec<Viewer>,
     /// The epoch of the first fact that each writer has published on each topic.
     first_epochs: BTreeMap<(usize, u8), u64>,
+    writes: Writes,
+    has_partition: bool,
     /// It gives each process new entropy.
     starts: u8,
     found: Findings,
@@ -95,16 +106,19 @@ impl<'a> Site<'a> {
         let stations = scenario.stations.len();
         let mut site = Self {
             scenario,
-            keys: Keys::new(options.real_keys, 0, stations),
+            keys: Keys::new(options.real_keys, WRITERS, stations),
             net: Net::new(scenario.seed as u8),
             stores: Stores::new(scenario),
             viewers: Vec::new(),
             first_epochs: BTreeMap::new(),
+            writes: Writes::default(),
+            has_partition: false,
             starts: 0,
             found: Findings::default(),
             tally: Tally::default(),
         };
         site.net.lookups = Lookups::slow(scenario.seed);
+        site.net.group_keys = GroupKeys::slow(scenario.seed);
         for station in 0..stations {
             site.net.add_station_host(None);
             site.start_station(station);
@@ -134,10 +148,14 @@ impl<'a> Site<'a> {
         self.net.start_station(station, config, self.starts);
     }
 
+    fn stop_station(&mut self, station: usize) {
+        self.stores.stop(station, false);
+        self.net.kill(station);
+    }
+
     fn start_node(&mut self, node: usize) {
         let plan = &self.scenario.nodes[node];
-        // The first two writers share a key.
-        let mut config = (self.keys.client_config(node.max(1)))
+        let mut config = (self.keys.client_config(key_of(node)))
             .limits(self.scenario.client_limits.clone())
             .batches(plan.batches)
             .replication_factor(plan.replication)
@@ -152,6 +170,9 @@ impl<'a> Site<'a> {
         }
         self.starts = self.starts.wrapping_add(1);
         self.net.start_client(node, config, self.starts);
+        let now = self.net.now_of(self.scenario.host(node));
+        let joined = self.net.at(node).join_group(now, GroupKeys::group());
+        joined.expect("a valid group");
     }
 
     fn open_view(&mut self, node: usize) -> Viewer {
@@ -162,6 +183,7 @@ impl<'a> Site<'a> {
             view: view.expect("a valid filter"),
             values: BTreeMap::new(),
             status: Status::Loading,
+            replaced: BTreeSet::new(),
         }
     }
 
@@ -187,13 +209,16 @@ impl<'a> Site<'a> {
                 after,
             } => {
                 if let Some(&epoch) = self.first_epochs.get(&(writer, topic)) {
-                    let request = Publish::clear(Keys::realm(), self.scenario.topics.name(topic));
+                    let name = self.scenario.topics.name(topic);
+                    let request = Publish::clear(Keys::realm(), name);
+                    self.writes.rewind(name);
                     self.net.at(writer).continue_after(&request, (epoch, after));
                     self.publish(writer, topic, Payload::Value, number);
                 }
             }
             Act::RestartWriter(writer, clock_step) => {
                 self.net.kill_client(writer);
+                self.writes.abandon(writer);
                 self.net.step_host(self.scenario.host(writer), clock_step);
                 self.start_node(writer);
             }
@@ -204,21 +229,34 @@ impl<'a> Site<'a> {
                 self.viewers[viewer] = self.open_view(node);
             }
             Act::TakeChanges(viewer, most) => self.take_changes(viewer, most),
+            Act::Read(viewer) => self.read_values(viewer),
+            Act::Lapse(writer) => {
+                let publisher = self.keys.node_id(key_of(writer));
+                self.net.lookups.lapsed.push(publisher);
+            }
+            Act::Renew => self.net.lookups.lapsed.clear(),
             Act::Cut(hosts) => self.net.cut_hosts(hosts, [Duration::ZERO; 2]),
             Act::Partition(hosts) => self.set_link(hosts, true),
             Act::Heal => self.heal(),
             Act::BackUp(station) => drop(self.stores.apply_to_disk(station, DiskOp::BackUp)),
-            Act::Restart(station) | Act::Restore(station) => {
-                self.stores.stop(station, false);
-                self.net.kill(station);
-                if matches!(act, Act::Restore(_)) {
-                    let restored = self.stores.apply_to_disk(station, DiskOp::Restore);
-                    self.tally
-                        .fault(Fault::BackupRestored, restored.is_some().into());
+            Act::Stop(station) => self.stop_station(station),
+            Act::Restart(station) => {
+                self.stop_station(station);
+                self.start_station(station);
+            }
+            Act::Restore(station) => {
+                self.stop_station(station);
+                let restored = self.stores.apply_to_disk(station, DiskOp::Restore);
+                if restored.is_some() {
+                    self.tally.fault(Fault::BackupRestored, 1);
+                    self.writes.handle_restore();
                 }
                 self.start_station(station);
             }
-            Act::RollBack(entries) => drop(self.stores.apply_to_log(LogOp::RollBack(entries))),
+            Act::RollBack(entries) => {
+                self.stores.apply_to_log(LogOp::RollBack(entries));
+                self.writes.handle_restore();
+            }
             Act::Skip(time) => self.net.skip_to(self.net.true_time().saturating_add(time)),
             Act::Idle => {}
             Act::Check => self.settle_and_check(),
@@ -236,16 +274,26 @@ impl<'a> Site<'a> {
         };
         let now = self.net.now_of(self.scenario.host(writer));
         let client = self.net.at(writer);
-        if client.publish(now, request).is_ok() {
-            self.tally.published += 1;
-            let epoch = client.last_epoch();
-            self.first_epochs.entry((writer, topic)).or_insert(epoch);
-        } else {
+        let Ok(ticket) = client.publish(now, request.covering_group()) else {
             self.tally.refused += 1;
-        }
+            return;
+        };
+        self.tally.published += 1;
+        let epoch = client.last_epoch();
+        self.first_epochs.entry((writer, topic)).or_insert(epoch);
+        self.writes.add(Write {
+            writer,
+            ticket,
+            topic: name.into(),
+            number: number as u64,
+            payload,
+            began: self.net.true_time(),
+            date: now.wall,
+        });
     }
 
     fn set_link(&mut self, [a, b]: [usize; 2], partitioned: bool) {
+        self.has_partition |= partitioned;
         let model = LinkModel {
             delay: self.scenario.delays[a] + self.scenario.delays[b],
             partitioned,
@@ -255,8 +303,13 @@ impl<'a> Site<'a> {
         self.net.set_host_model([a, b], model);
     }
 
+    /// Ends all partitions, and starts the stopped stations.
     fn heal(&mut self) {
+        self.has_partition = false;
         for station in 0..self.scenario.stations.len() {
+            if self.net.running_station(station).is_none() {
+                self.start_station(station);
+            }
             for other in station + 1..self.net.hosts.len() {
                 self.set_link([station, other], false);
             }
@@ -271,10 +324,23 @@ impl<'a> Site<'a> {
             let due = due.filter(|due| *due <= end);
             if !self.net.step(due.unwrap_or(end)) {
                 if due.is_none() {
-                    return;
+                    break;
                 }
                 self.stores.step(&mut self.net);
             }
         }
+        for writer in 0..WRITERS {
+            for (ticket, outcome) in self.net.settled(writer) {
+                self.writes.settle(writer, ticket, outcome);
+            }
+        }
+        if !self.has_partition {
+            self.writes.end_settled(self.net.true_time());
+        }
     }
+}
+
+/// The first two writers share a key.
+fn key_of(node: usize) -> usize {
+    node.max(1)
 }

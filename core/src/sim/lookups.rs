@@ -48,6 +48,8 @@ pub(super) struct Lookups {
     stranger: Option<u8>,
     /// A key and the time of its revocation.
     revoked: Option<(u8, Instant)>,
+    /// The publishers whose records have expired.
+    pub(super) lapsed: Vec<NodeId>,
     /// Whether faults have ended. Answers are then correct and immediate.
     pub(super) calm: bool,
     names: Vec<NodeId>,
@@ -166,6 +168,8 @@ impl Lookups {
         } else if is(over.map(|(key, _)| key)) {
             *revoked += 1;
             SourceAnswer::Refuse(SourceRefusal::Withdrawn)
+        } else if self.lapsed.contains(&about.publisher) {
+            SourceAnswer::Refuse(SourceRefusal::Expired)
         } else if contradicts {
             *contradicted += 1;
             SourceAnswer::Refuse(SourceRefusal::NotFound)

@@ -1,16 +1,17 @@
-//! Compares each view with what its stations send to a new subscription.
+//! Compares each view with what its stations send to a new subscription, and with the writes.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::draw::{VIEWERS, WRITERS};
-use super::{FILTER, Site};
+use super::draw::{Payload, VIEWERS, WRITERS};
+use super::writes::Writes;
+use super::{FILTER, Site, Viewer};
 use crate::latest::{Change, Status};
 use crate::sim::generate::ms;
 use crate::sim::keys::Keys;
-use crate::{Delivery, Item, Sources, Start, Subscribe, WallMs};
+use crate::{Delivery, Item, Notice, Sources, Start, Subscribe, WallMs};
 
 /// Longer than the longest wait before a dial, and the catching up that follows it.
 const SETTLE_MS: u64 = 45_000;
@@ -23,14 +24,16 @@ type Snapshot = BTreeMap<String, Option<u64>>;
 impl Site<'_> {
     pub(super) fn settle_and_check(&mut self) {
         self.heal();
+        self.net.lookups.lapsed.clear();
         self.wait(ms(5000));
-        self.net.lookups.calm = true;
+        (self.net.lookups.calm, self.net.group_keys.calm) = (true, true);
         self.wait(ms(SETTLE_MS));
         let fresh = self.read_last_values();
-        self.net.lookups.calm = false;
+        (self.net.lookups.calm, self.net.group_keys.calm) = (false, false);
         for viewer in 0..VIEWERS {
             self.take_changes(viewer, usize::MAX);
             self.check(viewer, &fresh);
+            self.check_order(viewer);
         }
     }
 
@@ -41,7 +44,7 @@ impl Site<'_> {
             self.start_node(node);
             let request = Subscribe::new(Keys::realm(), FILTER, Sources::Open).history(Start::Last);
             let now = self.net.now_of(self.scenario.host(node));
-            let id = self.net.at(node).subscribe(now, request);
+            let id = self.net.at(node).subscribe(now, request.reading());
             readers.push((node, id.expect("a valid filter")));
         }
         self.wait(ms(READ_MS));
@@ -66,7 +69,7 @@ impl Site<'_> {
             match change {
                 Change::Set(fact) => {
                     self.tally.delivered += 1;
-                    viewer.values.insert(fact.topic().into(), fact);
+                    viewer.set(fact, &self.writes);
                 }
                 Change::Removed(topic) => {
                     if viewer.values.remove(&topic).is_none() {
@@ -74,8 +77,49 @@ impl Site<'_> {
                             .add("changes", || format!("{topic} had no value to remove"));
                     }
                 }
-                Change::Loss(notice) => self.tally.notice(&notice),
+                Change::Loss(notice) => {
+                    self.tally.notice(&notice);
+                    if matches!(*notice, Notice::Gap { .. }) {
+                        viewer.replaced.clear();
+                        if self.scenario.stations.len() == 1 && !self.writes.has_irregularity() {
+                            self.found.add("quiet", || format!("{notice}"));
+                        }
+                    }
+                }
                 Change::Status(status) => viewer.status = status,
+            }
+        }
+    }
+
+    /// Reads the values directly, so that the changes must account for them too.
+    pub(super) fn read_values(&mut self, viewer: usize) {
+        let viewer = &mut self.viewers[viewer];
+        let view = self.net.at(viewer.node).view(viewer.view);
+        for fact in view.expect("an open view").values() {
+            viewer.values.insert(fact.topic().into(), fact.clone());
+        }
+    }
+
+    /// Checks the values that the changes have shown against the order of the writes.
+    fn check_order(&mut self, index: usize) {
+        let viewer = &self.viewers[index];
+        for topic in 0..self.scenario.topics.count() {
+            let topic = self.scenario.topics.name(topic);
+            let shown = viewer.values.get(topic).and_then(|fact| fact.decode().ok());
+            if let Some(number) = shown
+                && viewer.replaced.contains(&(topic.into(), number))
+            {
+                let how = || format!("view {index} has gone back to {number} on {topic}");
+                self.found.add("back", how);
+            }
+            let expected = match self.writes.last(topic).map(|it| (it.payload, it.number)) {
+                Some((Payload::Value, number)) => Some(number),
+                Some((Payload::Clear | Payload::Null, _)) => None,
+                Some((Payload::Fleeting, _)) | None => continue,
+            };
+            if shown != expected {
+                let how = || format!("view {index} has {shown:?} on {topic}, not {expected:?}");
+                self.found.add("last", how);
             }
         }
     }
@@ -101,6 +145,18 @@ impl Site<'_> {
         if told != (status, values) {
             self.found
                 .add("changes", || format!("view {index} differs from {told:?}"));
+        }
+    }
+}
+
+impl Viewer {
+    fn set(&mut self, fact: Delivery, writes: &Writes) {
+        let (topic, new) = (String::from(fact.topic()), fact.decode().ok());
+        let old = self.values.insert(topic.clone(), fact);
+        if let Some((old, new)) = old.and_then(|old| old.decode().ok()).zip(new)
+            && writes.precedes(&topic, old, new)
+        {
+            self.replaced.insert((topic, old));
         }
     }
 }

@@ -44,10 +44,18 @@ pub(super) enum Act {
     Reopen(usize),
     /// A viewer takes up to this many changes.
     TakeChanges(usize, usize),
+    /// A viewer reads its values without taking a change.
+    Read(usize),
+    /// The lookups refuse a writer, because its records have expired.
+    Lapse(usize),
+    /// All writers have valid records again.
+    Renew,
     Cut(Pair),
     Partition(Pair),
     Heal,
     BackUp(usize),
+    /// The station stays stopped until it is restarted, or the network heals.
+    Stop(usize),
     Restart(usize),
     Restore(usize),
     /// The backbone loses this many entries.
@@ -66,7 +74,8 @@ impl Act {
             Self::RestartWriter(..) => Some(Fault::CrashForgetful),
             Self::Cut(_) => Some(Fault::Cut),
             Self::Partition(_) => Some(Fault::Partition),
-            Self::Restart(_) | Self::Restore(_) => Some(Fault::CrashStation),
+            Self::Lapse(_) => Some(Fault::Revoked),
+            Self::Stop(_) | Self::Restart(_) | Self::Restore(_) => Some(Fault::CrashStation),
             _ => None,
         }
     }
@@ -77,7 +86,7 @@ pub(super) fn hosts(seed: u64, rng: &mut Rng) -> Scenario {
     let backbone = Storage::Backbone { history: true };
     let (storage, stations) = pick(
         rng,
-        &[(kept, 1), (kept, 1), (kept, 2), (kept, 2), (backbone, 2)],
+        &[(kept, 1), (kept, 1), (kept, 2), (kept, 3), (backbone, 2)],
     );
     let mut scenario = Scenario::new(seed, Topics::new(pick(rng, &[1, 2, 3, 3, 20])), storage);
     let sources = &mut scenario.client_limits.sources;
@@ -110,15 +119,17 @@ pub(super) fn hosts(seed: u64, rng: &mut Rng) -> Scenario {
 /// Each act, with the pause that follows it.
 pub(super) fn acts(scenario: &Scenario, rng: &mut Rng) -> Vec<(Act, Duration)> {
     let mut acts = Vec::new();
+    // Once a writer has used a number twice, the order of a topic's writes decides nothing.
+    let signs_again = rng.below(2) == 0;
     for _ in 0..ROUNDS {
         // A lost link makes a view load again, which would hide an earlier mistake.
         let fault_percent = pick(rng, &[0, 10, 30]);
         for _ in 0..rng.between(4, 24) {
             let act = match rng.below(100) < fault_percent {
                 true => fault(scenario, rng),
-                false => work(scenario, rng),
+                false => work(scenario, signs_again, rng),
             };
-            acts.push((act, ms(pick(rng, &[0, 0, 10, 60, 300, 2000]))));
+            acts.push((act, ms(pick(rng, &[0, 0, 10, 60, 300, 2000, 2000]))));
         }
         match rng.below(16) {
             0 => acts.push((Act::Idle, ms(6 * MINUTE))),
@@ -130,13 +141,13 @@ pub(super) fn acts(scenario: &Scenario, rng: &mut Rng) -> Vec<(Act, Duration)> {
     acts
 }
 
-fn work(scenario: &Scenario, rng: &mut Rng) -> Act {
+fn work(scenario: &Scenario, signs_again: bool, rng: &mut Rng) -> Act {
     use Payload::{Clear, Fleeting, Null, Value};
     let (writer, viewer) = (index(rng, WRITERS), index(rng, VIEWERS));
     let topic = rng.below(scenario.topics.count().min(3).into()) as u8;
     match rng.below(20) {
         0 => Act::PublishAll(writer),
-        1 | 2 => Act::SignAgain {
+        1 | 2 if signs_again => Act::SignAgain {
             writer,
             topic,
             after: rng.below(3),
@@ -144,6 +155,7 @@ fn work(scenario: &Scenario, rng: &mut Rng) -> Act {
         3 => Act::RestartWriter(writer, pick(rng, &[0, 0, -20_000, 20_000])),
         4 => Act::Reopen(viewer),
         5 | 6 => Act::TakeChanges(viewer, 1 + index(rng, 4)),
+        7 => Act::Read(viewer),
         _ => {
             let payload = pick(rng, &[Value, Value, Value, Value, Fleeting, Clear, Null]);
             Act::Publish {
@@ -161,13 +173,16 @@ fn fault(scenario: &Scenario, rng: &mut Rng) -> Act {
         scenario.host(WRITERS + VIEWERS),
     );
     let other = (station + 1 + index(rng, hosts - 1)) % hosts;
-    match rng.below(10) {
+    match rng.below(15) {
         0 | 1 => Act::Cut([station, other]),
         2 | 3 => Act::Partition([station, other]),
         4 => Act::Heal,
         5 => Act::Restart(station),
+        6 | 7 => Act::Stop(station),
+        8 | 9 => Act::Lapse(index(rng, WRITERS)),
+        10 => Act::Renew,
         _ if scenario.has_backbone() => Act::RollBack(rng.between(1, 3)),
-        6 | 7 => Act::BackUp(station),
+        11 | 12 => Act::BackUp(station),
         _ => Act::Restore(station),
     }
 }
