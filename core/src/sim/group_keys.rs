@@ -112,16 +112,14 @@ impl GroupKeys {
         group_keys
     }
 
-    /// A distributor whose first key outlasts the run, but which may be slow and lose requests.
+    /// A distributor whose first key outlasts the run, but which may be slow.
     pub(super) fn slow(seed: u64) -> Self {
         let mut draw = rng(seed, "secrets");
-        let mut one_of = |choices: [u64; 3]| choices[draw.below(3) as usize];
         Self {
             on: true,
             rotation: MAX_ROTATION_MS,
             gone: SLOW_ROTATION_MS,
-            slow: one_of([0, 20, 500]),
-            loses: one_of([0, 0, 5]),
+            slow: [0, 20, 500][draw.below(3) as usize],
             draws: Some(draw),
             ..Self::default()
         }

@@ -131,6 +131,9 @@ pub(super) fn acts(scenario: &Scenario, rng: &mut Rng) -> Vec<(Act, Duration)> {
             };
             acts.push((act, ms(pick(rng, &[0, 0, 10, 60, 300, 2000, 2000]))));
         }
+        if scenario.is_kept() && rng.below(8) == 0 {
+            acts.extend(undone_change(scenario, rng).map(|act| (act, ms(2000))));
+        }
         match rng.below(16) {
             0 => acts.push((Act::Idle, ms(6 * MINUTE))),
             1 | 2 => acts.push((Act::Skip(ms(pick(rng, &[6, 70]) * MINUTE)), ms(0))),
@@ -139,6 +142,19 @@ pub(super) fn acts(scenario: &Scenario, rng: &mut Rng) -> Vec<(Act, Duration)> {
         acts.push((Act::Check, ms(0)));
     }
     acts
+}
+
+/// A restore that takes back a change which a viewer has seen. Single draws rarely add up to that.
+fn undone_change(scenario: &Scenario, rng: &mut Rng) -> [Act; 6] {
+    let (station, viewer) = (index(rng, scenario.stations.len()), index(rng, VIEWERS));
+    let look = Act::TakeChanges(viewer, usize::MAX);
+    let mut write = || Act::Publish {
+        writer: index(rng, WRITERS),
+        topic: 0,
+        payload: Payload::Value,
+    };
+    let (back_up, restore) = (Act::BackUp(station), Act::Restore(station));
+    [write(), look, back_up, write(), look, restore]
 }
 
 fn work(scenario: &Scenario, signs_again: bool, rng: &mut Rng) -> Act {
