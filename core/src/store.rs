@@ -81,6 +81,9 @@ pub struct Entry {
 ///
 /// Two runs of one key can overlap, so there is one exception. An entry of an older epoch becomes
 /// the last value if it [follows](Entry::follows) the newest one of its publisher that did.
+///
+/// A station of a mesh catches up with its peers in any order. So an entry that
+/// [yields](Entry::yields_to) to the last value does not replace it, and its rank does not count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rank {
     /// The publisher.
@@ -181,7 +184,7 @@ pub enum Request {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Commit {
     /// The entries after [`Extent::last`]. A marker, or a publication without an epoch, has no
-    /// rank. Such a publication always becomes the last value, and a marker never does.
+    /// rank. Such a publication becomes the last value unless it yields, and a marker never does.
     pub entries: Vec<(Entry, Option<Rank>)>,
     /// Bytes that only the station interprets. `None` leaves them unchanged.
     pub state: Option<Bytes>,

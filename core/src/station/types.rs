@@ -219,3 +219,14 @@ pub(super) struct EventReader {
     pub(super) max_object: usize,
     pub(super) has_runs: bool,
 }
+
+/// How a publication has reached a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Arrival {
+    /// From a node of this station.
+    Direct,
+    /// From a peer, soon after that has admitted it.
+    Copied,
+    /// From a peer's log, while the station catches up with it.
+    Backlog,
+}

@@ -125,8 +125,18 @@ impl MemoryStore {
     }
 
     fn append(&mut self, entry: Entry, rank: Option<Rank>) {
-        let was_last =
-            !entry.topic.is_empty() && rank.is_none_or(|rank| self.is_newest(&entry, rank));
+        let is_value = |row: &&Row| row.was_last && row.entry.topic == entry.topic;
+        let value = || {
+            self.rows
+                .iter()
+                .rfind(is_value)
+                .filter(|row| !row.is_damaged)
+        };
+        let yields = entry.is_backlog() && value().is_some_and(|row| entry.yields_to(&row.entry));
+        let rank = rank.filter(|_| !yields);
+        let was_last = !entry.topic.is_empty()
+            && !yields
+            && rank.is_none_or(|rank| self.is_newest(&entry, rank));
         (self.extent.last, self.extent.last_at) = (entry.number, entry.stored_at);
         self.extent.bytes += entry.bytes.len() as u64;
         self.rows.push_back(Row {

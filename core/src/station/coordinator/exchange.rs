@@ -164,8 +164,9 @@ impl Station {
         let (realm, before) = (log.realm(), log.newest());
         let result = log.sources.handle_frame(now, peer, frame, sent_after)?;
         match (result, frame) {
-            (FrameResult::Event(floor), Frame::Event(event)) => {
-                let outcome = self.admit_entry(now, link, (peer, realm), floor, event, proof);
+            (FrameResult::Event { floor, is_backlog }, Frame::Event(event)) => {
+                let place = (floor, is_backlog);
+                let outcome = self.admit_entry(now, link, (peer, realm), place, event, proof);
                 let refusal = match outcome {
                     PeerOutcome::Admitted => None,
                     PeerOutcome::Refused(reason) => Some(reason),
@@ -199,7 +200,7 @@ impl Station {
         now: Now,
         link: LinkId,
         (peer, realm): (NodeId, RealmId),
-        floor: WallMs,
+        (floor, is_backlog): (WallMs, bool),
         event: &wire::Event<'_>,
         proof: Option<&Proof>,
     ) -> PeerOutcome {
@@ -209,6 +210,7 @@ impl Station {
         };
         let input = Submission {
             floor: Some(floor),
+            is_backlog,
             ..self.submission(peer, Via::Mesh, publication)
         };
         self.admit_from_peer(now, link, &input)

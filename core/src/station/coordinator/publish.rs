@@ -354,7 +354,7 @@ impl Station {
             }
             Destination::Durable => {
                 if let Some(log) = self.logs.durable_mut(input.log) {
-                    log.append(now, publication, input.via, input.origin);
+                    log.append(now, publication, input.arrival(), input.origin);
                 }
                 return Admitted::Pending;
             }

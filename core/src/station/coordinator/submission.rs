@@ -10,7 +10,9 @@ use super::Station;
 use crate::code::PublishRefusal;
 use crate::station::logs::LogId;
 use crate::station::mesh::Claimant;
-use crate::station::types::{CursorId, Demand, Origin, Queue, RealmIndex, Rejection, TopicId};
+use crate::station::types::{
+    Arrival, CursorId, Demand, Origin, Queue, RealmIndex, Rejection, TopicId,
+};
 use crate::wire::{Publication, Via};
 use crate::{LinkId, NodeId, StationRef, WallMs};
 
@@ -33,6 +35,8 @@ pub(super) struct Submission<'a> {
     pub(super) verified: bool,
     /// For an entry of a peer's log, the time at which it must not have expired.
     pub(super) floor: Option<WallMs>,
+    /// Whether it is an entry of a peer's log with which the station catches up.
+    pub(super) is_backlog: bool,
 }
 
 impl Station {
@@ -60,11 +64,20 @@ impl Station {
                 .flatten(),
             verified: false,
             floor: None,
+            is_backlog: false,
         }
     }
 }
 
 impl Submission<'_> {
+    pub(super) fn arrival(&self) -> Arrival {
+        match self.via {
+            Via::Direct => Arrival::Direct,
+            _ if self.is_backlog => Arrival::Backlog,
+            _ => Arrival::Copied,
+        }
+    }
+
     /// The claimants that have a subscriber.
     pub(super) fn active_peers(&self) -> impl Iterator<Item = StationRef> {
         let all = self.claimants.iter();

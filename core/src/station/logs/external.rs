@@ -49,9 +49,11 @@ use crate::code::DiagnosticCode::{DeliveryGap, DeliveryInterrupted, DeliveryResu
 use crate::code::PublishRefusal;
 use crate::station::cursor::Cursor;
 use crate::station::status::TopicInfo;
-use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Rejection, new_run_id};
+use crate::station::types::{
+    Arrival, Attached, CursorId, Origin, RealmIndex, Rejection, new_run_id,
+};
 use crate::store::KeptRealm;
-use crate::wire::{NUMBER_LIMIT, Position, Publication, Via};
+use crate::wire::{NUMBER_LIMIT, Position, Publication};
 use crate::{RealmId, WallMs};
 
 /// A log is unavailable if it returns none of the station's entries for this long. This leaves a
@@ -496,7 +498,13 @@ impl DurableLog for ExternalLog {
     }
 
     /// The entry counts as stored when the station reads it back.
-    fn append(&mut self, now: Now, publication: &Publication<'_>, _: Via, origin: Option<Origin>) {
+    fn append(
+        &mut self,
+        now: Now,
+        publication: &Publication<'_>,
+        _: Arrival,
+        origin: Option<Origin>,
+    ) {
         let (publisher, bytes) = (publication.publisher, publication.bytes.len());
         self.usage.add(now.wall, publisher, bytes, now.wall);
         self.timed_appends(now.mono).push(origin, publication.bytes);

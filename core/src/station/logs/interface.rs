@@ -12,8 +12,8 @@ use crate::base::time::Now;
 use crate::code::PublishRefusal;
 use crate::station::cursor::Cursor;
 use crate::station::status::TopicInfo;
-use crate::station::types::{Attached, CursorId, Origin, Queue, RealmIndex, Rejection};
-use crate::wire::{Position, Publication, Via};
+use crate::station::types::{Arrival, Attached, CursorId, Origin, Queue, RealmIndex, Rejection};
+use crate::wire::{Position, Publication};
 
 /// Keeps the place at which each cursor reads the publications of a realm.
 pub(in crate::station) trait Log {
@@ -79,7 +79,13 @@ pub(in crate::station) trait DurableLog {
     fn usage(&mut self) -> &mut Usage;
 
     /// Appends a publication. Once it is stored, effects wake its cursors and answer `origin`.
-    fn append(&mut self, now: Now, publication: &Publication<'_>, via: Via, origin: Option<Origin>);
+    fn append(
+        &mut self,
+        now: Now,
+        publication: &Publication<'_>,
+        arrival: Arrival,
+        origin: Option<Origin>,
+    );
 
     /// Takes over the answer to a copy if the original may not be stored yet. Returns whether it
     /// did.

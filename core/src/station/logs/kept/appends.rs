@@ -17,9 +17,9 @@ use bytes::Bytes;
 
 use super::format::Encoder;
 use super::tail::weight;
-use crate::station::types::Origin;
+use crate::station::types::{Arrival, Origin};
 use crate::store::{Entry, Rank};
-use crate::wire::{Publication, Via};
+use crate::wire::Publication;
 use crate::{NodeId, WallMs};
 
 /// The entries of one commit.
@@ -88,7 +88,7 @@ impl Appends {
         &mut self,
         stamp: WallMs,
         horizon: WallMs,
-        (publication, via): (&Publication<'_>, Via),
+        (publication, arrival): (&Publication<'_>, Arrival),
         origin: Option<Origin>,
     ) {
         let topic = match self.open.entries.last() {
@@ -96,7 +96,7 @@ impl Appends {
             _ => publication.topic.into(),
         };
         let rank = Rank::of(publication);
-        let bytes = self.encoder.publication(horizon, publication, via);
+        let bytes = self.encoder.publication(horizon, publication, arrival);
         let entry = self.next_entry(stamp, horizon, topic, bytes);
         self.open.entries.push((entry, rank, origin));
     }

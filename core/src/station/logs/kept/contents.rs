@@ -60,6 +60,23 @@ impl Entry {
         both().is_some_and(|(own, earlier)| own.follows(&earlier))
     }
 
+    /// Whether the station has copied this entry while it caught up with a peer. Only such an entry
+    /// can [yield](Self::yields_to).
+    pub fn is_backlog(&self) -> bool {
+        let kind = Content::parse(&self.bytes).map(|content| content.kind);
+        matches!(kind, Some(Kind::Publication(stored)) if stored.is_backlog)
+    }
+
+    /// Whether this new entry must leave `value` the last value of their topic, because it is
+    /// backlog, and another publisher has dated `value` later. See [`Rank`](crate::store::Rank).
+    pub fn yields_to(&self, value: &Self) -> bool {
+        let both = || self.publication().zip(value.publication());
+        self.is_backlog()
+            && both().is_some_and(|(own, value)| {
+                own.publisher != value.publisher && own.published_at < value.published_at
+            })
+    }
+
     /// Returns the signed object, unless the entry is a marker or is invalid.
     #[doc(hidden)]
     pub fn signed_object(&self) -> Option<&[u8]> {

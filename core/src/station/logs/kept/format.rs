@@ -22,6 +22,10 @@
 //! it is unknown, 1 for the peer's feed and 2 for its log. The fields after it are zero except for
 //! 2.
 //!
+//! The horizon of a publication from a peer is rounded down to an even number, and its bit 0 marks
+//! *backlog* (WIRE.md section 9.12). Only the commit of the entry needs that mark, and a release that
+//! does not know it reads a horizon that is at most 1 ms off.
+//!
 //! A note has the layout of a source. `need` is 0 if a station may ignore the note, and 3 if it
 //! must refuse a log with a tag that it does not know. Release 0.1.2 takes the former for a past
 //! peer, and drops it with its first commit. It refuses the latter as an invalid `way`.
@@ -45,6 +49,7 @@ use alloc::vec::Vec;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::timeline::{Fold, Times};
+use crate::station::types::Arrival;
 use crate::store::Retention;
 use crate::wire::{NUMBER_LIMIT, Position, Publication, Via};
 use crate::{Duration, NodeId, RunId, WallMs};
@@ -52,6 +57,8 @@ use crate::{Duration, NodeId, RunId, WallMs};
 const FROM_PEER: u8 = 1;
 const BATCH_SIGNED: u8 = 2;
 const HOLE: u8 = 4;
+/// A bit of the horizon.
+const BACKLOG: u64 = 1;
 pub(super) const HEADER_BYTES: usize = 17;
 
 /// The tag and the need of each note.
@@ -88,6 +95,7 @@ pub(super) enum Kind<'a> {
 pub(super) struct StoredPublication<'a> {
     pub(super) via: Via,
     pub(super) is_batch_signed: bool,
+    pub(super) is_backlog: bool,
     pub(super) expires_at: WallMs,
     pub(super) object: &'a [u8],
 }
@@ -97,6 +105,8 @@ impl<'a> Content<'a> {
     pub(super) fn parse(mut bytes: &'a [u8]) -> Option<Self> {
         let (kind, horizon) = (bytes.try_get_u8().ok()?, wall(&mut bytes)?);
         let time = wall(&mut bytes)?;
+        let is_backlog = kind & FROM_PEER != 0 && horizon.as_millis() & BACKLOG != 0;
+        let horizon = horizon.saturating_sub(is_backlog.into());
         let kind = match kind {
             HOLE => Kind::Hole(NodeId::new(bytes.try_into().ok()?), time),
             ..HOLE => Kind::Publication(StoredPublication {
@@ -106,6 +116,7 @@ impl<'a> Content<'a> {
                     Via::Mesh
                 },
                 is_batch_signed: kind & BATCH_SIGNED != 0,
+                is_backlog,
                 expires_at: time,
                 object: bytes,
             }),
@@ -128,11 +139,16 @@ impl Encoder {
         &mut self,
         horizon: WallMs,
         publication: &Publication<'_>,
-        via: Via,
+        arrival: Arrival,
     ) -> Bytes {
+        let is_copied = arrival != Arrival::Direct;
+        let horizon = match arrival {
+            Arrival::Direct => horizon,
+            Arrival::Copied => WallMs::new(horizon.as_millis() & !BACKLOG),
+            Arrival::Backlog => WallMs::new(horizon.as_millis() | BACKLOG),
+        };
         let bit = |is_set, bit| if is_set { bit } else { 0 };
-        let kind =
-            bit(via == Via::Mesh, FROM_PEER) | bit(publication.batch.is_some(), BATCH_SIGNED);
+        let kind = bit(is_copied, FROM_PEER) | bit(publication.batch.is_some(), BATCH_SIGNED);
         self.entry(kind, horizon, publication.expires_at(), publication.bytes)
     }
 

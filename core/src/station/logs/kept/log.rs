@@ -15,8 +15,8 @@ use crate::station::logs::interface::{DurableLog, Log, Written};
 use crate::station::logs::output::Output;
 use crate::station::logs::usage::Usage;
 use crate::station::status::TopicInfo;
-use crate::station::types::{Attached, CursorId, Origin, RealmIndex, Rejection};
-use crate::wire::{Position, Publication, Via};
+use crate::station::types::{Arrival, Attached, CursorId, Origin, RealmIndex, Rejection};
+use crate::wire::{Position, Publication};
 use crate::{RealmId, WallMs};
 
 impl DurableLog for KeptLog {
@@ -64,11 +64,11 @@ impl DurableLog for KeptLog {
         &mut self,
         now: Now,
         publication: &Publication<'_>,
-        via: Via,
+        arrival: Arrival,
         origin: Option<Origin>,
     ) {
-        let admitted_at = match via {
-            Via::Direct => now.wall,
+        let admitted_at = match arrival {
+            Arrival::Direct => now.wall,
             _ => publication.published_at,
         };
         let (publisher, bytes) = (publication.publisher, publication.bytes.len());
@@ -77,7 +77,7 @@ impl DurableLog for KeptLog {
         self.advance_clock(now);
         let stamp = self.timeline.stamp(now.wall);
         self.appends
-            .push(stamp, horizon, (publication, via), origin);
+            .push(stamp, horizon, (publication, arrival), origin);
         self.values.reserve(self.appends.last(), publication);
         let entry = (self.appends.last(), self.appends.last_at());
         self.timeline

@@ -17,8 +17,9 @@ use super::appends::Appends;
 use super::format::{Content, Kind, LOST, Notes, State};
 use crate::crypto::Profile;
 use crate::station::logs::piece::Piece;
+use crate::station::types::Arrival;
 use crate::store::{Commit, Contents, Entry, Extent, Page, Rank, Read, Retention};
-use crate::wire::{Publication, Via};
+use crate::wire::Publication;
 use crate::{NodeId, WallMs};
 
 /// The size of a page, and that of a commit.
@@ -131,7 +132,7 @@ impl LogWriter {
                 Ok(publication) => {
                     self.bytes += object.len();
                     self.appends
-                        .push(time, time, (&publication, Via::Direct), None);
+                        .push(time, time, (&publication, Arrival::Direct), None);
                 }
                 Err(_) => self.push_hole(time),
             },

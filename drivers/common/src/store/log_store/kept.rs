@@ -104,6 +104,10 @@ impl Kept {
         })
     }
 
+    pub(super) fn number_of(&self, topic: &str) -> Option<u64> {
+        Some(self.by_topic.get(topic)?.number)
+    }
+
     /// Returns a value that must exist, or `None` if it is damaged.
     pub(super) fn get(rows: &Rows, number: u64) -> Result<Option<Entry>> {
         rows.get(VALUES, number, |body| layout::decode_value(number, body))

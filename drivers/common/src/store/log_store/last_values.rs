@@ -5,9 +5,9 @@
 //! the table, the changes from before that round are needless.
 //!
 //! A topic's *last value* is its newest entry, apart from those that arrived out of their
-//! publisher's order. The *buckets* are a hash table that finds it by topic, and the *marks* have
-//! one bit for each entry. The *journal* has the changes that those two may still lack on disk, and
-//! the *sweep* is the rewriting of the buckets in turn.
+//! publisher's order, and from a peer's outdated backlog. The *buckets* are a hash table that finds
+//! it by topic, and the *marks* have one bit for each entry. The *journal* has the changes that
+//! those two may still lack on disk, and the *sweep* is the rewriting of the buckets in turn.
 
 use std::ops::{ControlFlow, RangeInclusive};
 
@@ -159,12 +159,13 @@ impl LastValues {
         if entry.topic.is_empty() {
             return Ok(None);
         }
-        let mut ranked = None;
+        let (mut ranked, mut own_newest) = (None, None);
         if let Some(rank) = rank {
             let hash = self.hasher.hash(meta, &entry.topic, Some(rank.publisher));
             let new = (rank.epoch, rank.seq);
             let old = self.buckets.get(rows, meta, hash)?;
             let old = old.or_else(|| kept.record(&entry.topic, hash));
+            own_newest = old.map(|old| old.number);
             let greatest = match old.filter(|old| old.rank >= new) {
                 None => new,
                 Some(old)
@@ -178,6 +179,13 @@ impl LastValues {
         }
         let topic = self.hasher.hash(meta, &entry.topic, None);
         let replaced = self.buckets.get(rows, meta, topic)?.map(|old| old.number);
+        if entry.is_backlog()
+            && let Some(value) = replaced.or_else(|| kept.number_of(&entry.topic))
+            && own_newest != Some(value)
+            && get(rows, meta, commit, value)?.is_some_and(|value| entry.yields_to(&value))
+        {
+            return Ok(None);
+        }
         Ok(Some(Change {
             number: entry.number,
             // Only a torn copy has a record of a later entry.
@@ -278,15 +286,18 @@ fn records(change: Change) -> impl Iterator<Item = Record> {
     both.map(move |(hash, rank)| Record { hash, number, rank })
 }
 
-/// Whether an entry follows the one with the number `earlier`, which may be in the same commit.
+/// Whether an entry follows the one with the number `earlier`.
 fn follows(rows: &Rows, meta: &Meta, commit: &Commit, entry: &Entry, earlier: u64) -> Result<bool> {
-    let appended = &commit.entries;
-    let found = appended.binary_search_by_key(&earlier, |(entry, _)| entry.number);
-    let latest = match found {
-        Ok(index) => Some(appended[index].0.clone()),
-        Err(_) if earlier <= meta.removed => Kept::get(rows, earlier)?,
-        Err(_) => entries::get(rows, earlier)?,
-    };
     // A damaged entry stays the last value, so that its readers get a notice.
-    Ok(latest.is_some_and(|latest| entry.follows(&latest)))
+    Ok(get(rows, meta, commit, earlier)?.is_some_and(|latest| entry.follows(&latest)))
+}
+
+/// Returns an entry of this commit, of the log or of the kept values, unless it is damaged.
+fn get(rows: &Rows, meta: &Meta, commit: &Commit, number: u64) -> Result<Option<Entry>> {
+    let appended = &commit.entries;
+    match appended.binary_search_by_key(&number, |(entry, _)| entry.number) {
+        Ok(index) => Ok(Some(appended[index].0.clone())),
+        Err(_) if number <= meta.removed => Kept::get(rows, number),
+        Err(_) => entries::get(rows, number),
+    }
 }

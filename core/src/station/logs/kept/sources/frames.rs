@@ -17,12 +17,18 @@ use crate::station::logs::kept::format::{Source, Standing, Way};
 use crate::wire::{Frame, Freshness, ResumeOutcome};
 use crate::{NodeId, WallMs};
 
+/// A peer raises the floor every 10 s. With an older floor than this, the station is catching up.
+const MAX_LAG_MS: u64 = 30_000;
+
 /// What the station must do after a frame of a peer's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::station) enum FrameResult {
     Handled,
-    /// Admit the publication if it had not expired at this time, and then finish the event.
-    Event(WallMs),
+    /// Admit the publication if it had not expired at the floor, and then finish the event.
+    Event {
+        floor: WallMs,
+        is_backlog: bool,
+    },
     /// Report that the peer does not keep the realm.
     FellBack,
 }
@@ -65,7 +71,11 @@ impl Sources {
                 if event.offset <= position.offset {
                     return Err(LinkError::BadField);
                 }
-                return Ok(FrameResult::Event(*floor));
+                let lags = floor.saturating_add(MAX_LAG_MS) < now.wall;
+                return Ok(FrameResult::Event {
+                    floor: *floor,
+                    is_backlog: peer.rounds.answered == 0 || lags,
+                });
             }
             (Frame::Progress(progress), None, Way::Log(position, floor)) => {
                 self.is_dirty |= progress.offset > position.offset;

@@ -267,3 +267,32 @@ fn wide_and_narrow_filters_find_their_values_among_many() {
             .eq(1..=5000)
     );
 }
+
+#[test]
+fn a_peers_backlog_leaves_the_later_value_of_another_publisher() {
+    /// Appends a peer's copy from a new publisher. Bit 0 of its horizon marks backlog.
+    fn copied(store: &mut LogStore, date: u64, is_backlog: bool) -> u64 {
+        let publisher = NodeId::new([store.extent().last as u8; 32]);
+        let mut request = next(store, "demo/set/a", |draft| {
+            (draft.publisher, draft.published_at) = (publisher, WallMs::new(date));
+        });
+        let entry = &mut request.entries[0].0;
+        let mut bytes = entry.bytes.to_vec();
+        (bytes[0], bytes[8]) = (1, is_backlog.into());
+        entry.bytes = bytes.into();
+        commit(store, request).last
+    }
+    for has_expired in [false, true] {
+        let (_folder, mut store) = keeping_store();
+        let value = copied(&mut store, 5000, false);
+        if has_expired {
+            expire_all(&mut store);
+        }
+        copied(&mut store, 4000, true);
+        assert_eq!(values(&mut store, FILTER), (vec![value], false));
+        for (date, is_backlog) in [(6000, true), (3000, false)] {
+            let newer = copied(&mut store, date, is_backlog);
+            assert_eq!(values(&mut store, FILTER), (vec![newer], false));
+        }
+    }
+}
