@@ -371,6 +371,9 @@ closed_set! {
         Unproven = 21, "unproven",
             "facts of `publisher` may be missing, because its tallies do not prove otherwise; table 10.18; local only",
             "see the reason";
+        LastRefused = 22, "last_refused",
+            "the subscription's sources do not admit the last value of `topic`, which the notice `dropped` then counts; local only",
+            "let only wanted publishers write that topic, and publish its value again";
     }
 }
 

@@ -18,6 +18,8 @@
 //! # Ok(()) }
 //! ```
 
+mod past;
+mod refusals;
 mod values;
 mod view;
 mod writers;
@@ -26,6 +28,7 @@ use alloc::boxed::Box;
 use alloc::string::String;
 use core::fmt;
 
+pub(crate) use self::refusals::Refused;
 pub use self::view::View;
 pub(crate) use self::view::{Reading, Surroundings};
 use crate::code::{SubscribeRefusal, UnopenedReason};
@@ -100,10 +103,12 @@ impl Obstacle {
 pub enum Change {
     /// The fact is the new value of its topic.
     Set(Delivery),
-    /// This topic no longer has a value.
+    /// This topic no longer has a value. The application has seen one, in a change or by reading
+    /// the view.
     Removed(String),
-    /// The view may lack a value, for example because the node cannot decrypt it. A view keeps the
-    /// newest 64 of these until they are taken.
+    /// The view may lack a value, for example because the node cannot decrypt it. A
+    /// [`Gap`](Notice::Gap) also says that a topic has gone back to an older state, as after a
+    /// station's restore. A view keeps the newest 64 of these until they are taken.
     Loss(Box<Notice>),
     /// The view has a new status. This follows the changes of the values that the status covers.
     Status(Status),

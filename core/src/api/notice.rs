@@ -240,6 +240,15 @@ pub enum Notice {
         /// How far the proof has reached, if there is one.
         proof: Option<Proof>,
     },
+    /// Names a topic whose last value the subscription's sources refuse. The loss is the `Dropped`
+    /// notice that follows, with the reason [`LastRefused`](DropReason::LastRefused).
+    ///
+    /// Only a [`reading`](crate::Subscribe::reading) subscription gets this notice, for at most 64
+    /// topics.
+    LastRefused {
+        /// The topic, as the station has sent it.
+        topic: String,
+    },
 }
 
 impl Notice {
@@ -254,6 +263,7 @@ impl Notice {
             Self::Gap { .. } => NoticeCode::Gap,
             Self::Interrupted { .. } => NoticeCode::Interrupted,
             Self::Lagged { .. } => NoticeCode::Lagged,
+            Self::LastRefused { .. } => NoticeCode::LastRefused,
             Self::Outstanding { .. } => NoticeCode::Outstanding,
             Self::Overdue { .. } => NoticeCode::Overdue,
             Self::Restarted { .. } => NoticeCode::Restarted,
@@ -287,6 +297,7 @@ impl Notice {
             | Self::Delayed { .. }
             | Self::Ended { .. }
             | Self::Interrupted { .. }
+            | Self::LastRefused { .. }
             | Self::Outstanding { .. }
             | Self::Overdue { .. }
             | Self::Restarted { .. }
@@ -380,6 +391,9 @@ impl fmt::Display for Notice {
                     f,
                     "the reader missed {missed} fact(s) and {notices} notice(s)"
                 )
+            }
+            Self::LastRefused { topic } => {
+                write!(f, "the sources do not admit the last value of {topic:?}")
             }
             Self::Outstanding { peer, waited } => {
                 let seconds = waited.as_secs();

@@ -214,7 +214,8 @@ impl Subscribe {
     /// - Facts wait for a failing distributor or lookup, and the stream gets
     ///   [`Notice::Delayed`](crate::Notice::Delayed).
     /// - [`Notice::SourceRefused`](crate::Notice::SourceRefused) names the publishers that a lookup
-    ///   refuses.
+    ///   refuses, and [`Notice::LastRefused`](crate::Notice::LastRefused) the topics of refused
+    ///   last values.
     /// - In `Ordered` mode, [`Client::checkpoint`](crate::Client::checkpoint) succeeds after every
     ///   item, and covers exactly the items that were taken.
     #[must_use]

@@ -167,6 +167,34 @@ impl Admission {
         key.is_some_and(|key| matches!(self.verdicts.verdict(now, &key), Some(Err(_))))
     }
 
+    /// Whether a cached verdict admits a fact of this date.
+    pub(super) fn admits(&mut self, now: Now, key: HoldKey, date: WallMs) -> bool {
+        let cached = self.policies.get(key.0).and_then(|p| p.key(key.1));
+        cached.is_some_and(|cached| self.verdicts.verdict(now, &cached) == Some(Ok(())))
+            && self.check_term(key, date).is_ok()
+    }
+
+    /// Opens the lookup that a fact of this date would need, although no fact waits for it.
+    pub(super) fn look_up(
+        &mut self,
+        now: Now,
+        key: HoldKey,
+        link: LinkId,
+        date: WallMs,
+    ) -> Option<NewLookup> {
+        let mut lookups = Vec::new();
+        self.decisions.clear();
+        match self
+            .judge(now, key, link, Some(date), &mut lookups)?
+            .decision
+        {
+            Decision::Ask(lookup) => self.verdicts.leave(lookup.id),
+            Decision::Wait(id) => self.verdicts.leave(id),
+            _ => {}
+        }
+        lookups.pop()
+    }
+
     /// Returns the rejection that a publication would get even with a valid signature, unless the
     /// signature must be checked anyway.
     pub(super) fn screen(

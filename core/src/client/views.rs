@@ -4,9 +4,10 @@
 //! whole client, so it cannot run while another part is at work. This part only notes that an
 //! update is due. `coordinator/views.rs` then runs it after the present input, or on a timer.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::latest::View;
+use crate::latest::{Refused, View};
 use crate::{Duration, Instant, LinkId, Now, SubscriptionId, soonest};
 
 #[derive(Debug, Default)]
@@ -16,6 +17,8 @@ pub(super) struct Views {
     pub(super) opened: u64,
     /// The client takes the items of these itself, so its driver must not hear of them.
     pub(super) subscriptions: Vec<SubscriptionId>,
+    /// The facts that those subscriptions have refused since the last update, with their topics.
+    pub(super) refused: Vec<(SubscriptionId, String, Refused)>,
     /// When the views need their next update.
     pub(super) due: Option<Instant>,
     /// Whether an item has arrived since their last one.
@@ -39,6 +42,19 @@ impl Views {
         views.fold(self.has_items, |is_due, view| {
             view.handle_input(now, link) || is_due
         })
+    }
+
+    /// Learns that a subscription has refused a fact, which matters if it belongs to a view.
+    pub(super) fn handle_refused(
+        &mut self,
+        now: Now,
+        id: SubscriptionId,
+        topic: &str,
+        refused: Refused,
+    ) {
+        if self.handle_items(now, id) {
+            self.refused.push((id, topic.into(), refused));
+        }
     }
 
     /// Learns that a subscription has items, and returns whether it belongs to a view.

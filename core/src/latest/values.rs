@@ -2,7 +2,8 @@
 //!
 //! Lookups and keys let facts overtake each other, so each fact carries its offset in the station's
 //! log, and the greatest offset wins. A last value has the offset at which its subscription began.
-//! A topic without a value keeps its entry until the next load, so that no older fact fills it.
+//! A topic without a value keeps its entry, so that no older fact fills it unnoticed. A load drops
+//! such entries if the table is over half full.
 //!
 //! A *load* reads all last values from the station. If it is uncertain whether a later fact has
 //! become the station's last value, its topic is *doubtful*, and the view reads it again with a
@@ -13,13 +14,17 @@
 use alloc::collections::VecDeque;
 use alloc::string::String;
 use core::mem;
+use core::sync::atomic::AtomicBool;
+use core::sync::atomic::Ordering::Relaxed;
 
 use super::Change;
+use super::past::Past;
 use super::writers::{Prediction, Writers};
 use crate::api::delivery::ViewPart;
 use crate::api::request::NULL;
 use crate::code::DropReason;
 use crate::collections::btree::BTreeMap;
+use crate::wire::Via;
 use crate::{ClientLimits, Delivery, WallMs};
 
 /// Up to this many doubtful topics are read one by one, and so is an eighth of a large table.
@@ -40,12 +45,46 @@ struct Entry {
     value: Option<Delivery>,
     /// Facts up to this offset cannot replace the value.
     offset: u64,
+    /// The station's last value is not dated after this, as far as the view knows.
+    date: WallMs,
+    /// Whether the station has copied the newest fact from a peer.
+    is_copied: bool,
     writers: Writers,
+    past: Past,
     doubt: Doubt,
     /// Whether the topic is in the queue of changes.
     is_changed: bool,
-    /// Whether the last change that the application took gave the topic a value.
-    is_shown: bool,
+    /// Whether the application believes that the topic has a value. Reading the value sets this
+    /// too, through a shared reference.
+    is_shown: AtomicBool,
+}
+
+impl Entry {
+    fn read(&self) -> Option<&Delivery> {
+        let value = self.value.as_ref()?;
+        self.is_shown.store(true, Relaxed);
+        Some(value)
+    }
+
+    /// Judges a fact of the stream. The station has seen more than the view if it `follows_refused`.
+    fn predict(&self, fact: &Delivery, since: WallMs, follows_refused: bool) -> Prediction {
+        // A station that catches up with a peer passes over what is dated before its value.
+        let may_be_backlog = fact.via() == Via::Mesh && fact.published_at() < self.date;
+        match self.writers.predict(fact, since) {
+            _ if may_be_backlog || self.past.is_outdated(fact) => Prediction::Unlikely,
+            Prediction::Certain if follows_refused => Prediction::Likely,
+            prediction => prediction,
+        }
+    }
+
+    /// Queues a question. An urgent one goes first.
+    fn question(&mut self, topic: &str, is_urgent: bool, doubtful: &mut VecDeque<String>) {
+        match mem::replace(&mut self.doubt, Doubt::Queued) {
+            Doubt::Queued => {}
+            _ if is_urgent => doubtful.push_front(topic.into()),
+            _ => doubtful.push_back(topic.into()),
+        }
+    }
 }
 
 /// What depends on the values of all entries.
@@ -55,6 +94,10 @@ struct Totals {
     bytes: usize,
     /// No value expires before this time.
     next_expiry: Option<WallMs>,
+    /// Whether the present load reads a log that has lost entries which the view had reached.
+    is_log_shorter: bool,
+    /// The earliest date from which facts may be lost, if a topic has gone back.
+    lost_since: Option<WallMs>,
 }
 
 impl Totals {
@@ -63,11 +106,20 @@ impl Totals {
         if is_new && !mem::replace(&mut entry.is_changed, true) {
             self.changed.push_back(topic.into());
         }
+        if is_new && self.is_log_shorter {
+            let both = entry.value.iter().chain(&value);
+            both.for_each(|fact| self.add_loss(fact));
+        }
         if let Some(end) = value.as_ref().and_then(expiry) {
             self.next_expiry = Some(self.next_expiry.map_or(end, |next| next.min(end)));
         }
         self.bytes = self.bytes - weight(&entry.value) + weight(&value);
         entry.value = value;
+    }
+
+    fn add_loss(&mut self, since: &Delivery) {
+        let date = since.published_at();
+        self.lost_since = Some(self.lost_since.map_or(date, |earlier| earlier.min(date)));
     }
 }
 
@@ -95,57 +147,95 @@ impl Values {
     }
 
     pub(super) fn get(&self, topic: &str) -> Option<&Delivery> {
-        self.entries.get(topic)?.value.as_ref()
+        self.entries.get(topic)?.read()
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Delivery> {
-        self.entries.values().filter_map(|it| it.value.as_ref())
+        self.entries.values().filter_map(Entry::read)
     }
 
-    /// Forgets all but the values, because the next offsets may be those of another log.
+    /// The offset up to which a topic's facts are outdated. `None` if the topic has no entry.
+    pub(super) fn offset_of(&self, topic: &str) -> Option<u64> {
+        Some(self.entries.get(topic)?.offset)
+    }
+
+    /// Forgets what it knows of the log, because the next offsets may be those of another one.
     pub(super) fn begin_load(&mut self, now: WallMs) {
         self.since = now;
         self.doubtful.clear();
         for entry in self.entries.values_mut() {
             (entry.offset, entry.writers, entry.doubt) = (0, Writers::default(), Doubt::Asked);
+            (entry.date, entry.is_copied) = (WallMs::new(0), false);
+            entry.past.begin_load();
         }
-        self.entries
-            .retain(|_, entry| entry.value.is_some() || entry.is_shown);
-        let entries = &self.entries;
-        self.totals.changed.retain(|it| entries.contains_key(&**it));
+        if self.entries.len() > self.max_topics / 2 {
+            self.entries
+                .retain(|_, entry| entry.value.is_some() || entry.is_shown.load(Relaxed));
+            let entries = &self.entries;
+            self.totals.changed.retain(|it| entries.contains_key(&**it));
+        }
+    }
+
+    /// Sets whether the log has lost entries. While it has, every change of a value is a loss.
+    pub(super) fn set_log_shorter(&mut self, is_shorter: bool) {
+        self.totals.is_log_shorter = is_shorter;
+    }
+
+    /// Returns once, after topics have gone back, from when facts may be lost.
+    pub(super) fn take_loss(&mut self) -> Option<WallMs> {
+        self.totals.lost_since.take()
+    }
+
+    /// Gives a topic an entry, if there is room.
+    fn add(&mut self, topic: &str) {
+        if !self.entries.contains_key(topic) && self.entries.len() < self.max_topics {
+            self.entries.insert(topic.into(), Entry::default());
+        }
     }
 
     /// Applies a last value, or a fact of the stream. The error names the limit that leaves its
     /// topic without a value.
-    pub(super) fn apply(&mut self, now: WallMs, fact: &Delivery) -> Result<(), DropReason> {
+    pub(super) fn apply(
+        &mut self,
+        now: WallMs,
+        fact: &Delivery,
+        follows_refused: bool,
+    ) -> Result<(), DropReason> {
         let (topic, is_last) = (fact.topic(), fact.view_part == Some(ViewPart::LastValue));
-        if !self.entries.contains_key(topic) && self.entries.len() < self.max_topics {
-            self.entries.insert(topic.into(), Entry::default());
-        }
+        self.add(topic);
         let entry = self.entries.get_mut(topic).ok_or(DropReason::LanesFull)?;
         let prediction = match is_last {
             true => Prediction::Certain,
-            false => entry.writers.predict(fact, self.since),
+            false => entry.predict(fact, self.since, follows_refused),
         };
         entry.writers.record(fact, prediction);
         if is_last && entry.doubt == Doubt::Asked {
             entry.doubt = Doubt::None;
         }
+        let date = fact.published_at();
+        let is_dated_later = date > entry.date;
+        entry.date = date.max(entry.date);
         if fact.place < entry.offset || fact.place == entry.offset && !is_last {
+            // The station may have passed over the fact that has overtaken this one.
+            if entry.is_copied && is_dated_later {
+                entry.question(topic, true, &mut self.doubtful);
+            }
             return Ok(());
         }
         if prediction != Prediction::Certain {
             // The view shows a likely value at once. Any other waits for the station's answer.
-            let date = entry.value.as_ref().map(Delivery::published_at);
-            let must_wait = prediction == Prediction::Unlikely || Some(fact.published_at()) < date;
-            match mem::replace(&mut entry.doubt, Doubt::Queued) {
-                Doubt::Queued => {}
-                _ if must_wait => self.doubtful.push_front(topic.into()),
-                _ => self.doubtful.push_back(topic.into()),
-            }
+            let shown = entry.value.as_ref().map(Delivery::published_at);
+            let must_wait = prediction == Prediction::Unlikely || Some(date) < shown;
+            entry.question(topic, must_wait, &mut self.doubtful);
             if must_wait {
                 return Ok(());
             }
+        } else if entry.doubt != Doubt::Queued {
+            entry.date = date;
+        }
+        entry.is_copied = !is_last && fact.via() == Via::Mesh;
+        if entry.past.record(fact) {
+            self.totals.add_loss(fact);
         }
         let is_value = fact.unopened().is_none() && fact.payload() != NULL;
         let value = (is_value && !has_expired(now, fact)).then(|| fact.clone());
@@ -153,6 +243,14 @@ impl Values {
         entry.offset = fact.place;
         self.totals.set(topic, entry, value.filter(|_| fits));
         fits.then_some(()).ok_or(DropReason::BytesFull)
+    }
+
+    /// Queues a question about a topic, which may be new. Fails as [`apply`](Self::apply) does.
+    pub(super) fn doubt(&mut self, topic: &str) -> Result<(), DropReason> {
+        self.add(topic);
+        let entry = self.entries.get_mut(topic).ok_or(DropReason::LanesFull)?;
+        entry.question(topic, false, &mut self.doubtful);
+        Ok(())
     }
 
     pub(super) fn has_doubts(&self) -> bool {
@@ -178,17 +276,21 @@ impl Values {
         if let Some(entry) = self.entries.get_mut(topic)
             && entry.doubt == Doubt::Asked
         {
-            entry.doubt = Doubt::Queued;
-            self.doubtful.push_back(topic.into());
+            entry.question(topic, false, &mut self.doubtful);
         }
     }
 
-    /// Ends a load or a question. The topics that it has not brought had no value at `offset`.
-    pub(super) fn remove_unanswered(&mut self, offset: u64) {
+    /// Ends a load or a question. The topics that it has not brought had no value at `offset`,
+    /// unless the caller `keeps` their present one.
+    pub(super) fn remove_unanswered(
+        &mut self,
+        offset: u64,
+        mut keeps: impl FnMut(&str, Option<&Delivery>) -> bool,
+    ) {
         for (topic, entry) in self.entries.iter_mut() {
             if entry.doubt == Doubt::Asked {
                 entry.doubt = Doubt::None;
-                if entry.offset <= offset {
+                if entry.offset <= offset && !keeps(topic, entry.value.as_ref()) {
                     entry.offset = offset;
                     self.totals.set(topic, entry, None);
                 }
@@ -222,14 +324,14 @@ impl Values {
         let topic = self.totals.changed.pop_front()?;
         let entry = self.entries.get_mut(&*topic)?;
         entry.is_changed = false;
-        let was_shown = mem::replace(&mut entry.is_shown, entry.value.is_some());
+        let was_shown = mem::replace(entry.is_shown.get_mut(), entry.value.is_some());
         match &entry.value {
             Some(fact) => Some(Change::Set(fact.clone())),
             None => was_shown.then_some(Change::Removed(topic)),
         }
     }
 
-    /// An estimate in bytes, which allows as much for a name and its writers as for their entry.
+    /// An estimate in bytes, which allows as much for a name and its sequences as for their entry.
     pub(super) fn memory(&self) -> usize {
         self.totals.bytes + 2 * self.entries.len() * size_of::<Entry>()
     }

@@ -8,21 +8,27 @@
 //! A view never resumes a feed. After a lost link or a gap it loads everything again, which also
 //! covers a restored log and costs the same after any outage. The old values stay until the load
 //! replaces them, or ends without them. A load that itself has a loss reports it, becomes live, and
-//! is repeated at growing intervals, because the cause may be permanent.
+//! is repeated at growing intervals, because the cause may be permanent. A load that takes a topic
+//! back to an older state reports a gap.
+//!
+//! A refused fact leaves its topic's value as it is, and `Refusals` says when to read that topic
+//! again. The exception is a load that refuses the value's own publisher, whose key may be stolen.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
 
+use super::refusals::{Admitted, Refusals, Refused};
 use super::values::{Values, has_expired};
 use super::{Change, Obstacle, Status, ViewId};
 use crate::api::delivery::ViewPart;
-use crate::code::{DropReason, SubscribeRefusal, UnopenedReason};
+use crate::code::{DropReason, GapReason, SubscribeRefusal, UnopenedReason};
 use crate::link::PROBE_EVERY;
 use crate::{
-    ClientLimits, Delivery, Duration, GroupId, Instant, Item, LinkId, Notice, Now, SequenceId,
-    Subscribe, SubscriptionId, soonest,
+    ClientLimits, Delivery, Duration, GroupId, Instant, Item, LinkId, NodeId, Notice, Now,
+    SequenceId, Subscribe, SubscriptionId, WallMs, soonest,
 };
 
 /// The pause before a load is repeated. It doubles until a load has no loss.
@@ -48,7 +54,19 @@ pub(crate) trait Surroundings {
 
     fn take(&mut self, id: SubscriptionId) -> Option<Item>;
 
+    /// Takes the facts that a subscription has refused since the last call, with their topics.
+    fn take_refused(&mut self, id: SubscriptionId) -> Vec<(String, Refused)>;
+
+    /// Starts a lookup for a fact of this publisher and date, unless the client has a verdict.
+    fn look_up(&mut self, id: SubscriptionId, link: LinkId, fact: (NodeId, WallMs));
+
+    /// Whether the client has a verdict that admits a fact of this publisher and date.
+    fn admits(&mut self, id: SubscriptionId, fact: (NodeId, WallMs)) -> bool;
+
     fn reading(&self, id: SubscriptionId) -> Reading;
+
+    /// The key of a link's station.
+    fn station_of(&self, link: LinkId) -> Option<NodeId>;
 
     /// The joined group that covers a fact.
     fn group_of(&self, fact: &Delivery) -> Option<GroupId>;
@@ -84,6 +102,11 @@ pub struct View {
     /// The request of the feed, which also names its link.
     request: Subscribe,
     values: Values,
+    refusals: Refusals,
+    /// The station that has accepted the last feed, and the greatest offset that it has named.
+    reached: Option<(NodeId, u64)>,
+    /// Whether `reached` is about the present feed.
+    is_accepted: bool,
     feed: Option<SubscriptionId>,
     question: Option<SubscriptionId>,
     phase: Phase,
@@ -123,6 +146,15 @@ impl View {
         self.values.iter()
     }
 
+    /// The topics whose newest fact the view has refused, in their order. Such a topic keeps the
+    /// value that it had, and is read again once that fact's publisher is admitted.
+    ///
+    /// This names the topics of a loss with the reason [`LastRefused`](DropReason::LastRefused). It
+    /// has up to 4,096 of those that never had a value.
+    pub fn refused(&self) -> impl Iterator<Item = &str> {
+        self.refusals.topics()
+    }
+
     /// Whether the values are up to date.
     pub fn status(&self) -> Status {
         self.status
@@ -143,6 +175,9 @@ impl View {
             id,
             request,
             values: Values::new(limits),
+            refusals: Refusals::default(),
+            reached: None,
+            is_accepted: false,
             feed: None,
             question: None,
             phase: Phase::Loading,
@@ -170,7 +205,11 @@ impl View {
 
     /// Takes what has arrived and starts what is due. Returns when to call it again at the latest.
     pub(crate) fn update(&mut self, now: Now, client: &mut impl Surroundings) -> Option<Instant> {
+        self.check_log(client);
         for id in self.subscriptions() {
+            for refused in client.take_refused(id) {
+                self.handle_refused(now, refused);
+            }
             while let Some(item) = client.take(id) {
                 match item {
                     Item::Fact(fact) => self.handle_fact(now, client, id, &fact),
@@ -178,9 +217,13 @@ impl View {
                 }
             }
         }
+        if let Some(since) = self.values.take_loss() {
+            self.report_gap(since, now.wall);
+        }
         let links = client.live_links();
         self.update_feed(now, client, &links);
-        let ask_at = self.update_question(now, client);
+        let round_at = self.update_refusals(now, client);
+        let ask_at = soonest(self.update_question(now, client), round_at);
         let expiry = self.values.expire(now.wall).map(|at| {
             let left = at.since(now.wall).unsigned_abs();
             now.mono.saturating_add_millis(left)
@@ -198,6 +241,29 @@ impl View {
         self.feed.into_iter().chain(self.question)
     }
 
+    /// Compares the start of a new feed with how far the same station's log has reached before.
+    fn check_log(&mut self, client: &impl Surroundings) {
+        if !self.is_accepted
+            && let Some(start) = self.feed.and_then(|id| client.reading(id).start)
+            && let Some(station) = (self.request.view_link).and_then(|it| client.station_of(it))
+        {
+            let earlier = self.reached.replace((station, start));
+            if earlier.is_some_and(|(id, offset)| id == station && offset > start) {
+                self.values.set_log_shorter(true);
+            }
+            self.is_accepted = true;
+        }
+    }
+
+    fn handle_refused(&mut self, now: Now, (topic, refused): (String, Refused)) {
+        let offset = self.values.offset_of(&topic);
+        if offset <= Some(refused.offset)
+            && !(self.refusals).insert(now.mono, (topic, refused), offset.is_some())
+        {
+            self.retry_later(now);
+        }
+    }
+
     fn handle_fact(
         &mut self,
         now: Now,
@@ -212,15 +278,12 @@ impl View {
         if self.question == Some(from) && fact.view_part == Some(ViewPart::Stream) {
             return self.values.ask_again(fact.topic());
         }
-        if let Err(reason) = self.values.apply(now.wall, fact) {
-            self.report(Box::new(Notice::Dropped {
-                reason,
-                count: 1,
-                publishers: 1,
-                from: now.wall,
-                to: now.wall,
-            }));
-            self.retry_later(now);
+        if let Some((_, offset)) = &mut self.reached {
+            *offset = fact.place.max(*offset);
+        }
+        let follows_refused = self.refusals.handle_admitted(fact.topic(), fact.place);
+        if let Err(reason) = self.values.apply(now.wall, fact, follows_refused) {
+            self.handle_full(now, reason);
         }
         if let Some((reason, seal_key_id)) = fact.unopened()
             && !has_expired(now.wall, fact)
@@ -244,6 +307,11 @@ impl View {
                 reason,
             }));
         }
+    }
+
+    fn handle_full(&mut self, now: Now, reason: DropReason) {
+        self.report_drop(now, reason);
+        self.retry_later(now);
     }
 
     fn handle_notice(
@@ -286,7 +354,8 @@ impl View {
         if let Some(offset) = client.reading(from).start
             && self.phase != Phase::Behind
         {
-            self.values.remove_unanswered(offset);
+            self.remove_unanswered(now, offset);
+            self.values.set_log_shorter(false);
             self.phase = Phase::Following;
         }
         if self.question == Some(from) {
@@ -294,6 +363,20 @@ impl View {
             (self.question, self.ask_at) = (None, now.mono.saturating_add(QUESTION_PAUSE));
         } else if self.reload_at.is_none() {
             self.pause = FIRST_PAUSE;
+        }
+    }
+
+    fn remove_unanswered(&mut self, now: Now, offset: u64) {
+        let (is_load, mut is_unreported) = (self.phase == Phase::Loading, false);
+        self.values.remove_unanswered(offset, |topic, value| {
+            self.refusals.get(topic).is_some_and(|refused| {
+                // Only a refused last value has caused a notice.
+                is_unreported |= refused.part == ViewPart::Stream;
+                !is_load || value.is_none_or(|it| it.publisher() != refused.publisher)
+            })
+        });
+        if is_unreported {
+            self.report_drop(now, DropReason::LastRefused);
         }
     }
 
@@ -329,6 +412,30 @@ impl View {
 
     fn reload_by(&mut self, at: Instant) {
         self.reload_at = soonest(self.reload_at, Some(at));
+    }
+
+    fn report_drop(&mut self, now: Now, reason: DropReason) {
+        self.report(Box::new(Notice::Dropped {
+            reason,
+            count: 1,
+            publishers: 1,
+            from: now.wall,
+            to: now.wall,
+        }));
+    }
+
+    /// Reports that topics have gone back. A gap that the application has not taken grows instead.
+    fn report_gap(&mut self, since: WallMs, now: WallMs) {
+        let reason = GapReason::Expired;
+        let is_same =
+            |it: &mut Box<_>| matches!(**it, Notice::Gap { reason: r, .. } if r == reason);
+        let waiting = self.losses.pop_back_if(is_same);
+        self.report(Box::new(Notice::Gap {
+            from: waiting.map_or(now, |gap| gap.window().0).min(since),
+            to: now,
+            reason,
+            count: None,
+        }));
     }
 
     fn report(&mut self, loss: Box<Notice>) {
@@ -368,11 +475,35 @@ impl View {
                 self.refusal = None;
             }
             (self.phase, self.reload_at) = (Phase::Loading, None);
-            self.has_unopened = false;
+            (self.has_unopened, self.is_accepted) = (false, false);
+            self.refusals = Refusals::default();
             self.values.begin_load(now.wall);
             self.request.view_link = Some(link);
             self.feed = Some(client.start(self.request.clone()));
         }
+    }
+
+    /// Asks about refused publishers, and reads what they have written once they are admitted.
+    /// Returns when to ask next.
+    fn update_refusals(&mut self, now: Now, client: &mut impl Surroundings) -> Option<Instant> {
+        let feed = self.feed.filter(|_| self.phase == Phase::Following)?;
+        let link = self.request.view_link?;
+        for fact in self.refusals.poll_round(now.mono) {
+            client.look_up(feed, link, *fact);
+        }
+        let mut admits = |publisher, date| client.admits(feed, (publisher, date));
+        while let Some(admitted) = self.refusals.take_admitted(&mut admits) {
+            let Admitted::Topics(topics) = admitted else {
+                self.reload_by(now.mono.saturating_add(FIRST_PAUSE));
+                break;
+            };
+            for topic in topics {
+                if let Err(reason) = self.values.doubt(&topic) {
+                    self.handle_full(now, reason);
+                }
+            }
+        }
+        self.refusals.poll_timeout()
     }
 
     /// Starts the next question, or returns when it is due.
@@ -447,6 +578,6 @@ impl View {
     }
 
     pub(crate) fn memory(&self) -> usize {
-        size_of::<Self>() + self.values.memory()
+        size_of::<Self>() + self.values.memory() + self.refusals.memory()
     }
 }

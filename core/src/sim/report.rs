@@ -296,6 +296,8 @@ const OPTIONAL: &[(&str, &str)] = &[
     ("fault", Fault::TurnedBack.text()),
     // It needs a reader whose lookups or key requests fail. Only kept runs have readers.
     ("notice", "delayed"),
+    // It needs a reader of last values that refuses a publisher. The tests of `station` have one.
+    ("notice", "last_refused"),
     // It needs a reader that looks publishers up. The tests of `client` have one.
     ("notice", "source_refused"),
 ];

@@ -76,6 +76,7 @@ pub(crate) fn put_notice(object: &mut Object<'_>, notice: &Notice, stations: &[S
             }
             put_window(object, *from, *to);
         }
+        Notice::LastRefused { topic } => object.put("topic", topic),
         Notice::Outstanding { peer, waited } => {
             object.put_hex("peer", peer.as_bytes());
             object.put("waited_ms", waited.as_millis() as u64);

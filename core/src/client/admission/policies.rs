@@ -6,7 +6,8 @@
 //! one of its subscriptions needs lookups.
 //!
 //! A subscription from `read` gets one `SourceRefused` notice for each publisher that a lookup
-//! refuses. After `MAX_NAMED` publishers, further refusals are only counted.
+//! refuses, and one `LastRefused` for each refused last value. After `MAX_NAMED` of a kind, further
+//! refusals are only counted.
 
 use alloc::vec::Vec;
 
@@ -21,7 +22,7 @@ use crate::inbound::verdicts::{LinkShare, LookupRateLimit};
 use crate::rules::patience::Patience;
 use crate::{LinkId, NodeId, Notice, RealmId, SubscriptionId};
 
-/// The most publishers for which one reader gets a `SourceRefused` notice.
+/// The most publishers, and the most topics, that the notices of one reader name.
 const MAX_NAMED: usize = 64;
 
 /// Half of the hash of a realm and a source. Only local subscriptions determine its input.
@@ -53,6 +54,8 @@ pub(super) struct Policy {
     refused: u64,
     /// The publishers that a notice has named so far. `None` if the reader gets no such notices.
     named: Option<Vec<NodeId>>,
+    /// The number of topics that a notice has named.
+    named_topics: usize,
 }
 
 impl Policy {
@@ -130,6 +133,7 @@ impl Policies {
             retries: has_realm_key || patience == Patience::Unlimited,
             refused: 0,
             named: request.is_reading.then(Vec::new),
+            named_topics: 0,
         };
         self.policies.insert(reader, policy);
     }
@@ -195,6 +199,15 @@ impl Policies {
             _ => reason,
         };
         Some(Notice::SourceRefused { publisher, reason })
+    }
+
+    /// Returns the notice that names the topic of a refused last value, if the reader is owed one.
+    pub(crate) fn name_topic(&mut self, reader: SubscriptionId, topic: &str) -> Option<Notice> {
+        let policy = self.policies.get_mut(&reader);
+        let policy = policy.filter(|it| it.named.is_some() && it.named_topics < MAX_NAMED)?;
+        policy.named_topics += 1;
+        let topic = topic.into();
+        Some(Notice::LastRefused { topic })
     }
 
     pub(crate) fn refused_for(&self, reader: SubscriptionId) -> u64 {

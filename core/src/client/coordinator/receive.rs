@@ -26,7 +26,8 @@ use crate::client::types::{
     Fact, Fingerprint, Incoming, LaneKey, Load, Origin, Salt, Scope, TopicId,
 };
 use crate::client::upstream::Renewal;
-use crate::code::{DropReason, ObjectFault};
+use crate::code::{DropReason, ObjectFault, SourceRefusal};
+use crate::latest::Refused;
 use crate::wire::{Freshness, Object, Proof, Publication, Via, capability};
 use crate::{AskId, NodeId, SubscriptionId, WallMs, topic};
 
@@ -132,13 +133,13 @@ impl Client {
             false => self.admission.apply_lists(&publisher, readers),
         }
         if readers.is_empty() {
-            if let Some(id) = origin.scope.filter(|_| origin.is_last) {
-                self.drop_unverified(&publisher, &fingerprint, &[id], DropReason::LastRefused);
-            }
+            self.refuse_unlisted(publication, &fingerprint, origin);
             return Err(ObjectFault::SourceRefused);
         }
+        // A view looks a refused publisher up again, so it needs the verified fact.
         if self.admission.policies.uses_lookups()
             && !origin.is_last
+            && !self.upstream.is_for_view(origin.upstream)
             && self.screen(publication, dates, &fingerprint, lane, origin, readers)?
         {
             return Ok(());
@@ -173,6 +174,55 @@ impl Client {
             self.drop_unverified(&publisher, &fingerprint, readers, DropReason::VerifyFull);
         }
         Ok(())
+    }
+
+    /// Accounts for an unverified publication whose publisher is on no reader's list.
+    fn refuse_unlisted(
+        &mut self,
+        publication: &Publication<'_>,
+        fingerprint: &Fingerprint,
+        origin: Origin,
+    ) {
+        let (publisher, topic) = (publication.publisher, publication.topic);
+        let Some(id) = origin.scope.filter(|_| !publication.one) else {
+            return;
+        };
+        if origin.is_last
+            && self.drop_unverified(&publisher, fingerprint, &[id], DropReason::LastRefused)
+        {
+            self.name_refused_topic(id, topic);
+        }
+        let refused = Refused {
+            publisher,
+            date: publication.published_at,
+            offset: origin.offset,
+            part: view_part(origin),
+            may_pass: false,
+        };
+        self.views.handle_refused(self.now, id, topic, refused);
+    }
+
+    fn name_refused_topic(&mut self, id: SubscriptionId, topic: &str) {
+        if let Some(notice) = self.admission.policies.name_topic(id, topic) {
+            self.with_subscriptions(|all, host| all.notify(host, id, notice));
+        }
+    }
+
+    /// Tells a view that it has refused a verified fact, if the fact is for a view.
+    fn show_refusal_to_view(&mut self, fact: &Fact, may_pass: bool) {
+        let delivery = &fact.delivery;
+        if let Some((id, part)) = fact.scope.zip(delivery.view_part)
+            && !delivery.anycast()
+        {
+            let refused = Refused {
+                publisher: fact.key.publisher,
+                date: delivery.published_at(),
+                offset: delivery.place,
+                part,
+                may_pass,
+            };
+            (self.views).handle_refused(self.now, id, delivery.topic(), refused);
+        }
     }
 
     /// Rejects an unverified publication if every reader's source would. Returns whether it did.
@@ -423,7 +473,7 @@ impl Client {
     }
 
     /// Asks the stations about a publisher, or the driver if the realm has no trusted key.
-    fn start_lookup(&mut self, lookup: NewLookup) {
+    pub(super) fn start_lookup(&mut self, lookup: NewLookup) {
         if !self.resolve_source(self.now, &lookup) {
             self.actions.push_back(Action::Ask {
                 ask: lookup.ask,
@@ -440,6 +490,10 @@ impl Client {
         }
         for lookup in released.lookups {
             self.start_lookup(lookup);
+        }
+        // A view may be waiting for a publisher's admission.
+        if released.rejection.is_none() {
+            self.views.wake(self.now);
         }
         for (id, delay) in released.delays {
             self.with_subscriptions(|all, host| all.handle_delay(host, id, delay));
@@ -478,7 +532,9 @@ impl Client {
                 self.groups.unsealed.record(&fact.delivery);
                 self.actions
                     .extend(self.reports.record_unsealed(self.now, readers.len()));
-                self.discard(fact, readers, None);
+                self.show_refusal_to_view(fact, false);
+                let is_value = fact.delivery.view_part == Some(ViewPart::LastValue);
+                self.discard(fact, readers, is_value.then_some(DropReason::LastRefused));
                 Fate::Handled
             }
             // The fact keeps its place in its lanes, as a sealed one does without its key.
@@ -547,6 +603,9 @@ impl Client {
         let loss = rejection
             .loss()
             .or_else(|| fact.is_last.then_some(DropReason::LastRefused));
+        if let Rejection::Refused(reason) = rejection {
+            self.show_refusal_to_view(fact, reason != SourceRefusal::Stolen);
+        }
         for id in readers {
             if let Rejection::Refused(reason) = rejection
                 && let Some(notice) =
@@ -560,6 +619,9 @@ impl Client {
             });
             if is_new {
                 self.admission.count(*id, rejection);
+                if loss == Some(DropReason::LastRefused) {
+                    self.name_refused_topic(*id, fact.delivery.topic());
+                }
             }
         }
         rejection.loss().map_or(Fate::Refused, |_| Fate::Dropped)
@@ -592,8 +654,12 @@ impl Client {
 fn mark_for_view(fact: &mut Fact, origin: Origin) {
     fact.offer.anycast = true;
     fact.delivery.place = origin.offset;
-    fact.delivery.view_part = Some(match origin.is_last {
+    fact.delivery.view_part = Some(view_part(origin));
+}
+
+fn view_part(origin: Origin) -> ViewPart {
+    match origin.is_last {
         true => ViewPart::LastValue,
         false => ViewPart::Stream,
-    });
+    }
 }

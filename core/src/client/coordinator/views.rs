@@ -4,16 +4,17 @@
 //! through subscriptions that the driver does not see, and which it starts, drains and stops
 //! through the trait `Surroundings`.
 
+use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
 
 use super::Client;
 use super::credit::MAX_WINDOW;
 use crate::code::{EndReason, UnopenedReason};
-use crate::latest::{Change, Reading, Surroundings, View, ViewId};
+use crate::latest::{Change, Reading, Refused, Surroundings, View, ViewId};
 use crate::{
-    Action, Delivery, GroupId, Item, LinkId, Now, Ready, RealmId, Refusal, Sources, Start,
-    Subscribe, SubscriptionId, soonest,
+    Action, Delivery, GroupId, Item, LinkId, NodeId, Now, Ready, RealmId, Refusal, Sources, Start,
+    Subscribe, SubscriptionId, WallMs, soonest,
 };
 
 impl Client {
@@ -100,10 +101,33 @@ impl Surroundings for Client {
         self.with_subscriptions(|all, host| all.end(host, id, EndReason::Unsubscribed));
         while self.poll_item(id).is_some() {}
         self.views.subscriptions.retain(|other| *other != id);
+        self.views.refused.retain(|(other, ..)| *other != id);
     }
 
     fn take(&mut self, id: SubscriptionId) -> Option<Item> {
         self.poll_item(id)
+    }
+
+    fn take_refused(&mut self, id: SubscriptionId) -> Vec<(String, Refused)> {
+        let own = self.views.refused.extract_if(.., |(of, ..)| *of == id);
+        own.map(|(_, topic, refused)| (topic, refused)).collect()
+    }
+
+    fn look_up(&mut self, id: SubscriptionId, link: LinkId, (publisher, date): (NodeId, WallMs)) {
+        if let Some(lookup) = self
+            .admission
+            .look_up(self.now, (id, publisher), link, date)
+        {
+            self.start_lookup(lookup);
+        }
+    }
+
+    fn admits(&mut self, id: SubscriptionId, (publisher, date): (NodeId, WallMs)) -> bool {
+        self.admission.admits(self.now, (id, publisher), date)
+    }
+
+    fn station_of(&self, link: LinkId) -> Option<NodeId> {
+        self.links.connections.remote_id(link)
     }
 
     fn reading(&self, id: SubscriptionId) -> Reading {

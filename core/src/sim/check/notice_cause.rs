@@ -141,7 +141,7 @@ impl Run {
             Notice::Overdue { .. } | Notice::Tally { .. } | Notice::Unproven { .. } => {
                 Err("it does not ask for tallies")
             }
-            Notice::Delayed { .. } | Notice::SourceRefused { .. } => {
+            Notice::Delayed { .. } | Notice::LastRefused { .. } | Notice::SourceRefused { .. } => {
                 Err("it is not a reading subscription")
             }
             Notice::SubscriptionRefused { .. }

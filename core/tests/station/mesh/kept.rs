@@ -5,7 +5,7 @@ mod copies;
 mod failed_reads;
 mod full;
 mod history;
-mod latest;
+pub(crate) mod latest;
 mod peers;
 mod settings;
 

@@ -6,6 +6,7 @@ mod resolver;
 mod services;
 mod store;
 mod terms;
+mod views;
 
 use tidings::code::{RecordRefusal, SourceRefusal};
 use tidings::record::{Found, Query, Record, RecordDraft, RecordError, Statement, key_id};

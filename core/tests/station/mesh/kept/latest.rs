@@ -11,9 +11,9 @@ use crate::common::{realm, signer};
 use crate::mesh::net::id;
 
 /// A node and its view.
-type Viewer = (usize, ViewId);
+pub(crate) type Viewer = (usize, ViewId);
 
-fn open_view(mesh: &mut MeshNet, node: usize, sources: Sources) -> Viewer {
+pub(crate) fn open_view(mesh: &mut MeshNet, node: usize, sources: Sources) -> Viewer {
     let now = mesh.now();
     let view = mesh.client(node).open_view(now, realm(), "s/*", sources);
     mesh.run(1100);
@@ -25,17 +25,17 @@ fn viewer(mesh: &mut MeshNet, stations: &[usize]) -> Viewer {
     open_view(mesh, node, Sources::Open)
 }
 
-fn send(mesh: &mut MeshNet, node: usize, request: Publish) {
+pub(crate) fn send(mesh: &mut MeshNet, node: usize, request: Publish) {
     let now = mesh.now();
     mesh.client(node).publish(now, request).unwrap();
     mesh.run(500);
 }
 
-fn value(topic: &str, text: &str) -> Publish {
+pub(crate) fn value(topic: &str, text: &str) -> Publish {
     Publish::new(realm(), topic, text).unwrap()
 }
 
-fn changes(mesh: &mut MeshNet, (node, view): Viewer) -> Vec<String> {
+pub(crate) fn changes(mesh: &mut MeshNet, (node, view): Viewer) -> Vec<String> {
     let word = |change| match change {
         Change::Set(fact) => fact.decode().unwrap(),
         Change::Removed(topic) => format!("no {topic}"),
@@ -112,6 +112,128 @@ fn a_stranger_cannot_clear_a_live_view_and_is_a_loss_for_a_new_one() {
     assert_eq!(changes(mesh, device), ["1", "live"]);
     let fresh = open_view(mesh, node, listed());
     assert_eq!(changes(mesh, fresh), ["dropped", "live"]);
+}
+
+#[test]
+fn a_refused_fact_keeps_the_value_through_a_load_and_names_its_topic() {
+    let mesh = &mut kept();
+    let [desk, stranger, node] = [(); 3].map(|()| mesh.node(&[0]));
+    send(mesh, desk, value("s/a", "1"));
+    let device = open_view(mesh, node, Sources::Nodes(vec![id(desk)]));
+    assert_eq!(changes(mesh, device), ["1", "live"]);
+    send(mesh, stranger, Publish::clear(realm(), "s/a"));
+    mesh.cut(node, 0);
+    mesh.heal();
+    assert_eq!(changes(mesh, device), ["dropped"]);
+    let view = mesh.client(node).view(device.1).unwrap();
+    assert_eq!(Vec::from_iter(view.refused()), ["s/a"]);
+    assert_eq!(view.get("s/a").unwrap().decode(), Ok("1"));
+    send(mesh, desk, value("s/a", "2"));
+    assert_eq!(changes(mesh, device), ["2"]);
+    assert_eq!(
+        mesh.client(node).view(device.1).unwrap().refused().count(),
+        0
+    );
+}
+
+#[test]
+fn a_value_that_was_only_read_gets_its_removal() {
+    let mesh = &mut kept();
+    let writer = mesh.node(&[0]);
+    send(mesh, writer, value("s/read", "1"));
+    send(mesh, writer, value("s/unseen", "2"));
+    let page = viewer(mesh, &[0]);
+    let view = mesh.client(page.0).view(page.1).unwrap();
+    assert!(view.get("s/read").is_some());
+    for topic in ["s/read", "s/unseen"] {
+        send(mesh, writer, Publish::clear(realm(), topic));
+    }
+    assert_eq!(changes(mesh, page), ["no s/read", "live"]);
+}
+
+/// Restores station 0 while a view is away, and lets its log grow by some entries.
+fn restore(mesh: &mut MeshNet, page: Viewer, backup: Store, entries: usize) {
+    mesh.cut(page.0, 0);
+    mesh.stores.insert(0, backup);
+    mesh.restart(0);
+    let other = mesh.node(&[0]);
+    mesh.publish(other, entries);
+    mesh.heal();
+}
+
+#[test]
+fn a_value_that_returns_after_a_restore_is_a_loss() {
+    for (change, entries) in [("closed", 0), ("closed", 9), ("no s/a", 0), ("no s/a", 9)] {
+        let mesh = &mut kept();
+        let (ann, bob) = (mesh.node(&[0]), mesh.node(&[0]));
+        send(mesh, ann, value("s/a", "open"));
+        let (page, backup) = (viewer(mesh, &[0]), store(mesh, 0).clone());
+        assert_eq!(changes(mesh, page), ["open", "live"]);
+        match change {
+            "closed" => send(mesh, bob, value("s/a", change)),
+            _ => send(mesh, bob, Publish::clear(realm(), "s/a")),
+        }
+        assert_eq!(changes(mesh, page), [change]);
+        restore(mesh, page, backup, entries);
+        assert_eq!(changes(mesh, page), ["gap", "open"]);
+    }
+}
+
+#[test]
+fn a_restore_is_a_loss_only_for_the_views_whose_values_it_changes() {
+    for (topic, expected) in [("s/b", &["gap", "no s/b"][..]), ("other", &[])] {
+        let mesh = &mut kept();
+        let writer = mesh.node(&[0]);
+        send(mesh, writer, value("s/a", "1"));
+        let backup = store(mesh, 0).clone();
+        send(mesh, writer, value(topic, "2"));
+        let page = viewer(mesh, &[0]);
+        changes(mesh, page);
+        restore(mesh, page, backup, 0);
+        assert_eq!(changes(mesh, page), expected);
+    }
+}
+
+#[test]
+fn a_station_that_catches_up_serves_the_later_write_whichever_peer_it_reaches_first() {
+    for (first, is_cleared) in [(0, false), (1, false), (0, true), (1, true)] {
+        let mesh = &mut keeping(3, &Store::default());
+        let (ann, bob, page) = (mesh.node(&[0]), mesh.node(&[1]), viewer(mesh, &[2]));
+        send(mesh, ann, value("s/a", "first"));
+        assert_eq!(changes(mesh, page), ["live", "first"]);
+        mesh.cut(0, 2);
+        mesh.cut(1, 2);
+        send(mesh, ann, value("s/a", "ann"));
+        mesh.run(5000);
+        match is_cleared {
+            true => send(mesh, bob, Publish::clear(realm(), "s/a")),
+            false => send(mesh, bob, value("s/a", "bob")),
+        }
+        mesh.stalled.retain(|(a, b)| a + b != first + 2);
+        mesh.run(10_000);
+        mesh.heal();
+        let (change, values): (_, &[_]) = match is_cleared {
+            true => ("no s/a", &["live"]),
+            false => ("bob", &["bob", "live"]),
+        };
+        assert_eq!(changes(mesh, page), [change]);
+        let fresh = viewer(mesh, &[2]);
+        assert_eq!(changes(mesh, fresh), values);
+    }
+}
+
+#[test]
+fn linked_stations_serve_the_later_write_although_its_clock_is_behind() {
+    let mesh = &mut keeping(2, &Store::default());
+    let (ann, bob, page) = (mesh.node(&[0]), mesh.node(&[1]), viewer(mesh, &[0]));
+    let mut ahead = mesh.now();
+    ahead.wall = ahead.wall.saturating_add(MINUTE);
+    mesh.client(ann)
+        .publish(ahead, value("s/a", "ann"))
+        .unwrap();
+    mesh.run(5000);
+    send(mesh, bob, value("s/a", "bob"));
+    assert_eq!(changes(mesh, page), ["live", "bob"]);
 }
 
 #[test]

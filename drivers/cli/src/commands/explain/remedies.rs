@@ -63,6 +63,7 @@ pub(super) fn remedy(code: &CodeInfo) -> Option<&'static str> {
         ("NoticeCode", "source_refused") => {
             "check sub --from; tidings realm admit adds a member, and tidings org delegate a delegate"
         }
+        ("NoticeCode", "last_refused") => "station --may-publish limits who writes a topic",
         ("NoticeCode", "lagged") => "raise node.limits.queue_capacity",
         ("GapReason", "lost") => "station --keep and sub --resume prevent most gaps",
         ("GapReason", "expired") => "store the realm for longer with station --keep REALM=AGE",

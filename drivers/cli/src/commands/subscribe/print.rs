@@ -107,7 +107,9 @@ impl Printer {
     fn notice_line(&mut self, notice: &Notice, now: u64) -> String {
         let code = notice.code();
         match notice {
-            Notice::CaughtUp | Notice::SourceRefused { .. } => notice.to_string(),
+            Notice::CaughtUp | Notice::LastRefused { .. } | Notice::SourceRefused { .. } => {
+                notice.to_string()
+            }
             Notice::Conflict {
                 of,
                 first,
