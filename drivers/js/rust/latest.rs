@@ -24,8 +24,8 @@ pub struct Latest {
 
 #[wasm_bindgen]
 impl Latest {
-    /// The step whose result is a view that has loaded its values.
-    pub fn start(node: &Node, filter: &str, from: JsValue) -> Result<Step, Failure> {
+    /// The step whose result is a view. If it `waits`, that view has loaded its values.
+    pub fn start(node: &Node, filter: &str, from: JsValue, waits: bool) -> Result<Step, Failure> {
         let node = node.0.clone();
         let latest = Self {
             viewing: Viewing::open(&node, filter, sources(&from)?)?,
@@ -33,6 +33,9 @@ impl Latest {
         };
         node.lock().views.push(latest.viewing.id());
         Ok(Step::new(async move {
+            if !waits {
+                return Ok(latest.into());
+            }
             loop {
                 match until(latest.viewing.loaded()).await {
                     Err(NodeError::StationRefused(NotAllowed)) if node.holds_calls() => {
@@ -51,6 +54,11 @@ impl Latest {
 
     pub fn reason(&self) -> Option<String> {
         Some(self.viewing.obstacle()?.text().into())
+    }
+
+    pub fn refused(&self) -> Array {
+        let topics = self.viewing.refused().into_iter();
+        topics.map(JsValue::from).collect()
     }
 
     pub fn get(&mut self, topic: &str) -> Result<JsValue, Failure> {

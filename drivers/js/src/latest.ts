@@ -12,6 +12,8 @@ import type { Abortable } from "./types.js";
 export interface LatestOptions {
   /** Whose publications to accept. */
   sources: Sources;
+  /** With `false`, `latest` returns the view at once, and it is empty until it has loaded. */
+  wait?: boolean | undefined;
   /** Closes the view. A wait for a change then rejects with the signal's reason. */
   signal?: AbortSignal | undefined;
 }
@@ -59,6 +61,11 @@ export class Latest<T = Payload>
   /** Why the view is refused, or why its loading is delayed, as a code such as `not_allowed`. */
   get reason(): string | undefined {
     return this.#view?.reason();
+  }
+
+  /** The topics whose newest fact the sources refuse. They keep the value that they had. */
+  get refused(): string[] {
+    return (this.#view?.refused() ?? []) as string[];
   }
 
   /** The topic's value, or `undefined` if it was never set, was cleared or has expired. */

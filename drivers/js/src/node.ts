@@ -129,14 +129,15 @@ export class Node extends Opaque implements AsyncDisposable {
   }
 
   /**
-   * Returns a view of each topic's current value, once it has loaded them. It rejects like
-   * {@link read}. Nothing checks that payloads are a `T`.
+   * Returns a view of each topic's current value, by default once it has loaded them. It rejects
+   * like {@link read}. Nothing checks that payloads are a `T`.
    */
   async latest<T = Payload>(filter: string, options: LatestOptions): Promise<Latest<T>> {
-    checkOptions(options, ["sources", "signal"]);
+    checkOptions(options, ["sources", "wait", "signal"]);
     this.#checkOpen();
     const [engine, { sources, signal }] = [this.#engine, options];
-    const step = native.Latest.start(engine.node, text("the filter", filter), sources);
+    const waits = options.wait === undefined || flag("wait", options.wait);
+    const step = native.Latest.start(engine.node, text("the filter", filter), sources, waits);
     return new Latest(engine, this.#parts, await engine.run(step, signal), signal);
   }
 

@@ -28,6 +28,21 @@ describe("current state", { concurrency: 3 }, () => {
     assert.deepEqual([state.status, payloads(state.values())], ["offline", [2]]);
   });
 
+  it("returns a view at once if asked to, and names a topic whose fact it refuses", async (t) => {
+    const { address } = await station(t);
+    const [node, stranger] = [await opened(t, address), await opened(t, address)];
+    await node.send("demo/a", 1);
+    const state = await node.latest("demo/*", { sources: [node.id], wait: false });
+    assert.equal(state.status, "loading");
+    await eventually(() => state.get("demo/a")?.payload === 1);
+    await stranger.clear("demo/a");
+    await eventually(() => state.refused.length > 0);
+    assert.deepEqual([state.refused, payloads(state.values())], [["demo/a"], [1]]);
+    await node.clear("demo/a");
+    await eventually(() => state.get("demo/a") === undefined);
+    assert.deepEqual(await state.changed(), { kind: "removed", topic: "demo/a" });
+  });
+
   it("asks for an invitation after a refusal, although nobody takes its changes", async (t) => {
     const team = await realm(t);
     const [sender, host] = [await opened(t, await team.invite()), site(team)];

@@ -26,16 +26,19 @@ struct Shared {
 }
 
 impl Latest {
-    /// Opens a view, and waits until it is live.
+    /// Opens a view. If it `waits`, the step ends when the view is live.
     pub(crate) fn start(
         node: &Owned<Node>,
         stations: Arc<[String]>,
         filter: String,
         sources: Sources,
+        waits: bool,
     ) -> PyResult<Step> {
         let step = Step::new(node, |node| async move {
             let view = Viewing::open(&node, &filter, sources)?;
-            until(&node, view.loaded()).await?;
+            if waits {
+                until(&node, view.loaded()).await?;
+            }
             Ok(Self(Arc::new(Shared {
                 view: Owned::new(view),
                 node: Owned::new(node),
@@ -63,6 +66,10 @@ impl Latest {
             .into_iter()
             .map(Fact::from)
             .collect())
+    }
+
+    fn refused(&self) -> PyResult<Vec<String>> {
+        self.with(Viewing::refused)
     }
 
     fn status(&self) -> &'static str {

@@ -182,9 +182,9 @@ impl Node {
         Reader::start(&self.node, stations, filter, options)
     }
 
-    fn latest(&self, filter: String, sources: &Bound<'_, PyAny>) -> PyResult<Step> {
-        let stations = Arc::clone(&self.stations);
-        Latest::start(&self.node, stations, filter, arguments::sources(sources)?)
+    fn latest(&self, filter: String, sources: &Bound<'_, PyAny>, wait: bool) -> PyResult<Step> {
+        let (stations, sources) = (Arc::clone(&self.stations), arguments::sources(sources)?);
+        Latest::start(&self.node, stations, filter, sources, wait)
     }
 
     fn call(

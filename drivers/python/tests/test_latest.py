@@ -101,3 +101,33 @@ def test_until_ends_the_history_at_a_time(node):
     for options in {"last": True}, {"resume": "positions"}, {"since": timedelta(minutes=1)}:
         with pytest.raises(tidings.InvalidArgument, match="until"):
             node.read("demo/a", sources="open", until=timedelta(hours=1), **options)
+
+
+def test_a_value_that_was_only_read_gets_its_removal(node):
+    node.send("demo/a", 1)
+    state = node.latest("demo/*", sources="open")
+    assert state["demo/a"].payload == 1
+    node.clear("demo/a")
+    until(lambda: "demo/a" not in state)
+    assert state.changed(0) == Change("removed", "demo/a")
+
+
+def test_a_refused_fact_keeps_the_value_and_names_its_topic(station, node):
+    node.send("demo/a", 1)
+    state = node.latest("demo/*", sources=[node.id])
+    with tidings.open(station.address) as stranger:
+        stranger.clear("demo/a")
+    until(lambda: state.refused == ["demo/a"])
+    assert plain(state) == {"demo/a": 1}
+    with node.read("demo/*", sources=[node.id], last=True) as reader:
+        named = reader.next(PATIENCE)
+    assert (named.notice, named.topic, named.is_loss) == ("last_refused", "demo/a", False)
+
+
+def test_a_device_with_an_outbox_gets_an_offline_view_at_once(key):
+    async def main():
+        async with tidings.aio.open("127.0.0.1:1", key=key, outbox="outbox") as device:
+            state = await device.latest("demo/*", sources="open", wait=False, timeout=PATIENCE)
+            assert (state.status, plain(state)) == ("offline", {})
+
+    asyncio.run(main())

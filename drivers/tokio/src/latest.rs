@@ -33,8 +33,24 @@ impl Node {
     /// # Ok(()) }
     /// ```
     pub async fn latest(&self, filter: &str, sources: Sources) -> Result<Latest, NodeError> {
+        let latest = self.latest_without_waiting(filter, sources)?;
+        self.until(latest.view.loaded()).await?;
+        Ok(latest)
+    }
+
+    /// Like [`latest`](Self::latest), but returns at once, so that a device can start offline.
+    ///
+    /// The view is empty until it has loaded its values, and its [`status`](Latest::status) says
+    /// why.
+    ///
+    /// # Errors
+    /// The filter or the sources cannot be used.
+    pub fn latest_without_waiting(
+        &self,
+        filter: &str,
+        sources: Sources,
+    ) -> Result<Latest, NodeError> {
         let view = Viewing::open(self, filter, sources)?;
-        self.until(view.loaded()).await?;
         Ok(Latest { view })
     }
 
@@ -68,6 +84,12 @@ impl Latest {
     /// A snapshot of all values, in the order of their topics.
     pub fn values(&self) -> Vec<Delivery> {
         self.view.values()
+    }
+
+    /// The topics whose newest fact is refused, which keep the value that they had. See
+    /// [`View::refused`](tidings::latest::View::refused).
+    pub fn refused(&self) -> Vec<String> {
+        self.view.refused()
     }
 
     /// Whether the values are up to date.

@@ -132,6 +132,7 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     settings.websocket.address = server.websocket_addr();
     settings.keep_keys = args.keep_keys.or(settings.keep_keys);
     add_remembered_filters(server, &mut settings.keep.keep_last);
+    warn_of_open_values(&settings);
     let (local, has_backbone) = (local_address(server), settings.backbone.is_requested());
     let log_age = log_age(&realm, server, &settings);
     let ages = fact_ages(&realm, &settings, log_age);
@@ -259,6 +260,16 @@ fn add_remembered_filters(server: &StationServer, filters: &mut Vec<String>) {
                 filters.push(filter);
             }
         }
+    }
+}
+
+/// A reader's sources do not protect a last value, because the station keeps only the newest one.
+fn warn_of_open_values(settings: &StationPart) {
+    let is_open = |filter: &&String| settings.admission.permissions.lets_all_publish(filter);
+    for filter in settings.keep.keep_last.iter().filter(is_open) {
+        log(format_args!(
+            "warning: every member may replace or clear the last values of {filter:?}. name their writers with --may-publish"
+        ));
     }
 }
 

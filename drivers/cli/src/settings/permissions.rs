@@ -67,6 +67,15 @@ impl PermissionSettings {
         filters.any(|(other, filter)| other == key && realm::name(None, filter) == realm)
     }
 
+    /// Whether the rules let every admitted node publish on some topic of a filter.
+    pub(crate) fn lets_all_publish(&self, filter: &str) -> bool {
+        let is_for_all = |(rule, who): &Permission| {
+            matches!(who, Admission::Open | Admission::Members) && topic::overlaps(rule, filter)
+        };
+        !self.covers("may_publish", realm::name(None, filter))
+            || self.may_publish.iter().any(is_for_all)
+    }
+
     /// The permissions for each realm and direction that `file` leaves open, as its keys and their
     /// entries.
     pub(crate) fn missing_from(&self, file: &Self) -> Vec<(&'static str, String)> {

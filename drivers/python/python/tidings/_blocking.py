@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from . import _native
+from . import _native, _thread_wait
 from ._handles import BaseNode, BaseReader, BaseService
 from ._latest import BaseLatest, Change
 from ._lifetime import finish_time, leaving_block
@@ -157,12 +157,15 @@ class Node(BaseNode):
         reader = wait(self._node.read(filter, options), timeout)
         return Reader(self._lifetime.adopt(reader), filter)
 
-    def latest(self, filter: str, *, sources: Sources, timeout: Duration | None = None) -> "Latest":
+    def latest(
+        self, filter: str, *, sources: Sources, wait: bool = True, timeout: Duration | None = None
+    ) -> "Latest":
         """Loads the newest fact of each topic that matches `filter`, and keeps them up to date.
 
         The realm must be kept. `sources` is as for `read`, and `timeout` limits the first load.
+        With `wait=False`, it returns the view at once, which is empty until it has loaded.
         """
-        latest = wait(self._node.latest(filter, sources), timeout)
+        latest = _thread_wait.wait(self._node.latest(filter, sources, wait), timeout)
         return Latest(self._lifetime.adopt(latest), filter)
 
     def clear(self, topic: str, *, timeout: Duration | None = None) -> Accepted:

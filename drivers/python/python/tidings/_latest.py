@@ -44,6 +44,11 @@ class BaseLatest(Closable, Mapping[str, Fact]):
         """The code of a refusal, or of the failure that delays the loading."""
         return self._part.reason()
 
+    @property
+    def refused(self) -> list[str]:
+        """The topics whose newest fact the sources refuse. They keep the value that they had."""
+        return self._part.refused()
+
     def copy(self) -> dict[str, Fact]:
         """The values at this moment. Unlike `dict(self)`, it is safe while topics are cleared."""
         return {fact.topic: fact for fact in self._part.values()}

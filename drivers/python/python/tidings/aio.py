@@ -18,7 +18,7 @@ closes. An outbox also writes there, but `send` waits for the sync without block
 from collections.abc import AsyncIterator, Callable, Coroutine, Generator
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from . import _native
+from . import _loop_wait, _native
 from ._handles import BaseNode, BaseReader, BaseService, Closable
 from ._latest import BaseLatest, Change
 from ._lifetime import finish_time, leaving_block
@@ -140,10 +140,10 @@ class Node(BaseNode):
         return Reader(self._lifetime.adopt(reader), filter)
 
     async def latest(
-        self, filter: str, *, sources: Sources, timeout: Duration | None = None
+        self, filter: str, *, sources: Sources, wait: bool = True, timeout: Duration | None = None
     ) -> "Latest":
         """Loads the newest fact of each topic, and follows them. See `tidings.Node.latest`."""
-        latest = await wait(self._node.latest(filter, sources), timeout)
+        latest = await _loop_wait.wait(self._node.latest(filter, sources, wait), timeout)
         return Latest(self._lifetime.adopt(latest), filter)
 
     async def clear(self, topic: str, *, timeout: Duration | None = None) -> Accepted:

@@ -10,13 +10,17 @@
 //! `wait::patience` for an absent station, a delayed key or a lookup. A later loss is no error:
 //! `poll_change` logs it and returns it as a change.
 
+use tidings::code::DropReason::LastRefused;
 use tidings::latest::{Change, Obstacle, Status, View, ViewId};
-use tidings::{Delivery, Refusal, Sources, Subscribe};
+use tidings::{Delivery, Notice, Refusal, Sources, Subscribe};
 
 use super::read::{check_sources, handle_subscribed};
 use super::wait::{self, Wait};
 use super::{Driver, Subject};
 use crate::{NodeError, WaitError, links_up, timeouts};
+
+/// The most refused topics that one warning names.
+const MAX_NAMED: usize = 8;
 
 /// A view in a node's client. Dropping this closes it.
 #[derive(Debug)]
@@ -91,9 +95,18 @@ impl<N: Driver> Viewing<N> {
         let is_closed = self.node.is_closed();
         let change = self.node.lock_client(|client| client.poll_change(self.id));
         if let Some(Change::Loss(notice)) = &change {
-            self.warn(format_args!("{notice}"));
+            self.warn_of_loss(notice);
         }
         (change.is_some() || is_closed).then_some(change)
+    }
+
+    fn warn_of_loss(&self, notice: &Notice) {
+        if !matches!(notice, Notice::Dropped { reason, .. } if *reason == LastRefused) {
+            return self.warn(format_args!("{notice}"));
+        }
+        let first = |view: &View| Vec::from_iter(view.refused().take(MAX_NAMED).map(String::from));
+        let topics = self.with(first);
+        self.warn(format_args!("{notice}; refused topics include {topics:?}"));
     }
 
     pub fn get(&self, topic: &str) -> Option<Delivery> {
@@ -102,6 +115,10 @@ impl<N: Driver> Viewing<N> {
 
     pub fn values(&self) -> Vec<Delivery> {
         self.with(|view| view.values().cloned().collect())
+    }
+
+    pub fn refused(&self) -> Vec<String> {
+        self.with(|view| view.refused().map(String::from).collect())
     }
 
     pub fn status(&self) -> Status {
