@@ -337,6 +337,10 @@ impl Distributor {
     ) -> Result<Option<Secret>, &'static str> {
         use UnopenedReason::{MembershipUnknown, NoDistributor, NotAMember};
         let prefix = &pull.prefix;
+        let member = pull
+            .pass
+            .as_ref()
+            .map_or(pull.caller, |pass| pass.inviter());
         let periods = match membership {
             // Checked this late so that a removal also stops the pulls in progress.
             _ if self.config.removed.contains(&pull.caller) => Err(NotAMember),
@@ -345,6 +349,7 @@ impl Distributor {
                 self.authority.check_soon(now.mono);
                 Err(MembershipUnknown)
             }
+            Ok(_) if self.config.listing.lacks(member) => Err(NotAMember),
             Ok(found) => match &pull.pass {
                 Some(pass) => self.periods_of_holder(now, pull, (pass, &found), entropy),
                 None => self.periods(now, pull, entropy),

@@ -2,7 +2,10 @@
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::fmt;
+use core::panic::{RefUnwindSafe, UnwindSafe};
 
 use super::pull::org_of;
 use super::secret::{DistributorSecret, rotation_ms};
@@ -38,8 +41,29 @@ pub struct DistributorConfig {
     pub(super) extends_grants: bool,
     pub(super) restricted: BTreeMap<String, Restriction>,
     pub(crate) removed: BTreeSet<NodeId>,
+    pub(super) listing: Listing,
     pub(super) secrets: Vec<DistributorSecret>,
 }
+
+/// The operator's own knowledge of who is a member, if the distributor has that.
+#[derive(Clone, Default)]
+pub(super) struct Listing(Option<Arc<dyn Fn(NodeId) -> bool + Send + Sync>>);
+
+impl Listing {
+    pub(super) fn lacks(&self, node: NodeId) -> bool {
+        self.0.as_ref().is_some_and(|is_listed| !is_listed(node))
+    }
+}
+
+impl fmt::Debug for Listing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Listing").field(&self.0.is_some()).finish()
+    }
+}
+
+// The function only answers a question, and the settings have always had these traits.
+impl UnwindSafe for Listing {}
+impl RefUnwindSafe for Listing {}
 
 impl DistributorConfig {
     /// Serves the groups of `realm` whose prefix has `org` as its second segment.
@@ -54,6 +78,7 @@ impl DistributorConfig {
             extends_grants: false,
             restricted: BTreeMap::new(),
             removed: BTreeSet::new(),
+            listing: Listing::default(),
             secrets: Vec::new(),
         }
     }
@@ -123,6 +148,21 @@ impl DistributorConfig {
     #[must_use]
     pub fn removed(mut self, nodes: impl IntoIterator<Item = NodeId>) -> Self {
         self.removed.extend(nodes);
+        self
+    }
+
+    /// Gives keys only to the members for which `is_listed` returns true, and to the holders of
+    /// their passes. Default: to all that the stations show as members.
+    ///
+    /// Use it with stations that you do not trust, because those can hide a revocation that the
+    /// operator's own list has lost. It is called for each pull of a member, and must not call the
+    /// client.
+    #[must_use]
+    pub fn only_listed(
+        mut self,
+        is_listed: impl Fn(NodeId) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        self.listing = Listing(Some(Arc::new(is_listed)));
         self
     }
 

@@ -11,6 +11,7 @@
 mod backbone;
 pub(super) mod folder;
 pub(super) mod last_start;
+mod listing;
 mod member_log;
 mod own_station;
 #[cfg(unix)]
@@ -156,6 +157,10 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
             let is_local = untrusted
                 .as_ref()
                 .is_none_or(|all| has_backbone && all.is_empty());
+            let mut distributor = distributor_config(&realm, &settings, ages.sealed);
+            if untrusted.as_ref().is_some_and(|all| !all.is_empty()) {
+                distributor = listing::restrict(distributor, &folder)?;
+            }
             let names = flags.names.clone();
             let services = Services {
                 folder: &folder,
@@ -170,7 +175,7 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
                     problem: None.into(),
                 },
                 ages,
-                distributor: distributor_config(&realm, &settings, ages.sealed),
+                distributor,
                 lapses: Lapses::new(Some(RENEW_EVERY), grants, names, metrics.clone()),
                 metrics: metrics.clone(),
                 greeting: &mut greeting,
