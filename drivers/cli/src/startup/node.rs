@@ -145,10 +145,19 @@ pub(crate) fn clock_advice(node: &Node, args: &NodeArgs) -> String {
 /// Waits for the first station, then up to a second and two round trips for those whose dial has
 /// not failed.
 pub(crate) async fn connected(node: &Node, args: &NodeArgs) -> Result<(), Failure> {
+    connected_within(node, args, Duration::from_secs(1)).await
+}
+
+/// Like [`connected`], with another time for the further stations.
+pub(crate) async fn connected_within(
+    node: &Node,
+    args: &NodeArgs,
+    for_others: Duration,
+) -> Result<(), Failure> {
     let all = args.stations.len();
     wait_for_station(node, args, args.wait).await?;
     if all > 1 {
-        let patience = plus_round_trips(node, Duration::from_secs(1), 2);
+        let patience = plus_round_trips(node, for_others, 2);
         let deadline = tokio::time::Instant::now() + patience;
         let reached = loop {
             let links = node.status().links;

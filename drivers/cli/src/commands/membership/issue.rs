@@ -199,6 +199,7 @@ async fn deliver(
     let report = stations.run(job).await?;
     let sent = report.submitted.iter().map(answered);
     let mut exit = check_sent(report.unsent).max(stations.check(sent.clone()));
+    stations.warn_of_absent(sent.clone().map(|(_, answers)| answers));
     // A reader judges by a record that is newer than its term, and the renewal sends the term
     // later. A station's refusal of a term is therefore a failure only for a theft.
     let terms = &report.terms;

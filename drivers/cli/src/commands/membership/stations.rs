@@ -5,7 +5,8 @@
 //! makes those requests, `WINDOW` at a time, and resumes the job with the answers. A failed request
 //! is an answer too, which `check` later turns into a message and an exit code.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use futures_util::{StreamExt, stream};
 use tidings::LinkState;
@@ -26,6 +27,8 @@ use crate::terminal::stderr::log;
 
 /// The number of requests in flight.
 const WINDOW: usize = 64;
+/// How long a command waits for the further stations. A nearby one says nothing about their distance.
+const OTHERS_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct Stations {
     pub(super) node: Node,
@@ -54,7 +57,8 @@ impl Stations {
 
     pub(super) async fn connect(args: NodeArgs) -> Result<Self, Failure> {
         let stations = Self::start(args)?;
-        let connected = Shutdown::cancels(node::connected(&stations.node, &stations.args)).await;
+        let connected = node::connected_within(&stations.node, &stations.args, OTHERS_TIMEOUT);
+        let connected = Shutdown::cancels(connected).await;
         let interrupted = || {
             Failure::new(
                 Exit::NoStation,
@@ -146,6 +150,21 @@ impl Stations {
             }
         }
         exit
+    }
+
+    /// Names the stations that were out of reach for a record which another has stored.
+    pub(super) fn warn_of_absent<'a>(&self, sent: impl Iterator<Item = &'a Answers>) {
+        let mut absent = BTreeSet::new();
+        for answers in sent.filter(|answers| answers.stored() > 0) {
+            let all = self.args.stations.iter().zip(&answers.0);
+            let unreached = all.filter(|(_, answer)| **answer == Err(RecordError::NoStation));
+            absent.extend(unreached.map(|(address, _)| address));
+        }
+        for address in absent {
+            log(format_args!(
+                "warning: {address} is out of reach, and lacks this change until the renewal or a peer sends it"
+            ));
+        }
     }
 
     /// Logs one line for each cause for which terms were not stored, and returns the exit code.
