@@ -6,6 +6,7 @@
 
 mod addresses;
 mod admission;
+mod columns;
 mod grant_file;
 mod home;
 mod host;

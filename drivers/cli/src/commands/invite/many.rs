@@ -11,7 +11,7 @@ use std::{fs, thread};
 
 use tidings::NodeId;
 use tidings::grant::Grant;
-use tidings::record::Subject;
+use tidings::record::{Subject, TermDraft};
 use tidings_common::{StateFile, StateFileError};
 
 use super::grant_file::{GrantFile, GrantFiles};
@@ -144,14 +144,36 @@ impl Invitations<'_> {
                 _ => {}
             }
         }
+        if line.id.is_none()
+            && self.has_revoked(&Vec::from_iter(filed.iter().chain(holders).copied()))?
+        {
+            let why = "a member with this name was revoked. remove the line, add the id of a new key, or invite it without --names";
+            return Err(Failure::usage(why));
+        }
         home::check_free(&line.name).map_err(Failure::usage)?;
         Ok(State::New)
+    }
+
+    /// Whether one of a name's former holders was revoked. An old list must not give it a new key.
+    fn has_revoked(&self, holders: &[NodeId]) -> Result<bool, Failure> {
+        let rules = self.realm.issuer.rules();
+        for node in holders {
+            let listed = rules.listed(&Subject::Member(*node))?;
+            if listed.is_some_and(|listed| listed.record.is_tombstone()) {
+                return Ok(true);
+            }
+        }
+        // A term outlasts its tombstone.
+        let is_stolen = |draft: &TermDraft| draft.term.stolen_at.is_some();
+        Ok(!holders.is_empty() && rules.drafts(holders)?.iter().any(is_stolen))
     }
 
     async fn invite(&self, new: &[(Line, State)]) -> Result<Exit, Failure> {
         if new.is_empty() {
             return Ok(Exit::Done);
         }
+        let names = new.iter().map(|(line, _)| shown(&line.name).into_owned());
+        log(format_args!("new members: {}", some_of(names)));
         let (grants, drafts) = (GrantFiles::new(self.realm, self.life)?, self.drafts());
         fs::create_dir_all(&drafts).map_err(|error| unwritable(&drafts, error))?;
         let written = self.write_folders(new, &grants);

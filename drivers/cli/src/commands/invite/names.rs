@@ -1,7 +1,8 @@
 //! Members' names, on the command line and in the file of `--names`.
 //!
-//! That file has one member on each line, as `NAME` or `NAME ID`. It may come from a spreadsheet.
-//! Neither a name nor an id can contain a separator or a quote, so no dialect has to be guessed.
+//! That file has one member on each line, as `NAME` or `NAME ID`. Neither a name nor an id can
+//! contain a separator or a quote, so no dialect has to be guessed. If the file is a spreadsheet
+//! with a header, `columns` first reduces its rows to that form.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -13,13 +14,19 @@ use tidings::NodeId;
 use unicode_normalization::UnicodeNormalization;
 use unicode_normalization::char::is_combining_mark;
 
+use super::columns::{self, Mistake};
 use crate::files::textfile;
 use crate::terminal::exit::Failure;
 use crate::terminal::format::count;
 use crate::terminal::stderr::log;
+use crate::values::names::some_of;
 use crate::values::parse;
 
 const MAX_BYTES: u64 = 256 << 20;
+/// Ten times as many members as a station holds by default.
+const MAX_LINES: usize = 1_000_000;
+/// The most lines above a header.
+const MAX_TITLE_LINES: usize = 5;
 /// Whether two names that differ only in case would usually share a folder on this system.
 const IGNORES_CASE: bool = cfg!(any(target_os = "macos", windows));
 
@@ -38,6 +45,10 @@ struct Table {
     members: Vec<Line>,
     /// The number of the line with the columns' titles.
     header: Option<usize>,
+    /// The numbers of the lines above the header.
+    titles: Vec<usize>,
+    /// The numbers of the comments, and of the rows whose name is missing or an error such as `#N/A`.
+    nameless: Vec<usize>,
     /// The numbers of the lines that repeat an earlier one.
     repeats: Vec<usize>,
 }
@@ -64,14 +75,33 @@ pub(super) fn read(file: &Path) -> Result<Vec<Line>, Failure> {
             "it exceeds 256 MiB. check that it is the right file",
         ));
     }
-    let table = parse_table(&decode(&bytes)).map_err(|(line, why)| bad_line(file, line, why))?;
+    let text = decode(&bytes);
+    let mut lines = (text.split(['\n', '\r'])).filter(|line| line.contains(char::is_alphanumeric));
+    if lines.nth(MAX_LINES).is_some() {
+        let limit = count(MAX_LINES as u64);
+        return Err(unusable(&format!(
+            "it has over {limit} lines. check that it is the right file, or split it"
+        )));
+    }
+    let table = parse_table(&text).map_err(|(line, why)| bad_line(file, line, why))?;
     if table.members.is_empty() {
         return Err(unusable(
             "it has no names. write NAME or NAME ID on each line",
         ));
     }
+    let numbers = |lines: &[usize]| some_of(lines.iter().map(usize::to_string));
+    if !table.titles.is_empty() {
+        let titles = numbers(&table.titles);
+        log(format_args!("skipped the title on line {titles}"));
+    }
     if let Some(number) = table.header {
         log(format_args!("skipped line {number} as the header"));
+    }
+    if !table.nameless.is_empty() {
+        log(format_args!(
+            "skipped lines that begin with # or have no name: {}",
+            numbers(&table.nameless)
+        ));
     }
     match table.repeats[..] {
         [] => {}
@@ -108,19 +138,39 @@ fn decode(bytes: &[u8]) -> String {
 
 /// Fails with the number of the first bad line. No reason quotes its line, because the wrong file
 /// may hold a secret.
-fn parse_table(text: &str) -> Result<Table, (usize, String)> {
+fn parse_table(text: &str) -> Result<Table, Mistake> {
     let (mut table, mut names, mut ids) = (Table::default(), BTreeMap::new(), BTreeMap::new());
-    for (line, number) in text.replace("\r\n", "\n").split(['\n', '\r']).zip(1..) {
-        let cells = cells(line);
-        if cells
-            .first()
-            .is_none_or(|first| first.starts_with('#') || *first == "sep=")
-        {
-            continue;
-        }
-        if table.members.is_empty() && table.header.is_none() && is_header(&cells) {
-            table.header = Some(number);
-            continue;
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+    table.header = find_header(&text);
+    let header = table.header.unwrap_or(0);
+    let mut rows = None;
+    if let Some(from_header) = table.header.and_then(|at| text.splitn(at, '\n').last()) {
+        rows = columns::select(from_header.trim_start_matches('\u{feff}'), header)?;
+    }
+    let plain = text.split('\n').zip(1..);
+    let plain = plain.take_while(|(_, number)| rows.is_none() || *number < header);
+    let selected = rows
+        .iter()
+        .flatten()
+        .map(|(line, number)| (&**line, *number));
+    for (line, number) in plain.chain(selected) {
+        let mut cells = cells(line);
+        match cells.first() {
+            None | Some(&"sep=") => continue,
+            _ if number == header => continue,
+            Some(first) if first.starts_with('#') => {
+                table.nameless.push(number);
+                continue;
+            }
+            _ if number < header => {
+                table.titles.push(number);
+                continue;
+            }
+            // A header without separators may have the ids first too.
+            Some(first) if header > 0 && cells.len() == 2 && parse::node(first).is_ok() => {
+                cells.reverse();
+            }
+            _ => {}
         }
         let (name, id) = parse_cells(&cells).map_err(|why| (number, why))?;
         let composed = String::from_iter(name.nfc());
@@ -156,10 +206,31 @@ fn cells(line: &str) -> Vec<&str> {
     unquoted.filter(|cell| !cell.is_empty()).collect()
 }
 
-/// Whether these are titles such as `name`, or `Device name` and `Node id`.
-fn is_header(cells: &[&str]) -> bool {
-    let is_title = |cell: &&str| ["name", "names", "id"].contains(&&*cell.to_lowercase());
-    cells.iter().any(is_title) && cells.iter().all(|cell| parse::node(cell).is_err())
+/// Returns the number of the header's line, if one of the first lines is a header.
+///
+/// The lines above it are skipped as a title, so only one of them may look like a member.
+fn find_header(text: &str) -> Option<usize> {
+    let lines = text.split('\n').zip(1..);
+    let lines = lines.map(|(line, number)| (line, cells(line), number));
+    let is_content = |first: &&str| !first.starts_with('#') && *first != "sep=";
+    let lines = lines.filter(|(_, cells, _)| cells.first().is_some_and(is_content));
+    let (mut header, mut doubtful) = (None, 0);
+    for (index, (line, cells, number)) in lines.take(MAX_TITLE_LINES + 1).enumerate() {
+        if doubtful > 1 || cells.iter().any(|cell| parse::node(cell).is_ok()) {
+            break;
+        }
+        let has = |title: &str| cells.iter().any(|cell| cell.eq_ignore_ascii_case(title));
+        let is_member = parse_cells(&cells).is_ok();
+        let may_be_header = index == 0 || !is_member;
+        let is_header = has("name")
+            || has("names")
+            || may_be_header && (has("id") || columns::has_name_title(line));
+        if is_header {
+            header = Some(number);
+        }
+        doubtful += usize::from(is_header || is_member);
+    }
+    header
 }
 
 fn parse_cells(cells: &[&str]) -> Result<(String, Option<NodeId>), String> {
@@ -216,6 +287,35 @@ mod tests {
     }
 
     #[test]
+    fn columns_are_found_by_their_headers() {
+        for text in [
+            "Device\nann\nzoë %",
+            "Hostname,\nann,\nzoë,%",
+            "Sensors\nName\nann\nzoë %",
+            "Our devices of 2027,,\n,,\nRoom,Node ID,Name\n\"Hall, \"\"north\"\"\n2\",,ann\n,%,zoë",
+            "Asset ID;device_name;Owner name;Key\n7;ann;Bo Li;\n8;zoë;;%\n",
+            "ID Name\nann\n% zoë",
+            "Name\tRoom\tID\nann\tHall\t\n#N/A\t\t\n\tAttic\t\nzoë\t\t%",
+        ] {
+            let members = parse_table(&with_id(text)).unwrap().members;
+            let members = Vec::from_iter(members.iter().map(|it| (&*it.name, it.id)));
+            let expected = [("ann", None), ("zoë", Some(NodeId::new([0xab; 32])))];
+            assert_eq!(members, expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn each_skipped_row_is_listed_and_no_member_is_taken_for_a_title() {
+        let text = "Fleet\n\nName,Note\nann,\"a\nb\"\n#N/A,x\n\n,spare\nbob,";
+        let table = parse_table(text).unwrap();
+        assert_eq!((table.titles, table.header), (vec![1], Some(3)));
+        assert_eq!((table.nameless, table.members[1].number), (vec![6, 8], 9));
+        for text in ["ann\nbob\nname", "host-1\ndevice\nhost", "ann\nid\nbob"] {
+            assert_eq!(parse_table(text).unwrap().members.len(), 3, "{text}");
+        }
+    }
+
+    #[test]
     fn the_first_bad_line_is_named() {
         for (text, why) in [
             ("ann\r\n\r\n../bob", "no path"),
@@ -223,6 +323,10 @@ mod tests {
             ("ann\n\n1.23E+11", "start with a letter"),
             ("ann\n\n,%", "begins with an id"),
             ("ann\n\nbob,%,hall", "two columns"),
+            ("Name,ID\nann\nbob,1.23E+63", "no id of 64"),
+            ("Name,ID\nann\nName,ID\nbob", "no id of 64"),
+            ("Name,Note\nann\nbob,\"open\ncy,\ndi,", "not closed"),
+            ("\n\nFirst name,Last name\nAnn,Li", "two columns may"),
             ("ann\n\nann %", "line 1 gives this name"),
             ("ann %\n\nbob %", "line 1 has the same id"),
         ] {

@@ -47,6 +47,7 @@ fn a_bad_line_is_named_before_anything_changes() {
         (format!("ann {}", "ab".repeat(32)), "has this name"),
         (format!("bob {ann}"), "by another name"),
         (format!("eve {eve}"), "was revoked"),
+        ("eve".to_owned(), "with this name was revoked"),
     ] {
         let run = invite(&site, format!("first\n{line}")).exits(2);
         run.logged("line 2 of names.csv").logged(why);
@@ -56,6 +57,20 @@ fn a_bad_line_is_named_before_anything_changes() {
         site.start("invite team --list --former").exits(0).out(),
         before
     );
+}
+
+#[test]
+fn an_old_list_gives_a_stolen_name_only_to_a_new_id() {
+    let (site, _up) = realm(&[]);
+    let run = invite(&site, "Fleet\nRoom,Name\nHall,eve\nAttic,#N/A\n").exits(0);
+    run.logged("new members: eve").logged("have no name: 4");
+    site.start("invite team --revoke eve --stolen").exits(0);
+    fs::remove_dir_all(site.folder.join("eve")).unwrap();
+    invite(&site, "eve\nbob\n").exits(2).logged("was revoked");
+    let list = format!("eve {}\nbob\n", site.keygen("new.key"));
+    assert!(invite(&site, list).exits(0).out().starts_with("invited 2"));
+    let too_long = invite(&site, "a\n".repeat(1_000_001)).exits(2);
+    too_long.logged("over 1,000,000 lines");
 }
 
 #[test]

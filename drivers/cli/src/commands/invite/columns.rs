@@ -1,0 +1,146 @@
+//! Finds the names and the ids in a list that has a header.
+//!
+//! A spreadsheet may have a title above its header, and further columns in any order. Those can hold
+//! any text, so the rows below a header with several columns are read as CSV.
+
+use csv_core::{ReadFieldResult, ReaderBuilder};
+
+use crate::values::parse;
+
+/// What a column of names may be called besides `name`.
+const MEMBER_WORDS: [&str; 4] = ["device", "host", "hostname", "member"];
+const ID_TITLES: [&str; 3] = ["node id", "nodeid", "id"];
+const SEPARATORS: [char; 4] = ['\t', ';', ',', '|'];
+
+/// The number of a line that is wrong, and the reason.
+pub(super) type Mistake = (usize, String);
+
+/// The fields of one row, and the number of the line on which it begins.
+type Row = (usize, Vec<String>);
+
+/// Whether a column of this line has a title for names, such as `Hostname` or `device_name`.
+pub(super) fn has_name_title(line: &str) -> bool {
+    let is_table = line.trim_matches(SEPARATORS).contains(SEPARATORS);
+    let mut titles = line.split(SEPARATORS).map(plain);
+    titles.any(|title| is_member_word(&title) || is_table && name_rank(&title).is_some())
+}
+
+/// Reduces the rows below a header to lines of the form `NAME ID`, each with its number. `text`
+/// begins with the header, on line `first`. Returns `None` if the header has only one column.
+pub(super) fn select(text: &str, first: usize) -> Result<Option<Vec<(String, usize)>>, Mistake> {
+    let header = text.lines().next().unwrap_or_default();
+    let Some(separator) = SEPARATORS.into_iter().find(|it| header.contains(*it)) else {
+        return Ok(None);
+    };
+    let rows = read_rows(text, separator as u8, first)?;
+    let Some(((_, titles), rows)) = rows.split_first() else {
+        return Ok(None);
+    };
+    let titles = Vec::from_iter(titles.iter().map(|title| plain(title)));
+    let name = name_column(&titles).map_err(|why| (first, why.to_owned()))?;
+    let id = id_column(&titles, name, rows);
+    let line = |(number, fields): &Row| {
+        let field = |column: usize| fields.get(column).map_or("", |field| field.trim());
+        let has_surplus = (titles.len()..fields.len()).any(|column| !field(column).is_empty());
+        let line = match field(name) {
+            _ if field(0).starts_with('#') && fields.len() < titles.len() => "#".to_owned(),
+            _ if has_surplus => fields.join(" "),
+            // A row with other contents is shown as skipped.
+            "" if id.is_none_or(|id| field(id).is_empty()) => {
+                let is_blank = fields.iter().all(|field| field.trim().is_empty());
+                String::from(if is_blank { "" } else { "#" })
+            }
+            text => format!("{text} {}", id.map_or("", field)),
+        };
+        (line, *number)
+    };
+    Ok(Some(rows.iter().map(line).collect()))
+}
+
+/// A title in lower case, with one space between its words.
+fn plain(title: &str) -> String {
+    let words = title.split(|c: char| !c.is_alphanumeric());
+    let words = words.filter(|word| !word.is_empty());
+    Vec::from_iter(words).join(" ").to_lowercase()
+}
+
+fn is_member_word(word: &str) -> bool {
+    MEMBER_WORDS.contains(&word.strip_suffix('s').unwrap_or(word))
+}
+
+/// How sure it is that a column has the members' names. Lower is surer.
+fn name_rank(title: &str) -> Option<u8> {
+    let title = title.strip_suffix('s').unwrap_or(title);
+    match title.strip_suffix(" name") {
+        _ if title == "name" => Some(0),
+        Some(of) if is_member_word(of) => Some(1),
+        None if is_member_word(title) => Some(2),
+        Some(_) => Some(3),
+        None => None,
+    }
+}
+
+/// Without a title for names, they are in the first column that has no ids.
+fn name_column(titles: &[String]) -> Result<usize, &'static str> {
+    let ranks = Vec::from_iter(titles.iter().map(|title| name_rank(title)));
+    let Some(best) = ranks.iter().flatten().min() else {
+        let first = titles.iter().position(|it| !ID_TITLES.contains(&&**it));
+        return first.ok_or("it has no column for names. call one Name");
+    };
+    let mut columns = (0..).zip(&ranks).filter(|(_, rank)| **rank == Some(*best));
+    match (columns.next(), columns.next()) {
+        (Some((column, _)), None) => Ok(column),
+        _ => Err("two columns may hold the members' names. call only that one Name"),
+    }
+}
+
+/// A column such as `Asset ID` may hold other numbers, so it counts only if it has a node's id.
+fn id_column(titles: &[String], name: usize, rows: &[Row]) -> Option<usize> {
+    let exact = |wanted: &str| titles.iter().position(|title| title == wanted);
+    let may_have_ids = |column: &usize| {
+        let mut words = titles[*column].split(' ');
+        titles.len() == 2 || words.any(|word| ["id", "ids", "key", "node"].contains(&word))
+    };
+    let has_id = |column: &usize| {
+        let mut fields = rows.iter().filter_map(|(_, fields)| fields.get(*column));
+        fields.any(|field| parse::node(field.trim().trim_matches(['\'', '“', '”'])).is_ok())
+    };
+    let others = (0..titles.len()).filter(|column| *column != name);
+    (others.filter(may_have_ids).find(has_id)).or_else(|| ID_TITLES.into_iter().find_map(exact))
+}
+
+/// Splits CSV whose lines end with `\n`.
+fn read_rows(text: &str, separator: u8, first: usize) -> Result<Vec<Row>, Mistake> {
+    let mut reader = ReaderBuilder::new().delimiter(separator).build();
+    let (mut rest, mut buffer) = (text.as_bytes(), vec![0; text.len() + 1]);
+    let (mut rows, mut number) = (Vec::new(), first);
+    loop {
+        while let [b'\n', later @ ..] = rest {
+            (rest, number) = (later, number + 1);
+        }
+        let (start, mut fields, mut length) = (rest, Vec::new(), 0);
+        loop {
+            // With empty input, the reader ends the last field.
+            let (result, read, written) = reader.read_field(rest, &mut buffer[length..]);
+            (rest, length) = (&rest[read..], length + written);
+            match result {
+                ReadFieldResult::InputEmpty => {}
+                ReadFieldResult::Field { record_end } => {
+                    fields.push(String::from_utf8_lossy(&buffer[..length]).into_owned());
+                    length = 0;
+                    if record_end {
+                        break;
+                    }
+                }
+                ReadFieldResult::OutputFull | ReadFieldResult::End => return Ok(rows),
+            }
+        }
+        let row = &start[..start.len() - rest.len()];
+        let count = |wanted: u8| memchr::memchr_iter(wanted, row).count();
+        if fields.iter().any(|field| field.contains('\n')) && count(b'"') % 2 == 1 {
+            return Err((number, "a quote is not closed. remove it".into()));
+        }
+        rows.push((number, fields));
+        number += count(b'\n');
+    }
+}
