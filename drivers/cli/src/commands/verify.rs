@@ -245,7 +245,7 @@ fn log_warnings(remarks: &[Remark]) {
 fn log_lookups(args: &VerifyArgs, passed: &Passed) {
     if passed.unconfirmed > 0 {
         log(format_args!(
-            "warning: the stations have no term for {}, so only the file's terms count there. that is normal once the realm's history of a former member has expired",
+            "warning: the stations have no term for {} that is current, so a later revocation or theft would be missed. that is normal once the realm's history of a former member has expired. otherwise check the stations' clocks, and that the renewal reaches them",
             counted(passed.unconfirmed as u64, "publisher")
         ));
     }

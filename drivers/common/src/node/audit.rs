@@ -295,7 +295,8 @@ impl<N: Driver> Lookups for AuditLookups<'_, N> {
         };
         match remote.terms(keys) {
             Ok(terms) if self.needs_terms => {
-                self.unconfirmed = keys.len().saturating_sub(terms.len());
+                let current = terms.iter().filter(|term| self.is_current(term));
+                self.unconfirmed = keys.len().saturating_sub(current.count());
                 Ok(terms)
             }
             Err(AuditError::Term(_) | AuditError::Node(_)) if !self.needs_terms => {
@@ -304,6 +305,11 @@ impl<N: Driver> Lookups for AuditLookups<'_, N> {
             }
             result => result,
         }
+    }
+
+    fn is_current(&self, term: &Record) -> bool {
+        let now = self.remote.as_ref().map(Remote::now);
+        now.is_some_and(|now| term.check_time(now).is_ok())
     }
 }
 

@@ -248,7 +248,8 @@ pub(crate) fn complete() -> Verifier {
         .complete("**")
 }
 
-struct Stations<'a>(&'a [Record]);
+/// The terms of the stations, and whether those are current.
+pub(crate) struct Stations<'a>(pub(crate) &'a [Record], pub(crate) bool);
 
 impl Lookups for Stations<'_> {
     type Error = VerifyError;
@@ -261,6 +262,10 @@ impl Lookups for Stations<'_> {
             .cloned()
             .collect())
     }
+
+    fn is_current(&self, _: &Record) -> bool {
+        self.1
+    }
 }
 
 pub(crate) fn verify_online(
@@ -268,7 +273,7 @@ pub(crate) fn verify_online(
     text: &str,
     terms: &[Record],
 ) -> Result<Report, VerifyError> {
-    verifier.verify_with(text.as_bytes(), &mut Stations(terms))
+    verifier.verify_with(text.as_bytes(), &mut Stations(terms, true))
 }
 
 /// `passes`, or the kinds of the faults.

@@ -161,6 +161,22 @@ fn a_demand_ends_only_with_a_revocation_that_was_fetched_or_signed_after_it() {
 }
 
 #[test]
+fn an_expired_term_does_not_prove_that_its_member_has_stayed_away() {
+    let mut life = Life::new();
+    life.deploy(1, 1);
+    let left = life.wait(MINUTE);
+    life.wait(DAY);
+    life.deploy(2, 1);
+    let (terms, text) = ([term(1, &[START, left], left)], life.export());
+    let passes = |is_current| {
+        let verifier = complete().complete_until(life.now).require(id(1));
+        let stations = &mut Stations(&terms, is_current);
+        verifier.verify_with(text.as_bytes(), stations).is_ok()
+    };
+    assert_eq!([passes(true), passes(false)], [true, false]);
+}
+
+#[test]
 fn a_former_member_must_have_closed_shortly_before_it_left() {
     let mut life = Life::new();
     let mut old = life.deploy(1, 1);

@@ -33,6 +33,12 @@ pub trait Lookups {
     fn terms(&mut self, _: &[RecordKey]) -> Result<Vec<Record>, Self::Error> {
         Ok(Vec::new())
     }
+
+    /// Whether one of those terms shows the present state. A station that runs on an old backup
+    /// may give an expired one, which still counts against its key.
+    fn is_current(&self, _term: &Record) -> bool {
+        true
+    }
 }
 
 /// No further sources.

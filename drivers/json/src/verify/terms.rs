@@ -169,7 +169,8 @@ impl Terms {
             {
                 let publisher = &mut self.publishers[*place];
                 let known = publisher.terms.as_ref().map(|(_, merged)| merged.version);
-                publisher.is_confirmed |= known <= Some(record.version());
+                publisher.is_confirmed |=
+                    known <= Some(record.version()) && lookups.is_current(&record);
                 publisher.add(record);
             }
         }

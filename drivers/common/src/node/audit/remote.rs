@@ -16,7 +16,7 @@ use tidings::code::{SealPolicy, UnopenedReason};
 use tidings::crypto::{PeriodKey, Subkey};
 use tidings::record::{Query, Record, RecordError, RecordKey};
 use tidings::wire::Publication;
-use tidings::{Group, GroupId, RealmId};
+use tidings::{Group, GroupId, RealmId, WallMs};
 use tidings_json::VerifyError;
 use web_time::Instant;
 
@@ -193,6 +193,10 @@ impl<'a, N: Driver> Remote<'a, N> {
             }
         }
         Ok(result)
+    }
+
+    pub(super) fn now(&self) -> WallMs {
+        self.node.with_client(|_, now| now.wall)
     }
 
     /// Waits until the node has a link.
