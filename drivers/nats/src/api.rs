@@ -81,7 +81,7 @@ impl Api {
 
     fn absent(&self) -> Fault {
         let server = self.link.client.server_info();
-        let text = "JetStream does not answer; check that JetStream is enabled for this user";
+        let text = "JetStream does not answer; check that JetStream is enabled for this user, and that its disk is not full";
         match &self.domain {
             Some(domain) => Fault::passing(format_args!(
                 "JetStream does not answer in the domain {domain}; check that name and the leaf node's connection"

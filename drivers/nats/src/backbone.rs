@@ -20,6 +20,7 @@ use crate::demand::Demand;
 use crate::layout::{Age, Description, Layout, MAX_AGE};
 use crate::link::Link;
 use crate::login::Login;
+use crate::loss::LossWatch;
 use crate::others::Others;
 use crate::records::Records;
 use crate::requests::Requests;
@@ -303,8 +304,9 @@ impl Backbone {
         let (mut tasks, mut logs) = (JoinSet::new(), BTreeMap::new());
         for (realm, stream, info) in opened {
             let mut watcher = Watcher::new(station.clone(), realm, stream.clone());
+            let loss = (past.realms.contains_key(&realm)).then(|| LossWatch::new(info.clone()));
             watcher.report(info).await;
-            tasks.spawn(watcher.run());
+            tasks.spawn(watcher.run(loss));
             logs.insert(realm, stream);
         }
         let (current, mut changes) = watch::channel([false; 4]);
@@ -348,7 +350,15 @@ impl Backbone {
             let wanted = layout.log(realm, self.ages.get(&realm).copied());
             let (stream, info) = Stream::open(api, wanted, self.waits).await?;
             if let Some(past) = past.realms.get_mut(&realm) {
-                let reconciled = retry(|| bookmark::reconcile(&stream, past)).await;
+                let reconciled = loop {
+                    match retry(|| bookmark::reconcile(&stream, past)).await {
+                        Err(fault) if fault.passes() && self.waits => {
+                            let (cause, stream) = (fault.to_string(), stream.name());
+                            tracing::warn!(cause, stream, "waiting for JetStream");
+                        }
+                        result => break result,
+                    }
+                };
                 *past = reconciled.map_err(|fault| BackboneError::Stream {
                     name: stream.name().to_owned(),
                     cause: fault.to_string(),

@@ -2,6 +2,9 @@
 //!
 //! A stream of layout 1 has no id. A folder therefore remembers the number and the time of one
 //! message. A stream that ends before that number, or has given it out later, is another one.
+//!
+//! An upload that ends with a marker says so in its name, as `LOG restored`. If it has also kept the
+//! publications of the stream that it replaced, the name of their save follows.
 
 use std::collections::BTreeMap;
 
@@ -20,6 +23,15 @@ use crate::stream::Stream;
 
 /// The clocks of a cluster's servers may differ by this many milliseconds.
 const CLOCK_SLACK_MS: u64 = 1000;
+const RESTORED: &str = " restored";
+
+/// The name of an upload of `log` that marks the log's end, and continues with a `save`.
+pub fn restore_name(log: &str, save: Option<&str>) -> String {
+    match save {
+        Some(save) => format!("{log}{RESTORED} {save}"),
+        None => format!("{log}{RESTORED}"),
+    }
+}
 
 /// What a folder knows when its station starts.
 #[derive(Debug, Default)]
@@ -96,6 +108,16 @@ impl Bookmark {
         }
     }
 
+    /// Whether the stream began with an upload of the log that has this name.
+    pub fn began_with(&self, log: &str) -> bool {
+        let upload = self.upload.as_deref();
+        upload.and_then(|name| name.split(RESTORED).next()) == Some(log)
+    }
+
+    fn is_restore(&self) -> bool {
+        (self.upload.as_deref()).is_some_and(|name| name.contains(RESTORED))
+    }
+
     /// Whether this is the same stream, and has not been rolled back before the bookmark.
     pub(crate) fn is_in(&self, info: &Info) -> bool {
         let extent = state::extent(&info.state);
@@ -105,7 +127,7 @@ impl Bookmark {
     }
 
     /// Whether a stream began after the bookmark was made.
-    fn precedes(&self, extent: &Extent) -> bool {
+    pub(crate) fn precedes(&self, extent: &Extent) -> bool {
         let latest = WallMs::new(self.stored_at).saturating_add(CLOCK_SLACK_MS);
         extent.removed < self.sequence && extent.oldest_at > Some(latest)
     }
@@ -131,14 +153,14 @@ pub(crate) async fn reconcile(stream: &Stream, past: &RealmPast) -> Attempt<Real
         (Some(old), _) if old.upload == bookmark.upload && !old.precedes(&extent) => {
             Some((Lack::EarlierStream, extent.last_at))
         }
-        // A restore has marked its own end.
-        (Some(_), _) if bookmark.upload.is_some() => None,
+        // A restore has marked its own end. The upload of a backup from before the move has not.
+        (Some(_), _) if bookmark.is_restore() => None,
         // Each host names the same time, so a reader gets one gap for all their markers.
         (Some(_), _) => Some((
             Lack::EarlierStream,
             extent.oldest_at.unwrap_or(extent.last_at),
         )),
-        (None, Some(local)) if bookmark.upload.as_ref() != Some(&local.name) => {
+        (None, Some(local)) if !bookmark.began_with(&local.name) => {
             Some((Lack::LocalLog, local.last_at))
         }
         (None, _) => None,

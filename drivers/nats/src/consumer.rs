@@ -28,6 +28,9 @@ const SILENCE: Duration = Duration::from_millis(2500);
 const PULL_MESSAGES: usize = SUBSCRIPTION_CAPACITY / 2;
 /// A pull asks for this many bytes more than the longest message.
 const PULL_BYTES: usize = 256 * 1024;
+/// A stream keeps its long messages after `max_payload` was lowered, so a pull may have to ask for
+/// more. No server takes a message above this size.
+const MAX_PULL_BYTES: usize = 64 << 20;
 /// The server deletes a consumer that has had no pull for this long.
 pub(crate) const INACTIVE: Duration = Duration::from_secs(10);
 
@@ -37,6 +40,7 @@ pub(crate) struct Consumer {
     claim: Claim,
     inbox: Subject,
     messages: Subscriber,
+    /// The number of the next entry, unless that was deleted.
     from: u64,
     received: u64,
     /// What the current pull may still deliver. The server ends it silently if either reaches 0.
@@ -44,6 +48,9 @@ pub(crate) struct Consumer {
     bytes_left: usize,
     /// The most messages that the next pull asks for.
     pull_messages: usize,
+    /// The bytes that a pull asks for, and the number of entries before the current one.
+    pull_bytes: usize,
+    received_before_pull: u64,
 }
 
 impl Consumer {
@@ -90,6 +97,8 @@ impl Consumer {
             messages_left: 0,
             bytes_left: 0,
             pull_messages: PULL_MESSAGES,
+            pull_bytes: 0,
+            received_before_pull: 0,
         })
     }
 
@@ -110,6 +119,7 @@ impl Consumer {
                     let entry = self.accept(message).map_err(Fault::passing)?;
                     // A consumer on a replica that is behind starts too early.
                     if entry.sequence >= self.from {
+                        self.from = entry.sequence + 1;
                         return Ok(Some(entry));
                     }
                 }
@@ -121,10 +131,11 @@ impl Consumer {
                 }
                 Some(_) if detail.starts_with("Exceeded MaxRequest") => {
                     return Err(Fault::lasting(format_args!(
-                        "NATS refuses to deliver: {detail}; raise that limit of the server"
+                        "NATS refuses to deliver entry {}: {detail}; raise that limit of the server",
+                        self.from
                     )));
                 }
-                Some(_) if detail.contains("MaxBytes") => self.messages_left = 0,
+                Some(_) if detail.contains("MaxBytes") => self.handle_too_long()?,
                 // Newer servers confirm a pull that has delivered all its messages.
                 Some(_) if detail == "Batch Completed" => {}
                 Some(status) => {
@@ -134,6 +145,22 @@ impl Consumer {
                 }
             }
         }
+    }
+
+    /// Ends a pull that has no room for the next message. If that was its first, pulls must grow.
+    fn handle_too_long(&mut self) -> Attempt<()> {
+        self.messages_left = 0;
+        if self.received > self.received_before_pull {
+            return Ok(());
+        }
+        if self.pull_bytes > MAX_PULL_BYTES {
+            return Err(Fault::lasting(format_args!(
+                "entry {} is too long to read; delete that message from the stream",
+                self.from
+            )));
+        }
+        self.pull_bytes *= 2;
+        Ok(())
     }
 
     async fn receive(&mut self) -> Attempt<Message> {
@@ -155,7 +182,8 @@ impl Consumer {
             Ok(allowed @ 1..) => allowed.min(self.pull_messages),
             _ => self.pull_messages,
         };
-        self.bytes_left = PULL_BYTES + self.api.link.client.max_payload();
+        self.pull_bytes = (PULL_BYTES + self.api.link.client.max_payload()).max(self.pull_bytes);
+        (self.bytes_left, self.received_before_pull) = (self.pull_bytes, self.received);
         let pull = BatchConfig {
             batch: self.messages_left,
             max_bytes: self.bytes_left,

@@ -2,8 +2,9 @@
 
 use tidings_tokio::{StationServer, StationServerBuilder};
 
-pub use crate::bookmark::{Bookmark, Lack, LocalLog, Past, RealmPast};
+pub use crate::bookmark::{Bookmark, Lack, LocalLog, Past, RealmPast, restore_name};
 pub use crate::download::{Download, LogDownload};
+pub use crate::later::Closed;
 pub use crate::transfer::{Streams, TransferError};
 pub use crate::upload::{Target, Upload};
 use crate::{Backbone, BackboneError};

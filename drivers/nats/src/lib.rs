@@ -32,10 +32,13 @@ mod fault;
 mod health;
 #[doc(hidden)]
 pub mod internal;
+mod later;
 mod layout;
+
 mod link;
 mod login;
 mod logs;
+mod loss;
 mod others;
 mod pages;
 mod payload;

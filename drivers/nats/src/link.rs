@@ -80,19 +80,23 @@ impl Link {
             return Err(self.unanswered("there is no connection to NATS"));
         }
         let deadline = async {
+            let mut cause = "NATS does not answer";
             // The first echo follows the request to the server. The second follows the answer back.
             for _ in 0..2 {
                 sleep(limit / 2).await;
-                if self.health.connection_problem().is_none() {
-                    timeout(ECHO_TIMEOUT, self.echo()).await.ok();
+                if self.health.connection_problem().is_none()
+                    && timeout(ECHO_TIMEOUT, self.echo()).await.is_ok()
+                {
+                    cause = "NATS runs, but JetStream does not answer, as during an election or with a full disk";
                 }
             }
+            cause
         };
         tokio::select! {
             biased;
             result = request => result,
             _ = state.changed() => Err(Fault::passing("the connection to NATS broke")),
-            () = deadline => Err(self.unanswered("NATS does not answer")),
+            cause = deadline => Err(self.unanswered(cause)),
         }
     }
 

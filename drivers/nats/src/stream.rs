@@ -315,6 +315,12 @@ impl Stream {
         Consumer::create(&self.api, &self.name, from).await
     }
 
+    /// Records a problem of `operation` for this long, and returns whether it is new.
+    pub(crate) fn raise(&self, operation: &'static str, text: String, life: Duration) -> bool {
+        let source = Source::Stream(self.name.clone(), operation);
+        self.api.link.health.raise(source, text, Some(life))
+    }
+
     /// Ends the problem that `operation` had.
     pub(crate) fn succeeded(&self, operation: &'static str) {
         let source = Source::Stream(self.name.clone(), operation);
@@ -327,8 +333,7 @@ impl Stream {
         let health = &self.api.link.health;
         // The problem of a connection is reported already, and ends with its cause.
         let is_own = !fault.passes() && health.connection_problem() != Some(fault.to_string());
-        let source = Source::Stream(self.name.clone(), operation);
-        if is_own && health.raise(source, text.clone(), Some(PROBLEM_LIFE)) {
+        if is_own && self.raise(operation, text.clone(), PROBLEM_LIFE) {
             tracing::error!("{text}");
         } else if self.warnings.is_due() {
             tracing::warn!("{text}; retrying");

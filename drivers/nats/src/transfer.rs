@@ -6,6 +6,7 @@ use async_nats::jetstream::stream::Info;
 use tidings::RealmId;
 
 use crate::api::{Api, retry};
+use crate::bookmark::Bookmark;
 use crate::fault::{Attempt, Fault};
 use crate::layout::Layout;
 use crate::stream::Stream;
@@ -16,6 +17,8 @@ use crate::{Backbone, BackboneError, state};
 pub struct Streams {
     pub(crate) api: Api,
     pub(crate) layout: Layout,
+    /// The saves of later publications that the caller has, oldest first.
+    pub(crate) saves: Vec<(RealmId, String)>,
 }
 
 impl Streams {
@@ -25,7 +28,18 @@ impl Streams {
     /// A setting is invalid, or NATS is unavailable.
     pub async fn connect(backbone: &Backbone) -> Result<Self, TransferError> {
         let (api, layout) = backbone.connect().await?;
-        Ok(Self { api, layout })
+        let saves = Vec::new();
+        Ok(Self { api, layout, saves })
+    }
+
+    /// Identifies the stream of a realm as it is now, if it exists.
+    ///
+    /// # Errors
+    /// The stream is unavailable.
+    pub async fn bookmark(&self, realm: RealmId) -> Result<Option<Bookmark>, TransferError> {
+        let stream = self.log(realm);
+        let info = inspect(&stream).await.map_err(TransferError::at(&stream))?;
+        Ok(info.as_ref().map(Bookmark::at_end_of))
     }
 
     pub(crate) fn log(&self, realm: RealmId) -> Stream {

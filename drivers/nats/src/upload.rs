@@ -58,11 +58,14 @@ impl Streams {
     ) -> Result<Target, TransferError> {
         let stream = self.log(realm);
         let target = async {
-            let Some(info) = inspect(&stream).await?.filter(is_finished) else {
+            let Some(info) = inspect(&stream).await? else {
                 return Ok(Target::Empty);
             };
+            if !is_finished(&info) {
+                return self.check_save(realm, &info).map(|()| Target::Empty);
+            }
             if !is_blank(&stream, &info).await? {
-                let is_same = Bookmark::at_end_of(&info).upload.as_deref() == Some(name);
+                let is_same = Bookmark::at_end_of(&info).began_with(name);
                 self.reopen(&stream, &info).await?;
                 return is_same.then_some(Target::Uploaded).ok_or_else(occupied);
             }
@@ -87,18 +90,22 @@ impl Streams {
             let subject = self
                 .layout
                 .upload_subject(&self.api.link.client.new_inbox());
-            self.remove_empty(&stream).await?;
+            self.remove_empty(realm, &stream).await?;
             let mut wanted = self.layout.log(realm, None);
             let config = &mut wanted.config;
             (config.subjects, config.description) =
-                (vec![subject.clone()], Some(UNFINISHED.into()));
+                (vec![subject.clone()], Some(self.unfinished(realm)));
             // Nothing may leave the stream before the upload has ended.
             (config.max_age, config.discard) = (Duration::ZERO, DiscardPolicy::New);
             config.max_bytes = match limits.bytes {
                 state::UNLIMITED.. => 0,
                 bytes => bytes.cast_signed(),
             };
-            let info = retry(|| setup::get_or_create(&self.api, &wanted)).await?;
+            let created = retry(|| setup::get_or_create(&self.api, &wanted)).await;
+            let info = created.map_err(|fault| match fault.kind {
+                Kind::Full => no_room(limits.bytes),
+                _ => fault,
+            })?;
             check_subject(&info, &subject)?;
             Ok(Upload {
                 api: self.api.clone(),
@@ -112,18 +119,14 @@ impl Streams {
         upload.await.map_err(TransferError::at(&stream))
     }
 
-    async fn remove_empty(&self, stream: &Stream) -> Attempt<()> {
+    async fn remove_empty(&self, realm: RealmId, stream: &Stream) -> Attempt<()> {
         let Some(info) = inspect(stream).await? else {
             return Ok(());
         };
+        self.check_save(realm, &info)?;
         if is_finished(&info) {
             // A running station must not append between the last look and the deletion.
-            let closed = self
-                .layout
-                .upload_subject(&self.api.link.client.new_inbox());
-            self.set_subject(stream, closed).await?;
-            sleep(SETTLE).await;
-            let info = inspect(stream).await?.ok_or_else(taken_over)?;
+            let info = self.close_stream(stream).await?;
             if !is_blank(stream, &info).await? {
                 self.reopen(stream, &info).await?;
                 return Err(occupied());
@@ -141,8 +144,16 @@ impl Streams {
         }
     }
 
+    /// Takes a stream's subject away from the stations, and returns the stream's final state.
+    pub(crate) async fn close_stream(&self, stream: &Stream) -> Attempt<Info> {
+        let inbox = self.api.link.client.new_inbox();
+        (self.set_subject(stream, self.layout.upload_subject(&inbox))).await?;
+        sleep(SETTLE).await;
+        inspect(stream).await?.ok_or_else(taken_over)
+    }
+
     /// Gives a stream back to the stations, if this upload or a killed one has closed it.
-    async fn reopen(&self, stream: &Stream, info: &Info) -> Attempt<()> {
+    pub(crate) async fn reopen(&self, stream: &Stream, info: &Info) -> Attempt<()> {
         match self.layout.is_closed(&info.config) {
             true => self.set_subject(stream, stream.wanted().subject()).await,
             false => Ok(()),
@@ -277,11 +288,12 @@ impl Upload {
 }
 
 fn is_finished(info: &Info) -> bool {
-    info.config.description.as_deref() != Some(UNFINISHED)
+    let description = info.config.description.as_deref();
+    !description.is_some_and(|text| text.starts_with(UNFINISHED))
 }
 
 /// Whether a stream has only heartbeats and markers.
-async fn is_blank(stream: &Stream, info: &Info) -> Attempt<bool> {
+pub(crate) async fn is_blank(stream: &Stream, info: &Info) -> Attempt<bool> {
     if Description::of(&info.config).is_none() {
         return Err(Fault::lasting(
             "it has an unknown layout; upgrade, or choose another backbone name",
@@ -305,10 +317,17 @@ fn check_subject(info: &Info, subject: &str) -> Attempt<()> {
 
 fn occupied() -> Fault {
     Fault::lasting(
-        "it has publications, and an upload replaces none; choose another backbone name, or back the stream up and delete it",
+        "it has publications, and did not begin after this log's end; choose another backbone name, or back the stream up and delete it",
     )
 }
 
-fn taken_over() -> Fault {
+fn no_room(bytes: u64) -> Fault {
+    let mib = bytes >> 20;
+    Fault::lasting(format_args!(
+        "JetStream cannot reserve its size limit of {mib} MiB; pass a smaller --keep-bytes, or give JetStream more storage"
+    ))
+}
+
+pub(crate) fn taken_over() -> Fault {
     Fault::lasting("a station or another upload has replaced it; stop that, and try again")
 }

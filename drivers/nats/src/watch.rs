@@ -10,6 +10,7 @@ use tidings_tokio::StationHandle;
 use tokio::time::sleep;
 
 use crate::layout::Description;
+use crate::loss::LossWatch;
 use crate::stream::Stream;
 use crate::{size, state};
 
@@ -38,14 +39,17 @@ impl Watcher {
         }
     }
 
-    /// This never returns.
-    pub(crate) async fn run(mut self) {
+    /// This never returns. With `loss`, it also watches for the loss of the stream.
+    pub(crate) async fn run(mut self, mut loss: Option<LossWatch>) {
         loop {
             sleep(INTERVAL).await;
             if let Ok(Some(info)) = self.stream.find().await
                 && state::is_reliable(&info)
                 && self.stream.wanted().conflict(&info.config).is_none()
             {
+                if let Some(loss) = &mut loss {
+                    loss.check(&self.stream, &info);
+                }
                 self.report(info).await;
             }
         }

@@ -3,10 +3,15 @@
 #[cfg(feature = "backbone")]
 mod download;
 mod keys;
+pub(crate) mod lacks;
 #[cfg(not(feature = "backbone"))]
 mod no_backbone;
 mod progress;
 mod report;
+#[cfg(feature = "backbone")]
+mod saves;
+#[cfg(feature = "backbone")]
+mod sending;
 mod source;
 #[cfg(feature = "backbone")]
 mod upload;
@@ -52,7 +57,8 @@ pub(crate) enum DataCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Write a stopped folder's history, records and limits into the empty streams of a backbone
+    /// Write a stopped folder's history, records and limits to a backbone, in front of the
+    /// publications that have come since
     Upload {
         /// The folder of tidings up, a station's data folder, or a backup
         #[arg(value_parser = parse::path_flag())]
@@ -72,6 +78,9 @@ pub(crate) struct UploadFlags {
     /// Upload a realm with --keep-last, although a backbone has no values beyond its log
     #[arg(long)]
     drop_kept_values: bool,
+    /// Upload a backup that was made while its backbone was away
+    #[arg(long)]
+    incomplete: bool,
 }
 
 /// Runs `tidings data backup`. The runtime only listens for signals, so that a backup that is
@@ -99,6 +108,7 @@ pub(crate) async fn backup(dir: &Path, dest: &Path, args: &BackboneArgs) -> Resu
     };
     let copied = copied
         .map_err(|error| Failure::usage(format!("cannot back up {}: {error}", dir.display())))?;
+    lacks::record(dest, &lacks)?;
     let is_key = |name: &Path| name.extension().is_some_and(|extension| extension == "key");
     if !copied.iter().any(|(name, _)| is_key(name)) {
         log(format_args!(
@@ -117,10 +127,13 @@ pub(crate) async fn backup(dir: &Path, dest: &Path, args: &BackboneArgs) -> Resu
         .iter()
         .filter(|(name, _)| name.ends_with(BOOKMARKS_FILE));
     for inner in hosts.filter_map(|(name, _)| name.parent().filter(|it| *it != Path::new(""))) {
-        lacks.push(format!(
+        let host = dir.join(inner);
+        let lack = [format!(
             "the backbone of {}. back up that folder itself",
-            dir.join(inner).display()
-        ));
+            host.display()
+        )];
+        lacks::record(&dest.join(inner), &lack)?;
+        lacks.extend(lack);
     }
     for missing in lacks {
         log(format_args!("warning: the copy lacks {missing}"));
@@ -132,7 +145,11 @@ pub(crate) async fn backup(dir: &Path, dest: &Path, args: &BackboneArgs) -> Resu
 pub(crate) fn check(dir: &Path, json: bool) -> Result<Exit, Failure> {
     let stores = data::check(dir, show_progress("checking"))
         .map_err(|error| Failure::usage(format!("cannot check {}: {error}", dir.display())))?;
-    let keys = keys::check(dir, &stores);
+    let mut keys = keys::check(dir, &stores);
+    keys.extend(lacks::of(dir).map(|lack| keys::Damage {
+        file: lacks::FILE.into(),
+        why: format!("this backup lacks {lack}"),
+    }));
     // This also replaces the progress row.
     log(format_args!("checked {}", dir.display()));
     if stores.is_empty() {

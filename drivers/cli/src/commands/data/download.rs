@@ -22,7 +22,7 @@ use tidings_common::internal::RECORDS_FILE;
 use tidings_common::internal::logs::log_file;
 use tidings_common::{LogStore, RecordStore, generate_seeds};
 use tidings_nats::Backbone;
-use tidings_nats::internal::{Bookmark, Streams, TransferError};
+use tidings_nats::internal::{Bookmark, LogDownload, Streams, TransferError};
 use tokio::runtime::Handle;
 
 use super::progress::show_progress;
@@ -34,19 +34,31 @@ use crate::terminal::stderr::log;
 
 const INTERRUPTED: &str = "it was interrupted. run it again";
 
-/// Why a part of the backbone is not in the backup.
-enum Stop {
-    /// The backup goes on without that part.
+/// Why a stream was not copied.
+#[derive(Debug)]
+pub(super) enum Stop {
+    /// A backup goes on without that part.
     Backbone(TransferError),
-    /// The backup fails.
+    /// A backup fails.
     Local(String),
 }
 
 impl Stop {
-    fn local(cause: impl fmt::Display) -> Self {
+    pub(super) fn local(cause: impl fmt::Display) -> Self {
         Self::Local(cause.to_string())
     }
 }
+
+impl fmt::Display for Stop {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Backbone(error) => error.fmt(f),
+            Self::Local(cause) => f.write_str(cause),
+        }
+    }
+}
+
+impl std::error::Error for Stop {}
 
 impl From<TransferError> for Stop {
     fn from(error: TransferError) -> Self {
@@ -108,41 +120,60 @@ async fn download(copy: &Path, dir: &Path, settings: &StationPart) -> Result<Vec
 async fn download_log(streams: &Streams, realm: RealmId, copy: &Path) -> Result<Bookmark, Stop> {
     let mut stream = streams.download_log(realm).await?;
     let (draft, data) = (tempfile::tempdir_in(copy)?, copy.join("data"));
-    let mut store = LogStore::open(draft.path(), realm).map_err(Stop::local)?;
+    let counts = write_log(&mut stream, realm, draft.path(), |_| true).await?;
+    if !counts.is_empty {
+        set_aside(&data, realm, &stream.bookmark)?;
+        move_files(&store_files(draft.path(), &realm.to_string())?, &data)?;
+    }
+    log(format_args!(
+        "downloaded {} publications and {} gaps of realm {:.16}",
+        count(counts.publications),
+        count(counts.holes),
+        realm.to_string()
+    ));
+    Ok(stream.bookmark)
+}
+
+/// What a downloaded log contains.
+#[derive(Default)]
+pub(super) struct Counts {
+    pub(super) publications: u64,
+    holes: u64,
+    is_empty: bool,
+}
+
+/// Writes the wanted pieces of a stream into a new log in `folder`, and closes that.
+pub(super) async fn write_log(
+    stream: &mut LogDownload,
+    realm: RealmId,
+    folder: &Path,
+    is_wanted: impl Fn(&Piece) -> bool,
+) -> Result<Counts, Stop> {
+    let mut store = LogStore::open(folder, realm).map_err(Stop::local)?;
     let (seed, _) = generate_seeds().map_err(Stop::local)?;
     let (mut reader, mut writer) = (
         StreamReader::new(realm, &seed),
         LogWriter::new(stream.retention),
     );
-    let (file, mut progress) = (log_file(&data, realm), show_progress("downloading"));
-    let (mut publications, mut holes) = (0, 0);
+    let (file, mut progress) = (log_file(folder, realm), show_progress("downloading"));
+    let mut counts = Counts::default();
     let mut write = |piece: Piece| {
-        publications += u64::from(matches!(piece, Piece::Publication(..)));
-        holes += u64::from(matches!(piece, Piece::Hole(_)));
+        counts.publications += u64::from(matches!(piece, Piece::Publication(..)));
+        counts.holes += u64::from(matches!(piece, Piece::Hole(_)));
         let mut commits = writer.push(&piece).into_iter();
         commits.try_for_each(|due| commit(&mut store, due))
     };
     while let Some(entry) = stream.entries.next().await? {
-        reader.read(&entry).into_iter().try_for_each(&mut write)?;
+        let mut pieces = reader.read(&entry).into_iter().filter(&is_wanted);
+        pieces.try_for_each(&mut write)?;
         check(progress(&file, stream.entries.progress()))?;
     }
     if let Some(until) = stream.damaged_until {
         write(Piece::Hole(until))?;
     }
     commit(&mut store, writer.flush())?;
-    let is_empty = store.contents().extent.last == 0;
-    drop(store);
-    if !is_empty {
-        set_aside(&data, realm, &stream.bookmark)?;
-        move_files(&store_files(draft.path(), &realm.to_string())?, &data)?;
-    }
-    log(format_args!(
-        "downloaded {} publications and {} gaps of realm {:.16}",
-        count(publications),
-        count(holes),
-        realm.to_string()
-    ));
-    Ok(stream.bookmark)
+    counts.is_empty = store.contents().extent.last == 0;
+    Ok(counts)
 }
 
 fn commit(store: &mut LogStore, commit: Commit) -> Result<(), Stop> {
@@ -164,7 +195,7 @@ fn set_aside(data: &Path, realm: RealmId, stream: &Bookmark) -> io::Result<()> {
     }
     let name = LogStore::open(data, realm).map(|store| upload_name(&store.contents()));
     let (name, files) = (name.ok(), store_files(data, &realm.to_string())?);
-    if name.is_some() && name == stream.upload {
+    if name.is_some_and(|name| stream.began_with(&name)) {
         return files.iter().try_for_each(fs::remove_file);
     }
     let folder = tempfile::Builder::new()
@@ -222,7 +253,13 @@ fn move_files(files: &[PathBuf], folder: &Path) -> io::Result<()> {
         fs::set_permissions(file, std::os::unix::fs::PermissionsExt::from_mode(0o600))?;
         fs::rename(file, folder.join(file.file_name().unwrap_or_default()))?;
     }
-    #[cfg(unix)]
-    fs::File::open(folder)?.sync_all()?;
-    Ok(())
+    sync_folder(folder)
+}
+
+/// Only Unix can open a folder for that.
+pub(super) fn sync_folder(folder: &Path) -> io::Result<()> {
+    match cfg!(unix) {
+        true => fs::File::open(folder.join("."))?.sync_all(),
+        false => Ok(()),
+    }
 }

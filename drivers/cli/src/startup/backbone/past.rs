@@ -16,6 +16,7 @@ use tidings_common::internal::logs::{log_file, values_beyond_log};
 use tidings_common::{LogStore, StateFile};
 use tidings_nats::internal::{Bookmark, Lack, LocalLog, Past, RealmPast};
 
+use crate::commands::data::lacks;
 use crate::files::textfile;
 use crate::settings::backbone::{BOOKMARKS_FILE, Host};
 use crate::settings::keep::KeepSettings;
@@ -126,15 +127,22 @@ pub(super) fn remember(host: &Host, keep: &KeepSettings, mut past: Past) -> Resu
         };
         match bookmark.lacks {
             Some(Lack::LocalLog) if log_file(&host.data, realm).exists() => log(format_args!(
-                "warning: the history of realm {name:?} in {} is not served on a backbone, so readers get a gap. to serve it, stop up before anybody publishes, and run {program} data upload {folder}",
+                "warning: the history of realm {name:?} in {} is not served on a backbone, so readers get a gap. to serve it, stop up, and run {program} data upload {folder}",
                 host.data.display()
             )),
+            Some(Lack::EarlierStream) if is_marked && bookmark.upload.is_some() => {
+                log(format_args!(
+                    "warning: realm {name:?} was restored from an older backup than this host's last stream, so readers get a gap"
+                ))
+            }
             Some(Lack::EarlierStream) if is_marked => log(format_args!(
-                "warning: NATS has lost the stream of realm {name:?}, so readers get a gap. to restore it, stop all hosts before anybody publishes, and run {program} data upload on a backup"
+                "warning: NATS has lost the stream of realm {name:?}, so readers get a gap. to restore it, run {program} data upload on the newest backup"
             )),
             _ => {}
         }
         bookmarks.insert(realm, bookmark);
     }
+    // A backup on which a host has started is a backup no longer.
+    lacks::record(&host.folder, &[])?;
     bookmarks.save(&host.folder)
 }

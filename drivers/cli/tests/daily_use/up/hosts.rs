@@ -3,6 +3,7 @@
 //! `TIDINGS_HOST_FAULTS=6` kills each host in turn, and then freezes each.
 
 mod moves;
+mod restores;
 mod story;
 mod uploads;
 

@@ -16,7 +16,7 @@ pub(super) fn replay(site: &Site, flags: &str) -> Process {
     site.start(&format!("{line} {flags}"))
 }
 
-fn up(site: &Site, line: &str) -> Process {
+pub(super) fn up(site: &Site, line: &str) -> Process {
     site.start(&format!("up {line}")).awaits("Ctrl-C stops it")
 }
 

@@ -33,10 +33,11 @@ fn replay(site: &Site, address: &str, since: &str) -> Process {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_upload_into_a_stream_with_publications_changes_nothing() {
+async fn an_upload_into_an_older_stream_with_publications_changes_nothing() {
     let Some(nats) = Nats::start("") else { return };
+    let older = nats.station(&["--keep=demo=1d"]);
     let mut site = stopped_station("old\n", &[]);
-    site.station = nats.station(&["--keep=demo=1d"]);
+    site.station = older;
     site.publish("", "new\n").exits(0);
     site.station = Station::start(&[]);
     let (jetstream, mut seen) = (nats.jetstream().await, Vec::new());
@@ -122,6 +123,63 @@ fn an_upload_that_is_killed_at_random_moments_is_never_served_in_part() {
         assert!(serve(&site, &nats, &name) == Some(lines.clone()));
     }
     assert!(refusals > 0, "no upload was killed midway");
+}
+
+#[test]
+fn an_upload_names_the_flag_if_jetstream_cannot_reserve_its_size() {
+    let Some(nats) = Nats::start("") else { return };
+    let site = stopped_station("old\n", &[]);
+    let refused = upload(&site, &nats, "--keep-bytes 1000TiB").exits(2);
+    refused.logged("a smaller --keep-bytes");
+}
+
+#[test]
+#[ignore = "uploads a log twenty times"]
+fn an_upload_that_keeps_later_publications_loses_none_if_it_is_killed() {
+    let Some(nats) = Nats::start("") else { return };
+    let (old, all) = (numbers(0, 1000), numbers(0, 1100));
+    let mut site = stopped_station(&old, &["--keep-bytes=256MiB"]);
+    let mut rng = Seed::new([setting("TIDINGS_UPLOAD_SEED", 0) as u8; 32]).fork("kills");
+    let (mut span, mut saves_left) = (None, 0);
+    for round in 0..=10 {
+        let name = format!("--backbone-name=round-{round}");
+        site.station = nats.station(&["--keep=demo", &name]);
+        site.publish("", &all[old.len()..]).exits(0);
+        site.station = Station::start(&[]);
+        if let Some(span) = span {
+            let doomed = upload(&site, &nats, &name);
+            // The first half mostly waits for the closed stream.
+            sleep(Duration::from_micros(rng.between(span / 2, span)));
+            drop(doomed);
+            saves_left += u32::from(site.folder.join("data/saved-for-upload").exists());
+        }
+        let began = Instant::now();
+        upload(&site, &nats, &name).exits(0);
+        span = span.or(Some(began.elapsed().as_micros() as u64));
+        let station = nats.station(&["--keep=demo", &name]);
+        assert!(replay(&site, &station.address, "start").exits(1).out() == all);
+    }
+    println!("{saves_left} of 10 kills left a save");
+    assert!(saves_left > 0, "no upload was killed midway");
+}
+
+#[test]
+fn only_the_upload_with_the_save_replaces_its_unfinished_stream() {
+    let Some(nats) = Nats::start("") else { return };
+    let old = String::from_iter((0..50).map(|number| format!("{number:030000}\n")));
+    let mut site = stopped_station(&old, &[]);
+    site.shell("cp -r data other").exits(0);
+    site.station = nats.station(&["--keep=demo"]);
+    site.publish("", "new\n").exits(0);
+    site.station = Station::start(&[]);
+    let too_small = upload(&site, &nats, "--keep-bytes 1MiB").exits(2);
+    too_small.logged("raise --keep-bytes");
+    let other = format!("data upload other --backbone {}", nats.url());
+    site.start(&other).exits(2).logged("repeat that upload");
+    upload(&site, &nats, "--keep-bytes 8MiB").exits(0);
+    let station = nats.station(&["--keep=demo"]);
+    let read = replay(&site, &station.address, "start").exits(1);
+    assert!(read.logged("gaps 1,").out() == old + "new\n");
 }
 
 /// The history that a new station serves, unless it refuses the stream.

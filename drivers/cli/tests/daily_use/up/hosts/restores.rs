@@ -1,0 +1,136 @@
+//! Restores from backups that are old or incomplete, and under hosts that keep running.
+
+use super::Hosts;
+use super::moves::{replay, up};
+use crate::backbone::nats::{Nats, shell};
+use crate::common::{numbers, wait_until};
+use crate::daily_use::monitoring::{between, request};
+use crate::daily_use::site::{Site, is_available};
+use crate::daily_use::up::{publish, realm};
+
+fn upload(site: &Site, nats: &Nats, folder: &str) {
+    let line = format!("data upload {folder} --backbone {}", nats.url());
+    site.start(&line).exits(0);
+}
+
+#[test]
+fn a_backup_from_before_the_move_leaves_a_gap() {
+    let Some(mut nats) = Nats::start("") else {
+        return;
+    };
+    let (site, service) = realm(&["alice"]);
+    publish(&site, "alice", "").feed(numbers(0, 40)).exits(0);
+    site.start("data backup team old").exits(0);
+    service.stops("-TERM", 0);
+    upload(&site, &nats, "team");
+    let host = up(&site, "team");
+    publish(&site, "alice", "").feed(numbers(40, 100)).exits(0);
+    host.stops("-TERM", 0);
+
+    nats.restart(shell("rm -r store"));
+    upload(&site, &nats, "old");
+    let _host = up(&site, "team").logged("restored from an older backup");
+    let read = replay(&site, "--since start").exits(1).logged("gap");
+    assert_eq!(read.out(), numbers(0, 40));
+}
+
+#[test]
+fn a_backup_without_its_backbone_says_so_and_still_brings_its_revocations() {
+    let Some(mut nats) = Nats::start("") else {
+        return;
+    };
+    let (site, service) = realm(&["alice", "eve"]);
+    publish(&site, "alice", "-m early").exits(0);
+    service.stops("-TERM", 0);
+    upload(&site, &nats, "team");
+    let host = up(&site, "team");
+    site.start("data backup team older").exits(0);
+    site.start("invite team --revoke eve").exits(0);
+    host.stops("-TERM", 0);
+    nats.stop();
+    site.start("data backup team newer").exits(0);
+    let check = site.start("data check newer").exits(1).out();
+    assert!(
+        check.contains("lacks the history and the records"),
+        "{check}"
+    );
+
+    nats.restart(shell("rm -r store"));
+    let refused = site.start("data upload newer").exits(2);
+    refused.logged("--incomplete");
+    site.start("data upload newer --incomplete").exits(0);
+    let _host = up(&site, "older");
+    publish(&site, "alice", "-m late").exits(0);
+    publish(&site, "eve", "-m revoked").exits(4);
+    site.start("data backup newer next").exits(0);
+    site.start("data check next").exits(0);
+}
+
+#[test]
+fn a_running_host_reports_a_lost_stream_and_the_restore_keeps_what_came_since() {
+    let Some(mut nats) = Nats::start("") else {
+        return;
+    };
+    let mut hosts = Hosts::start(Site::new(), &[nats.url()]);
+    hosts.invite("team alice");
+    hosts.ups[0] = None;
+    let site = &hosts.site;
+    let host = up(site, "team --metrics 127.0.0.1:0");
+    let http = between(&host.err(), "http://", "/metrics");
+    publish(site, "alice", "").feed(numbers(0, 100)).exits(0);
+    site.start("data backup team copy").exits(0);
+
+    nats.restart(shell("rm -r store"));
+    let host = host.awaits("NATS has lost the stream");
+    wait_until(|| {
+        request(&http, "GET /healthz")
+            .1
+            .contains("has lost the stream")
+    });
+    let later = publish(site, "alice", "--wait 100s").feed(numbers(100, 120));
+    later.exits(0);
+    let read = replay(site, "--since start").exits(1).logged("gap");
+    assert_eq!(read.out(), numbers(100, 120));
+
+    let restore = site.start("data upload copy").exits(0);
+    restore.logged("20 later pub").logged("uploaded 120 pub");
+    assert!(!site.folder.join("copy/saved-for-upload").exists());
+    wait_until(|| request(&http, "GET /healthz").0 == 200);
+    publish(site, "alice", "-m 120 --wait 100s").exits(0);
+    let read = replay(site, "--since start").exits(1).logged("gap");
+    assert_eq!(read.out(), numbers(0, 121));
+    site.start("data upload copy").exits(0).logged("already");
+    host.stops("-TERM", 0);
+}
+
+#[test]
+fn a_read_only_backup_is_uploaded() {
+    let Some(nats) = Nats::start("").filter(|_| is_available("unshare -rm true")) else {
+        return;
+    };
+    let (site, service) = realm(&["alice"]);
+    publish(&site, "alice", "-m hello").exits(0);
+    service.stops("-TERM", 0);
+    site.start("data backup team copy").exits(0);
+    let line = format!("$T data upload copy --backbone {}", nats.url());
+    let read_only = format!("unshare -rm sh -c 'mount --bind -o ro copy copy && {line}'");
+    site.shell(&read_only).exits(0).logged("uploaded 1 pub");
+}
+
+#[test]
+fn entries_above_a_lowered_max_payload_are_still_read() {
+    let Some(mut nats) = Nats::start("max_payload: 1MB") else {
+        return;
+    };
+    let mut hosts = Hosts::start(Site::new(), &[nats.url()]);
+    hosts.invite("team alice");
+    let lines = format!("first\n{}\nlast\n", "x".repeat(600_000));
+    publish(&hosts.site, "alice", "").feed(&lines).exits(0);
+    hosts.ups[0] = None;
+    nats.reconfigure("max_payload: 1MB", "max_payload: 128KB");
+    hosts.restart(0);
+    let site = &hosts.site;
+    assert!(replay(site, "--since start").exits(0).out() == lines);
+    let backup = site.start("data backup team copy").exits(0);
+    backup.logged("3 publications and 0 gaps");
+}
