@@ -151,8 +151,7 @@ pub(crate) fn covers(outer: &str, inner: &str) -> bool {
 }
 
 /// Whether some topic matches both valid filters.
-#[cfg(feature = "alloc")]
-pub(crate) fn overlaps(a: &str, b: &str) -> bool {
+pub fn overlaps(a: &str, b: &str) -> bool {
     let (mut left, mut right) = (a.split('/'), b.split('/'));
     is_system(a) == is_system(b)
         && loop {

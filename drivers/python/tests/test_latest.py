@@ -1,15 +1,20 @@
 """Current values, clearing, and the end of a history."""
 
 import asyncio
+import re
+import signal
 import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta, timezone
+from pathlib import Path
 
 import pytest
-from conftest import PATIENCE, history, payloads, until
+from conftest import COMMAND, PATIENCE, history, payloads, until
 
 import tidings
 from tidings import Change
+
+ROOT = Path(__file__).parents[3]
 
 
 def plain(state):
@@ -131,3 +136,26 @@ def test_a_device_with_an_outbox_gets_an_offline_view_at_once(key):
             assert (state.status, plain(state)) == ("offline", {})
 
     asyncio.run(main())
+
+
+def test_the_recipe_for_settings_runs_as_it_is_printed(spawn, command, script, free_address):
+    page = (ROOT / "docs/sensors.md").read_text().partition("## Settings and commands")[2]
+    steps = re.search(r"^    tidings keygen.*?\n\n", page, re.DOTALL | re.MULTILINE)[0]
+    keygen, up, *others = steps.replace("\\\n", "").replace("tidings ", f"{COMMAND} ").split("\n")
+    listen = f"--listen {free_address()}"
+    spawn("sh", "-ec", keygen).finish()
+    service = spawn("sh", "-ec", f"exec {up} {listen}")
+    service.expect("invite plant")
+    assert "warning" not in service.output
+    for line in others[:3]:
+        spawn("sh", "-ec", line).finish()
+    command("invite plant sensor").finish()
+    intruder = command("pub demo/acme/settings/valve --config sensor/node.toml --ttl 1s -m fast")
+    assert "not_permitted" in intruder.finish(4)
+    service.signal(signal.SIGTERM)
+    service.finish()
+
+    device = script(re.search(r"^```python\n(.*?)^```", page, re.DOTALL | re.MULTILINE)[1])
+    device.expect("status offline")
+    command(f"up plant {listen}")
+    device.expect("set slow")

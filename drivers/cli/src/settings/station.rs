@@ -3,7 +3,9 @@
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use tidings::crypto::SecretKey;
 use tidings::{AccessRules, RealmId, StationConfig, StationLimits};
+use tidings_common::internal::RECORDS_FILE;
 use tidings_common::{ListenAddress, PeerAddress, StationSettings};
 use tidings_tokio::{ConnectionLimits, StationServer, StationServerBuilder};
 
@@ -20,6 +22,7 @@ use super::readers::{
 use super::websocket::WebSocketSettings;
 use crate::files::keyfile;
 use crate::files::tomlfile::{Context, Section};
+use crate::terminal::exit::Failure;
 use crate::values::{parse, realm};
 
 pub(crate) use super::readers::DEFAULT_ADDRESS as DEFAULT_LISTEN;
@@ -111,7 +114,9 @@ impl StationPart {
     fn read_keys(&mut self, section: &mut Section<'_>, folder: &Path, context: &mut Context<'_>) {
         let core = &mut self.core;
         self.listen = section.text("listen", context);
-        self.key = file_path(section, "key", folder, context, |file| keyfile::load(file));
+        self.key = file_path(section, "key", folder, context, |file| {
+            load_key(file, folder)
+        });
         self.metrics = parsed(section, "metrics", context, parse::socket_address);
         self.websocket = WebSocketSettings::read(section, context);
         core.set(
@@ -280,4 +285,15 @@ fn connection_limits(station: &mut Section<'_>, context: &mut Context<'_>) -> Co
         context.report(&station.key(&key), must);
     }
     limits
+}
+
+/// Loads a station's key. If the station has run in this `folder`, a new key would lock its nodes out.
+fn load_key(file: &Path, folder: &Path) -> Result<SecretKey, Failure> {
+    if matches!(file.try_exists(), Ok(false)) && folder.join("data").join(RECORDS_FILE).exists() {
+        return Err(Failure::usage(format!(
+            "{} is missing, although this station has run. restore that key, because nodes name the station by its id. otherwise an untrusted station needs a new invitation",
+            file.display()
+        )));
+    }
+    Ok(keyfile::load(file)?)
 }

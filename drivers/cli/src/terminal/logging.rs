@@ -28,7 +28,8 @@ const FRAME_BURST: u64 = 4000;
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Logging")]
 pub(crate) struct LogArgs {
-    /// Also log links, subscriptions and diagnostics; repeat for more, -vvv for frames; overrides RUST_LOG
+    /// Also log links, subscriptions and diagnostics; repeat for more, -vvv for frames; overrides
+    /// RUST_LOG
     #[arg(short, long, global = true, action = ArgAction::Count)]
     verbose: u8,
     /// The format of standard error

@@ -63,7 +63,8 @@ pub(super) fn invite(member: &Member, other: &str) -> Result<Exit, Failure> {
     let mut text = format!(
         "wrote {name}/. its only secret is the station's own key. move it to {host}, and run there:\n\n  \
          {program} station --config {name}/station.toml\n\n\
-         keep up running here. it connects by itself, and needs no open port\n"
+         keep up running here. it connects by itself, and needs no open port. \
+         back {folder} up again, because earlier backups do not know this station\n"
     );
     if !folder.names(&realm.issuer).is_empty() {
         log(format_args!(

@@ -66,6 +66,108 @@ fn a_running_realm_follows_its_untrusted_stations() {
 }
 
 #[test]
+fn a_restored_home_gives_no_keys_to_a_member_that_only_its_relay_knows() {
+    let (site, service) = realm(&[]);
+    let (_, _port) = invite(&site, "relay");
+    let _relay = station(&site, "relay");
+    site.start("invite team alice").exits(0);
+    site.start("data backup team copy").exits(0);
+    site.start("invite team dave").exits(0);
+    publish(&site, "dave", "-m before").exits(0);
+    service.stops("-TERM", 0);
+
+    let service = site.start("up copy").awaits("is ready");
+    publish(&site, "alice", "-m listed").exits(0);
+    publish(&site, "dave", "-m unlisted").exits(4);
+    let id = site.read("team/members/dave.id");
+    let advice = format!("invite copy NAME --id {}", id.trim());
+    let _service = service.logged(&advice);
+    site.start(&format!("{} --json", advice.replace("NAME", "dave")))
+        .exits(0);
+    publish(&site, "dave", "-m again").exits(0);
+    site.start("invite copy --revoke dave").exits(0);
+    publish(&site, "dave", "-m revoked").exits(4);
+}
+
+#[test]
+fn the_manuals_steps_replace_a_relays_key_and_address_and_add_it_to_an_older_home() {
+    let (site, service) = realm(&[]);
+    site.start("data backup team early").exits(0);
+    let (_, first_port) = invite(&site, "relay");
+    let relay = station(&site, "relay");
+    site.start("invite team alice").exits(0);
+    publish(&site, "alice", "-m 1").exits(0);
+    let stations = |file: &str| between(&site.read(file), "stations = ", "\n");
+    let replace = |file: &str, old: &str, new: &str| {
+        site.write(file, site.read(file).replace(old, new));
+    };
+
+    // The relay loses its key.
+    relay.stops("-TERM", 0);
+    site.shell("rm relay/station.key").exits(0);
+    let refused = site.start("station --config relay/station.toml").exits(2);
+    refused.logged("restore that key");
+    site.start("invite team --revoke relay").exits(0);
+    let (invited, port) = invite(&site, "relay2");
+    site.shell("mv relay/data relay2/").exits(0);
+    let line = between(&invited.out(), "stations = ", "\n");
+    replace("alice/node.toml", &stations("alice/node.toml"), &line);
+    let relay = station(&site, "relay2");
+    publish(&site, "alice", "-m 2 --wait 100s").exits(0);
+
+    // It moves to another address.
+    relay.stops("-TERM", 0);
+    let [old, new] = [&port, &first_port].map(|it| format!(":{}", it.local_addr().unwrap().port()));
+    for file in [
+        "relay2/station.toml",
+        "team/operator.toml",
+        "alice/node.toml",
+    ] {
+        replace(file, &old, &new);
+    }
+    let _relay = station(&site, "relay2");
+    publish(&site, "alice", "-m 3 --wait 100s").exits(0);
+
+    // Home is restored from a backup that has neither the relay nor Alice.
+    service.stops("-TERM", 0);
+    let (address, own) = (stations("alice/node.toml"), stations("early/operator.toml"));
+    let both = format!("{}, {}", own.trim_end_matches(']'), &address[1..]);
+    replace("early/operator.toml", &own, &both);
+    fs::create_dir(site.folder.join("early/untrusted")).unwrap();
+    site.write("early/untrusted/relay2.id", between(&address, "//", "@"));
+    let _service = site.start("up early").awaits("is ready");
+    let id = site.start("id alice/node.key").exits(0).out();
+    let again = format!("invite early alice --id {id} --json");
+    site.start(&again).exits(0);
+    publish(&site, "alice", "-m 4 --wait 100s").exits(0);
+    let line = "sub demo/acme/news --config alice/node.toml --from invited --since start";
+    let replay = site.start(&format!("{line} --until-now")).exits(0);
+    assert_eq!(replay.out(), "1\n2\n3\n4\n");
+}
+
+#[test]
+fn a_change_waits_for_a_slow_relay_and_names_an_absent_one() {
+    let (site, _service) = realm(&[]);
+    let (_, port) = invite(&site, "relay");
+    let address = port.local_addr().unwrap().to_string();
+    let absent = site.start("invite team eve").exits(0);
+    absent.logged(&format!("{address} is out of reach"));
+
+    let relay = station(&site, "relay");
+    relay.running.signal("-STOP");
+    let revocation = site.start("invite team --revoke eve");
+    // The command has a link to its own station long before this.
+    std::thread::sleep(std::time::Duration::from_secs(3));
+    relay.running.signal("-CONT");
+    let revocation = revocation.exits(0);
+    let told = revocation.out() + &revocation.err();
+    assert!(
+        told.contains("stored at 2 of 2") && !told.contains("out of reach"),
+        "{told}"
+    );
+}
+
+#[test]
 fn an_untrusted_station_gets_the_settings_in_force_and_no_comment() {
     let (site, service) = realm(&[]);
     service.stops("-TERM", 0);

@@ -58,7 +58,8 @@ fn a_device_invited_400_days_later_reads_a_setting_with_the_name_of_its_former_p
 #[test]
 fn an_untrusted_station_gets_the_filters_that_up_has_now() {
     let site = Site::new();
-    up(&site, &format!("--keep-last {FILTER}")).stops("-TERM", 0);
+    let service = up(&site, &format!("--keep-last {FILTER}")).logged("--may-publish");
+    service.stops("-TERM", 0);
     up(
         &site,
         &format!("--forget-last {FILTER} --keep-last demo/acme/a"),
