@@ -8,4 +8,5 @@ mod daily_use;
 mod demo;
 mod faults;
 mod outages;
+mod stories;
 mod usage;

@@ -109,9 +109,14 @@ impl Site {
 
     /// Starts a shell command in which `$T` is the binary and `$AT` names the station.
     pub(crate) fn shell(&self, line: &str) -> Process {
+        self.start_script(&format!("exec {line}"))
+    }
+
+    /// Like [`shell`](Self::shell) for several commands. Signals reach only the shell.
+    pub(crate) fn start_script(&self, script: &str) -> Process {
         let mut command = Command::new("sh");
         command
-            .args(["-c", &format!("exec {line}")])
+            .args(["-c", script])
             .env("T", env!("CARGO_BIN_EXE_tidings"))
             .env("AT", self.at());
         self.spawn(command, |command| command)
