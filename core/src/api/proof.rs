@@ -3,6 +3,7 @@
 use core::fmt;
 
 use crate::code::UnprovenReason;
+use crate::record::Term;
 use crate::{NodeId, WallMs};
 
 /// The span of time in which a reader has every fact of a publisher, within its filter.
@@ -66,5 +67,19 @@ impl Demand {
             Some(proof) if Some(proof.until) < self.until => Some(UnprovenReason::EndsEarly),
             Some(_) => None,
         }
+    }
+
+    /// When a member left, by its term of the date `signed_at`. `None` if it was still a member.
+    pub fn leaving(term: &Term, signed_at: WallMs) -> Option<WallMs> {
+        let end = term.spans.last()?.end;
+        (!term.lasting && end <= signed_at).then_some(end)
+    }
+
+    /// Whether a proof may end early, because its publisher left at the time `left_at`. Stations
+    /// take no tally from a former member, so a closing one within its `patience` is enough.
+    pub fn accepts_end(&self, proof: Proof, patience: u64, left_at: WallMs) -> bool {
+        let has_closed = proof.is_closed && left_at <= proof.until.saturating_add(patience);
+        Some(left_at) <= self.until
+            && (has_closed || left_at <= proof.until || self.starts_after(left_at))
     }
 }

@@ -192,13 +192,18 @@ impl Chain {
         };
     }
 
+    /// How long the next tally may take, in ms.
+    pub(super) fn patience(&self) -> u64 {
+        patience(self.head.every)
+    }
+
     /// When the proof becomes overdue, unless it is already or the publisher has closed.
     pub(super) fn overdue_at(&self) -> Option<WallMs> {
         let is_watched = self.overdue == Overdue::No && !self.head.is_closed;
         let until = self.proof.until.max(self.head.until);
         // A proof that starts after its end is empty, and has only just begun.
         let since = until.max(self.proof.from.unwrap_or_default());
-        is_watched.then(|| since.saturating_add(patience(self.head.every) + 1))
+        is_watched.then(|| since.saturating_add(self.patience() + 1))
     }
 
     pub(super) fn handle_overdue(&mut self) {

@@ -37,6 +37,8 @@ const MAX_DEBTS_EACH: usize = 8192;
 pub struct Checker {
     filter: String,
     chains: BTreeMap<NodeId, Chain>,
+    /// When the former members among those publishers left.
+    leavings: BTreeMap<NodeId, WallMs>,
     limit: usize,
     debts: usize,
     /// The chains that have changed since the last commit, as they were then. `None` stands for a
@@ -56,6 +58,7 @@ impl Checker {
         Self {
             filter: filter.into(),
             chains: BTreeMap::new(),
+            leavings: BTreeMap::new(),
             limit,
             debts: 0,
             committed: BTreeMap::new(),
@@ -106,6 +109,14 @@ impl Checker {
         }
     }
 
+    /// Takes what the current term of a publisher with a proof says of its leaving.
+    pub(crate) fn handle_leaving(&mut self, publisher: NodeId, left_at: Option<WallMs>) {
+        match left_at.filter(|_| self.has_proof(&publisher)) {
+            Some(at) => self.leavings.insert(publisher, at),
+            None => self.leavings.remove(&publisher),
+        };
+    }
+
     /// Reports that the reader has had a fact of this publisher.
     #[inline]
     pub fn handle_fact(&mut self, publisher: NodeId, received: &dyn Received) {
@@ -137,11 +148,21 @@ impl Checker {
     pub fn judge(&mut self, demand: &Demand, listed: &[NodeId], received: &dyn Received) {
         let mut all = BTreeSet::from_iter(received.publishers());
         all.extend(listed.iter().chain(self.chains.keys()).copied());
+        // A station could hide the key that has replaced a former one.
+        let has_successor = self.proofs().any(|proof| Some(proof.until) >= demand.until);
         for publisher in all {
-            let proof = self.chains.get(&publisher).map(Chain::proof);
+            let chain = self.chains.get(&publisher);
+            let proof = chain.map(Chain::proof);
             let Some(reason) = demand.shortfall(proof) else {
                 continue;
             };
+            if reason == UnprovenReason::EndsEarly
+                && has_successor
+                && let Some((chain, left_at)) = chain.zip(self.leavings.get(&publisher))
+                && demand.accepts_end(chain.proof(), chain.patience(), *left_at)
+            {
+                continue;
+            }
             self.notices.push_back(Notice::Unproven {
                 publisher,
                 reason,
@@ -229,6 +250,7 @@ impl Checker {
         let Some(chain) = self.chains.remove(&publisher) else {
             return;
         };
+        self.leavings.remove(&publisher);
         let proof = Some(chain.proof());
         if chain.debts() > 0 {
             let reason = UnprovenReason::Forgotten;

@@ -130,6 +130,7 @@ impl Commits {
     ) -> Option<R> {
         let (proofs, marks) = self.proofs.as_mut().zip(self.marks.as_ref())?;
         let had = Had {
+            now: cx.now.wall,
             realm,
             marks,
             lanes,

@@ -59,6 +59,7 @@ pub(super) struct Proofs {
 
 /// What the reader of a subscription has had.
 pub(super) struct Had<'a> {
+    pub(super) now: WallMs,
     pub(super) realm: &'a RealmId,
     pub(super) marks: &'a Marks,
     pub(super) lanes: &'a Lanes,
@@ -119,6 +120,9 @@ impl Proofs {
         let is_judged = signed
             .map(|it| self.checker.handle_tally(&it, had))
             .is_some();
+        let term = taken.term().filter(|term| term.check_time(had.now).is_ok());
+        let left_at = term.and_then(|it| Demand::leaving(it.term()?, it.issued_at()));
+        self.checker.handle_leaving(taken.publisher(), left_at);
         is_judged && self.shows_tallies
     }
 

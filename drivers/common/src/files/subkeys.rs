@@ -7,11 +7,15 @@
 //! group REALM POLICY "PREFIX"
 //! key KEYID PUBLISHER SUBKEY
 //! sha256 DIGEST
+//! #term CONFIRMED SIGNED DIGEST
 //! ```
 //!
 //! Each `key` belongs to the `group` above it. The prefix is a JSON string, and the other values
 //! but the policy are hex. The digest covers the lines before it, as they were written. Spaces
 //! between words, empty lines and comments that start with `#` do not count.
+//!
+//! A `#term` is that of a former member, with the Unix milliseconds at which the stations had no
+//! newer one. Releases before 0.1.6 take it for a comment, so it has its own digest of both values.
 
 #[cfg(test)]
 mod tests;
@@ -24,8 +28,9 @@ use std::time::Duration;
 
 use sha2::{Digest, Sha256};
 use tidings::code::SealPolicy;
-use tidings::crypto::Subkey;
-use tidings::{NodeId, RealmId};
+use tidings::crypto::{Profile, Subkey};
+use tidings::record::{Record, RecordKey};
+use tidings::{NodeId, RealmId, WallMs};
 use zeroize::Zeroizing;
 
 use crate::StateFile;
@@ -37,9 +42,12 @@ use crate::node::shared_keys::covers;
 const HEAD: &str = "tidings-subkeys-v";
 const COMMENT: &str =
     "# Anyone with this file can read what these publishers sealed in these periods.";
+const TERM: &str = "#term";
 const MAX_KEYS: usize = 1 << 20;
 /// The length of a key's line.
 const KEY_BYTES: usize = 151;
+/// The most signed bytes of all terms.
+const MAX_TERM_BYTES: usize = 32 << 20;
 const MAX_BYTES: u64 = 256 << 20;
 /// How long to wait for another run that is saving to the same file.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -52,6 +60,9 @@ pub(crate) type SubkeyId = ([u8; 8], NodeId);
 pub(crate) struct Subkeys {
     groups: BTreeMap<(RealmId, String), Group>,
     count: usize,
+    /// Each term has the time at which it was confirmed.
+    terms: BTreeMap<RecordKey, (Record, WallMs)>,
+    term_bytes: usize,
 }
 
 #[derive(Debug)]
@@ -128,6 +139,28 @@ impl Subkeys {
         }
     }
 
+    /// Adds a term. Of two for one member, the newer one stays, with its later confirmation.
+    pub(crate) fn add_term(&mut self, term: Record, confirmed: WallMs) -> Result<(), &'static str> {
+        let held = self.terms.get(&term.key());
+        if held.is_some_and(|(held, at)| {
+            held.supersedes(&term) || !term.supersedes(held) && confirmed <= *at
+        }) {
+            return Ok(());
+        }
+        let freed = held.map_or(0, |(held, _)| held.as_bytes().len());
+        let bytes = self.term_bytes - freed + term.as_bytes().len();
+        if bytes > MAX_TERM_BYTES {
+            return Err("there are too many former members. use a new file for further exports");
+        }
+        self.term_bytes = bytes;
+        self.terms.insert(term.key(), (term, confirmed));
+        Ok(())
+    }
+
+    pub(crate) fn term(&self, key: &RecordKey) -> Option<&(Record, WallMs)> {
+        self.terms.get(key)
+    }
+
     /// The number of keys.
     pub(crate) fn len(&self) -> usize {
         self.count
@@ -154,6 +187,7 @@ impl Subkeys {
         const RESTORE: &str = "restore the file, or save the keys again in a new one";
         let lines = text.lines().flat_map(|line| line.split('\r'));
         let lines = lines.map(str::trim).zip(1u64..);
+        let terms = lines.clone();
         let mut lines = lines.filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
         match lines.next().and_then(|(line, _)| line.strip_prefix(HEAD)) {
             Some("1") => {}
@@ -163,6 +197,12 @@ impl Subkeys {
             _ => return Err(format!("its first line is damaged. {RESTORE}")),
         }
         let (mut keys, mut group) = (Self::default(), None);
+        let damaged = |number| format!("line {number} is damaged. {RESTORE}");
+        for (line, number) in terms {
+            if let Some((TERM, values)) = first_word(line) {
+                keys.read_term(values).ok_or_else(|| damaged(number))?;
+            }
+        }
         while let Some((line, number)) = lines.next() {
             if let Some(("sha256", digest)) = first_word(line) {
                 return match lines.next() {
@@ -176,7 +216,7 @@ impl Subkeys {
                 };
             }
             let read = keys.read_line(line, &mut group);
-            read.ok_or_else(|| format!("line {number} is damaged. {RESTORE}"))?;
+            read.ok_or_else(|| damaged(number))?;
         }
         Err(format!("its end is missing. {RESTORE}"))
     }
@@ -204,6 +244,16 @@ impl Subkeys {
         }
     }
 
+    fn read_term(&mut self, values: &str) -> Option<()> {
+        let (confirmed, rest) = first_word(values)?;
+        let (signed, digest) = first_word(rest)?;
+        let signed = base16ct::mixed::decode_vec(signed).ok()?;
+        let term = Record::verify(Profile::ED25519, &signed).ok()?;
+        let confirmed = WallMs::new(confirmed.parse().ok()?);
+        (*unhex(digest)? == term_digest(&term, confirmed)).then_some(())?;
+        self.add_term(term, confirmed).ok()
+    }
+
     /// The lines that the checksum covers.
     fn body(&self) -> Zeroizing<String> {
         let heads = self.groups.iter().map(|((realm, prefix), group)| {
@@ -229,7 +279,11 @@ impl Subkeys {
     fn text(&self) -> Zeroizing<String> {
         let body = self.body();
         let digest = hex(&Sha256::digest(&*body));
-        Zeroizing::new([COMMENT, "\n", &body, "sha256 ", &digest, "\n"].concat())
+        let terms = String::from_iter(self.terms.values().map(|(term, confirmed)| {
+            let [signed, digest] = [term.as_bytes(), &term_digest(term, *confirmed)].map(hex);
+            format!("{TERM} {} {} {}\n", confirmed.as_millis(), *signed, *digest)
+        }));
+        Zeroizing::new([COMMENT, "\n", &body, "sha256 ", &digest, "\n", &terms].concat())
     }
 
     /// Checks that [`save`](Self::save) could write to `file`.
@@ -247,6 +301,10 @@ impl Subkeys {
                     let added = all.insert((realm, &prefix), id, subkey);
                     added.map_err(|why| unsaved(file, why))?;
                 }
+            }
+            for (term, confirmed) in self.terms.into_values() {
+                let added = all.add_term(term, confirmed);
+                added.map_err(|why| unsaved(file, why))?;
             }
             let temporary = path.with_added_extension("tidings-new");
             let saved = replace(&path, &temporary, "keys", &all.text());
@@ -276,6 +334,11 @@ fn with_destination(
 
 pub(crate) fn unsaved(file: &Path, why: impl std::fmt::Display) -> FileError {
     FileError::new(format!("cannot save the keys in {}: {why}", file.display()))
+}
+
+fn term_digest(term: &Record, confirmed: WallMs) -> [u8; 32] {
+    let digest = Sha256::new_with_prefix(confirmed.as_millis().to_be_bytes());
+    digest.chain_update(term.as_bytes()).finalize().into()
 }
 
 fn first_word(text: &str) -> Option<(&str, &str)> {

@@ -24,7 +24,7 @@ use tidings::crypto::{SEAL_SCHEME, Subkey};
 use tidings::record::{Record, RecordError, RecordKey};
 use tidings::tally::Demand;
 use tidings::wire::Publication;
-use tidings::{KeyId, NodeId, RealmId, Sources, topic};
+use tidings::{KeyId, NodeId, RealmId, Sources, WallMs, topic};
 use tidings_json::internal::Remark;
 use tidings_json::{Lookups, Report, Verifier, VerifyError};
 
@@ -47,7 +47,8 @@ pub struct Options {
     pub config: Option<NodeConfig>,
     /// A file of group keys or of saved keys. It replaces that of `config`.
     pub keys: Option<PathBuf>,
-    /// The file to which a successful check adds the subkeys that it has used.
+    /// The file to which a successful check adds the subkeys that it has used, and the terms of
+    /// former members.
     pub save_keys: Option<PathBuf>,
     /// How long to wait for a station or a key, if not for 20 s.
     pub wait: Option<Duration>,
@@ -232,6 +233,20 @@ impl Keys {
         }
         Ok(secrets)
     }
+
+    /// Keeps the term of a former member, so that a later check knows that it had not returned.
+    fn keep_if_ended(&mut self, record: &Record, confirmed_at: WallMs) -> Result<(), FileError> {
+        let leaving = |term| Demand::leaving(term, record.issued_at());
+        let Some((file, _)) = self
+            .destination
+            .as_ref()
+            .zip(record.term().and_then(leaving))
+        else {
+            return Ok(());
+        };
+        let added = self.used.add_term(record.clone(), confirmed_at);
+        added.map_err(|why| unsaved(file, why))
+    }
 }
 
 /// Answers the verifier's questions about keys and terms, from the files or else from the network.
@@ -291,25 +306,37 @@ impl<N: Driver> Lookups for AuditLookups<'_, N> {
 
     fn terms(&mut self, keys: &[RecordKey]) -> Result<Vec<Record>, AuditError> {
         let Some(remote) = &mut self.remote else {
-            return Ok(Vec::new());
+            let saved = keys.iter().filter_map(|key| self.keys.loaded.term(key));
+            return Ok(saved.map(|(term, _)| term.clone()).collect());
         };
+        let asked_at = remote.now();
         match remote.terms(keys) {
-            Ok(terms) if self.needs_terms => {
-                let current = terms.iter().filter(|term| self.is_current(term));
-                self.unconfirmed = keys.len().saturating_sub(current.count());
+            Ok(terms) => {
+                let is_current = |term: &&Record| self.confirmed_until(term).is_some();
+                let current = Vec::from_iter(terms.iter().filter(is_current));
+                if self.needs_terms {
+                    self.unconfirmed = keys.len().saturating_sub(current.len());
+                }
+                for term in current {
+                    self.keys.keep_if_ended(term, asked_at)?;
+                }
                 Ok(terms)
             }
             Err(AuditError::Term(_) | AuditError::Node(_)) if !self.needs_terms => {
                 self.are_terms_unknown = true;
                 Ok(Vec::new())
             }
-            result => result,
+            Err(error) => Err(error),
         }
     }
 
-    fn is_current(&self, term: &Record) -> bool {
-        let now = self.remote.as_ref().map(Remote::now);
-        now.is_some_and(|now| term.check_time(now).is_ok())
+    fn confirmed_until(&self, term: &Record) -> Option<WallMs> {
+        match &self.remote {
+            Some(remote) => {
+                (term.check_time(remote.now()).is_ok()).then_some(WallMs::new(u64::MAX))
+            }
+            None => Some(self.keys.loaded.term(&term.key())?.1),
+        }
     }
 }
 

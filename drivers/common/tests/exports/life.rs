@@ -248,8 +248,8 @@ pub(crate) fn complete() -> Verifier {
         .complete("**")
 }
 
-/// The terms of the stations, and whether those are current.
-pub(crate) struct Stations<'a>(pub(crate) &'a [Record], pub(crate) bool);
+/// The terms of the stations, and the time up to which those are current.
+pub(crate) struct Stations<'a>(pub(crate) &'a [Record], pub(crate) Option<WallMs>);
 
 impl Lookups for Stations<'_> {
     type Error = VerifyError;
@@ -263,7 +263,7 @@ impl Lookups for Stations<'_> {
             .collect())
     }
 
-    fn is_current(&self, _: &Record) -> bool {
+    fn confirmed_until(&self, _: &Record) -> Option<WallMs> {
         self.1
     }
 }
@@ -273,7 +273,10 @@ pub(crate) fn verify_online(
     text: &str,
     terms: &[Record],
 ) -> Result<Report, VerifyError> {
-    verifier.verify_with(text.as_bytes(), &mut Stations(terms, true))
+    verifier.verify_with(
+        text.as_bytes(),
+        &mut Stations(terms, Some(WallMs::new(u64::MAX))),
+    )
 }
 
 /// `passes`, or the kinds of the faults.

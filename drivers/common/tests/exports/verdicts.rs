@@ -161,19 +161,34 @@ fn a_demand_ends_only_with_a_revocation_that_was_fetched_or_signed_after_it() {
 }
 
 #[test]
-fn an_expired_term_does_not_prove_that_its_member_has_stayed_away() {
+fn a_term_proves_that_its_member_has_stayed_away_only_as_far_as_it_was_confirmed() {
     let mut life = Life::new();
     life.deploy(1, 1);
     let left = life.wait(MINUTE);
     life.wait(DAY);
     life.deploy(2, 1);
     let (terms, text) = ([term(1, &[START, left], left)], life.export());
-    let passes = |is_current| {
+    let passes = |confirmed_until| {
         let verifier = complete().complete_until(life.now).require(id(1));
-        let stations = &mut Stations(&terms, is_current);
+        let stations = &mut Stations(&terms, confirmed_until);
         verifier.verify_with(text.as_bytes(), stations).is_ok()
     };
-    assert_eq!([passes(true), passes(false)], [true, false]);
+    let confirmations = [Some(life.now), Some(left), None];
+    assert_eq!(confirmations.map(passes), [true, false, false]);
+}
+
+#[test]
+fn a_member_that_left_before_the_demanded_time_needs_no_lookup_unless_it_is_required() {
+    let mut life = Life::new();
+    life.deploy(1, 1);
+    let left = life.wait(MINUTE);
+    let mut new = life.deploy(2, 1);
+    let (from, until) = (life.wait(DAY), life.wait(DAY));
+    life.run(&mut new, 1);
+    let text = term_line(&term(1, &[START, left], left)) + &life.export();
+    let month = || complete().complete_from(from).complete_until(until);
+    assert_eq!(verdict(month().require(id(2)), &text), "passes");
+    assert_eq!(verdict(month().require(id(1)), &text), "ends_early");
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! What a verifier may learn from outside its file.
 
-use tidings::RealmId;
 use tidings::crypto::Subkey;
 use tidings::record::{Record, RecordKey};
 use tidings::wire::Publication;
+use tidings::{RealmId, WallMs};
 
 use super::error::VerifyError;
 
@@ -34,10 +34,10 @@ pub trait Lookups {
         Ok(Vec::new())
     }
 
-    /// Whether one of those terms shows the present state. A station that runs on an old backup
-    /// may give an expired one, which still counts against its key.
-    fn is_current(&self, _term: &Record) -> bool {
-        true
+    /// The time up to which one of those terms is known to be the newest. An expired term, as
+    /// from a station that runs on an old backup, has none, but still counts against its key.
+    fn confirmed_until(&self, _term: &Record) -> Option<WallMs> {
+        Some(WallMs::new(u64::MAX))
     }
 }
 

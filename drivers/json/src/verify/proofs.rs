@@ -111,7 +111,7 @@ impl Proofs {
             report,
         };
         for publisher in &publishers {
-            let left_at = terms.left_at(realm, *publisher, demand.until);
+            let left_at = terms.left_at(realm, *publisher, required);
             verdict.judge_publisher(*publisher, left_at);
         }
         verdict.judge_succession();

@@ -14,6 +14,7 @@ use tempfile::SpooledTempFile;
 use tidings::code::SourceRefusal;
 use tidings::crypto::Profile;
 use tidings::record::{Record, RecordKey, Subject, TermDraft};
+use tidings::tally::Demand;
 use tidings::wire::Publication;
 use tidings::{KeyId, NodeId, RealmId, WallMs};
 
@@ -21,6 +22,7 @@ use super::error::VerifyError;
 use super::findings::Remark;
 use super::line::Line;
 use super::lookups::Lookups;
+use super::verdict::Requirements;
 use crate::object::Object;
 use crate::term::put_printed;
 
@@ -48,8 +50,8 @@ struct Publisher {
     key: RecordKey,
     /// Whether the file has publications of it, or must have.
     is_active: bool,
-    /// Whether the stations have given its newest version in this run.
-    is_confirmed: bool,
+    /// The time up to which a lookup has confirmed its newest version.
+    confirmed_until: Option<WallMs>,
     /// The term that supersedes the others, and what all of them say together.
     terms: Option<(Record, TermDraft)>,
 }
@@ -130,7 +132,7 @@ impl Terms {
             node,
             key: Subject::Term(node).key(realm, *realm_key),
             is_active: false,
-            is_confirmed: false,
+            confirmed_until: None,
             terms: None,
         });
         Ok(Some(*slot.insert(place)))
@@ -169,8 +171,10 @@ impl Terms {
             {
                 let publisher = &mut self.publishers[*place];
                 let known = publisher.terms.as_ref().map(|(_, merged)| merged.version);
-                publisher.is_confirmed |=
-                    known <= Some(record.version()) && lookups.is_current(&record);
+                if known <= Some(record.version()) {
+                    let until = lookups.confirmed_until(&record);
+                    publisher.confirmed_until = publisher.confirmed_until.max(until);
+                }
                 publisher.add(record);
             }
         }
@@ -194,19 +198,26 @@ impl Terms {
         Some(&self.find(realm, node)?.terms.as_ref()?.0)
     }
 
-    /// The end of a node's membership, if it cannot have returned by the time `until`. An older
-    /// revocation in the file does not show that, because the file may lack a later admission.
+    /// The end of a node's membership, if it cannot have returned within the demanded time. An
+    /// older revocation in the file does not show that, because the file may lack a later
+    /// admission. It is enough only for a node that left before that time and is not required,
+    /// since a file without that node would pass too.
     pub(super) fn left_at(
         &self,
         realm: RealmId,
         node: NodeId,
-        until: Option<WallMs>,
+        required: &Requirements,
     ) -> Option<WallMs> {
         let publisher = self.find(realm, node)?;
         let (newest, TermDraft { term, .. }) = publisher.terms.as_ref()?;
-        let (end, signed_at) = (term.spans.last()?.end, newest.issued_at());
-        let is_current = publisher.is_confirmed || until.is_some_and(|until| until <= signed_at);
-        (is_current && !term.lasting && end <= signed_at).then_some(end)
+        let (demand, signed_at) = (required.demand, newest.issued_at());
+        let end = Demand::leaving(term, signed_at)?;
+        let is_current = match demand.until {
+            Some(until) => Some(until) <= publisher.confirmed_until.max(Some(signed_at)),
+            None => publisher.confirmed_until.is_some(),
+        };
+        let is_dispensable = demand.starts_after(end) && !required.publishers.contains(&node);
+        (is_current || is_dispensable).then_some(end)
     }
 
     fn find(&self, realm: RealmId, node: NodeId) -> Option<&Publisher> {

@@ -110,9 +110,7 @@ impl Verdict<'_> {
                 Some(proof),
             ));
         };
-        // Stations take no tally from a former member, so its proof cannot reach the very end.
-        let has_closed = proof.is_closed && at <= proof.until.saturating_add(patience);
-        let is_met = has_closed || at <= proof.until || demand.starts_after(at);
+        let is_met = demand.accepts_end(proof, patience, at);
         match is_met || self.required.new_outboxes.contains(&publisher) {
             true => self.report.remarks.push(Remark::Left { publisher, at }),
             false => self.faults.push(Fault::LeftUnproved { proof, at }),

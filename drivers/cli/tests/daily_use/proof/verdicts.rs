@@ -122,6 +122,47 @@ fn a_replaced_key_passes_online_and_its_theft_is_named_to_whoever_lists_it() {
 }
 
 #[test]
+fn saved_keys_and_sub_agree_with_an_online_check_of_a_replaced_key() {
+    let realm = Realm::start(Site::new());
+    realm.publish("a", "paid\n");
+    let old = realm.id("app");
+    for words in ["app --revoke", "next"] {
+        realm.site.start(&format!("invite team {words}")).exits(0);
+    }
+    let until = now();
+    let replay = |code| {
+        let read = realm.site.start(&format!("{READ}={until} {REPLAY}"));
+        read.exits(code).out()
+    };
+    assert_eq!(replay(1), "paid\n", "a station could hide the next key");
+    realm.publisher("next", "a", "--tally 15m -m more").exits(0);
+    assert_eq!(replay(0), "paid\nmore\n");
+
+    realm.export("whole", "", 0);
+    let demand = format!("whole --require {old} --complete={until}");
+    realm.verify(&format!("{demand} --save-keys k")).exits(0);
+    let config = realm.site.read("auditor/node.toml");
+    let trust = config.split('"').find(|part| part.starts_with("demo="));
+    let offline = |demand: &str| {
+        let flags = format!("--trust {} --keys k --from invited", trust.unwrap());
+        realm.site.start(&format!("verify {demand} {flags}"))
+    };
+    offline(&demand).exits(0);
+
+    // The former key may have returned since the keys were saved.
+    let later = format!("whole --require {old} --complete={}", now());
+    realm.publisher("next", "a", "--tally 15m -m last").exits(0);
+    realm.export("whole", "", 0);
+    offline(&later).exits(1).logged("(ends_early)");
+    realm.verify(&format!("{later} --save-keys k")).exits(0);
+    offline(&later).exits(0);
+
+    let damaged = realm.site.read("k").replace("#term 1", "#term 2");
+    realm.site.write("k", damaged);
+    offline(&later).exits(2).logged("is damaged");
+}
+
+#[test]
 fn a_replay_passes_over_an_earlier_hole_but_not_over_a_deleted_log() {
     let mut realm = Realm::start(Site::new());
     realm.publish("a", "0\n");
