@@ -76,7 +76,7 @@ impl Demand {
     }
 
     /// Whether a proof may end early, because its publisher left at the time `left_at`. Stations
-    /// take no tally from a former member, so a closing one within its `patience` is enough.
+    /// take no tally from a former member, so a closing one up to `patience` ms earlier is enough.
     pub fn accepts_end(&self, proof: Proof, patience: u64, left_at: WallMs) -> bool {
         let has_closed = proof.is_closed && left_at <= proof.until.saturating_add(patience);
         Some(left_at) <= self.until

@@ -1,9 +1,9 @@
 //! Recognises a value that a view has seen replaced or cleared.
 //!
-//! A station that was restored from a backup serves such values as its last ones, and so may another
-//! station of a mesh. Each topic of a view therefore remembers the last fact that it has shown of
-//! each sequence. Only the facts from before the present load count, because within one load a view
-//! returns to a value whenever it corrects a wrong prediction.
+//! A station that was restored from a backup serves such values as its last ones, and so may
+//! another station of a mesh. Each topic of a view therefore remembers the last fact that it has
+//! shown of each sequence. Only the facts from before the present load count, because within one
+//! load a view returns to a value whenever it corrects a wrong prediction.
 
 use alloc::vec::Vec;
 

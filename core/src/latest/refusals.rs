@@ -1,9 +1,9 @@
 //! The topics whose newest fact a view has refused, and when it asks about their publishers again.
 //!
-//! A refusal may pass, because a publisher's records can lapse and return, or arrive after its first
-//! fact. The station sends nothing when that happens. So the view looks such publishers up again in
-//! *rounds*, and reads their topics again once they are admitted. A refused publisher can cause
-//! only these lookups, and the pause between two rounds limits them.
+//! A refusal may pass, because a publisher's records can lapse and return, or arrive after its
+//! first fact. The station sends nothing when that happens. So the view looks such publishers up
+//! again in *rounds*, and reads their topics again once they are admitted. A refused publisher can
+//! cause only these lookups, and the pause between two rounds limits them.
 //!
 //! Anyone who may publish can invent topics, so few are recorded beyond those that the view has.
 

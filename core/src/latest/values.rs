@@ -66,7 +66,8 @@ impl Entry {
         Some(value)
     }
 
-    /// Judges a fact of the stream. The station has seen more than the view if it `follows_refused`.
+    /// Judges a fact of the stream. The station has seen more than the view if it
+    /// `follows_refused`.
     fn predict(&self, fact: &Delivery, since: WallMs, follows_refused: bool) -> Prediction {
         // A station that catches up with a peer passes over what is dated before its value.
         let may_be_backlog = fact.via() == Via::Mesh && fact.published_at() < self.date;

@@ -1,8 +1,8 @@
 //! Runs in which views follow topics that several writers set and clear.
 //!
-//! Writers share keys, have wrong clocks and sign old numbers again. Their records lapse and return.
-//! Lookups and the keys of the sealed group are slow, links fail, and stations stop or restart from
-//! backups. The realm is kept by one station, a mesh or a backbone.
+//! Writers share keys, have wrong clocks and sign old numbers again. Their records lapse and
+//! return. Lookups and the keys of the sealed group are slow, links fail, and stations stop or
+//! restart from backups. The realm is kept by one station, a mesh or a backbone.
 //!
 //! | Rule | What it requires after each round has settled |
 //! |---|---|

@@ -7,11 +7,12 @@
 //! | Variable | Meaning |
 //! |---|---|
 //! | `TIDINGS_STORY_SEED` | The first seed. By default it comes from the clock. |
-//! | `TIDINGS_STORY_SECONDS` | For how long further stories begin. Default: 0, which plays one seed. |
+//! | `TIDINGS_STORY_SECONDS` | For how long further stories begin. Default: only the first. |
 //! | `TIDINGS_STORY_THREADS` | How many stories run at a time. Default: 4. |
 //! | `TIDINGS_STORY_SHRINK` | How often a failed story may be played again. Default: 20. |
 //! | `TIDINGS_STORY_RELEASE` | The command of a release, on which some stories then begin |
-//! | `TIDINGS_STORY_COMMAND`, `TIDINGS_STORY_VIEW` | Replace the command, and the example `settings`. |
+//! | `TIDINGS_STORY_COMMAND` | A replacement for the command |
+//! | `TIDINGS_STORY_VIEW` | A replacement for the example `settings` |
 
 mod checks;
 mod draw;

@@ -3,8 +3,8 @@
 //! A stream of layout 1 has no id. A folder therefore remembers the number and the time of one
 //! message. A stream that ends before that number, or has given it out later, is another one.
 //!
-//! An upload that ends with a marker says so in its name, as `LOG restored`. If it has also kept the
-//! publications of the stream that it replaced, the name of their save follows.
+//! An upload that ends with a marker says so in its name, as `LOG restored`. If it has also kept
+//! the publications of the stream that it replaced, the name of their save follows.
 
 use std::collections::BTreeMap;
 

@@ -2,8 +2,8 @@
 //!
 //! If NATS loses a stream, the running stations create another, and publishers go on. The upload
 //! *closes* that stream, so that nobody appends. Its caller then saves the entries on its own disk.
-//! Only after that is the stream *given up*, which marks it as an unfinished upload with the name of
-//! the save. From then on, only an upload that has the save may replace the stream.
+//! Only after that is the stream *given up*, which marks it as an unfinished upload with the name
+//! of the save. From then on, only an upload that has the save may replace the stream.
 
 use async_nats::jetstream::stream::Info;
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! Tells the operator that NATS has lost a stream under a running station.
 //!
-//! The station creates a missing stream again, marks the gap and goes on. So nothing else shows that
-//! the history needs a restore.
+//! The station creates a missing stream again, marks the gap and goes on. So nothing else shows
+//! that the history needs a restore.
 
 use std::time::Duration;
 

@@ -287,7 +287,8 @@ fn connection_limits(station: &mut Section<'_>, context: &mut Context<'_>) -> Co
     limits
 }
 
-/// Loads a station's key. If the station has run in this `folder`, a new key would lock its nodes out.
+/// Loads a station's key. If the station has run in this `folder`, a new key would lock its nodes
+/// out.
 fn load_key(file: &Path, folder: &Path) -> Result<SecretKey, Failure> {
     if matches!(file.try_exists(), Ok(false)) && folder.join("data").join(RECORDS_FILE).exists() {
         return Err(Failure::usage(format!(

@@ -3,8 +3,8 @@
 //! | Check | What it requires once all hosts run |
 //! |---|---|
 //! | `facts` | Each accepted reading arrives once, or a notice covers it. |
-//! | `view` | The live view equals a fresh one, and shows the last write unless it has reported a loss. |
-//! | `keys` | `invite --list` has everybody who gets a key. A member whose revocation a host has gets none. |
+//! | `view` | The live view equals a fresh one, and has the last write or has reported a loss. |
+//! | `keys` | Only members on `invite --list` get one, and none whose revocation a host has. |
 //! | `audit` | An honest export passes, and a shortened one fails. |
 
 use std::collections::BTreeMap;

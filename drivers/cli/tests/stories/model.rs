@@ -171,7 +171,8 @@ impl Model {
         let items = Vec::from_iter(output.lines().map(|line| line.parse::<Value>().unwrap()));
         let of_kind = |kind: &'static str| items.iter().filter(move |it| it["notice"] == kind);
         let number = |item: &Value, field: &str| item[field].as_u64().unwrap_or(0);
-        // The model does not know the numbers of a sequence, so it only counts those that are named.
+        // The model does not know the numbers of a sequence, so it only counts those that are
+        // named.
         let skipped = of_kind("skipped").map(|it| number(it, "last") + 1 - number(it, "first"));
         let mut named = skipped.sum::<u64>() + of_kind("unopened").count() as u64;
         let mut missing = 0;

@@ -92,7 +92,8 @@ impl Shell {
         self.lines.borrow_mut().push(line.into());
     }
 
-    /// Chooses the release, if there is one, or the current command. Returns whether that is a change.
+    /// Chooses the release, if there is one, or the current command. Returns whether that is a
+    /// change.
     pub(super) fn use_release(&self, is_wanted: bool) -> bool {
         let uses = is_wanted && self.site.folder.join("bin/tidings-release").exists();
         self.uses_release.replace(uses) != uses
@@ -117,7 +118,8 @@ impl Shell {
         }
     }
 
-    /// Starts a program, and waits until it has printed `ready`. The transcript calls its id `$name`.
+    /// Starts a program, and waits until it has printed `ready`. The transcript calls its id
+    /// `$name`.
     pub(super) fn start(&self, name: &str, line: &str, ready: &str) -> Outcome<Process> {
         let line = self.resolve(line);
         self.note(format!("{line} & {name}=$!; sleep 3"));
@@ -170,7 +172,8 @@ impl Shell {
         self.site.read(file)
     }
 
-    /// Saves the id of a key in `NAME.id`, from which commands take it, because a replay has others.
+    /// Saves the id of a key in `NAME.id`, from which commands take it, because a replay has
+    /// others.
     pub(super) fn id(&self, name: &str, key: &str) -> Outcome<String> {
         self.must(&format!("tidings id {key} >{name}.id"))?;
         Ok(self.read(&format!("{name}.id")).trim().to_owned())

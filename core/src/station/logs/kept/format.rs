@@ -23,8 +23,8 @@
 //! 2.
 //!
 //! The horizon of a publication from a peer is rounded down to an even number, and its bit 0 marks
-//! *backlog* (WIRE.md section 9.12). Only the commit of the entry needs that mark, and a release that
-//! does not know it reads a horizon that is at most 1 ms off.
+//! *backlog* (WIRE.md section 9.12). Only the commit of the entry needs that mark, and a release
+//! that does not know it reads a horizon that is at most 1 ms off.
 //!
 //! A note has the layout of a source. `need` is 0 if a station may ignore the note, and 3 if it
 //! must refuse a log with a tag that it does not know. Release 0.1.2 takes the former for a past

@@ -15,7 +15,7 @@ use crate::terminal::exit::Failure;
 pub(super) const FILE: &str = "backup-lacks.txt";
 const MAX_BYTES: u64 = 1 << 20;
 
-/// Records what a copy lacks. If that is nothing, it removes a file that was copied with the folder.
+/// Records what a copy lacks. A complete copy loses the file that came with the folder.
 pub(crate) fn record(copy: &Path, lacks: &[String]) -> Result<(), Failure> {
     let file = copy.join(FILE);
     let failed = |why: String| Failure::usage(format!("cannot write {}: {why}", file.display()));

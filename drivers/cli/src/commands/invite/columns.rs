@@ -1,7 +1,7 @@
 //! Finds the names and the ids in a list that has a header.
 //!
-//! A spreadsheet may have a title above its header, and further columns in any order. Those can hold
-//! any text, so the rows below a header with several columns are read as CSV.
+//! A spreadsheet may have a title above its header, and further columns in any order. Those can
+//! hold any text, so the rows below a header with several columns are read as CSV.
 
 use csv_core::{ReadFieldResult, ReaderBuilder};
 

@@ -47,7 +47,8 @@ struct Table {
     header: Option<usize>,
     /// The numbers of the lines above the header.
     titles: Vec<usize>,
-    /// The numbers of the comments, and of the rows whose name is missing or an error such as `#N/A`.
+    /// The numbers of the comments, and of the rows whose name is missing or an error such as
+    /// `#N/A`.
     nameless: Vec<usize>,
     /// The numbers of the lines that repeat an earlier one.
     repeats: Vec<usize>,

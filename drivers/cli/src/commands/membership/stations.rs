@@ -27,7 +27,7 @@ use crate::terminal::stderr::log;
 
 /// The number of requests in flight.
 const WINDOW: usize = 64;
-/// How long a command waits for the further stations. A nearby one says nothing about their distance.
+/// How long a command waits for further stations, which may be much slower than the first.
 const OTHERS_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct Stations {
