@@ -9,7 +9,7 @@
 //! | `live` | Every view is live. |
 //! | `fresh` | It has the last values that a new plain subscription gets from a station. |
 //! | `changes` | Its changes add up to its values and its status. |
-//! | `last` | It shows the last of writes that were not concurrent. |
+//! | `last` | It and each station show the last of writes that were not concurrent. |
 //! | `back` | It has reported a gap if it shows a value that it has seen replaced. |
 //! | `quiet` | It has reported no gap while its one station has kept every write in order. |
 //!

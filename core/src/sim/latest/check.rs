@@ -33,7 +33,7 @@ impl Site<'_> {
         for viewer in 0..VIEWERS {
             self.take_changes(viewer, usize::MAX);
             self.check(viewer, &fresh);
-            self.check_order(viewer);
+            self.check_order(viewer, &fresh);
         }
     }
 
@@ -100,8 +100,8 @@ impl Site<'_> {
         }
     }
 
-    /// Checks the values that the changes have shown against the order of the writes.
-    fn check_order(&mut self, index: usize) {
+    /// Checks the values that the changes have shown, and the stations', against the writes' order.
+    fn check_order(&mut self, index: usize, fresh: &[Snapshot]) {
         let viewer = &self.viewers[index];
         for topic in 0..self.scenario.topics.count() {
             let topic = self.scenario.topics.name(topic);
@@ -119,6 +119,12 @@ impl Site<'_> {
             };
             if shown != expected {
                 let how = || format!("view {index} has {shown:?} on {topic}, not {expected:?}");
+                self.found.add("last", how);
+            } else if fresh
+                .iter()
+                .any(|it| it.get(topic).copied().flatten() != expected)
+            {
+                let how = || format!("the stations have {fresh:?}, not {expected:?} on {topic}");
                 self.found.add("last", how);
             }
         }

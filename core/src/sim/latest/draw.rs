@@ -134,6 +134,9 @@ pub(super) fn acts(scenario: &Scenario, rng: &mut Rng) -> Vec<(Act, Duration)> {
         if scenario.is_kept() && rng.below(8) == 0 {
             acts.extend(undone_change(scenario, rng).map(|act| (act, ms(2000))));
         }
+        if scenario.stations.len() == 3 && rng.below(2) == 0 {
+            acts.extend(missed_changes(rng).map(|act| (act, ms(2000))));
+        }
         match rng.below(16) {
             0 => acts.push((Act::Idle, ms(6 * MINUTE))),
             1 | 2 => acts.push((Act::Skip(ms(pick(rng, &[6, 70]) * MINUTE)), ms(0))),
@@ -155,6 +158,28 @@ fn undone_change(scenario: &Scenario, rng: &mut Rng) -> [Act; 6] {
     };
     let (back_up, restore) = (Act::BackUp(station), Act::Restore(station));
     [write(), look, back_up, write(), look, restore]
+}
+
+/// A station of three misses two writes with different keys, and then reaches its peers in turn.
+fn missed_changes(rng: &mut Rng) -> [Act; 9] {
+    let away = index(rng, 3);
+    let later_peer = (away + 1 + index(rng, 2)) % 3;
+    let write = |writer, payload| Act::Publish {
+        writer,
+        topic: 0,
+        payload,
+    };
+    [
+        Act::Heal,
+        Act::Stop(away),
+        Act::Idle,
+        write(0, Payload::Value),
+        Act::Idle,
+        write(2, pick(rng, &[Payload::Value, Payload::Clear])),
+        Act::Partition([away, later_peer]),
+        Act::Restart(away),
+        Act::Idle,
+    ]
 }
 
 fn work(scenario: &Scenario, signs_again: bool, rng: &mut Rng) -> Act {
