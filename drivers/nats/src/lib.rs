@@ -34,7 +34,6 @@ mod health;
 pub mod internal;
 mod later;
 mod layout;
-
 mod link;
 mod login;
 mod logs;
