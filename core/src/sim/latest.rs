@@ -126,6 +126,9 @@ impl<'a> Site<'a> {
         for plan in &scenario.nodes {
             site.net.client_of(plan.stations.clone());
         }
+        // Two runs of one key that begin in the same millisecond would have the same epoch. The
+        // pauses are multiples of 10 ms, so this leaves such conflicts to `SignAgain`.
+        site.net.step_host(scenario.host(0), 3);
         site.heal();
         (0..WRITERS + VIEWERS).for_each(|node| site.start_node(node));
         site.viewers = (WRITERS..WRITERS + VIEWERS)
