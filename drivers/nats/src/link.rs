@@ -80,7 +80,7 @@ impl Link {
             return Err(self.unanswered("there is no connection to NATS"));
         }
         let deadline = async {
-            let mut cause = "NATS does not answer";
+            let mut cause = "NATS does not answer, as when it has stopped or its disk is full";
             // The first echo follows the request to the server. The second follows the answer back.
             for _ in 0..2 {
                 sleep(limit / 2).await;
@@ -151,7 +151,9 @@ fn handle_event(event: &Event, is_connected: &watch::Sender<bool>, health: &Heal
             is_connected.send_replace(true);
         }
         Event::Disconnected => {
-            tracing::warn!("lost the connection to NATS");
+            tracing::warn!(
+                "lost the connection to NATS; if that repeats, check whether its disk is full"
+            );
             is_connected.send_replace(false);
         }
         Event::ServerError(_) | Event::SlowConsumer(_) => {
