@@ -31,6 +31,7 @@ use self::draw::Step::{self, *};
 use self::draw::{Aftermath, Layout, Story};
 use self::shell::Shell;
 use self::world::World;
+use crate::common::raw_publisher::wall;
 use crate::common::setting;
 
 /// Why a story has failed. The text begins with the name of the check, or with `step`.
@@ -157,7 +158,7 @@ fn a_sensor_that_goes_on_reporting_does_not_prevent_a_restore() {
 #[test]
 #[ignore = "the stage `many_stories` plays them"]
 fn drawn_stories_hold() {
-    let first = setting("TIDINGS_STORY_SEED", shell::real_millis());
+    let first = setting("TIDINGS_STORY_SEED", wall());
     let end = Instant::now() + Duration::from_secs(setting("TIDINGS_STORY_SECONDS", 0));
     let (next, results) = (AtomicU64::new(first), Mutex::new(BTreeMap::new()));
     let tell_next = || {

@@ -8,9 +8,9 @@
 //! | `audit` | An honest export passes, and a shortened one fails. |
 
 use std::collections::BTreeMap;
-use std::time::{Duration, SystemTime};
 
 use serde_json::Value;
+use tidings_common::formats::times::utc;
 
 use super::Outcome;
 use super::draw::{Layout, SENSORS, TOPICS};
@@ -205,8 +205,7 @@ fn check_audit(world: &World<'_>, signed_after: u64, lacks_readings: bool) -> Ou
     let flags = "--since start --until-now --complete --json --signed";
     let export = format!("tidings sub 'demo/acme/readings/*' {config} {flags} >export.jsonl");
     shell.expect(&export, &[0, 1])?;
-    let until = SystemTime::UNIX_EPOCH + Duration::from_millis(signed_after);
-    let mut demand = format!("--complete={}", humantime::format_rfc3339_seconds(until));
+    let mut demand = format!("--complete={}", utc(signed_after));
     demand.extend((0..SENSORS).map(|sensor| format!(" --require $(cat sensor{sensor}.id)")));
     let verify = |file| shell.run(&format!("tidings verify {file} {config} {demand}"));
 

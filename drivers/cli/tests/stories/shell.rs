@@ -3,20 +3,17 @@
 use std::cell::{Cell, RefCell};
 use std::os::unix::fs::symlink;
 use std::path::PathBuf;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
 use super::Outcome;
 use super::draw::Layout;
 use crate::backbone::nats::program;
+use crate::common::raw_publisher::wall;
 use crate::common::{TIMEOUT, example};
 use crate::daily_use::site::{Process, Site};
 
 const DAY_MS: u64 = 86_400_000;
-
-pub(super) fn real_millis() -> u64 {
-    SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64
-}
 
 /// Repeats an attempt until it succeeds. After the tests' timeout, it returns the last failure.
 pub(super) fn eventually<T>(mut attempt: impl FnMut() -> Outcome<T>) -> Outcome<T> {
@@ -58,7 +55,7 @@ impl Shell {
         for (name, path) in [
             (
                 "tidings",
-                command.or(Some(env!("CARGO_BIN_EXE_tidings").into())),
+                command.or_else(|| Some(env!("CARGO_BIN_EXE_tidings").into())),
             ),
             ("settings", view.or_else(|| Some(example("settings")))),
             ("tidings-release", named("TIDINGS_STORY_RELEASE")),
@@ -101,7 +98,7 @@ impl Shell {
 
     /// The time on the processes' clock, in Unix milliseconds.
     pub(super) fn now(&self) -> u64 {
-        real_millis() + self.days.get() * DAY_MS
+        wall() + self.days.get() * DAY_MS
     }
 
     pub(super) fn pass_days(&self, days: u64) {

@@ -176,7 +176,10 @@ impl<'a> World<'a> {
         let host = if is_usable { station } else { serving.start };
         let at = self.hosts.address(host, self.hosts.socket(host));
         let value = self.model.add_write(topic, clears);
-        let content = (value.as_ref()).map_or("--clear".to_owned(), |text| format!("-m {text}"));
+        let content = match &value {
+            Some(text) => format!("-m {text}"),
+            None => "--clear".to_owned(),
+        };
         let flags = format!("--config writer{writer}/node.toml --station {at} --wait 100s");
         let line = format!("tidings pub demo/acme/settings/{topic} {content} {flags}");
         // A host that has just returned may not have the realm's records yet.
@@ -280,7 +283,7 @@ impl<'a> World<'a> {
 
     fn restore(&mut self, host: usize, age: usize) -> Outcome {
         let backups = self.backups_of(host);
-        let Some(backup) = backups.get(age).or(backups.last()) else {
+        let Some(backup) = backups.get(age).or_else(|| backups.last()) else {
             return Ok(());
         };
         self.replace_folder(backup)?;
@@ -309,7 +312,7 @@ impl<'a> World<'a> {
 
     fn lose_nats(&mut self, age: usize, aftermath: Aftermath) -> Outcome {
         let backups = Vec::from_iter(self.backups.iter().rev().cloned());
-        let Some(backup) = backups.get(age).or(backups.last()) else {
+        let Some(backup) = backups.get(age).or_else(|| backups.last()) else {
             return Ok(());
         };
         match aftermath {

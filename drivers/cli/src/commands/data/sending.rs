@@ -1,6 +1,7 @@
 //! Sends a log into its new stream, followed by the saves of later publications.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 use std::path::Path;
 
 use tidings::PublicationHash;
@@ -81,11 +82,13 @@ pub(super) fn reader(store: &LogStore) -> Fallible<LogReader> {
     Ok(LogReader::new(&store.contents()).ok_or("a newer release has written it. upgrade")?)
 }
 
+type Progress = Box<dyn FnMut(&Path, f64) -> ControlFlow<()>>;
+
 /// Reads a whole log, one page at a time, and shows its progress.
 struct Pages<'a> {
     store: &'a mut LogStore,
     reader: LogReader,
-    progress: Box<dyn FnMut(&Path, f64) -> std::ops::ControlFlow<()>>,
+    progress: Progress,
     is_damaged: bool,
 }
 

@@ -128,7 +128,7 @@ async fn upload(
     // Nothing changes before every stream has been checked.
     let (mut sources, base) = (Vec::new(), is_writable.then(|| folder.path()));
     for store in stores {
-        let (realm, base) = (store.realm(), base.unwrap_or(Path::new(".")));
+        let (realm, base) = (store.realm(), base.unwrap_or_else(|| Path::new(".")));
         let saves = Saves::find(base, &streams.log_name(realm), realm)?;
         saves.names().for_each(|name| streams.add_save(realm, name));
         sending::reader(&store)?;

@@ -155,7 +155,7 @@ fn an_upload_that_keeps_later_publications_loses_none_if_it_is_killed() {
         }
         let began = Instant::now();
         upload(&site, &nats, &name).exits(0);
-        span = span.or(Some(began.elapsed().as_micros() as u64));
+        span = span.or_else(|| Some(began.elapsed().as_micros() as u64));
         let station = nats.station(&["--keep=demo", &name]);
         assert!(replay(&site, &station.address, "start").exits(1).out() == all);
     }
