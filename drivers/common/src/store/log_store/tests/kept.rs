@@ -271,7 +271,8 @@ fn wide_and_narrow_filters_find_their_values_among_many() {
 #[test]
 fn a_peers_backlog_leaves_the_later_value_of_another_publisher() {
     /// Appends a peer's copy from a new publisher. Bit 0 of its horizon marks backlog.
-    fn copied(store: &mut LogStore, date: u64, is_backlog: bool) -> u64 {
+    /// Returns its number, unless the store reports it as late.
+    fn copied(store: &mut LogStore, date: u64, is_backlog: bool) -> Option<u64> {
         let publisher = NodeId::new([store.extent().last as u8; 32]);
         let mut request = next(store, "demo/set/a", |draft| {
             (draft.publisher, draft.published_at) = (publisher, WallMs::new(date));
@@ -280,18 +281,22 @@ fn a_peers_backlog_leaves_the_later_value_of_another_publisher() {
         let mut bytes = entry.bytes.to_vec();
         (bytes[0], bytes[8]) = (1, is_backlog.into());
         entry.bytes = bytes.into();
-        commit(store, request).last
+        match store.handle(Request::Commit(request)) {
+            Event::Committed { is_stored, extent } if is_stored => Some(extent.last),
+            Event::CommittedWithLate { .. } => None,
+            _ => panic!("the commit has failed"),
+        }
     }
     for has_expired in [false, true] {
         let (_folder, mut store) = keeping_store();
-        let value = copied(&mut store, 5000, false);
+        let value = copied(&mut store, 5000, false).unwrap();
         if has_expired {
             expire_all(&mut store);
         }
-        copied(&mut store, 4000, true);
+        assert_eq!(copied(&mut store, 4000, true), None);
         assert_eq!(values(&mut store, FILTER), (vec![value], false));
         for (date, is_backlog) in [(6000, true), (3000, false)] {
-            let newer = copied(&mut store, date, is_backlog);
+            let newer = copied(&mut store, date, is_backlog).unwrap();
             assert_eq!(values(&mut store, FILTER), (vec![newer], false));
         }
     }
