@@ -236,9 +236,11 @@ pub fn drawn(seed: u64) -> u64 {
     hash.value() as u64
 }
 
-/// Formats part of a scenario for [`drawn`]. Users store fingerprints, so types have fixed labels.
+/// Formats part of a scenario for [`drawn`]. Users store fingerprints, so types have fixed labels,
+/// and a field that no such scenario uses is left out.
 fn stable_text(part: &dyn core::fmt::Debug) -> alloc::string::String {
     alloc::format!("{part:?}")
+        .replace(", lapsed: []", "")
         .replace("ClockSkew", "Afar")
         .replace("ExtraFaults", "More")
         .replace("GroupKeys", "Secrets")
