@@ -68,12 +68,14 @@ impl Entry {
     }
 
     /// Whether this new entry must leave `value` the last value of their topic, because it is
-    /// backlog, and another publisher has dated `value` later. See [`Rank`](crate::store::Rank).
+    /// backlog, and `value` has a later date and another publisher or epoch. See
+    /// [`Rank`](crate::store::Rank).
     pub fn yields_to(&self, value: &Self) -> bool {
         let both = || self.publication().zip(value.publication());
         self.is_backlog()
             && both().is_some_and(|(own, value)| {
-                own.publisher != value.publisher && own.published_at < value.published_at
+                let is_other = (own.publisher, own.epoch) != (value.publisher, value.epoch);
+                is_other && own.published_at < value.published_at
             })
     }
 

@@ -159,13 +159,12 @@ impl LastValues {
         if entry.topic.is_empty() {
             return Ok(None);
         }
-        let (mut ranked, mut own_newest) = (None, None);
+        let mut ranked = None;
         if let Some(rank) = rank {
             let hash = self.hasher.hash(meta, &entry.topic, Some(rank.publisher));
             let new = (rank.epoch, rank.seq);
             let old = self.buckets.get(rows, meta, hash)?;
             let old = old.or_else(|| kept.record(&entry.topic, hash));
-            own_newest = old.map(|old| old.number);
             let greatest = match old.filter(|old| old.rank >= new) {
                 None => new,
                 Some(old)
@@ -181,7 +180,6 @@ impl LastValues {
         let replaced = self.buckets.get(rows, meta, topic)?.map(|old| old.number);
         if entry.is_backlog()
             && let Some(value) = replaced.or_else(|| kept.number_of(&entry.topic))
-            && own_newest != Some(value)
             && get(rows, meta, commit, value)?.is_some_and(|value| entry.yields_to(&value))
         {
             return Ok(None);
