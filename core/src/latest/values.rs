@@ -25,7 +25,7 @@ use crate::api::request::NULL;
 use crate::code::DropReason;
 use crate::collections::btree::BTreeMap;
 use crate::wire::Via;
-use crate::{ClientLimits, Delivery, WallMs};
+use crate::{ClientLimits, Delivery, NodeId, WallMs};
 
 /// Up to this many doubtful topics are read one by one, and so is an eighth of a large table.
 const FEW_TOPICS: usize = 16;
@@ -214,7 +214,7 @@ impl Values {
             entry.doubt = Doubt::None;
         }
         let date = fact.published_at();
-        let is_dated_later = date > entry.date;
+        let (is_dated_earlier, is_dated_later) = (date < entry.date, date > entry.date);
         entry.date = date.max(entry.date);
         if fact.place < entry.offset || fact.place == entry.offset && !is_last {
             // The station may have passed over the fact that has overtaken this one.
@@ -226,7 +226,8 @@ impl Values {
         if prediction != Prediction::Certain {
             // The view shows a likely value at once. Any other waits for the station's answer.
             let shown = entry.value.as_ref().map(Delivery::published_at);
-            let must_wait = prediction == Prediction::Unlikely || Some(date) < shown;
+            let must_wait =
+                prediction == Prediction::Unlikely || is_dated_earlier || Some(date) < shown;
             entry.question(topic, must_wait, &mut self.doubtful);
             if must_wait {
                 return Ok(());
@@ -244,6 +245,13 @@ impl Values {
         entry.offset = fact.place;
         self.totals.set(topic, entry, value.filter(|_| fits));
         fits.then_some(()).ok_or(DropReason::BytesFull)
+    }
+
+    /// Learns that the station has a fact of this publisher that the view does not get to see.
+    pub(super) fn handle_refused(&mut self, topic: &str, publisher: NodeId) {
+        if let Some(entry) = self.entries.get_mut(topic) {
+            entry.writers.handle_unseen(publisher);
+        }
     }
 
     /// Queues a question about a topic, which may be new. Fails as [`apply`](Self::apply) does.

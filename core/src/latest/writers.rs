@@ -72,6 +72,13 @@ impl Writers {
         prediction
     }
 
+    /// Learns of a fact whose number is unknown. It may outrank its publisher's next facts.
+    pub(super) fn handle_unseen(&mut self, publisher: NodeId) {
+        for known in &mut self.sequences {
+            known.is_confirmed &= known.publisher != publisher;
+        }
+    }
+
     pub(super) fn record(&mut self, fact: &Delivery, prediction: Prediction) {
         let mut new = Sequence {
             publisher: fact.publisher(),

@@ -4,9 +4,18 @@ use tidings::sim::{Options, run};
 
 #[test]
 fn first_seeds_pass() {
+    passes(0..20);
+}
+
+#[test]
+fn seeds_that_have_found_a_fault_pass() {
+    passes([3722, 4656, 7576, 10_578]);
+}
+
+fn passes(seeds: impl IntoIterator<Item = u64>) {
     let mut options = Options::default();
     options.latest = true;
-    for seed in 0..20 {
+    for seed in seeds {
         let broken = run(seed, &options).broken;
         assert!(broken.is_empty(), "seed {seed}: {broken:?}");
     }
