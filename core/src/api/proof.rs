@@ -3,7 +3,6 @@
 use core::fmt;
 
 use crate::code::UnprovenReason;
-use crate::record::Term;
 use crate::{NodeId, WallMs};
 
 /// The span of time in which a reader has every fact of a publisher, within its filter.
@@ -67,12 +66,6 @@ impl Demand {
             Some(proof) if Some(proof.until) < self.until => Some(UnprovenReason::EndsEarly),
             Some(_) => None,
         }
-    }
-
-    /// When a member left, by its term of the date `signed_at`. `None` if it was still a member.
-    pub fn leaving(term: &Term, signed_at: WallMs) -> Option<WallMs> {
-        let end = term.spans.last()?.end;
-        (!term.lasting && end <= signed_at).then_some(end)
     }
 
     /// Whether a proof may end early, because its publisher left at the time `left_at`. Stations

@@ -53,6 +53,12 @@ impl Term {
         }
     }
 
+    /// When the node left, if this term was signed at `signed_at`. `None` if it was still a member.
+    pub fn left_at(&self, signed_at: WallMs) -> Option<WallMs> {
+        let end = self.spans.last()?.end;
+        (!self.lasting && end <= signed_at).then_some(end)
+    }
+
     /// Checks that the node was a member at `date`, give or take five minutes. That allowance does
     /// not extend past a theft.
     ///

@@ -121,7 +121,7 @@ impl Proofs {
             .map(|it| self.checker.handle_tally(&it, had))
             .is_some();
         let term = taken.term().filter(|term| term.check_time(had.now).is_ok());
-        let left_at = term.and_then(|it| Demand::leaving(it.term()?, it.issued_at()));
+        let left_at = term.and_then(|it| it.term()?.left_at(it.issued_at()));
         self.checker.handle_leaving(taken.publisher(), left_at);
         is_judged && self.shows_tallies
     }

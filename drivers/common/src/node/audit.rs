@@ -236,12 +236,8 @@ impl Keys {
 
     /// Keeps the term of a former member, so that a later check knows that it had not returned.
     fn keep_if_ended(&mut self, record: &Record, confirmed_at: WallMs) -> Result<(), FileError> {
-        let leaving = |term| Demand::leaving(term, record.issued_at());
-        let Some((file, _)) = self
-            .destination
-            .as_ref()
-            .zip(record.term().and_then(leaving))
-        else {
+        let left_at = record.term().and_then(|it| it.left_at(record.issued_at()));
+        let Some((file, _)) = self.destination.as_ref().zip(left_at) else {
             return Ok(());
         };
         let added = self.used.add_term(record.clone(), confirmed_at);

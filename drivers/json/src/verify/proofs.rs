@@ -111,7 +111,9 @@ impl Proofs {
             report,
         };
         for publisher in &publishers {
-            let left_at = terms.left_at(realm, *publisher, required);
+            let own = chains.get(publisher).into_iter().flatten();
+            let tallied_until = own.map(|chain| chain.proof.until).max();
+            let left_at = terms.left_at(realm, *publisher, required, tallied_until);
             verdict.judge_publisher(*publisher, left_at);
         }
         verdict.judge_succession();

@@ -14,7 +14,6 @@ use tempfile::SpooledTempFile;
 use tidings::code::SourceRefusal;
 use tidings::crypto::Profile;
 use tidings::record::{Record, RecordKey, Subject, TermDraft};
-use tidings::tally::Demand;
 use tidings::wire::Publication;
 use tidings::{KeyId, NodeId, RealmId, WallMs};
 
@@ -200,23 +199,26 @@ impl Terms {
 
     /// The end of a node's membership, if it cannot have returned within the demanded time. An
     /// older revocation in the file does not show that, because the file may lack a later
-    /// admission. It is enough only for a node that left before that time and is not required,
-    /// since a file without that node would pass too.
+    /// admission. It is enough only for a node that left before that time, is not required, and has
+    /// not `tallied_until` within it, since a file without that node would pass too.
     pub(super) fn left_at(
         &self,
         realm: RealmId,
         node: NodeId,
         required: &Requirements,
+        tallied_until: Option<WallMs>,
     ) -> Option<WallMs> {
         let publisher = self.find(realm, node)?;
         let (newest, TermDraft { term, .. }) = publisher.terms.as_ref()?;
         let (demand, signed_at) = (required.demand, newest.issued_at());
-        let end = Demand::leaving(term, signed_at)?;
+        let end = term.left_at(signed_at)?;
         let is_current = match demand.until {
             Some(until) => Some(until) <= publisher.confirmed_until.max(Some(signed_at)),
             None => publisher.confirmed_until.is_some(),
         };
-        let is_dispensable = demand.starts_after(end) && !required.publishers.contains(&node);
+        let is_dispensable = demand.starts_after(end)
+            && tallied_until.is_none_or(|until| demand.starts_after(until))
+            && !required.publishers.contains(&node);
         (is_current || is_dispensable).then_some(end)
     }
 
