@@ -1,16 +1,18 @@
 //! Runs that check one property: if the capacity suffices for the work, the work ends.
 //!
-//! Nothing fails in these runs. A *device* on a slow or distant link exchanges facts with a
-//! *server* on a fast one, while a *crowd* of members asks a slow distributor for keys.
+//! A *device* on a slow or distant link exchanges facts with a *server* on a fast one, while a
+//! *crowd* of members asks a slow distributor for keys. No host fails, but in a third of the runs
+//! the device's link vanishes, flaps or stalls behind a queue.
 //!
 //! | Rule | What it requires |
 //! |---|---|
 //! | `ends` | Every fact is accepted and delivered in the time that the [`Workload`] allows. |
 //! | `lossless` | Facts arrive once and in order. Nobody reports a loss or a lasting refusal. |
-//! | `one connection` | No link ends. |
+//! | `one connection` | No link ends, unless the run has such an outage. |
 //! | `effort` | The distributor works at most twice as long as one call for each member takes. |
 
 mod member;
+mod outage;
 mod workload;
 
 use alloc::format;
@@ -18,9 +20,11 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use self::member::Member;
+use self::outage::Weather;
 pub use self::workload::{Burst, Workload};
 use super::hash::Hash;
 use super::{Broken, Deployment, Habit, Options, Outcomes, Tally};
+use crate::link::PROBE_EVERY;
 use crate::{Duration, Instant, Seed, StationLimits};
 
 const DISTRIBUTOR: u64 = 0;
@@ -75,7 +79,8 @@ impl Workload {
             "lossless",
             world.members.iter().find_map(Member::first_loss),
         );
-        check("one connection", world.ended_links());
+        let ended = world.ended_links().filter(|_| self.outage.is_none());
+        check("one connection", ended);
         let needed = self.distributor_time();
         check(
             "effort",
@@ -106,6 +111,7 @@ impl Workload {
 struct World {
     site: Deployment,
     members: Vec<Member>,
+    weather: Option<Weather>,
     tally: Tally,
     trace: Hash,
 }
@@ -146,7 +152,11 @@ impl World {
                 DEVICE => (SERVER, &work.from_device[..]),
                 _ => (SERVER, &[Burst::readings(1)][..]),
             };
-            let mut member = Member::start(&mut site, node, work.is_sealed);
+            let probe_every = match node {
+                DEVICE => work.probe_every,
+                _ => PROBE_EVERY,
+            };
+            let mut member = Member::start(&mut site, node, work.is_sealed, probe_every);
             member.plan(reader, bursts);
             if node < FIRST_OF_CROWD {
                 member.subscribe(&mut site);
@@ -157,6 +167,7 @@ impl World {
         tally.runs = 1;
         tally.owed = members.iter().map(Member::unaccepted).sum();
         Self {
+            weather: (work.outage).map(|outage| Weather::new(outage, site.index(DEVICE))),
             site,
             members,
             tally,
@@ -165,13 +176,14 @@ impl World {
     }
 
     fn work_until(&mut self, deadline: Instant) {
+        let mut has_begun = false;
         while self.unfinished().is_some() && self.site.net.true_time() < deadline {
             // The station keeps nothing for a reader that has yet to subscribe.
-            if self
-                .members
-                .iter()
-                .all(|member| member.is_ready(&mut self.site))
-            {
+            has_begun = has_begun || self.members.iter().all(|it| it.is_ready(&mut self.site));
+            if has_begun {
+                if let Some(weather) = &mut self.weather {
+                    weather.update(&mut self.site.net);
+                }
                 for member in &mut self.members {
                     member.publish(&mut self.site, &mut self.tally);
                 }

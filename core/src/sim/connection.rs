@@ -192,6 +192,17 @@ impl Pipe {
         times
     }
 
+    /// Lets nothing arrive for this time. Returns the new arrival times.
+    pub(super) fn stall(&mut self, now: Instant, time: Duration) -> Vec<Instant> {
+        self.busy = self.busy.max(now).saturating_add(time);
+        self.last = self.last.max(now).saturating_add(time);
+        let times = self.chunks.iter_mut().map(|(at, _)| {
+            *at = at.saturating_add(time);
+            *at
+        });
+        times.collect()
+    }
+
     /// Makes the chunks that are due readable. Returns whether there were any.
     pub(super) fn arrive(&mut self, now: Instant) -> bool {
         let mut any = false;

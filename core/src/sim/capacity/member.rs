@@ -28,8 +28,13 @@ pub(super) struct Member {
 }
 
 impl Member {
-    pub(super) fn start(site: &mut Deployment, node: u64, is_sealed: bool) -> Self {
-        site.start(node, |config| config.resend_for(LIFE));
+    pub(super) fn start(
+        site: &mut Deployment,
+        node: u64,
+        is_sealed: bool,
+        probe_every: Duration,
+    ) -> Self {
+        site.start(node, |it| it.resend_for(LIFE).probe_every(probe_every));
         if is_sealed {
             site.join(node, GROUP);
         }

@@ -2,6 +2,8 @@
 
 use alloc::vec::Vec;
 
+use super::outage::Outage;
+use crate::link::PROBE_EVERY;
 use crate::{Duration, Rng, StationLimits};
 
 /// An upper estimate of the bytes that a fact needs besides its payload, with its answer.
@@ -65,6 +67,10 @@ pub struct Workload {
     pub crowd: u32,
     /// The time that the distributor needs for each call.
     pub call_time: Duration,
+    /// What strikes the device's link.
+    pub(super) outage: Option<Outage>,
+    /// The device's probe interval.
+    pub(super) probe_every: Duration,
 }
 
 impl Default for Workload {
@@ -80,6 +86,8 @@ impl Default for Workload {
             is_sealed: false,
             crowd: 0,
             call_time: Duration::ZERO,
+            outage: None,
+            probe_every: PROBE_EVERY,
         }
     }
 }
@@ -102,6 +110,12 @@ impl Workload {
         if work.is_sealed && rng.below(3) == 0 {
             work.crowd = rng.between(20, 150) as u32;
             work.call_time = Duration::from_millis(rng.between(20, 500));
+        } else if rng.below(5) < 2 {
+            work.outage = Some(Outage::draw(rng));
+            // A subscriber that probes rarely also notices rarely that its link has vanished.
+            if work.to_device.is_empty() {
+                work.probe_every = pick(rng, &[PROBE_EVERY, Duration::from_secs(600)]);
+            }
         }
         work
     }
@@ -115,7 +129,8 @@ impl Workload {
         let transmission = Duration::from_millis(bytes * 8000 / u64::from(self.bits_per_second));
         let round_trips = START_ROUND_TRIPS + facts / WINDOW + bytes / self.send_buffer as u64;
         let in_turn = transmission + self.round_trip * round_trips as u32 + self.distributor_time();
-        2 * in_turn + Duration::from_secs(10)
+        let clear = 2 * in_turn + Duration::from_secs(10);
+        self.outage.map_or(clear, |it| it.time_allowed(clear))
     }
 
     /// The time for one call from each of the crowd, the device and the server.

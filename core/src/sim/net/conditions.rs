@@ -5,7 +5,7 @@ use core::cmp::Reverse;
 
 use super::{EventKind, Net};
 use crate::Duration;
-use crate::sim::connection::{CLIENT, Connection, LinkModel, STATION};
+use crate::sim::connection::{CLIENT, Connection, LinkModel, Pipe, STATION};
 
 /// The key of a pair of hosts, whichever of them dials.
 fn key([a, b]: [usize; 2]) -> (usize, usize) {
@@ -74,6 +74,24 @@ impl Net {
                 self.reschedule_close(conn, side);
             }
         }
+    }
+
+    /// Lets no byte cross the present links between a client and a station for this time.
+    pub(in crate::sim) fn stall(&mut self, client: usize, station: usize, time: Duration) {
+        for conn in self.between(client, station) {
+            for side in [CLIENT, STATION] {
+                for at in self.connections[conn].pipes[side].stall(self.now, time) {
+                    self.due.push(Reverse((at, EventKind::Arrive, conn, side)));
+                }
+            }
+        }
+    }
+
+    /// The bytes that are on their way between a client and a station.
+    pub(in crate::sim) fn in_flight(&self, client: usize, station: usize) -> usize {
+        let conns = self.between(client, station).into_iter();
+        let pipes = conns.flat_map(|conn| &self.connections[conn].pipes);
+        pipes.map(Pipe::bytes).sum()
     }
 
     /// Returns the connections between a client and a station.

@@ -1,0 +1,156 @@
+//! The faults of a mobile network, which strike the device's link without a word to either side.
+
+use crate::sim::Net;
+use crate::sim::connection::LinkModel;
+use crate::{Duration, Instant, Rng};
+
+/// The bytes in flight that fill a router's queue.
+const QUEUE_BYTES: usize = 12 << 10;
+/// How long a link carries bytes between two stalls.
+const BETWEEN_STALLS: Duration = Duration::from_secs(60);
+/// A NAT never tells a host that it has forgotten a connection.
+const NEVER: Duration = Duration::from_secs(24 * 3600);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outage {
+    /// A NAT forgets the connection once, this long after the work has begun.
+    Vanishes(Duration),
+    /// The network works for `up`, and then carries nothing for `down`, again and again.
+    Flaps { up: Duration, down: Duration },
+    /// Whenever the link is busy, a lost segment makes it wait this long behind a queue.
+    Stalls(Duration),
+}
+
+impl Outage {
+    pub(super) fn draw(rng: &mut Rng) -> Self {
+        let kind = rng.below(3);
+        let mut seconds = |least, most| Duration::from_secs(rng.between(least, most));
+        match kind {
+            0 => Self::Vanishes(seconds(0, 20)),
+            1 => Self::Flaps {
+                up: seconds(20, 60),
+                down: seconds(5, 40),
+            },
+            _ => Self::Stalls(seconds(32, 60)),
+        }
+    }
+
+    /// The time for work that needs `clear` without this outage. The node may lose one link, with
+    /// all that it has carried, and needs two minutes to replace it.
+    pub(super) fn time_allowed(self, clear: Duration) -> Duration {
+        let (up, down) = match self {
+            Self::Vanishes(_) => (BETWEEN_STALLS, Duration::ZERO),
+            Self::Flaps { up, down } => (up, down),
+            Self::Stalls(time) => (BETWEEN_STALLS, time),
+        };
+        let working = clear + Duration::from_secs(120);
+        working + down * (working.as_secs() / up.as_secs() + 1) as u32
+    }
+}
+
+/// Plays an outage on the link between a client and the first station.
+#[derive(Debug)]
+pub(super) struct Weather {
+    outage: Outage,
+    client: usize,
+    /// When the network changes next. `None` until the work begins.
+    change_at: Option<Instant>,
+}
+
+impl Weather {
+    pub(super) fn new(outage: Outage, client: usize) -> Self {
+        Self {
+            outage,
+            client,
+            change_at: None,
+        }
+    }
+
+    pub(super) fn update(&mut self, net: &mut Net) {
+        let (now, client) = (net.true_time(), self.client);
+        let first = match self.outage {
+            Outage::Vanishes(after) => after,
+            Outage::Flaps { up, .. } => up,
+            Outage::Stalls(_) => BETWEEN_STALLS / 3,
+        };
+        if now < *self.change_at.get_or_insert(now.saturating_add(first)) {
+            return;
+        }
+        let lasts = match self.outage {
+            Outage::Vanishes(_) => {
+                net.cut_after(client, 0, [NEVER; 2]);
+                NEVER
+            }
+            Outage::Flaps { up, down } => {
+                let model = net.model(client, 0);
+                let refuses = !model.refuses;
+                net.set_model(client, 0, LinkModel { refuses, ..model });
+                if refuses {
+                    net.stall(client, 0, down);
+                }
+                if refuses { down } else { up }
+            }
+            Outage::Stalls(_) if net.in_flight(client, 0) < QUEUE_BYTES => return,
+            Outage::Stalls(time) => {
+                net.stall(client, 0, time);
+                time + BETWEEN_STALLS
+            }
+        };
+        self.change_at = Some(now.saturating_add(lasts));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec;
+
+    use super::*;
+    use crate::sim::{Burst, Options, Workload};
+
+    #[track_caller]
+    fn ends(work: &Workload) {
+        let broken = work.run(0, &Options::default()).broken;
+        assert!(broken.is_empty(), "{work:?}: {broken:?}");
+    }
+
+    fn photos(bits_per_second: u32, outage: Outage) -> [Workload; 2] {
+        let work = Workload {
+            bits_per_second,
+            send_buffer: 64 << 10,
+            round_trip: Duration::from_millis(600),
+            outage: Some(outage),
+            ..Workload::default()
+        };
+        let (mut up, mut down) = (work.clone(), work);
+        up.from_device = vec![Burst::photo(250_000)];
+        down.to_device = vec![Burst::photo(250_000)];
+        [up, down]
+    }
+
+    #[test]
+    fn a_photo_crosses_a_link_that_stalls_behind_a_queue() {
+        let outage = Outage::Stalls(Duration::from_secs(60));
+        photos(16_000, outage).iter().for_each(ends);
+    }
+
+    #[test]
+    fn a_photo_crosses_a_link_that_works_for_a_third_of_each_minute() {
+        let (up, down) = (Duration::from_secs(20), Duration::from_secs(40));
+        photos(50_000, Outage::Flaps { up, down })
+            .iter()
+            .for_each(ends);
+    }
+
+    #[test]
+    fn a_device_that_probes_rarely_delivers_after_its_link_has_vanished() {
+        for is_sealed in [false, true] {
+            ends(&Workload {
+                from_device: vec![Burst::readings(3)],
+                is_sealed,
+                outage: Some(Outage::Vanishes(Duration::ZERO)),
+                probe_every: Duration::from_secs(600),
+                ..Workload::default()
+            });
+        }
+    }
+}
