@@ -151,6 +151,7 @@ class K:
     slow_report_ms = 10_000
     slow_hold_bytes = 20_000
     slow_longest_interval_ms = 900_000
+    slow_longest_timeout_ms = 90_000
 
     # Publishing.
     publish_patience_ms = 5_000

@@ -122,6 +122,14 @@ def intervals(f: Family) -> None:
         t.step(31_000, pong=True, bytes=length("pong"))
         probes, progress = [30_000, 30_000 + used], [11_000, 11_000 + used - 20_000]
         t.save(f"a_station_{name}_a_long_interval", 1_000_000, ping=probes, progress=progress)
+    t = Trace(f, "station")
+    t.keepalive(600_000)
+    t.trickle(PHOTO, 2000, 50_000, 2)
+    t.save("a_long_interval_gives_a_frame_90_s_after_each_advance", 300_000, goodbye=[191_000])
+    t = Trace(f, "station")
+    t.keepalive(90_000)
+    t.keepalive(30_000)
+    t.save("a_later_keepalive_replaces_the_interval", 100_000, goodbye=[90_000])
     for name, side, every, stated in (
         ("a_station_keeps_its_own_short_interval", "station", 5000, 600_000),
         ("a_station_does_not_follow_a_short_interval", "station", 30_000, 0),

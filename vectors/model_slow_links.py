@@ -25,7 +25,8 @@ class End:
     def __init__(self, config: Json) -> None:
         self.is_station = config["side"] == "station"
         self.has_bit = bool(config["peer_capabilities"] & SLOW_LINKS)
-        self.interval = config["probe_every_ms"]
+        self.configured = self.interval = config["probe_every_ms"]
+        self.frame_timeout = K.frame_timeout_ms
         self.stated = DEFAULT_INTERVAL_MS
         self.now = 0
         self.is_up = True
@@ -62,7 +63,7 @@ class End:
         self.arrive(step.get("bytes", 0))
         if "begin" in step:
             self.frame_left = step["begin"] - step["bytes"]
-            self.wait("frame_timeout", K.frame_timeout_ms, 0)
+            self.wait("frame_timeout", self.frame_timeout, 0)
         elif "more" in step:
             self.frame_left -= step["bytes"]
             if self.frame_left == 0:
@@ -82,8 +83,10 @@ class End:
                 self.log.append((self.now, "in", K.slow_hold_bytes))
         elif "keepalive" in step and self.has_bit:
             self.stated = max(1000, min(step["keepalive"], K.slow_longest_interval_ms))
-            if self.is_station and self.interval >= DEFAULT_INTERVAL_MS:
-                self.interval = max(self.interval, self.stated)
+            if self.is_station and self.configured >= DEFAULT_INTERVAL_MS:
+                self.interval = max(self.configured, self.stated)
+                longest = min(self.stated, K.slow_longest_timeout_ms)
+                self.frame_timeout = max(K.frame_timeout_ms, longest)
 
     def arrive(self, count: int) -> None:
         self.received += count
@@ -114,7 +117,10 @@ class End:
             gained = total(fresh, direction)
             if gained >= K.slow_least_bytes:
                 last = max(at for at, way, _ in fresh if way == direction)
-                wait.due = max(wait.due, min(self.now + gained, last + wait.timeout))
+                due = last + wait.timeout
+                if self.frame_timeout == K.frame_timeout_ms:
+                    due = min(due, self.now + gained)
+                wait.due = max(wait.due, due)
         if wait.due > self.now:
             return
         del self.waits[detail]

@@ -4,10 +4,10 @@
 
 pub use crate::collections::bulk::Bulk;
 pub use crate::endpoint::progress::{
-    DialStage, Progress, handle_dial_stage, is_advancing, plus_round_trips,
+    DialStage, Progress, handle_dial_stage, is_advancing, plus_round_trips, tls_timeout,
 };
 pub use crate::endpoint::requests::{Coverage, coverage, needs_resolver};
-pub use crate::endpoint::waits::{expect_waiting_calls, expects_keys, waiting};
+pub use crate::endpoint::waits::{called_at, expect_waiting_calls, expects_keys, waiting};
 pub use crate::reader::peer_wait::peer_patience;
 pub use crate::station::driver_calls::is_slow_responder;
 
@@ -23,6 +23,7 @@ pub mod endpoint {
     pub use crate::endpoint::settings::{
         ORDER_TIMEOUT, RESEND_FOR, Resolve, address, resolve_with, settings,
     };
+    pub use crate::link::growth::LONGEST as LONGEST_TIMEOUT;
     pub use crate::pump::parts::Event;
     pub use crate::tls::timeout::HANDSHAKE_TIMEOUT;
 }

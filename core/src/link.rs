@@ -24,6 +24,8 @@ pub(crate) mod backoff;
 pub(crate) mod connection;
 #[cfg(feature = "alloc")]
 pub(crate) mod dialler;
+#[cfg(feature = "alloc")]
+pub(crate) mod growth;
 mod handshake;
 mod keepalive;
 #[cfg(feature = "alloc")]

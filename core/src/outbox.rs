@@ -55,6 +55,14 @@ pub fn admit<'a>(client: &Client, request: &'a Publish) -> Result<Fact<'a>, Refu
     })
 }
 
+/// The time to live of a fact that is stored now, after its request may have waited.
+///
+/// # Errors
+/// [`Refusal::Expired`].
+pub fn ttl_left_ms(request: &Publish, now: Now) -> Result<Option<u32>, Refusal> {
+    request.ttl_left_ms(now)
+}
+
 /// Whether the client has a link, or with `may_link` could still get one.
 pub fn may_send(client: &Client, may_link: bool) -> bool {
     client.has_link() || may_link && client.is_open()

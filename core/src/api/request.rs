@@ -15,7 +15,7 @@ use crate::inbound::lane::Mode;
 use crate::inbound::queue::OnFull;
 use crate::rules::patience::Patience;
 use crate::wire::{self, MAX_TTL_MS, PayloadError, Positions, PositionsFault};
-use crate::{GroupId, LinkId, NodeId, PublisherId, RealmId, WallMs, topic};
+use crate::{GroupId, LinkId, NodeId, Now, PublisherId, RealmId, WallMs, topic};
 
 /// The payload `null`, which clears a topic.
 pub(crate) const NULL: &[u8] = &[0xf6];
@@ -432,6 +432,8 @@ pub struct Publish {
     pub(crate) topic: String,
     pub(crate) payload: Bytes,
     pub(crate) ttl: Option<Duration>,
+    /// When the application made a request with a time to live that has had to wait since.
+    called_at: Option<Now>,
     pub(crate) one: bool,
     pub(crate) publisher: Option<PublisherId>,
     pub(crate) group: Option<GroupId>,
@@ -477,6 +479,7 @@ impl Publish {
             topic: topic.into(),
             payload: cbor.into(),
             ttl: None,
+            called_at: None,
             one: false,
             publisher: None,
             group: None,
@@ -516,9 +519,12 @@ impl Publish {
 
     /// Sets the time to live, at most one hour. Default: 10 minutes. Receivers add 5 minutes for
     /// clock skew.
+    ///
+    /// The time counts from the first call that gets this request. If it passes while the request
+    /// waits for a station, keys or room, the call fails with [`Refusal::Expired`].
     #[must_use]
     pub fn ttl(mut self, ttl: Duration) -> Self {
-        self.ttl = Some(ttl);
+        (self.ttl, self.called_at) = (Some(ttl), None);
         self
     }
 
@@ -553,6 +559,28 @@ impl Publish {
         }
         self.ttl_ms()?;
         wire::check_payload(&self.payload).map_err(|e| Refusal::BadPayload(PayloadError::Cbor(e)))
+    }
+
+    /// Lets an explicit time to live count from `now`, unless it counts already.
+    pub(crate) fn date_call(&mut self, now: Now) {
+        if self.ttl.is_some() {
+            self.called_at.get_or_insert(now);
+        }
+    }
+
+    /// What is left of the time to live. A suspend stops the monotonic clock, and the wall clock
+    /// can be set back, so the clock that has advanced more decides.
+    #[inline]
+    pub(crate) fn ttl_left_ms(&self, now: Now) -> Result<Option<u32>, Refusal> {
+        let (Some(ttl), Some(called)) = (self.ttl_ms()?, self.called_at) else {
+            return self.ttl_ms();
+        };
+        let by_wall = u128::try_from(now.wall.since(called.wall)).unwrap_or(0);
+        let waited = by_wall.max(now.mono.saturating_since(called.mono).as_millis());
+        match u32::try_from(waited) {
+            Ok(waited) if waited == 0 || waited < ttl => Ok(Some(ttl - waited)),
+            _ => Err(Refusal::Expired),
+        }
     }
 
     /// The time to live in whole milliseconds.

@@ -245,7 +245,8 @@ impl ClientConfig {
     /// answered within one interval, and two missed probes end the link.
     ///
     /// A longer interval saves data, because the station follows it up to 15 minutes. Both sides
-    /// then notice a dead link later, and the windows of gaps start earlier.
+    /// then notice an idle link's death later, and the windows of gaps start earlier. After a
+    /// request, the node still notices it within 35 seconds.
     #[must_use]
     pub fn probe_every(mut self, every: Duration) -> Self {
         self.probe_every = every;

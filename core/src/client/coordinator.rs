@@ -120,7 +120,6 @@ impl Client {
             links: Links::new(now, &config, seed, &mut actions),
             upstream: Upstream::new(
                 config.stations.len(),
-                config.probe_every,
                 config.max_retry_wait,
                 seed.fork("asking"),
             ),
@@ -304,8 +303,9 @@ impl Client {
     /// [`Action::Settle`] reports the outcome.
     ///
     /// # Errors
-    /// Returns the request with a [`Refusal`]. A refused request uses no sequence number.
-    pub fn publish(&mut self, now: Now, request: Publish) -> Result<Ticket, Refused<Publish>> {
+    /// Returns the request with a [`Refusal`]. A refused request uses no sequence number. If you
+    /// offer it again, its [time to live](Publish::ttl) still counts from the first call.
+    pub fn publish(&mut self, now: Now, mut request: Publish) -> Result<Ticket, Refused<Publish>> {
         let now = self.advance_clock(now);
         let result = self.check_open().and_then(|()| {
             let (publishing, groups, mut cx) = self.sending_parts();
@@ -313,6 +313,9 @@ impl Client {
             publishing.publish(&mut cx, &request, groups.sealing_key(now, &request)?)
         });
         self.ask_for_keys(now, result.err());
+        if result.is_err() {
+            request.date_call(now);
+        }
         result.map_err(|reason| Refused { reason, request })
     }
 
@@ -527,7 +530,8 @@ impl Client {
             input.clear();
         }
         self.renew_all_credit();
-        if self.views.handle_input(self.now, link) {
+        let probe_every = || self.links.probe_every(link);
+        if self.views.handle_input(self.now, link, probe_every) {
             self.update_views();
         }
         self.links.connections.refresh(link, &mut self.actions);

@@ -10,7 +10,11 @@
 //! the link for the coordinator to end. A link ends in two steps. `stop` discards its queue and
 //! returns the unanswered publications, which `Publishing` resends or settles. `remove` follows
 //! when the driver has closed the transport, and schedules the next dial.
+//!
+//! If a link times out in the middle of a transfer, the network may merely have deep buffers. The
+//! next link to that station then gets a longer timeout, by the rule in `link/growth.rs`.
 
+mod watch;
 mod window;
 
 use alloc::collections::VecDeque;
@@ -18,6 +22,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use self::watch::{Verdict, Watch};
 use self::window::PublishWindow;
 use super::config::{Batches, ClientConfig};
 use super::status::{LinkState, LinkStatus};
@@ -26,14 +31,16 @@ use crate::api::action::Transmit;
 use crate::api::error::{LinkError, Misuse};
 use crate::base::rng::{Entropy, Seed};
 use crate::base::time::{Duration, Instant, Now, WallMs, soonest};
-use crate::code::DiagnosticCode;
+use crate::code::{CloseReason, DiagnosticCode};
 use crate::collections::btree::BTreeSet;
 use crate::crypto::Signer;
+use crate::link::answer_timer::STATION_TIMEOUT;
 use crate::link::connection::{Connection, Connections, Ending, PendingOutput};
 use crate::link::dialler::{DialState, Dialler};
+use crate::link::growth::Growth;
 use crate::link::traffic::Traffic;
-use crate::link::wait::LinkClock;
-use crate::link::{Binding, LinkSettings};
+use crate::link::wait::{LinkClock, Timeouts};
+use crate::link::{Binding, LinkSettings, PROBE_EVERY};
 use crate::wire::capability::{self, RUNS};
 use crate::wire::{Frame, Role, Route, RunWriter, SKEW_MS, max_object, publish_head};
 use crate::{LinkId, StationRef, Ticket};
@@ -52,6 +59,7 @@ pub(super) struct ClientLink {
     /// The last request id. Subscriptions and publications share one counter.
     last_id: u64,
     unanswered: PublishWindow,
+    watch: Watch,
     queue: VecDeque<QueuedFrame>,
     /// The bytes of the encoded frames in `queue`.
     encoded_bytes: usize,
@@ -60,6 +68,10 @@ pub(super) struct ClientLink {
 }
 
 impl ClientLink {
+    fn poll_timeout(&self) -> Option<Instant> {
+        soonest(self.unanswered.poll_timeout(), self.watch.poll_timeout())
+    }
+
     /// Moves as many queued publications as possible into a run, and completes it.
     fn write_run<'a>(
         &mut self,
@@ -119,8 +131,30 @@ fn held_until(connection: &Connection<ClientLink>, resend_for: Duration) -> Opti
         .answered()
         .map_or_else(|| connection.since(), |a| a.heard)
         .mono;
-    let alive = heard.saturating_add(link.probe_every() + PROBE_MARGIN);
+    let alive = heard.saturating_add(link.probe_every().min(connection.timeout()) + PROBE_MARGIN);
     (bits == capability::CREDIT).then(|| alive.min(since.saturating_add(resend_for)))
+}
+
+/// Whether a link needs further probes while it owes an answer.
+#[inline]
+fn probes_rarely(connection: &Connection<ClientLink>) -> bool {
+    connection.link.probe_every() > PROBE_EVERY
+}
+
+#[inline]
+fn watch_request(connection: &mut Connection<ClientLink>, now: Instant) {
+    if probes_rarely(connection) {
+        let (clock, arrived) = (LinkClock::of(connection, now).read, connection.arrived());
+        connection.state.watch.handle_request(clock, arrived);
+    }
+}
+
+/// Whether a long frame or a backlog has begun to cross the link, and has not arrived.
+fn is_within_transfer(connection: &Connection<ClientLink>) -> bool {
+    let sending = connection.state.unanswered.owes_since();
+    let sending = sending.zip(connection.traffic());
+    connection.is_within_long_frame()
+        || sending.is_some_and(|(since, traffic)| traffic.has_confirmed_after(since))
 }
 
 /// The link's clock, with the bytes that must cross the link before an answer can be expected.
@@ -177,6 +211,17 @@ impl Links {
         Some(clock_of(self.connections.get(link)?, now))
     }
 
+    /// The clock of a link, with the timeouts that it has at present.
+    pub(super) fn timing(&self, now: Instant, link: LinkId) -> Option<(LinkClock, Timeouts)> {
+        let connection = self.connections.get(link)?;
+        Some((clock_of(connection, now), Timeouts::of(connection)))
+    }
+
+    /// The probe interval that a link has at present.
+    pub(super) fn probe_every(&self, link: LinkId) -> Duration {
+        (self.connections.get(link)).map_or(PROBE_EVERY, |it| it.link.probe_every())
+    }
+
     /// Until when an answer or the rest of a frame can be expected from a slow link.
     pub(super) fn advancing_until(&self, now: Instant) -> Option<Instant> {
         let live = self.connections.iter().filter(|(_, c)| c.is_live());
@@ -209,6 +254,7 @@ impl Links {
             station,
             last_id: 0,
             unanswered: PublishWindow::default(),
+            watch: Watch::default(),
             queue: VecDeque::new(),
             encoded_bytes: 0,
             writing: VecDeque::new(),
@@ -229,8 +275,12 @@ impl Links {
         if let Some(connection) = self.connections.get_mut(link)
             && connection.handshake(now, body, signer, |_| Ok(()))?
         {
-            self.dialler
-                .handle_established(now, connection.state.station);
+            let station = connection.state.station;
+            self.dialler.handle_established(now, station);
+            let growth = self.dialler.get(station).map(|it| it.silence_growth);
+            if let Some(growth) = growth.filter(|it| it.has_grown()) {
+                connection.grow(now, growth.apply(STATION_TIMEOUT));
+            }
             return Ok(true);
         }
         Ok(false)
@@ -245,7 +295,15 @@ impl Links {
     /// Ends a link and discards its queue. Returns `None` if the link had already ended.
     pub(super) fn stop(&mut self, link: LinkId, ending: Ending) -> Option<Stopped> {
         let connection = self.connections.stop(link, ending)?;
+        if let Some(station) = self.dialler.get_mut(connection.state.station) {
+            if ending.reason() == CloseReason::LivenessLost && is_within_transfer(connection) {
+                station.silence_growth.grow();
+            } else if connection.traffic().is_some() && connection.timeout() == STATION_TIMEOUT {
+                station.silence_growth = Growth::default();
+            }
+        }
         let state = &mut connection.state;
+        state.watch = Watch::default();
         // A station can answer a queued publication, which removes it from the window.
         let is_unsent = |frame: &QueuedFrame| match frame {
             QueuedFrame::Publish(_, id) => state.unanswered.contains(*id),
@@ -295,6 +353,23 @@ impl Links {
             state.queue.push_back(QueuedFrame::Encoded(bytes));
             self.connections.mark_ready(link, actions);
         }
+    }
+
+    /// Like [`send_frame`](Self::send_frame), for a frame that the station may have to answer.
+    pub(super) fn send_request(
+        &mut self,
+        now: Instant,
+        link: LinkId,
+        frame: &Frame<'_>,
+        actions: &mut Actions,
+    ) {
+        let connection = self.connections.get_mut(link);
+        if let Some(connection) = connection.filter(|it| it.is_live())
+            && !matches!(frame, Frame::Unsubscribe(_))
+        {
+            watch_request(connection, now);
+        }
+        self.send_frame(link, frame, actions);
     }
 
     /// Queues a frame ahead of the publications. The link pauses if its station does not read.
@@ -377,11 +452,8 @@ impl Links {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        let windows = self
-            .connections
-            .iter()
-            .map(|(_, c)| c.state.unanswered.poll_timeout());
-        windows.fold(
+        let requests = self.connections.iter().map(|(_, c)| c.state.poll_timeout());
+        requests.fold(
             soonest(self.dialler.poll_timeout(), self.connections.poll_timeout()),
             soonest,
         )
@@ -403,16 +475,27 @@ impl Links {
             return Some((link, Ending::Error(error)));
         }
         let mut connections = self.connections.iter_mut();
-        let (link, connection) =
-            connections.find(|(_, c)| c.state.unanswered.poll_timeout() == due)?;
-        let clock = clock_of(connection, now.mono);
-        let probe_every = connection.link.probe_every();
-        let held_until = self
-            .resend_for
-            .and_then(|time| held_until(connection, time));
-        let window = &mut connection.state.unanswered;
-        if !window.handle_timeout(&clock, probe_every, held_until) {
+        let (link, connection) = connections.find(|(_, c)| c.state.poll_timeout() == due)?;
+        drop(connections);
+        let (clock, timeout) = (clock_of(connection, now.mono), connection.timeout());
+        let verdict = if connection.state.watch.poll_timeout() == due {
+            let arrived = connection.arrived();
+            (connection.state.watch).handle_timeout(clock.read, arrived, timeout)?
+        } else {
+            let held_until = self.resend_for.and_then(|it| held_until(connection, it));
+            match (connection.state.unanswered).handle_timeout(&clock, timeout, held_until) {
+                true => Verdict::End,
+                // A station that holds a publication back shows with a `pong` that it is alive.
+                false => probes_rarely(connection).then_some(Verdict::Probe)?,
+            }
+        };
+        if verdict == Verdict::Probe {
+            connection.probe(now);
+            self.connections.refresh(link, actions);
             return None;
+        }
+        if connection.state.unanswered.len() == 0 {
+            return Some((link, Ending::Error(LinkError::LivenessLost)));
         }
         self.unresponsive.insert(connection.state.station);
         Some((link, Ending::Unanswered("publish_unanswered")))
@@ -523,8 +606,11 @@ impl PublishSink for Links {
         actions: &mut Actions,
     ) {
         if let Some(clock) = self.clock(now, link)
-            && let (Some(id), Some(state)) = (self.next_id(link), self.state(link))
+            && let (Some(id), Some(connection)) =
+                (self.next_id(link), self.connections.get_mut(link))
         {
+            watch_request(connection, now);
+            let state = &mut connection.state;
             state.unanswered.insert(clock, id, ticket, len);
             state.queue.push_back(QueuedFrame::Publish(ticket, id));
             self.connections.mark_ready(link, actions);

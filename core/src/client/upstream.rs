@@ -42,9 +42,8 @@ use crate::code::{CloseReason, SubscribeRefusal};
 use crate::collections::arena::Arena;
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::inbound::continuity::{Carrier, Continuity, ContinuityEvent};
-use crate::link::answer_timer::station_timeout;
 use crate::link::backoff::Backoff;
-use crate::link::wait::LinkClock;
+use crate::link::wait::{LinkClock, Timeouts};
 use crate::{LinkId, RealmId, StationRef, SubscriptionId};
 
 type Carriers = Continuity<LinkId, Vec<Option<Carrier<LinkId>>>>;
@@ -141,20 +140,13 @@ pub(super) struct Upstream {
     events: VecDeque<(UpstreamId, UpstreamEvent)>,
     /// The number of configured stations.
     stations: usize,
-    /// How long a station may owe a frame.
-    timeout: Duration,
     /// The longest wait after a passing refusal.
     max_retry_wait: Duration,
     jitter: Rng,
 }
 
 impl Upstream {
-    pub(super) fn new(
-        stations: usize,
-        probe_every: Duration,
-        max_retry_wait: Duration,
-        jitter: Rng,
-    ) -> Self {
+    pub(super) fn new(stations: usize, max_retry_wait: Duration, jitter: Rng) -> Self {
         Self {
             subscriptions: Arena::default(),
             by_filter: BTreeMap::new(),
@@ -164,7 +156,6 @@ impl Upstream {
             timers: Deadlines::default(),
             events: VecDeque::new(),
             stations,
-            timeout: station_timeout(probe_every),
             max_retry_wait,
             jitter,
         }
@@ -423,7 +414,7 @@ impl Upstream {
     pub(super) fn handle_timeout(
         &mut self,
         now: Now,
-        clock: impl Fn(LinkId) -> Option<LinkClock>,
+        timing: impl Fn(LinkId) -> Option<(LinkClock, Timeouts)>,
     ) -> Option<()> {
         let due = self.timers.next()?;
         match self.timers.pop_due(now.mono)? {
@@ -439,13 +430,14 @@ impl Upstream {
             Timer::Answer(link, request) => {
                 let id = self.find(link, request)?;
                 let state = self.subscriptions.get_mut(id)?.requests.get_mut(&link)?;
-                if let Some(next) = state.wait.check(&clock(link)?, due, self.timeout) {
+                let (clock, timeouts) = timing(link)?;
+                let (timeout, detail) = match state.pending {
+                    Some(_) => (timeouts.answer, "subscribe_unanswered"),
+                    None => (timeouts.subscription, "subscription_silent"),
+                };
+                if let Some(next) = state.wait.check(&clock, due, timeout) {
                     self.timers.insert(next, Timer::Answer(link, request));
                 } else {
-                    let detail = match state.pending {
-                        Some(_) => "subscribe_unanswered",
-                        None => "subscription_silent",
-                    };
                     let event = UpstreamEvent::Unanswered(link, detail);
                     self.events.push_back((id, event));
                 }

@@ -37,10 +37,15 @@ impl Views {
     }
 
     /// Learns that bytes have arrived on a link, and returns whether the views need an update.
-    pub(super) fn handle_input(&mut self, now: Now, link: LinkId) -> bool {
+    pub(super) fn handle_input(
+        &mut self,
+        now: Now,
+        link: LinkId,
+        probe_every: impl Fn() -> Duration,
+    ) -> bool {
         let views = self.open.iter_mut();
         views.fold(self.has_items, |is_due, view| {
-            view.handle_input(now, link) || is_due
+            view.handle_input(now, link, probe_every()) || is_due
         })
     }
 

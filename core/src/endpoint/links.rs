@@ -3,10 +3,11 @@
 //! This is all that C and JavaScript use of an endpoint, so it never names readers or submissions.
 
 use alloc::vec::Vec;
+use core::net::IpAddr;
 
 use super::epoch_blocks::BLOCK;
 use super::epochs::Epochs;
-use super::progress::{DialStage, handle_dial_stage};
+use super::progress::{CONNECT_TIMEOUT, DialStage, handle_dial_stage};
 use super::settings::RandomSource;
 use super::{Address, Error, Reservation, Settings, Step};
 use crate::pump::Pump;
@@ -88,7 +89,7 @@ impl Links {
         if let Some(&(station, _)) = self.dials.iter().find(|(_, until)| is_over(*until)) {
             match is_closed {
                 true => self.forget_dial(station),
-                false => self.failed(now, station, "connect_timeout"),
+                false => self.handle_dial_timeout(now, station),
             }
             return Next::Close(station, None);
         }
@@ -99,7 +100,9 @@ impl Links {
                 Next::Dial(_) if is_closed => continue,
                 Next::Dial(station) => {
                     self.forget_dial(station);
-                    let until = self.dial_timeout.map(|it| now.mono.saturating_add(it));
+                    let grown = |default| self.pump.client().dial_timeout(station, default);
+                    let timeout = self.dial_timeout.map(grown);
+                    let until = timeout.map(|it| now.mono.saturating_add(it));
                     self.dials.push((station, until));
                 }
                 Next::Close(_, Some(text)) if let Some(fault) = TlsFault::from_text(text) => {
@@ -109,6 +112,15 @@ impl Links {
             }
             return next;
         }
+    }
+
+    /// The timeout stays short for a bare address, because only a silent host explains it there.
+    fn handle_dial_timeout(&mut self, now: Now, station: StationRef) {
+        let is_named = |it: &Address| it.host.parse::<IpAddr>().is_err();
+        if self.address(station).is_some_and(is_named) {
+            self.pump.client_mut().grow_dial_timeout(station);
+        }
+        self.failed(now, station, CONNECT_TIMEOUT);
     }
 
     /// Completes the result of [`next`](Self::next). A wait ends by `deadline` at the latest.
@@ -164,6 +176,7 @@ impl Links {
         };
         // A driver that times no dial may report a socket that is still connecting.
         let timeout = HANDSHAKE_TIMEOUT * if self.dial_timeout.is_some() { 1 } else { 2 };
+        let timeout = self.pump.client().tls_timeout(station, timeout);
         let cipher = dial(tls, now, pin).map_err(TlsFault::text);
         self.pump
             .secure(now, station, cipher, now.mono.saturating_add(timeout));

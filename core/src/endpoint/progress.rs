@@ -1,10 +1,19 @@
 //! Decides when a wait for a station has stalled.
 //!
 //! Each completed stage of connecting and of pulling a key restarts the wait once. A stage counts
-//! again only after a fact was accepted, so a link that keeps failing cannot prolong the wait.
+//! again only after a fact was accepted, so a link that keeps failing cannot prolong the wait. The
+//! exception is the first link that stalls in a transfer, because the next has a longer timeout.
+//!
+//! A host that refuses or never answers gets little time. A lookup of its name, and a host that has
+//! answered at all, get what a timeout has after it has grown once.
 
+use crate::code::CloseReason;
+use crate::link::growth::{Growth, LONGEST};
+use crate::tls::timeout::HANDSHAKE_TIMEOUT;
 use crate::{Client, Duration, Instant, LinkState, LinkStatus, StationRef};
 
+/// The code of a dial that has run out of time.
+pub(super) const CONNECT_TIMEOUT: &str = "connect_timeout";
 /// How long a stage of connecting may take, beyond the time that the stage before it took.
 const CONNECT_PATIENCE: Duration = Duration::from_secs(5);
 /// The round trips that a stage may take on an established link.
@@ -35,6 +44,9 @@ pub struct Progress {
     last_stage: Duration,
     /// When the bytes of facts were last known to advance.
     advanced_at: Option<Instant>,
+    /// Whether a link has stalled in a transfer during this wait, and whether one had before it.
+    has_stalled: bool,
+    had_stalled: bool,
 }
 
 impl Progress {
@@ -46,11 +58,17 @@ impl Progress {
             moved_at: now,
             last_stage: Duration::ZERO,
             advanced_at: None,
+            has_stalled: false,
+            had_stalled: has_stalled(client),
         }
     }
 
     /// Notes whether the client has completed a stage. Call it before the other methods.
     pub fn update(&mut self, client: &Client, now: Instant) {
+        if !self.had_stalled && !self.has_stalled && has_stalled(client) {
+            *self = Self::new(client, now);
+            self.has_stalled = true;
+        }
         let stage = Stage::of(client);
         if stage > self.current && self.counted & stage.bit() == 0 {
             // Stages of connecting may have passed between two updates. A pull may be yet to come.
@@ -73,10 +91,21 @@ impl Progress {
 
     /// Lengthens a default `timeout` to what the current stage may need on a distant link.
     pub fn allowance(&self, client: &Client, timeout: Duration) -> Duration {
-        match self.is_connecting(client) {
-            true => timeout.max(CONNECT_PATIENCE + self.last_stage.min(CONNECT_PATIENCE)),
-            false => plus_round_trips(client, timeout, ROUND_TRIPS),
-        }
+        let is_slow = !client.has_link() && client.has_link_that(has_only_timed_out);
+        let connected = Stage::Dialling(DialStage::Connected as u8);
+        let has_answered = self.current >= connected || self.counted & connected.bit() != 0;
+        timeout.max(if is_slow && self.has_stalled {
+            // The stalled link's bytes may still fill the network's buffers.
+            LONGEST
+        } else if is_slow && has_answered {
+            Growth::ONCE.apply(HANDSHAKE_TIMEOUT)
+        } else if is_slow && client.has_station_that(|it| it.is_resolving) {
+            Growth::ONCE.apply(CONNECT_PATIENCE)
+        } else if self.is_connecting(client) {
+            CONNECT_PATIENCE + self.last_stage.min(CONNECT_PATIENCE)
+        } else {
+            plus_round_trips(client, timeout, ROUND_TRIPS)
+        })
     }
 
     /// The time since the wait began or last restarted.
@@ -96,6 +125,18 @@ impl Progress {
         self.advanced_at
             .is_some_and(|at| now.saturating_since(at) < AFTER_TRANSIT)
     }
+}
+
+fn has_stalled(client: &Client) -> bool {
+    client.has_station_that(|it| it.silence_growth.has_grown())
+}
+
+/// Whether the attempts to reach a station have failed for nothing but time, if at all.
+fn has_only_timed_out(link: LinkStatus) -> bool {
+    use CloseReason::{HandshakeTimeout, LivenessLost};
+    let is_timeout = |code| code == CONNECT_TIMEOUT || code == HandshakeTimeout.text();
+    link.dial_failure.is_none_or(is_timeout)
+        && matches!(link.last_end, None | Some(HandshakeTimeout | LivenessLost))
 }
 
 impl Stage {
@@ -124,6 +165,8 @@ impl Stage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum DialStage {
+    /// The lookup of the station's name has begun.
+    Resolving = 0,
     /// The station's name has resolved.
     Resolved = 1,
     /// The TCP connection is up.
@@ -133,6 +176,11 @@ pub enum DialStage {
 /// Reports that a dial has completed a stage, which counts as [`Progress`].
 pub fn handle_dial_stage(client: &mut Client, station: StationRef, stage: DialStage) {
     client.handle_dial_stage(station, stage as u8);
+}
+
+/// How long the TLS handshake of the present dial may take.
+pub fn tls_timeout(client: &Client, station: StationRef) -> Duration {
+    client.tls_timeout(station, HANDSHAKE_TIMEOUT)
 }
 
 /// Whether a long frame or a backlog is advancing on one of the client's links.

@@ -59,6 +59,7 @@ impl Sending {
                 }
             };
         }
+        request.date_call(now);
         let bytes = outbox::admit(links.pump.client(), &request)?.payload.len();
         if self.waiting.len() >= MAX_WAITING || self.waiting_bytes >= MAX_WAITING_BYTES {
             return Err(Refusal::WouldBlock);

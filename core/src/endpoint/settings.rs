@@ -146,7 +146,8 @@ impl Settings {
     }
 
     /// Ends a dial that has no result after this time with [`Step::Close`](super::Step::Close). By
-    /// default the driver times its own dials.
+    /// default the driver times its own dials. If the station has a name, whose lookup may be slow,
+    /// each such end triples the time for the next dial, up to 90 s.
     pub fn dial_timeout(mut self, timeout: Duration) -> Self {
         self.dial_timeout = Some(timeout);
         self

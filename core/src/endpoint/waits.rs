@@ -4,7 +4,9 @@
 use super::progress::is_advancing;
 use crate::code::UnopenedReason;
 use crate::rules::patience::PATIENCE;
-use crate::{Client, Duration, GroupId, GroupStatus, Instant, Publish, Refusal, SubscriptionId};
+use crate::{
+    Client, Duration, GroupId, GroupStatus, Instant, Now, Publish, Refusal, SubscriptionId,
+};
 
 /// Covers one step of a pull that times out, and a retry.
 pub const ONE_PULL: Duration = Duration::from_secs(20);
@@ -33,6 +35,13 @@ pub fn is_drained(client: &Client, id: SubscriptionId) -> bool {
 /// may then check its distributor and fetch its key only when it publishes.
 pub fn waiting(mut request: Publish) -> Publish {
     request.waits = true;
+    request
+}
+
+/// Lets an explicit time to live count from `now`, for a caller that waits before it offers the
+/// request to the client.
+pub fn called_at(mut request: Publish, now: Now) -> Publish {
+    request.date_call(now);
     request
 }
 

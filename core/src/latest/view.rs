@@ -112,8 +112,9 @@ pub struct View {
     phase: Phase,
     reload_at: Option<Instant>,
     pause: Duration,
+    /// Whether a fact was out of date since the last load without a loss.
+    had_outdated: bool,
     ask_at: Instant,
-    longest_silence: Duration,
     /// When the feed's station counts as silent. Its link lasts longer than that.
     silent_at: Instant,
     /// The links that have refused the feed since the last pause, and the latest reason.
@@ -165,12 +166,7 @@ impl View {
         self.obstacle
     }
 
-    pub(crate) fn new(
-        id: ViewId,
-        request: Subscribe,
-        limits: &ClientLimits,
-        probe_every: Duration,
-    ) -> Self {
+    pub(crate) fn new(id: ViewId, request: Subscribe, limits: &ClientLimits) -> Self {
         Self {
             id,
             request,
@@ -183,11 +179,8 @@ impl View {
             phase: Phase::Loading,
             reload_at: None,
             pause: FIRST_PAUSE,
+            had_outdated: false,
             ask_at: Instant::ORIGIN,
-            longest_silence: match probe_every > PROBE_EVERY {
-                true => probe_every,
-                false => LONGEST_SILENCE,
-            },
             silent_at: Instant::ORIGIN,
             refusing: Vec::new(),
             refusal: None,
@@ -256,6 +249,7 @@ impl View {
     }
 
     fn handle_refused(&mut self, now: Now, (topic, refused): (String, Refused)) {
+        self.values.handle_refused(&topic, refused.publisher);
         let offset = self.values.offset_of(&topic);
         if offset <= Some(refused.offset)
             && !(self.refusals).insert(now.mono, (topic, refused), offset.is_some())
@@ -343,6 +337,15 @@ impl View {
             }
             _ if !notice.is_loss() => {}
             _ if is_feed && self.phase != Phase::Loading => self.fall_behind(now),
+            // A fact that has expired on its way may be a last value by now. If the next load
+            // has such a loss too, a clock is wrong.
+            Notice::Dropped {
+                reason: DropReason::OutOfDate,
+                ..
+            } if !mem::replace(&mut self.had_outdated, true) => {
+                self.report(notice);
+                self.retry_soon(now);
+            }
             _ => {
                 self.report(notice);
                 self.retry_later(now);
@@ -362,7 +365,7 @@ impl View {
             client.stop(from);
             (self.question, self.ask_at) = (None, now.mono.saturating_add(QUESTION_PAUSE));
         } else if self.reload_at.is_none() {
-            self.pause = FIRST_PAUSE;
+            (self.pause, self.had_outdated) = (FIRST_PAUSE, false);
         }
     }
 
@@ -381,10 +384,13 @@ impl View {
     }
 
     /// Learns that bytes have arrived on a link. Returns whether that ends a silence.
-    pub(crate) fn handle_input(&mut self, now: Now, link: LinkId) -> bool {
+    pub(crate) fn handle_input(&mut self, now: Now, link: LinkId, probe_every: Duration) -> bool {
         let is_own = self.request.view_link == Some(link);
         if is_own {
-            self.silent_at = now.mono.saturating_add(self.longest_silence);
+            self.silent_at = now.mono.saturating_add(match probe_every > PROBE_EVERY {
+                true => probe_every,
+                false => LONGEST_SILENCE,
+            });
         }
         is_own && self.status == Status::Offline
     }

@@ -9,15 +9,8 @@
 
 use crate::base::time::{Duration, Instant};
 
-/// How long a station may owe a frame before the client closes the link, unless the probe interval
-/// is longer.
+/// How long a station may owe a frame before the client closes the link, unless that has grown.
 pub(crate) const STATION_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// How long a station may owe a frame on a link with this probe interval.
-#[cfg(feature = "alloc")]
-pub(crate) fn station_timeout(probe_every: Duration) -> Duration {
-    probe_every.max(STATION_TIMEOUT)
-}
 
 /// A timer that fires later than this indicates that the process was not running.
 const LATE: Duration = Duration::from_secs(1);

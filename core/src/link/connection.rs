@@ -22,7 +22,8 @@ use self::receipts::Receipts;
 pub(crate) use self::runs::OpenRun;
 use self::slow::SlowLink;
 pub(crate) use self::table::{Connections, LinkAction, PendingOutput};
-use super::traffic::Traffic;
+use super::answer_timer::STATION_TIMEOUT;
+use super::traffic::{MIN_ADVANCE, Traffic};
 use super::transit::TransitTime;
 use crate::api::action::Intake;
 use crate::api::error::LinkError;
@@ -78,11 +79,22 @@ pub(crate) enum Ending {
 }
 
 impl Ending {
+    /// On the wire, a frame that has timed out is a `protocol_error`. Its usual cause is an outage
+    /// and not a bug, so both sides report it as a loss of liveness.
+    pub(crate) fn of_goodbye(goodbye: &Goodbye<'_>) -> Self {
+        let error = LinkError::FrameTimeout;
+        match (goodbye.reason, goodbye.detail) == (error.code(), error.text()) {
+            true => Self::Remote(CloseReason::LivenessLost),
+            false => Self::Remote(goodbye.reason),
+        }
+    }
+
+    /// The reason that this side reports.
     pub(crate) fn reason(self) -> CloseReason {
         match self {
             Self::Local(reason) | Self::Remote(reason) => reason,
+            Self::Error(LinkError::FrameTimeout) | Self::Unanswered(_) => CloseReason::LivenessLost,
             Self::Error(error) => error.code(),
-            Self::Unanswered(_) => CloseReason::LivenessLost,
         }
     }
 }
@@ -248,12 +260,36 @@ impl<T> Connection<T> {
             let every = self.link.probe_every();
             // A station's interval matters to its peer only if it calls for more frequent reports.
             if self.link.settings.role == Role::Node || every < PROBE_EVERY {
-                self.queue(&Frame::Keepalive {
-                    interval_ms: every.as_millis() as u64,
-                    wall: now.wall.min(WallMs::new(NUMBER_LIMIT - 1)),
-                });
+                self.state_interval(now, every);
             }
         }
+    }
+
+    fn state_interval(&mut self, now: Now, every: Duration) {
+        self.queue(&Frame::Keepalive {
+            interval_ms: every.as_millis() as u64,
+            wall: now.wall.min(WallMs::new(NUMBER_LIMIT - 1)),
+        });
+    }
+
+    /// Gives a node's new link a longer [`timeout`](Self::timeout), if it has `slow_links`.
+    pub(crate) fn grow(&mut self, now: Now, timeout: Duration) {
+        if let Some(slow) = &mut self.slow
+            && let Some(every) = slow.grow(now.mono, &mut self.link, timeout)
+        {
+            self.state_interval(now, every);
+        }
+    }
+
+    /// How long the peer may be silent while it owes an answer or the rest of a frame.
+    pub(crate) fn timeout(&self) -> Duration {
+        (self.slow.as_ref()).map_or(STATION_TIMEOUT, |slow| slow.traffic.timeout)
+    }
+
+    /// Queues the next probe now, unless one is under way.
+    pub(crate) fn probe(&mut self, now: Now) {
+        self.link.keepalive.hasten(now.mono);
+        self.queue_probe(now);
     }
 
     /// Handles a `pong`, and returns whether it answers the outstanding probe.
@@ -262,8 +298,10 @@ impl<T> Connection<T> {
             return false;
         }
         self.transit.probe_answered();
-        if let (Some(slow), Some(probe)) = (&mut self.slow, self.link.answered()) {
-            slow.traffic.handle_probe_answered(probe);
+        if let (Some(slow), Some(probe)) = (&mut self.slow, self.link.answered())
+            && let Some(every) = slow.handle_probe_answered(&mut self.link, probe)
+        {
+            self.state_interval(now, every);
         }
         true
     }
@@ -319,6 +357,16 @@ impl<T> Connection<T> {
     /// The bytes that have arrived and have not been consumed.
     pub(crate) fn buffered(&self) -> usize {
         self.receipts.buffered()
+    }
+
+    /// Whether a good part of a frame has arrived, and its rest is outstanding.
+    pub(crate) fn is_within_long_frame(&self) -> bool {
+        self.buffered() as u64 >= MIN_ADVANCE && !self.is_paused()
+    }
+
+    /// The number of bytes that have arrived.
+    pub(crate) fn arrived(&self) -> u64 {
+        self.receipts.received()
     }
 
     /// When the last byte arrived.
@@ -450,18 +498,17 @@ impl<T> Connection<T> {
     /// Marks the connection as closed and queues its last frame.
     fn close(&mut self, ending: Ending) {
         self.queue_accepted();
-        let detail = match ending {
-            Ending::Local(_) => self.link.is_up().then_some(""),
+        let goodbye = match ending {
+            Ending::Local(reason) => self.link.is_up().then_some((reason, "")),
             Ending::Error(error) => {
                 self.link.fail(error);
                 self.queue_link_frames();
-                self.was_established.then_some(error.text())
+                self.was_established.then_some((error.code(), error.text()))
             }
             Ending::Remote(_) => None,
-            Ending::Unanswered(detail) => Some(detail),
+            Ending::Unanswered(detail) => Some((ending.reason(), detail)),
         };
-        if let Some(detail) = detail {
-            let reason = ending.reason();
+        if let Some((reason, detail)) = goodbye {
             Frame::Goodbye(Goodbye { reason, detail }).encode_framed(&mut self.priority_out);
         }
         self.closed = true;

@@ -6,6 +6,9 @@
 //! until the station is removed or the dialler is closed. The last errors stay for the owner's
 //! status.
 //!
+//! Each station also has the [`Growth`] of a client's timeouts. Those of a dial return to their
+//! defaults here, when a link has lasted.
+//!
 //! If the driver reports nothing within `DIAL_TIMEOUT`, a client fails the dial with
 //! `handle_unanswered`. A late result is still accepted then. A result that no dial awaits is
 //! refused with `Misuse::NotDialled`.
@@ -15,6 +18,7 @@ use alloc::vec::Vec;
 
 use super::backoff::Backoff;
 use super::connection::Ending;
+use super::growth::{Growth, LONGEST, SUCCESS};
 use crate::api::action::Action;
 use crate::api::error::{LinkError, Misuse};
 use crate::base::deadlines::Deadlines;
@@ -64,9 +68,23 @@ pub(crate) struct ConfiguredStation {
     pub(crate) dial_failure: Option<&'static str>,
     /// The stages that the driver has completed in the current dial.
     pub(crate) dial_stages: u8,
+    /// Whether the driver is looking up the station's name.
+    pub(crate) is_resolving: bool,
+    /// The growth of the time for looking up the name and connecting, if the core times that.
+    pub(crate) lookup_growth: Growth,
+    /// The growth of the time for the TLS handshake.
+    pub(crate) tls_growth: Growth,
+    /// The growth of the time for which a link may be silent.
+    pub(crate) silence_growth: Growth,
 }
 
 impl ConfiguredStation {
+    /// Leaves room for the driver's own timeouts, if those have grown.
+    fn dial_timeout(&self) -> Duration {
+        let grown = [self.lookup_growth, self.tls_growth].map(Growth::has_grown);
+        DIAL_TIMEOUT + LONGEST * grown.into_iter().map(u32::from).sum::<u32>()
+    }
+
     /// Whether the driver owes the result of a dial.
     pub(crate) fn awaits_dial(&self) -> bool {
         self.state == DialState::Dialling || self.overdue
@@ -142,6 +160,10 @@ impl Dialler {
             last_error: None,
             dial_failure: None,
             dial_stages: 0,
+            is_resolving: false,
+            lookup_growth: Growth::default(),
+            tls_growth: Growth::default(),
+            silence_growth: Growth::default(),
         };
         match self.get_mut(station) {
             Some(free) => *free = added,
@@ -168,8 +190,7 @@ impl Dialler {
 
     /// Whether a link to this station is still needed.
     pub(crate) fn is_wanted(&self, station: StationRef) -> bool {
-        let found = self.stations.get(usize::from(station.0));
-        !self.closed && found.is_some_and(|found| !found.removed)
+        !self.closed && self.get(station).is_some_and(|found| !found.removed)
     }
 
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = (StationRef, &ConfiguredStation)> {
@@ -179,6 +200,10 @@ impl Dialler {
 
     pub(crate) fn dials_failed(&self) -> u64 {
         self.dials_failed
+    }
+
+    pub(crate) fn get(&self, station: StationRef) -> Option<&ConfiguredStation> {
+        self.stations.get(usize::from(station.0))
     }
 
     pub(crate) fn get_mut(&mut self, station: StationRef) -> Option<&mut ConfiguredStation> {
@@ -217,6 +242,9 @@ impl Dialler {
     ) -> Result<(), Misuse> {
         let found = self.dialling(station)?;
         found.dial_failure = Some(reason);
+        if reason == LinkError::HandshakeTimeout.text() {
+            found.tls_growth.grow();
+        }
         if found.state == DialState::Dialling {
             self.dials_failed += 1;
             self.schedule_retry(now, station, false);
@@ -230,7 +258,12 @@ impl Dialler {
     pub(crate) fn next_unanswered(&self) -> Option<(Instant, StationRef)> {
         self.iter()
             .filter(|(_, found)| found.state == DialState::Dialling && !self.closed)
-            .map(|(station, found)| (found.since.mono.saturating_add(DIAL_TIMEOUT), station))
+            .map(|(station, found)| {
+                (
+                    found.since.mono.saturating_add(found.dial_timeout()),
+                    station,
+                )
+            })
             .min()
     }
 
@@ -301,6 +334,9 @@ impl Dialler {
         }
         let established_at = found.established_at.take().unwrap_or(now.mono);
         let uptime = now.mono.saturating_since(established_at);
+        if uptime >= SUCCESS {
+            (found.lookup_growth, found.tls_growth) = Default::default();
+        }
         let at = now.mono.saturating_add(
             found
                 .backoff
@@ -309,7 +345,7 @@ impl Dialler {
         );
         found.state = DialState::Waiting(at);
         found.since = now;
-        found.dial_stages = 0;
+        (found.dial_stages, found.is_resolving) = (0, false);
         self.retries.insert(at, station);
     }
 

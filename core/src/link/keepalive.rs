@@ -129,6 +129,17 @@ impl Keepalive {
         }
     }
 
+    /// Brings the next probe forward to now, unless one is under way.
+    #[cfg(feature = "alloc")]
+    pub(super) fn hasten(&mut self, now: Instant) {
+        if let State::Running { asked: None, .. } = self.state {
+            self.state = State::Due {
+                urgent: false,
+                since: now,
+            };
+        }
+    }
+
     pub(super) fn pause(&mut self, now: Instant, paused: bool) {
         self.paused = paused;
         if let State::Running { clock, .. } = &mut self.state {
@@ -244,13 +255,10 @@ impl Keepalive {
         }
     }
 
-    /// Adopts a node's longer interval from the next probe on. An operator who has configured less
-    /// than the default wants dead nodes noticed early, so such an interval stays.
+    /// Changes the interval from the next probe on.
     #[cfg(feature = "alloc")]
-    pub(super) fn follow(&mut self, stated: Duration) {
-        if self.every >= PROBE_EVERY {
-            self.every = self.every.max(stated);
-        }
+    pub(super) fn set_every(&mut self, every: Duration) {
+        self.every = every;
     }
 
     /// Whether a probe waits to be written.

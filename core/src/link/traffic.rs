@@ -3,7 +3,8 @@
 //! Every wait on a link follows one rule. When its timeout has passed, it gets a millisecond for
 //! each byte that has crossed the link meanwhile, but never more than one timeout after the last
 //! of those bytes. A link therefore lives while it carries 1,000 bytes a second, and a silent one
-//! ends after the plain timeout.
+//! ends after the plain timeout. A link whose timeout has grown is known to stall, so any advance
+//! gives a wait the whole timeout there.
 //!
 //! [`Traffic`] counts the bytes of a link, and each wait keeps an [`Extension`].
 
@@ -20,7 +21,7 @@ pub(super) const MIN_ADVANCE: u64 = 1000;
 const HOLD_BYTES: u64 = 20_000;
 
 /// A probe that is answered within this time has not waited behind a backlog.
-const PROMPT_ANSWER: Duration = Duration::from_secs(5);
+pub(super) const PROMPT_ANSWER: Duration = Duration::from_secs(5);
 
 /// The time that the slowest supported link needs for this many bytes.
 const fn transfer_time(bytes: u64) -> Duration {
@@ -32,17 +33,6 @@ const fn transfer_time(bytes: u64) -> Duration {
 struct Count {
     bytes: u64,
     at: Instant,
-}
-
-impl Count {
-    /// Returns the new deadline of a wait that has already been extended for the first `used`
-    /// bytes. Returns `None` if the further bytes are too few or too old to extend it again.
-    fn earns(self, now: Instant, used: u64, timeout: Duration) -> Option<Instant> {
-        let gained = self.bytes.saturating_sub(used);
-        let earned = now.saturating_add(transfer_time(gained));
-        let deadline = earned.min(self.at.saturating_add(timeout));
-        (gained >= MIN_ADVANCE && deadline > now).then_some(deadline)
-    }
 }
 
 /// The bytes that have crossed a link with the capability `slow_links`, in both directions.
@@ -60,6 +50,8 @@ pub(crate) struct Traffic {
     /// When the last probe was due that was answered promptly.
     clear_at: Option<Instant>,
     max_frame: u32,
+    /// How long the peer may be silent while it owes a frame.
+    pub(super) timeout: Duration,
 }
 
 impl Traffic {
@@ -73,7 +65,24 @@ impl Traffic {
             round_trip,
             clear_at: None,
             max_frame,
+            timeout: STATION_TIMEOUT,
         }
+    }
+
+    /// Returns the new deadline of a wait that has already been extended for the first `used`
+    /// bytes of `count`. Returns `None` if the further bytes are too few or too old for that.
+    fn earns(&self, now: Instant, count: Count, used: u64, timeout: Duration) -> Option<Instant> {
+        let gained = count.bytes.saturating_sub(used);
+        let mut deadline = count.at.saturating_add(timeout);
+        if self.timeout == STATION_TIMEOUT {
+            deadline = deadline.min(now.saturating_add(transfer_time(gained)));
+        }
+        (gained >= MIN_ADVANCE && deadline > now).then_some(deadline)
+    }
+
+    /// Whether the peer's count has risen after this time.
+    pub(crate) fn has_confirmed_after(&self, time: Instant) -> bool {
+        self.confirmed.bytes > 0 && self.confirmed.at > time
     }
 
     pub(super) fn handle_arrived(&mut self, now: Instant, bytes: u64) {
@@ -117,7 +126,7 @@ impl Traffic {
     pub(crate) fn stretch(&self, timeout: Duration, unanswered: u64) -> Duration {
         let delays = self.round_trip.saturating_add(self.stride);
         let needed = transfer_time(unanswered).saturating_add(delays.saturating_mul(2));
-        timeout.max(needed.min(STATION_TIMEOUT))
+        timeout.max(needed.min(self.timeout))
     }
 
     /// When the next bytes of a transfer from the peer should have arrived.
@@ -166,13 +175,13 @@ impl Extension {
         timeout: Duration,
     ) -> Option<Instant> {
         let was_unread = self.confirmed < self.request_end;
-        let by_sending = traffic.confirmed.earns(now, self.confirmed, timeout);
+        let by_sending = traffic.earns(now, traffic.confirmed, self.confirmed, timeout);
         let by_sending = by_sending.filter(|_| was_unread);
         if by_sending.is_some() {
             self.overdue_since = None;
         }
         let since = *self.overdue_since.get_or_insert(now);
-        let by_receiving = traffic.arrived.earns(now, self.arrived, timeout);
+        let by_receiving = traffic.earns(now, traffic.arrived, self.arrived, timeout);
         let by_receiving = by_receiving.filter(|_| traffic.may_delay_answer(now, since));
         (self.arrived, self.confirmed) = (traffic.arrived.bytes, traffic.confirmed.bytes);
         by_sending.max(by_receiving)

@@ -61,6 +61,24 @@ impl LinkClock {
     }
 }
 
+/// How long a station may be silent on one link.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Timeouts {
+    pub(crate) answer: Duration,
+    /// That for an accepted subscription, of which the station reports once in a probe interval.
+    pub(crate) subscription: Duration,
+}
+
+impl Timeouts {
+    pub(crate) fn of<T>(connection: &Connection<T>) -> Self {
+        let answer = connection.timeout();
+        Self {
+            answer,
+            subscription: answer.max(connection.link.probe_every()),
+        }
+    }
+}
+
 /// One wait. Its owner schedules the checks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wait {

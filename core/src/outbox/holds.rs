@@ -7,6 +7,9 @@
 //! sender reports a cause if it differs from the row's last one, or if it sets `silent_until`. It
 //! does not report `KeysPending`.
 //!
+//! A long row that was *cut* by a lost link would block the next link too. So it lets the other
+//! topics go first there, for up to `HEAD_START`, and its pause grows faster.
+//!
 //! Holds are in memory. A queue's `silent_until` comes from the store instead, and forbids even a
 //! probe, in every process.
 
@@ -28,6 +31,11 @@ const KEY_PAUSES: [Duration; 2] = [Duration::from_millis(10), Duration::from_mil
 /// Replaces `PAUSES` while stations refuse the dates of a wrong clock. The node notices when its
 /// own clock is corrected, but only a probe shows that the station's was.
 const CLOCK_PAUSES: [Duration; 2] = [PAUSES[0], Duration::from_secs(600)];
+/// Replaces `PAUSES` for a cut row, of which each attempt may waste a whole link.
+const CUT_PAUSES: [Duration; 2] = CLOCK_PAUSES;
+const CUT_FACTOR: u32 = 8;
+/// How long a cut row leaves a new link to the other topics, if they need it.
+const HEAD_START: Duration = Duration::from_secs(15);
 /// A `silent_until` that is further away than this was stored under a wrong clock, and is ignored.
 const MAX_SILENCE_MS: i64 = MAX_TTL_MS as i64 + 3 * SKEW_MS as i64;
 
@@ -40,6 +48,10 @@ struct Hold {
     pause: Duration,
     /// The pause while keys are under way. It leaves `pause` as it is.
     key_pause: Duration,
+    /// The pause after the row was last cut, or zero. Other causes leave it as it is.
+    cut_pause: Duration,
+    /// Whether the last attempt has found the keys under way.
+    awaits_keys: bool,
     probe_at: Instant,
 }
 
@@ -60,6 +72,8 @@ pub(super) struct Holds {
     /// The first probe among the queues that were held or passed over since the last timeout.
     timer: Option<Instant>,
     is_clock_wrong: bool,
+    /// When the client last got a link after it had none.
+    linked_at: Instant,
 }
 
 impl Holds {
@@ -71,6 +85,8 @@ impl Holds {
             cause: None,
             pause: Duration::ZERO,
             key_pause: Duration::ZERO,
+            cut_pause: Duration::ZERO,
+            awaits_keys: false,
             probe_at: now,
         });
         let (pause, [least, most]) = match cause {
@@ -78,28 +94,46 @@ impl Holds {
             Cause::Refused(Expired | NotYetValid) if self.is_clock_wrong => {
                 (&mut hold.pause, CLOCK_PAUSES)
             }
+            Cause::Cut => (&mut hold.cut_pause, CUT_PAUSES),
             _ => (&mut hold.pause, PAUSES),
         };
-        *pause = pause.saturating_mul(2).clamp(least, most);
+        let factor = if cause == Cause::Cut { CUT_FACTOR } else { 2 };
+        *pause = pause.saturating_mul(factor).clamp(least, most);
         hold.probe_at = now.saturating_add(*pause);
         self.timer = soonest(self.timer, Some(hold.probe_at));
-        let is_new = cause != Cause::KeysPending && hold.cause.replace(cause) != Some(cause);
+        hold.awaits_keys = cause == Cause::KeysPending;
+        let is_new = !hold.awaits_keys && hold.cause.replace(cause) != Some(cause);
         self.by_queue.insert(queue, hold);
         is_new
     }
 
-    pub(super) fn check(&mut self, now: Now, queue: &Queue) -> Allowed {
+    pub(super) fn handle_new_link(&mut self, now: Instant) {
+        self.linked_at = now;
+    }
+
+    /// Whether a cut row must wait for other topics. The first round finds those.
+    fn others_go_first(&self, now: Instant, is_busy: bool) -> bool {
+        let age = now.saturating_since(self.linked_at);
+        let await_keys = || self.by_queue.values().any(|hold| hold.awaits_keys);
+        age < CUT_PAUSES[0] || age < HEAD_START && (is_busy || await_keys())
+    }
+
+    /// `is_busy` says whether the window has other topics.
+    pub(super) fn check(&mut self, now: Now, queue: &Queue, is_busy: bool) -> Allowed {
         let hold = self.by_queue.get(&queue.id);
         let probe_at = match hold.filter(|hold| hold.row == queue.rows.start) {
             _ if (1..=MAX_SILENCE_MS).contains(&queue.silent_until.since(now.wall)) => {
                 now.mono.saturating_add(PAUSES[1])
             }
-            Some(hold) if hold.probe_at <= now.mono => {
-                return match hold.cause {
-                    None => Allowed::OldestUntilSigned,
-                    Some(_) => Allowed::Oldest,
-                };
-            }
+            Some(hold) if hold.probe_at <= now.mono => match hold.cause {
+                Some(Cause::Cut)
+                    if !hold.awaits_keys && self.others_go_first(now.mono, is_busy) =>
+                {
+                    now.mono.saturating_add(CUT_PAUSES[0])
+                }
+                None | Some(Cause::Cut) => return Allowed::OldestUntilSigned,
+                Some(_) => return Allowed::Oldest,
+            },
             Some(hold) => hold.probe_at,
             None => {
                 self.by_queue.remove(&queue.id);

@@ -165,6 +165,7 @@ impl Sender {
         let had_link = replace(&mut self.has_link, !self.is_closed && client.has_link());
         if self.has_link && !had_link {
             self.tallying.handle_new_link();
+            self.holds.handle_new_link(now.mono);
             self.pace = Pace::new(now.mono);
         }
         self.pace.advance(now.mono);
@@ -223,6 +224,7 @@ impl Sender {
         for (queue, topic) in self.topics.extract_if(.., |_, topic| topic.is_over()) {
             self.needs_round = true;
             // A topic that has only lost its link is not held, so the next link sends it at once.
+            // A long row that was in transit has a cause of its own.
             let ended = topic.end(&mut self.commit);
             let ended = ended.filter(|(_, held)| self.has_link || held.cause != Cause::Unanswered);
             let Some((row, mut held)) = ended else {
@@ -368,7 +370,7 @@ impl Sender {
         let room = room.min(share / ROW_BYTES) as u64;
         let (first, count) = match self.topics.get(&id) {
             Some(topic) => (topic.next_row(&queue), room),
-            None => match self.holds.check(self.now, &queue) {
+            None => match self.holds.check(self.now, &queue, !self.topics.is_empty()) {
                 Allowed::None => {
                     self.passed_over += 1;
                     return;

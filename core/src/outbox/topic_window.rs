@@ -31,6 +31,9 @@ use crate::{Duration, Instant, Now, Outcome, Publish, RealmId, Refusal, WallMs};
 /// The slowest link carries a shorter payload in less than half of its time to live. If such a row
 /// expires, something else has delayed it.
 const LONG_PAYLOAD: usize = 256 << 10;
+/// A row that has this payload and loses its link after this time may be too long for any link.
+const CUT_PAYLOAD: usize = 16 << 10;
+const CUT_AFTER: Duration = Duration::from_secs(2);
 /// How long a topic leaves the link to others after a long row has expired in transit.
 const TOO_SLOW_SILENCE_MS: u64 = 3_600_000;
 
@@ -141,7 +144,8 @@ impl TopicWindow {
                 return;
             }
             let ttl_ms = slot.row.ttl_ms.map(|ttl| {
-                let age = wall.since(slot.row.stored_at).max(0);
+                // A clock that has gone back hides how long the row has waited.
+                let age = wall.since(slot.row.stored_at).unsigned_abs();
                 ttl.saturating_sub(u32::try_from(age).unwrap_or(u32::MAX))
             });
             slot.state = match signatures::choose(&mut slot.row.signatures, wall, ttl_ms) {
@@ -277,6 +281,10 @@ impl TopicWindow {
                     false => State::Unsendable(Unsendable::TooSlow),
                 }
             }
+            Outcome::Unknown if at == 0 && slot.was_cut(took) => {
+                cause = Cause::Cut;
+                State::Returned
+            }
             _ => State::Returned,
         };
         if slot.state == State::Returned {
@@ -384,6 +392,10 @@ impl Slot {
         self.row.ttl_ms.is_none()
             && self.row.payload.len() >= LONG_PAYLOAD
             && took >= Duration::from_millis(DEFAULT_TTL_MS.into())
+    }
+
+    fn was_cut(&self, took: Duration) -> bool {
+        self.row.payload.len() >= CUT_PAYLOAD && took >= CUT_AFTER
     }
 
     /// Whether this window may still bring it to a station.

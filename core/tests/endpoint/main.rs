@@ -5,4 +5,5 @@ mod bed;
 mod beyond_facts;
 mod driver;
 mod driving;
+mod mobile;
 mod script;

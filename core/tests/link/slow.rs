@@ -1,10 +1,11 @@
 //! How long each side waits on a link with `slow_links`. The vectors of that name have the exact
 //! deadlines, and the simulator has whole transfers.
 
+use tidings::code::CloseReason;
 use tidings::record::{Query, RecordError};
 use tidings::wire::capability::{MESH, RECORDS, SLOW_LINKS};
 use tidings::wire::{self, Frame, Role};
-use tidings::{Action, Client, ClientConfig, KeyId, Publish, StationConfig, StationRef};
+use tidings::{Action, Client, ClientConfig, KeyId, LinkEvent, Publish, StationConfig, StationRef};
 
 use crate::common::{self, Far, TOPIC, at, id_of, move_to, realm, signer};
 
@@ -20,15 +21,35 @@ impl Pair {
     fn new() -> Self {
         let config = ClientConfig::new(signer(1)).station(None);
         let mut client = common::probing_client(config.trust(realm(), KeyId::new([5; 32])));
-        let far = Far::answer_as(&mut client, at(0), signer(100), StationRef(0), |link| {
-            link.capabilities = RECORDS | SLOW_LINKS;
-        });
         Self {
+            far: Self::answer(&mut client, 0),
             client,
-            far,
             seconds: 0,
             settled_at: None,
         }
+    }
+
+    fn answer(client: &mut Client, seconds: u64) -> Far {
+        Far::answer_as(
+            client,
+            at(seconds * 1000),
+            signer(100),
+            StationRef(0),
+            |link| {
+                link.capabilities = RECORDS | SLOW_LINKS;
+            },
+        )
+    }
+
+    /// Replaces a link that the client has ended, after the longest backoff.
+    fn reconnect(&mut self) {
+        let (link, reason) = (self.far.id, CloseReason::Io);
+        let down = LinkEvent::Down { link, reason };
+        self.client
+            .handle_link(at(self.seconds * 1000), down)
+            .unwrap();
+        self.run(self.seconds + 30, |_| {});
+        self.far = Self::answer(&mut self.client, self.seconds);
     }
 
     fn publish(&mut self, bytes: usize) {
@@ -170,4 +191,67 @@ fn a_subscription_waits_two_round_trips_for_a_distant_peer_to_learn_its_filter()
     assert_eq!(node.types(&mut station, at(5999)), common::NOTHING);
     move_to(&mut station, at(6000));
     assert_eq!(node.types(&mut station, at(6000))[0], "subscribed 1");
+}
+
+#[test]
+fn a_station_that_only_repeats_its_count_loses_its_link_within_the_stated_bounds() {
+    for (publishes, minutes) in [(true, 20), (false, 40)] {
+        let mut pair = Pair::new();
+        pair.far.answers = false;
+        if publishes {
+            pair.publish(100);
+        }
+        let ended = pair.run(minutes * 60, |pair| {
+            pair.send(&Frame::Received(1));
+            pair.read();
+        });
+        assert!(ended.is_some());
+    }
+}
+
+#[test]
+fn a_frame_that_an_outage_has_cut_is_reported_as_a_loss_of_liveness() {
+    let reason = |pair: &Pair| pair.client.status().links[0].last_end;
+    let mut pair = Pair::new();
+    let cut = pair.far.raw(&mut pair.client, at(0), &[0, 0, 9, 0, 0xA1]);
+    assert!(cut.is_ok());
+    assert_eq!(pair.run(100, |_| {}), Some(30));
+    assert_eq!(reason(&pair), Some(CloseReason::LivenessLost));
+
+    let mut pair = Pair::new();
+    pair.send(&Frame::Goodbye(wire::Goodbye {
+        reason: CloseReason::ProtocolError,
+        detail: "frame_timeout",
+    }));
+    assert_eq!(reason(&pair), Some(CloseReason::LivenessLost));
+}
+
+/// Lets the link fall silent, with or without a transfer. Returns how long it has lasted.
+fn silence(pair: &mut Pair, is_busy: bool) -> u64 {
+    pair.publish(if is_busy { 500_000 } else { 100 });
+    if is_busy {
+        assert_eq!(pair.run(pair.seconds + 2, Pair::read), None);
+        pair.send(&Frame::Received(100_000));
+    }
+    let since = pair.seconds;
+    let ended = pair.run(since + 1000, |_| {}).unwrap();
+    pair.reconnect();
+    ended - since
+}
+
+#[test]
+fn only_a_link_that_has_stalled_in_a_transfer_makes_the_next_wait_longer() {
+    let mut pair = Pair::new();
+    let lasted = [false, false, true, true, true].map(|is_busy| silence(&mut pair, is_busy));
+    assert_eq!(lasted, [30, 30, 30, 90, 90]);
+    assert!((90..=120).contains(&silence(&mut pair, false)));
+}
+
+#[test]
+fn a_grown_timeout_returns_to_its_default_on_a_link_that_works() {
+    let mut pair = Pair::new();
+    silence(&mut pair, true);
+    assert_eq!(pair.run(pair.seconds + 500, Pair::read), None);
+    assert_eq!(silence(&mut pair, false), 30);
+    assert_eq!(silence(&mut pair, false), 30);
 }

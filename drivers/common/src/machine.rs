@@ -1,13 +1,15 @@
 //! Calls that a driver makes on a client or station, beyond link I/O.
 
+use std::time::Duration;
+
 use tidings::internal::{self, DialStage};
 use tidings::pump::Machine;
 use tidings::{
     Answer, AskId, Client, GroupId, LinkId, LinkState, NodeId, Now, Station, StationRef, Subscribe,
 };
 
-use crate::StoreThreads;
 use crate::random::top_up;
+use crate::{StoreThreads, timeouts};
 
 /// A state machine that a driver can run.
 pub trait Hosted: Machine {
@@ -19,6 +21,12 @@ pub trait Hosted: Machine {
 
     /// Reports that a dial has completed a stage.
     fn dial_advanced(&mut self, _station: StationRef, _stage: DialStage) {}
+
+    /// How long the TLS handshake of the present dial may take.
+    #[doc(hidden)]
+    fn tls_timeout(&self, _station: StationRef) -> Duration {
+        timeouts::TLS_HANDSHAKE
+    }
 
     /// The peer that a station's `Action::Dial` refers to. A client returns `None`.
     fn dialled_peer(&self, _station: StationRef) -> Option<NodeId> {
@@ -72,6 +80,10 @@ impl Hosted for Client {
 
     fn dial_advanced(&mut self, station: StationRef, stage: DialStage) {
         internal::handle_dial_stage(self, station, stage);
+    }
+
+    fn tls_timeout(&self, station: StationRef) -> Duration {
+        internal::tls_timeout(self, station)
     }
 
     fn answered(&mut self, now: Now, ask: AskId, answer: Answer) {

@@ -12,6 +12,8 @@ pub const NEXT_ADDRESS: Duration = Duration::from_millis(250);
 pub const LOOK_UP: Duration = Duration::from_millis(10);
 
 /// How long a TLS handshake may take. The link handshake after it has another 30 s.
+///
+/// A node allows longer after this has ended an attempt, and a station while it has room.
 pub const TLS_HANDSHAKE: Duration = tidings_tls::internal::HANDSHAKE_TIMEOUT;
 
 /// How long closing a node or a station waits for its links to close.

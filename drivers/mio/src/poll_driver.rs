@@ -21,7 +21,7 @@ use tidings::{Action, Now, StationRef};
 use tidings_common::{
     Clock, ConnectionCounts, ConnectionLimiter, ConnectionPermit, Connections, Dial, Hosted,
     IoCounters, PeerTable, RejectedConnections, Reporter, StartError, StationAddress, Step,
-    Transport, dial_failure, timeouts,
+    Transport, dial_failure, tcp, timeouts,
 };
 use tidings_tls::{Session, Tls, TlsFault, TlsFaults};
 
@@ -251,7 +251,8 @@ impl<M: Hosted> PollDriver<M> {
                     station: dial.station,
                     next_address: dial.next,
                 };
-                let connecting = TcpStream::connect(address);
+                let timeout = self.connections.machine().tls_timeout(dial.station);
+                let connecting = tcp::dial(address, timeout).map(TcpStream::from_std);
                 let admitted = connecting.and_then(|stream| self.admit(stream, session, origin));
                 admitted.map_err(|error| dial_failure(&error))
             });

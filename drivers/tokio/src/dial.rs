@@ -86,6 +86,9 @@ async fn race<H: Host>(
     target: &StationAddress,
     tls: Option<&Tls>,
 ) -> Result<Connected, &'static str> {
+    if target.is_named() {
+        report(engine, station, DialStage::Resolving);
+    }
     let mut addresses = resolve(target).await?.into_iter();
     if target.is_named() {
         report(engine, station, DialStage::Resolved);
@@ -125,8 +128,9 @@ async fn attempt<H: Host>(
     address: SocketAddr,
     session: Option<Session>,
 ) -> Result<Connected, &'static str> {
+    let tls_timeout = engine.lock().host.machine().tls_timeout(station);
     let connect = async {
-        let socket = tcp::socket(address, engine.tuning.socket_buffers)?;
+        let socket = tcp::dialling_socket(address, engine.tuning.socket_buffers, tls_timeout)?;
         timeout(
             timeouts::CONNECT,
             TcpSocket::from_std_stream(socket).connect(address),
@@ -135,7 +139,8 @@ async fn attempt<H: Host>(
     };
     let stream = connect.await.map_err(|error| dial_failure(&error))?;
     report(&engine, station, DialStage::Connected);
-    let opened = transport::open(Stream::new(stream), session, None, &engine.clock).await;
+    let stream = Stream::new(stream);
+    let opened = transport::open(stream, session, None, tls_timeout, &engine.clock).await;
     opened.map_err(|(failure, fault)| {
         if let Some(fault) = fault {
             engine.lock().tls_faults.count(fault);

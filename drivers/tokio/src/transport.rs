@@ -9,6 +9,7 @@ use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::task::{Context, Poll, Waker};
+use std::time::Duration;
 
 use bytes::{BufMut, BytesMut};
 use socket2::SockRef;
@@ -190,10 +191,11 @@ pub(crate) async fn open(
     stream: Stream,
     session: Option<Session>,
     permit: Option<ConnectionPermit>,
+    tls_timeout: Duration,
     clock: &Clock,
 ) -> Result<Connected, Failed> {
     let transport = Transport::new(stream, session, permit);
-    let mut connecting = Connecting::new(transport, clock.now());
+    let mut connecting = Connecting::new(transport, clock.now()).with_tls_timeout(tls_timeout);
     loop {
         let opened = connecting.step(clock.now());
         if let Some(binding) = opened.map_err(|failure| (failure, connecting.fault()))? {

@@ -113,6 +113,9 @@ pub enum Refusal {
     /// A call has waited in vain for a group's keys, and this node's clock is over five minutes off
     /// that of its stations. Correct the clocks. Only the calls that wait return this.
     WrongClock,
+    /// The publication's [time to live](crate::Publish::ttl) has passed while it waited for a
+    /// station, keys or room. It was not sent.
+    Expired,
 }
 
 impl Refusal {
@@ -141,6 +144,7 @@ impl fmt::Display for Refusal {
                 write!(f, "epoch {epoch} is not persisted: save it and call epochs_kept")
             }
             Self::EpochsExhausted => f.write_str("no epoch is left below 2^53: check the clock and the stored epoch, or use a new key"),
+            Self::Expired => f.write_str("expired: its ttl passed while it waited for a station, keys or room; publish it again if it still applies"),
             Self::Group { group, reason } => {
                 write!(f, "no key for group {group}: {reason}")
             }

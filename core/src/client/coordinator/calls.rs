@@ -22,13 +22,13 @@ use crate::{Action, Duration, Instant, LinkId, Now, Ready, RealmId, soonest};
 /// How long an inbox stays subscribed after the deadline of its last call.
 const INBOX_LINGER: Duration = Duration::from_secs(60);
 
-impl FrameSink for (&mut Links, &mut Actions) {
+impl FrameSink for (&mut Links, &mut Actions, Instant) {
     fn next_id(&mut self, link: LinkId) -> Option<u64> {
         self.0.next_id(link)
     }
 
     fn send(&mut self, link: LinkId, frame: &Frame<'_>) {
-        self.0.send_frame(link, frame, self.1);
+        self.0.send_request(self.2, link, frame, self.1);
     }
 }
 
@@ -335,7 +335,10 @@ impl Client {
             answers_lost,
             ..
         } = &mut self.calls;
-        let (now, sink) = (self.now, &mut (&mut self.links, &mut self.actions));
+        let (now, sink) = (
+            self.now,
+            &mut (&mut self.links, &mut self.actions, self.now.mono),
+        );
         mailboxes.sync(now.mono, sender.links(), sink);
         let copies = sender.links().len();
         while let Some(envelope) = caller.next_message(now, self.id, copies, &mut self.entropy) {

@@ -301,7 +301,7 @@ impl Client {
             }
             Frame::Records(frame) => self.handle_records(self.now, link, frame),
             Frame::RecordStored(frame) => self.handle_record_stored(self.now, link, frame),
-            Frame::Goodbye(goodbye) => self.end_link(link, Ending::Remote(goodbye.reason)),
+            Frame::Goodbye(goodbye) => self.end_link(link, Ending::of_goodbye(goodbye)),
             Frame::Credit(_)
             | Frame::FindRecords(_)
             | Frame::Interest(_)
@@ -377,7 +377,7 @@ impl Client {
         if let Some(to) = connection.and_then(|c| Target::new(clock?, link, c.state.station, c)) {
             let (room, next_id) = (self.room(id), || self.links.next_id(link));
             if let Some(frame) = self.upstream.request(self.now, id, &to, room, next_id) {
-                self.links.send_frame(link, &frame, &mut self.actions);
+                (self.links).send_request(self.now.mono, link, &frame, &mut self.actions);
                 if !matches!(frame, Frame::Subscribe(_)) {
                     self.fit_lanes(id, room);
                 }
@@ -573,7 +573,7 @@ impl Client {
             Timer::Publishing => self.with_publishing(Publishing::handle_timeout),
             Timer::Upstream => {
                 self.upstream
-                    .handle_timeout(now, |link| self.links.clock(now.mono, link));
+                    .handle_timeout(now, |link| self.links.timing(now.mono, link));
                 self.drain_upstream();
             }
         }

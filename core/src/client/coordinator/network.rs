@@ -5,6 +5,7 @@
 use super::Client;
 use crate::code::{CloseReason, DiagnosticCode};
 use crate::link::connection::Ending;
+use crate::link::dialler::ConfiguredStation;
 use crate::wire::capability;
 use crate::{Duration, Instant, LinkId, Now, StationRef, SubscriptionId, WallMs};
 
@@ -68,7 +69,30 @@ impl Client {
     pub(crate) fn handle_dial_stage(&mut self, station: StationRef, stage: u8) {
         if let Some(dialled) = self.links.dialler.get_mut(station) {
             dialled.dial_stages = dialled.dial_stages.max(stage);
+            dialled.is_resolving = dialled.dial_stages == 0;
         }
+    }
+
+    /// The present value of a station's timeout for TLS.
+    pub(crate) fn tls_timeout(&self, station: StationRef, default: Duration) -> Duration {
+        (self.links.dialler.get(station)).map_or(default, |it| it.tls_growth.apply(default))
+    }
+
+    /// The present value of a station's timeout for the lookup and the connection.
+    pub(crate) fn dial_timeout(&self, station: StationRef, default: Duration) -> Duration {
+        (self.links.dialler.get(station)).map_or(default, |it| it.lookup_growth.apply(default))
+    }
+
+    /// Reports a timeout that may have been too short for the lookup of a station's name.
+    pub(crate) fn grow_dial_timeout(&mut self, station: StationRef) {
+        if let Some(dialled) = self.links.dialler.get_mut(station) {
+            dialled.lookup_growth.grow();
+        }
+    }
+
+    /// Whether any configured station passes the test.
+    pub(crate) fn has_station_that(&self, test: impl Fn(&ConfiguredStation) -> bool) -> bool {
+        self.links.dialler.iter().any(|(_, it)| test(it))
     }
 
     /// Whether the driver owes the result of a dial.

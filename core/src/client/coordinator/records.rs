@@ -164,7 +164,7 @@ impl Client {
             .get(link)
             .is_some_and(|connection| connection.is_live())
         {
-            self.links.send_frame(link, frame, &mut self.actions);
+            (self.links).send_request(self.now.mono, link, frame, &mut self.actions);
             if let Some(clock) = self.links.clock(self.now.mono, link) {
                 self.records.handle_queued(id, link, &clock);
             }

@@ -40,7 +40,7 @@ impl Client {
         self.check_subscribe(&request)?;
         self.views.opened += 1;
         let id = ViewId(self.views.opened);
-        let view = View::new(id, request, &self.config.limits, self.config.probe_every);
+        let view = View::new(id, request, &self.config.limits);
         self.views.open.push(view);
         self.update_views();
         Ok(id)

@@ -4,8 +4,8 @@
 //! but does not answer publications. A station handles publications in order, so each is timed from
 //! when it becomes the oldest, and a long backlog alone causes no timeout.
 //!
-//! After `OVERDUE_AFTER`, the client prefers other links. After `station_timeout`, the link must
-//! end, unless it is slow but advancing, or the station may be waiting for a subscriber. The rate
+//! After `OVERDUE_AFTER`, the client prefers other links. After the link's timeout, it must end,
+//! unless it is slow but advancing, or the station may be waiting for a subscriber. The rate
 //! of answers also sizes the next *run*, which is a frame with several publications. `Publishing`
 //! limits the number of entries.
 
@@ -14,7 +14,6 @@ use alloc::vec::Vec;
 
 use crate::Ticket;
 use crate::base::time::{Duration, Instant};
-use crate::link::answer_timer::station_timeout;
 use crate::link::wait::{LinkClock, Wait};
 
 /// How long the oldest publication may wait before the client prefers other links.
@@ -173,7 +172,7 @@ impl PublishWindow {
     pub(super) fn handle_timeout(
         &mut self,
         clock: &LinkClock,
-        probe_every: Duration,
+        timeout: Duration,
         held_until: Option<Instant>,
     ) -> bool {
         self.timer = self.timer.and_then(|(mut wait, due)| {
@@ -184,7 +183,7 @@ impl PublishWindow {
                 return Some((wait, next));
             }
             self.is_overdue = true;
-            let next = wait.check(clock, due, station_timeout(probe_every));
+            let next = wait.check(clock, due, timeout);
             let next = next.or_else(|| held_until.filter(|until| *until > clock.read.now))?;
             Some((wait, next))
         });

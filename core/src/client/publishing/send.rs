@@ -45,6 +45,7 @@ impl Publishing {
         if now.wall.as_millis() == 0 {
             return Err(Refusal::UnsetClock);
         }
+        request.ttl_left_ms(now)?;
         let has_ended = |id| self.publishers.get(id).is_none_or(|p| p.ended);
         match request.publisher.is_some_and(has_ended) {
             true => Err(Refusal::PublisherEnded),
@@ -126,7 +127,7 @@ impl Publishing {
     fn track(&mut self, cx: &SendContext<'_>, request: &Publish, outgoing: Outgoing) -> Unsettled {
         self.last_rank += 1;
         let resend = cx.config.resend_for.map(|resend_for| {
-            let duration = resend::duration(resend_for, request.ttl_ms().ok().flatten());
+            let duration = resend::duration(resend_for, request.ttl_left_ms(cx.now).ok().flatten());
             Resend {
                 rank: self.last_rank,
                 until: cx.now.mono.saturating_add(duration),
@@ -184,7 +185,8 @@ impl Publishing {
         key: Option<SealingKey<'_>>,
         may_batch: bool,
     ) -> Result<Outgoing, Refusal> {
-        let draft = draft(self.node, cx.now.wall, request, number)?;
+        let mut draft = draft(self.node, cx.now.wall, request, number)?;
+        draft.ttl_ms = request.ttl_left_ms(cx.now)?;
         let (signer, len) = (
             &*cx.config.signer.0,
             object_len(&draft, key.is_some(), cx.config),

@@ -19,6 +19,7 @@ use crate::base::time::{Now, WallMs};
 use crate::client::types::UpstreamId;
 use crate::code::SubscribeRefusal;
 use crate::inbound::continuity::Carrier;
+use crate::link::answer_timer::STATION_TIMEOUT;
 use crate::link::wait::Wait;
 use crate::rules::credit::Credit;
 use crate::wire::{self, Frame, Pace};
@@ -134,7 +135,7 @@ impl Upstream {
         };
         subscription.requests.insert(link, state);
         self.by_request.insert((link, request), id);
-        let deadline = now.mono.saturating_add(self.timeout);
+        let deadline = now.mono.saturating_add(STATION_TIMEOUT);
         self.timers.insert(deadline, Timer::Answer(link, request));
         let subscribe = wire::Subscribe {
             id: request,

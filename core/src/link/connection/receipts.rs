@@ -61,6 +61,10 @@ impl Receipts {
         self.every = REPORT_EVERY.min(probe_every / REPORTS_PER_PROBE);
     }
 
+    pub(super) fn received(&self) -> u64 {
+        self.received
+    }
+
     pub(super) fn buffered(&self) -> usize {
         self.buffered
     }

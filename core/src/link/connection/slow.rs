@@ -6,22 +6,43 @@
 //! Otherwise it stays, and the link handles it as any other timeout. The timer of a blocked write
 //! restarts when the peer's `received` frames show that it is still reading.
 //!
+//! A node whose timeout has grown (see `growth.rs`) probes at that interval and states it, so that
+//! the station waits as long. When its probes have been answered promptly for `SUCCESS`, it states
+//! its configured interval again. It shortens its own waits only once the station has followed.
+//!
 //! The peer's numbers are clamped: it cannot confirm more bytes than were queued, or make a station
 //! adopt a probe interval above `MAX_NODE_INTERVAL`.
 
 use crate::base::time::{Duration, Instant};
+use crate::link::answer_timer::STATION_TIMEOUT;
+use crate::link::growth::{LONGEST, SUCCESS};
 use crate::link::stall::FRAME_TIMEOUT;
-use crate::link::traffic::{Extension, MIN_ADVANCE, Traffic};
-use crate::link::{Link, PROBE_EVERY_MIN};
+use crate::link::traffic::{Extension, MIN_ADVANCE, PROMPT_ANSWER, Traffic};
+use crate::link::{Link, PROBE_EVERY, PROBE_EVERY_MIN, ProbeAnswer};
 use crate::wire::Role;
 
 /// The longest interval that a station adopts. A dead node keeps its link for three of them.
 const MAX_NODE_INTERVAL: Duration = Duration::from_secs(15 * 60);
 
+/// A station that has read a shorter interval sends its next `progress` within 70 s.
+const FOLLOWING_TIME: Duration = Duration::from_secs(80);
+
+/// How far a node's grown timeout is on its way back to the default.
+#[derive(Clone, Copy, Debug)]
+enum Recovery {
+    /// No probe has been slow since this time.
+    CalmSince(Instant),
+    /// The node has stated its configured interval at this time.
+    StatedAt(Instant),
+}
+
 #[derive(Debug)]
 pub(super) struct SlowLink {
     pub(super) traffic: Traffic,
+    recovery: Option<Recovery>,
     frame: Extension,
+    /// The time that the incomplete frame has yet to get beyond `FRAME_TIMEOUT`.
+    frame_grace: Duration,
     probe: Extension,
     pub(super) node_interval: Option<Duration>,
 }
@@ -30,7 +51,9 @@ impl SlowLink {
     pub(super) fn new(traffic: Traffic) -> Self {
         Self {
             traffic,
+            recovery: None,
             frame: Extension::default(),
+            frame_grace: Duration::ZERO,
             probe: Extension::default(),
             node_interval: None,
         }
@@ -40,7 +63,55 @@ impl SlowLink {
     pub(super) fn handle_partial(&mut self, link: &mut Link) {
         if link.frame_timeout.running().is_none() {
             self.frame = Extension::new(Some(&self.traffic), 0);
+            self.frame_grace = self.traffic.timeout.saturating_sub(FRAME_TIMEOUT);
         }
+    }
+
+    /// Lets both the probes and the other waits last this long. An operator who has configured less
+    /// than the default interval wants dead links noticed early, so nothing changes then.
+    fn wait_for(&mut self, link: &mut Link, time: Duration) {
+        let configured = link.settings.probe_every;
+        if configured >= PROBE_EVERY {
+            link.keepalive.set_every(configured.max(time));
+            self.traffic.timeout = time.clamp(STATION_TIMEOUT, LONGEST);
+        }
+    }
+
+    /// Starts a node's link with a grown timeout. Returns the interval to state, if that is new.
+    pub(super) fn grow(
+        &mut self,
+        now: Instant,
+        link: &mut Link,
+        timeout: Duration,
+    ) -> Option<Duration> {
+        self.wait_for(link, timeout);
+        self.recovery = Some(Recovery::CalmSince(now));
+        Some(link.probe_every()).filter(|every| *every != link.settings.probe_every)
+    }
+
+    /// Returns the interval that a node must state, if its timeout begins to return.
+    pub(super) fn handle_probe_answered(
+        &mut self,
+        link: &mut Link,
+        probe: ProbeAnswer,
+    ) -> Option<Duration> {
+        self.traffic.handle_probe_answered(probe);
+        let now = probe.heard.mono;
+        match self.recovery? {
+            Recovery::CalmSince(_) if probe.round_trip() >= PROMPT_ANSWER => {
+                self.recovery = Some(Recovery::CalmSince(now));
+            }
+            Recovery::CalmSince(since) if now.saturating_since(since) >= SUCCESS => {
+                self.recovery = Some(Recovery::StatedAt(now));
+                return Some(link.settings.probe_every);
+            }
+            Recovery::StatedAt(at) if probe.asked.mono.saturating_since(at) >= FOLLOWING_TIME => {
+                self.recovery = None;
+                self.wait_for(link, STATION_TIMEOUT);
+            }
+            _ => {}
+        }
+        None
     }
 
     pub(super) fn handle_probe_queued(&mut self, link: &Link) {
@@ -67,7 +138,7 @@ impl SlowLink {
         let stated = Duration::from_millis(interval_ms).clamp(PROBE_EVERY_MIN, MAX_NODE_INTERVAL);
         if is_to_node(link) {
             self.node_interval = Some(stated);
-            link.keepalive.follow(stated);
+            self.wait_for(link, stated);
         }
         stated
     }
@@ -75,7 +146,10 @@ impl SlowLink {
     /// Moves the deadlines that have passed, as far as the traffic allows.
     pub(super) fn extend_deadlines(&mut self, now: Instant, link: &mut Link) {
         if let Some(timer) = link.frame_timeout.running() {
-            timer.extend(now, || self.frame.extend(now, &self.traffic, FRAME_TIMEOUT));
+            timer.extend(now, || match core::mem::take(&mut self.frame_grace) {
+                Duration::ZERO => self.frame.extend(now, &self.traffic, self.traffic.timeout),
+                grace => Some(now.saturating_add(grace)),
+            });
         }
         if let Some((timer, timeout)) = link.keepalive.outstanding() {
             timer.extend(now, || self.probe.extend(now, &self.traffic, timeout));

@@ -220,9 +220,7 @@ impl Station {
                     self.handle_link_advanced(now, link, bytes);
                 }
             }
-            (Frame::Goodbye(goodbye), _) => {
-                self.end_link(now, link, Ending::Remote(goodbye.reason))
-            }
+            (Frame::Goodbye(goodbye), _) => self.end_link(now, link, Ending::of_goodbye(goodbye)),
             (Frame::Keepalive { wall, .. }, _) => {
                 self.check_clock(now, link, *wall);
                 self.links.handle_other_frame(now, link, frame)

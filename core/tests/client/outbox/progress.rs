@@ -1,10 +1,10 @@
 //! When `finish` and `pub` stop waiting for a station.
 
-use tidings::internal::{DialStage, Progress, handle_dial_stage};
+use tidings::internal::{DialStage, Progress, handle_dial_stage, tls_timeout};
 use tidings::sim::Net;
 use tidings::{Client, ClientConfig, Duration, Publish, StationConfig, StationRef};
 
-use crate::common::{TOPIC, at, client, ms, realm, secs, signer};
+use crate::common::{TOPIC, at, client, move_to, ms, realm, secs, signer};
 
 const STALLED: Duration = Duration::from_secs(2);
 
@@ -45,14 +45,44 @@ fn an_unanswered_dial_gets_five_seconds_and_a_refused_one_two() {
 #[test]
 fn each_stage_of_a_dial_restarts_the_wait() {
     let (mut client, mut progress) = dialling();
-    for (stage, now) in [
-        (DialStage::Resolved, at(2000)),
-        (DialStage::Connected, at(4000)),
+    for (stage, now, allowed) in [
+        (DialStage::Resolved, at(2000), 7),
+        (DialStage::Connected, at(4000), 30),
     ] {
         handle_dial_stage(&mut client, StationRef(0), stage);
         progress.update(&client, now.mono);
         assert_eq!(progress.stalled_for(now.mono), Duration::ZERO);
-        assert_eq!(progress.allowance(&client, STALLED), secs(7));
+        assert_eq!(progress.allowance(&client, STALLED), secs(allowed));
+    }
+}
+
+#[test]
+fn a_lookup_gets_time_for_two_dead_name_servers() {
+    let (mut client, mut progress) = dialling();
+    handle_dial_stage(&mut client, StationRef(0), DialStage::Resolving);
+    progress.update(&client, at(1).mono);
+    assert_eq!(progress.allowance(&client, STALLED), secs(15));
+}
+
+#[test]
+fn a_host_that_has_answered_keeps_its_time_until_it_refuses() {
+    let (mut client, mut progress) = dialling();
+    handle_dial_stage(&mut client, StationRef(0), DialStage::Connected);
+    progress.update(&client, at(1).mono);
+    for (second, failure, allowed, for_tls) in [
+        (10, "handshake_timeout", 30, 30),
+        (50, "connect_timeout", 30, 30),
+        (90, "handshake_timeout", 30, 90),
+        (130, "connection_refused", 2, 90),
+    ] {
+        let now = at(second * 1000);
+        move_to(&mut client, now);
+        client
+            .handle_dial_failed(now, StationRef(0), failure)
+            .unwrap();
+        progress.update(&client, now.mono);
+        assert_eq!(progress.allowance(&client, STALLED), secs(allowed));
+        assert_eq!(tls_timeout(&client, StationRef(0)), secs(for_tls));
     }
 }
 

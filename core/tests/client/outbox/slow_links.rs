@@ -169,3 +169,25 @@ fn probes_wait_for_a_wrong_clock_and_resume_when_it_is_set() {
     outbox.run_for(31);
     assert!(outbox.loads.len() > 2);
 }
+
+#[test]
+fn readings_overtake_a_photo_that_no_link_lasts_for_and_its_attempts_become_rare() {
+    let mut outbox = throttled(1, 250_000, 50_000);
+    let mut attempts = Vec::new();
+    for link in 0..60 {
+        outbox.run_for(1);
+        if link == 0 {
+            store_on_other_topic(&mut outbox);
+        }
+        outbox.run_for(19);
+        assert_eq!(outbox.other_rows.is_empty(), link > 0);
+        let is_in_transit = outbox.net.at(0).status().links[0].unanswered > 0;
+        attempts.extend(is_in_transit.then_some(link));
+        outbox.net.cut(0, 0);
+    }
+    assert_eq!(outbox.causes[0], Cause::Cut);
+    assert_eq!(attempts[..2], [0, 1]);
+    assert!(attempts.len() <= 8, "{attempts:?}");
+    outbox.run_for(1200);
+    assert!(outbox.rows.is_empty() && outbox.set_aside.is_empty());
+}

@@ -72,7 +72,7 @@ fn a_frame_not_whole_in_thirty_seconds_ends_the_link_however_it_trickles() {
         assert_eq!(closed(honest.machine()), []);
         move_to(honest.machine(), at(31_000));
         let ended = closed(honest.machine());
-        assert_eq!(ended, [(far.id, CloseReason::ProtocolError)]);
+        assert_eq!(ended, [(far.id, CloseReason::LivenessLost)]);
         let mut wrote = far.types(honest.machine(), at(31_000));
         wrote.retain(|word| word != "progress");
         assert_eq!(wrote, [goodbye(LinkError::FrameTimeout)]);

@@ -17,8 +17,9 @@ mod storing;
 
 use std::time::Duration;
 
-use tidings::{Publish, RealmId, Refusal, topic};
-use tidings_common::node::clearing_in;
+use tidings::internal::called_at;
+use tidings::{Now, Publish, RealmId, Refusal, topic};
+use tidings_common::node::{Driver, clearing_in};
 use tidings_tokio::{Node, NodeError};
 use tokio::time::Instant;
 
@@ -54,15 +55,16 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
         let source = Source::open(&args).await?;
         let (config, extras) = (sealing.config.clone(), sealing.extras.clone());
         let node = node::start_publisher(&args.node, config, extras)?;
+        let begun = node.poll_client(|_, now| now);
         if outbox.is_some() {
             sealing.begin_join(&node)?;
-            return Ok((source, node));
+            return Ok((source, node, begun));
         }
         sealing.join(&node, &args.node).await?;
         node::connected(&node, &args.node).await?;
-        Ok::<_, Failure>((source, node))
+        Ok::<_, Failure>((source, node, begun))
     };
-    let Some((source, node)) = Shutdown::cancels(start).await.transpose()? else {
+    let Some((source, node, begun)) = Shutdown::cancels(start).await.transpose()? else {
         log(Ledger::new().line());
         return Ok(Exit::NoStation);
     };
@@ -77,7 +79,7 @@ pub(crate) async fn run(args: PubArgs) -> Result<Exit, Failure> {
     }
 
     let ledger = outbox.map_or_else(Ledger::new, |_| Ledger::of_outbox());
-    let mut input = source.start(&args);
+    let mut input = source.start(&args, node.clone(), begun);
     let mut sender = Sender {
         args: &args,
         realm,
@@ -154,17 +156,19 @@ impl Sender<'_> {
                 true = self.in_flight.settle_next() => continue,
             };
             let Some(batch) = batch else { return Ok(()) };
-            for Record { line, content } in batch {
+            // With `--rate`, a record is due only when its turn comes.
+            let given_at = batch.given_at.filter(|_| self.args.interval.is_none());
+            for Record { line, content } in batch.records {
                 self.current_line = line;
                 // Signals and progress need a turn even if nothing blocks.
                 tokio::task::consume_budget().await;
-                self.publish(content).await?;
+                self.publish(content, given_at).await?;
             }
             self.current_line = None;
         }
     }
 
-    async fn publish(&mut self, content: Content) -> Result<(), Failure> {
+    async fn publish(&mut self, content: Content, given_at: Option<Now>) -> Result<(), Failure> {
         let (realm, topic) = (self.realm, self.args.topic.as_str());
         let mut invalid = None;
         let mut request = match content {
@@ -195,13 +199,14 @@ impl Sender<'_> {
                 Publish::raw(realm, topic, payload::bytes(&bytes))
             }
         };
-        if let Some(ttl) = self.args.ttl {
-            request = request.ttl(ttl);
-        }
         if self.args.one {
             request = request.one();
         }
         self.pace().await;
+        if let Some(ttl) = self.args.ttl {
+            let now = given_at.unwrap_or_else(|| self.node.poll_client(|_, now| now));
+            request = called_at(request.ttl(ttl), now);
+        }
         match self.send(request).await {
             Ok(()) => {
                 if let Some(why) = invalid {
@@ -228,6 +233,12 @@ impl Sender<'_> {
 
     fn handle_refusal(&self, error: &NodeError) -> Result<(), Failure> {
         match (error, self.args.node.epoch_file()) {
+            (NodeError::Refused(Refusal::Expired), _) => {
+                if self.ledger.add_expired() == 1 {
+                    log(format_args!("did not send {}: {error}", self.location()));
+                }
+                Ok(())
+            }
             (NodeError::Refused(Refusal::TooLarge { limit }), _) => self.reject(
                 &format!(
                     "it is too large, {} bytes are allowed",

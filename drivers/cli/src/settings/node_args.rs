@@ -40,9 +40,9 @@ pub(crate) struct NodeArgs {
     #[arg(long, value_name = "REALM=KEYID", value_parser = realm::parse_trust)]
     pub(crate) trust: Vec<(RealmId, KeyId)>,
     /// How long to wait for a station or for a group's keys, and how long a publisher resends
-    /// [default: 5s for each stage of connecting, 20s for the first keys unless their request is
-    /// advancing or queued, 5m later]; with an outbox, how long to wait at the end while nothing
-    /// advances [default: 2s; 5s for outbox send; more on a distant link]
+    /// [default: 5s for a host to answer and 30s once it has, 20s for the first keys unless their
+    /// request is advancing or queued, 5m later]; with an outbox, how long to wait at the end while
+    /// nothing advances [default: 2s; 5s for outbox send; more on a distant link]
     #[arg(long, value_name = "TIME", value_parser = parse::duration)]
     pub(crate) wait: Option<Duration>,
     /// Keepalive interval, 1s to 1h; two missed answers close the link [default: 30s]

@@ -1,5 +1,6 @@
 //! Starts and connects the node of a subcommand.
 
+use std::net::SocketAddr;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -274,11 +275,22 @@ fn failure_cause(node: &Node, args: &NodeArgs) -> Option<String> {
     let next = match reason {
         TlsFault::Closed => "it may be full or at its limit for this address; see its log",
         TlsFault::WrongStation => "compare the node id with the one it prints when it starts",
-        TlsFault::NotTls => "use tcp:// for a station on this host that listens without TLS",
+        TlsFault::NotTls if args.stations.iter().all(|it| is_on_this_host(it)) => {
+            "use tcp:// for a station on this host that listens without TLS"
+        }
+        TlsFault::NotTls => {
+            "a captive portal or a proxy may have answered. sign in to this network, or check the address"
+        }
         TlsFault::Refused => "see the station's log",
         _ => "check the address",
     };
     Some(format!("{reason}. {next}"))
+}
+
+fn is_on_this_host(address: &str) -> bool {
+    let endpoint = address.rsplit(['@', '/']).next().unwrap_or(address);
+    let socket = endpoint.parse::<SocketAddr>();
+    endpoint.starts_with("localhost:") || socket.is_ok_and(|it| it.ip().is_loopback())
 }
 
 fn addresses(stations: &[String]) -> String {

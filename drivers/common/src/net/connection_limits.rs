@@ -282,6 +282,31 @@ impl ConnectionPermit {
         }
     }
 
+    /// Whether this handshake keeps no other connection out. That is so while at most half of the
+    /// handshakes and nine tenths of the connections are in use, in total and for its address.
+    pub(crate) fn has_room(&self, now: Instant) -> bool {
+        let mut state = lock(&self.state);
+        state.free(now);
+        let fits = |open: Open, handshakes: usize, links: usize| {
+            open.handshaking <= handshakes / 2 && open.all <= links / 10 * 9
+        };
+        let (limits, own) = (state.limits, state.hosts.get(&self.host));
+        let total = Open {
+            all: state.status.open,
+            handshaking: state.status.handshakes,
+        };
+        fits(total, limits.handshakes, state.links)
+            && own
+                .filter(|_| state.is_bounded(self.host))
+                .is_none_or(|own| {
+                    fits(
+                        *own,
+                        limits.handshakes_per_address,
+                        limits.links_per_address,
+                    )
+                })
+    }
+
     /// Counts the connection against the address of a proxy's client.
     ///
     /// # Errors

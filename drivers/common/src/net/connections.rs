@@ -233,7 +233,8 @@ impl<M: Hosted, S: Socket> Connections<M, S> {
             attempts.next_at = Some(now.mono.saturating_add(timeouts::NEXT_ADDRESS));
         }
         let dialled = dialled.map(|(station, _)| station);
-        let connecting = Connecting::new(transport, now);
+        let timeout = dialled.map_or(timeouts::TLS_HANDSHAKE, |it| self.machine.tls_timeout(it));
+        let connecting = Connecting::new(transport, now).with_tls_timeout(timeout);
         self.connections
             .insert(number, Connection::Connecting(connecting, dialled));
     }
@@ -244,6 +245,8 @@ impl<M: Hosted, S: Socket> Connections<M, S> {
         let (sender, receiver) = channel();
         // The node may have closed in the meantime.
         target.look_up(move |found| sender.send(found).unwrap_or_default());
+        self.machine
+            .dial_advanced(dial.station, DialStage::Resolving);
         let number = self.new_token();
         self.lookups.insert(number, (dial, receiver));
     }

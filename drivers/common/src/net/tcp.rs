@@ -2,13 +2,17 @@
 
 use std::io::{self, ErrorKind};
 use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::time::Duration;
 
 use socket2::{Domain, Socket, Type};
 
-use crate::StartError;
+use crate::{StartError, timeouts};
 
 /// The number of connections that the kernel queues until they are accepted.
 const BACKLOG: i32 = 1024;
+/// With its headers, such a segment fits the 1,280 bytes that IPv6 demands of every path.
+#[cfg(any(target_os = "linux", target_os = "android"))]
+const SHORT_SEGMENT: u32 = 1200;
 
 /// Creates an unconnected, non-blocking socket for the family of `address`. `buffers` is the
 /// kernel's buffer size per direction, in bytes.
@@ -23,6 +27,47 @@ pub fn socket(address: SocketAddr, buffers: Option<u32>) -> io::Result<TcpStream
         socket.set_recv_buffer_size(bytes as usize)?;
     }
     Ok(socket.into())
+}
+
+/// Like [`socket`], for a dial whose TLS handshake may take `tls_timeout`.
+///
+/// Some tunnels drop full packets without telling their sender, and a TLS handshake has such
+/// packets. So if `tls_timeout` has grown, this asks both sides for short segments, on Linux.
+///
+/// # Errors
+/// The operating system's errors.
+#[doc(hidden)]
+pub fn dialling_socket(
+    address: SocketAddr,
+    buffers: Option<u32>,
+    tls_timeout: Duration,
+) -> io::Result<TcpStream> {
+    let socket = Socket::from(socket(address, buffers)?);
+    if tls_timeout > timeouts::TLS_HANDSHAKE {
+        #[cfg(any(target_os = "linux", target_os = "android"))]
+        socket.set_tcp_mss(SHORT_SEGMENT)?;
+    }
+    Ok(socket.into())
+}
+
+/// Starts to connect a [`dialling_socket`], for a driver that waits for the result itself.
+///
+/// # Errors
+/// The operating system's errors.
+#[doc(hidden)]
+pub fn dial(address: SocketAddr, tls_timeout: Duration) -> io::Result<TcpStream> {
+    let socket = Socket::from(dialling_socket(address, None, tls_timeout)?);
+    match socket.connect(&address.into()) {
+        Err(error) if !is_in_progress(&error) => Err(error),
+        _ => Ok(socket.into()),
+    }
+}
+
+fn is_in_progress(error: &io::Error) -> bool {
+    #[cfg(unix)]
+    return error.raw_os_error() == Some(libc::EINPROGRESS);
+    #[cfg(not(unix))]
+    return error.kind() == ErrorKind::WouldBlock;
 }
 
 /// Creates a non-blocking listener and returns it with its bound address. Accepted sockets inherit

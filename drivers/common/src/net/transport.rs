@@ -143,6 +143,11 @@ impl<S: Socket> Transport<S> {
         self.permit.is_some()
     }
 
+    /// Whether the connection was accepted by a station that has room for further ones.
+    pub(crate) fn has_room(&self, now: tidings::Instant) -> bool {
+        self.permit.as_ref().is_some_and(|it| it.has_room(now))
+    }
+
     /// The socket to wait on.
     pub fn socket(&mut self) -> &mut S {
         &mut self.socket

@@ -180,7 +180,8 @@ impl Opening {
             stream.use_framing(framing.ok_or(None)?);
         }
         let session = self.tls.as_ref().map(Tls::accept).transpose()?;
-        let opened = transport::open(stream, session, Some(permit), &engine.clock).await;
+        let timeout = timeouts::TLS_HANDSHAKE;
+        let opened = transport::open(stream, session, Some(permit), timeout, &engine.clock).await;
         link::attach(engine, opened.map_err(|(_, fault)| fault)?, None).or(Err(None))
     }
 }

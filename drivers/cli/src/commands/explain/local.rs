@@ -297,8 +297,8 @@ const CONNECTIONS: &[Row] = &[
     ],
     [
         "not_tls",
-        "the other side does not speak TLS",
-        "use tcp:// for a station that listens without TLS",
+        "the other side does not speak TLS, so a captive portal or a proxy may have answered",
+        "sign in to the network, or use tcp:// for a station on this host that listens without TLS",
     ],
     [
         "no_raw_key",

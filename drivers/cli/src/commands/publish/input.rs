@@ -1,14 +1,21 @@
 //! Reads the input of `pub` on a thread of its own, because a read may block indefinitely.
 //!
 //! Records are passed on after every read, so a typed line is published at once.
+//!
+//! A time to live counts from when a record was given to `pub`. That is known for the first batch,
+//! and for one that a read has waited for. The rest of a file or a full pipe has no such date.
 
+use std::cell::Cell;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
+use tidings::Now;
+use tidings_common::node::Driver;
+use tidings_tokio::Node;
 use tokio::sync::mpsc;
 
 use super::args::PubArgs;
@@ -22,6 +29,16 @@ use crate::terminal::exit::Failure;
 const READ_BYTES: usize = 64 << 10;
 /// How long to spend counting the rest of a file after an early end.
 const COUNT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// A read that takes this long has waited for its input.
+const LIVE_AFTER: Duration = Duration::from_millis(50);
+
+/// The records of one read.
+pub(super) struct Batch {
+    pub(super) records: Vec<Record>,
+    /// When they were given, if that is known.
+    pub(super) given_at: Option<Now>,
+}
 
 /// An input that is open, but of which nothing has been read.
 pub(super) struct Source {
@@ -73,19 +90,24 @@ impl Source {
         Ok(source(Box::new(Blocking(file)), &name, args.file.is_file()))
     }
 
-    /// Starts reading records in the format that `args` selects.
-    pub(super) fn start(self, args: &PubArgs) -> Input {
+    /// Starts reading records in the format that `args` selects. `node` tells the time, and the
+    /// run has `begun` on its clock.
+    pub(super) fn start(self, args: &PubArgs, node: Node, begun: Now) -> Input {
         let (sender, batches) = mpsc::channel(1);
         let total = Arc::new(AtomicU64::new(0));
         let counter = Arc::clone(&total);
         let (raw, json, message) = (args.raw, args.json, args.message.clone());
         let clears = args.clear;
         std::thread::spawn(move || {
+            let (first, reading_since) = (Cell::new(Some(begun)), Cell::new(Instant::now()));
             let send = |records: Vec<Record>| {
                 counter.fetch_add(records.len() as u64, Ordering::Relaxed);
-                sender
-                    .blocking_send(Ok(records))
-                    .map_err(|_| io::ErrorKind::BrokenPipe.into())
+                let is_live = !self.rereadable && reading_since.get().elapsed() >= LIVE_AFTER;
+                let given_at = first.take();
+                let given_at = is_live.then(|| node.poll_client(|_, now| now)).or(given_at);
+                let sent = sender.blocking_send(Ok(Batch { records, given_at }));
+                reading_since.set(Instant::now());
+                sent.map_err(|_| io::ErrorKind::BrokenPipe.into())
             };
             let send_whole = |content| {
                 send(vec![Record {
@@ -116,14 +138,14 @@ impl Source {
 
 /// The receiving end of the reader thread, which runs at most two reads ahead.
 pub(super) struct Input {
-    batches: mpsc::Receiver<Result<Vec<Record>, Failure>>,
+    batches: mpsc::Receiver<Result<Batch, Failure>>,
     total: Arc<AtomicU64>,
     rereadable: bool,
 }
 
 impl Input {
     /// The next records, or `None` at the end of the input. Cancel safe.
-    pub(super) async fn next(&mut self) -> Result<Option<Vec<Record>>, Failure> {
+    pub(super) async fn next(&mut self) -> Result<Option<Batch>, Failure> {
         self.batches.recv().await.transpose()
     }
 

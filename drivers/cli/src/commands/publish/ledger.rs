@@ -27,9 +27,11 @@ pub(crate) struct Ledger {
     refused: Cell<u64>,
     unknown: Cell<u64>,
     last_refusal: Cell<Option<PublishRefusal>>,
+    /// Records whose time to live has passed before they could be sent.
+    expired: Cell<u64>,
     pub(super) skipped: Cell<u64>,
     pub(super) sent_as_bytes: Cell<u64>,
-    /// Set when the run ends. Records that were neither published nor skipped are "not sent".
+    /// Set when the run ends. Records that no other count has are "not sent".
     pub(super) records_read: Cell<u64>,
 }
 
@@ -48,6 +50,7 @@ impl Ledger {
             refused: Cell::new(0),
             unknown: Cell::new(0),
             last_refusal: Cell::new(None),
+            expired: Cell::new(0),
             skipped: Cell::new(0),
             sent_as_bytes: Cell::new(0),
             records_read: Cell::new(0),
@@ -71,6 +74,12 @@ impl Ledger {
             }
             _ => add_one(&self.unknown),
         }
+    }
+
+    /// Returns how many records have expired so far.
+    pub(super) fn add_expired(&self) -> u64 {
+        add_one(&self.expired);
+        self.expired.get()
     }
 
     fn answered(&self) -> u64 {
@@ -97,11 +106,12 @@ impl Ledger {
                 count(self.unknown.get()),
             ),
         };
-        let handled = self.published.get() + self.skipped.get();
+        let handled = self.published.get() + self.skipped.get() + self.expired.get();
         for (name, number) in [
             ("unanswered", self.unanswered()),
             ("sent as bytes", self.sent_as_bytes.get()),
             ("skipped", self.skipped.get()),
+            ("expired", self.expired.get()),
             ("not sent", self.records_read.get().saturating_sub(handled)),
         ] {
             if number > 0 {
@@ -127,7 +137,7 @@ impl Ledger {
     }
 
     pub(crate) fn exit(&self) -> Exit {
-        if self.refused.get() > 0 {
+        if self.refused.get() + self.expired.get() > 0 {
             Exit::Refused
         } else if self.unknown.get() + self.unanswered() > 0 {
             Exit::Lost

@@ -34,6 +34,8 @@ pub(crate) struct Printer {
     held_proofs: Option<BTreeMap<NodeId, Proof>>,
     /// The start of the current interruption.
     interrupted: Option<WallMs>,
+    /// When this run began. An interruption reaches further back only if it has cut a replay.
+    began: WallMs,
     /// Reasons whose advice has already been printed.
     advised: BTreeSet<&'static str>,
     /// The station's limit behind the next notice, if that is a refusal.
@@ -57,6 +59,7 @@ impl Printer {
             filter: args.filter.clone(),
             held_proofs: (args.complete.demand().is_some() && !args.json).then(BTreeMap::new),
             interrupted: None,
+            began: WallMs::new(format::now()),
             advised: BTreeSet::new(),
             limit: None,
         }
@@ -163,10 +166,13 @@ impl Printer {
                 format!("{code} {window}: {total} may be missing ({why})")
             }
             Notice::Interrupted { from, reason } => {
-                self.interrupted = Some(*from);
-                let at = clock(from.as_millis(), now);
                 let why = means(reason.text(), reason.explain().means);
-                format!("{code} at {at} UTC ({why})")
+                if *from < self.began {
+                    self.interrupted = Some(WallMs::new(now));
+                    return format!("{code} before it had caught up ({why})");
+                }
+                self.interrupted = Some(*from);
+                format!("{code} at {} UTC ({why})", clock(from.as_millis(), now))
             }
             Notice::Lagged {
                 missed,
@@ -212,7 +218,7 @@ impl Printer {
                 match recovered {
                     // Publishers may still resend what the station has missed.
                     0 => format!("{code}{after}: a station carries the subscription again"),
-                    _ => format!("{code}{after}: {} recovered", count(*recovered)),
+                    _ => format!("{code}{after}: recovering {}", count(*recovered)),
                 }
             }
             Notice::Resynced { of } => {
@@ -296,6 +302,7 @@ mod tests {
             filter: String::new(),
             held_proofs: None,
             interrupted: None,
+            began: WallMs::new(NOON),
             advised: BTreeSet::new(),
             limit: None,
         }
@@ -304,6 +311,19 @@ mod tests {
     #[test]
     fn a_meaning_is_cut_at_its_first_remark() {
         assert_eq!(means("io", "it failed; local only"), "io: it failed");
+    }
+
+    #[test]
+    fn a_replay_that_is_cut_before_its_first_fact_names_no_false_time() {
+        let mut printer = printer();
+        let (from, reason) = (WallMs::new(0), CloseReason::Io);
+        let line = printer.notice_line(&Notice::Interrupted { from, reason }, NOON);
+        assert!(
+            line.starts_with("interrupted before it had caught up (io"),
+            "{line}"
+        );
+        let line = printer.notice_line(&Notice::Resumed { recovered: 11 }, NOON + 2000);
+        assert_eq!(line, "resumed after 2.0 s: recovering 11");
     }
 
     #[test]
@@ -323,12 +343,12 @@ mod tests {
         let resumed = Notice::Resumed { recovered: 20_512 };
         assert_eq!(
             printer.notice_line(&resumed, NOON + 41_000),
-            "resumed after 41.0 s: 20,512 recovered"
+            "resumed after 41.0 s: recovering 20,512"
         );
         // The interruption began in an earlier run, so its length is unknown.
         assert_eq!(
             printer.notice_line(&resumed, NOON + 41_000),
-            "resumed: 20,512 recovered"
+            "resumed: recovering 20,512"
         );
         assert_eq!(
             printer.notice_line(&Notice::Resumed { recovered: 0 }, NOON),

@@ -131,7 +131,8 @@ impl Outbox {
         request: &Publish,
     ) -> Result<Attempt, NodeError> {
         let admitted = node.access(|client, now| Ok((outbox::admit(client, request)?, now)));
-        let (fact, now) = admitted.map_err(NodeError::Refused)?;
+        let (mut fact, now) = admitted.map_err(NodeError::Refused)?;
+        fact.ttl_ms = outbox::ttl_left_ms(request, now).map_err(NodeError::Refused)?;
         if fact.group_len > 0 {
             check_keys(node.context())?;
         }

@@ -25,9 +25,10 @@ use tidings::outbox::{self, Answer, Commit, QueueId, Request, Sender};
 use super::host::Access;
 use super::shared::Shared;
 use crate::formats::parse::counted;
+use crate::node::error::link_failure;
 use crate::node::steps::{Log, STALLED, Subject, TICK};
 use crate::store::outbox_store::{Cause, OutboxStore, Throttle};
-use crate::{ClientRef, Clock, Hosted, links_up};
+use crate::{ClientRef, Clock, Hosted, NodeError, links_up};
 
 /// A fact that nobody waits for is synced at the first tick after this time.
 const SYNC_AFTER: Duration = Duration::from_millis(600);
@@ -38,6 +39,8 @@ const BURST_TICK: Duration = Duration::from_millis(1);
 const SERVE_FOR: Duration = Duration::from_millis(20);
 /// The file shrinks once no commit has come for this time.
 const SHRINK_AFTER: Duration = Duration::from_secs(1);
+/// An outage is logged once facts have waited this long. A drain logs its cause sooner.
+const LOG_OUTAGE_AFTER: Duration = Duration::from_secs(6);
 /// How long the last process waits for the answer to its closing tally, at a nearby station.
 const CLOSE_PATIENCE: Duration = Duration::from_secs(10);
 
@@ -54,6 +57,8 @@ pub(super) struct Worker {
     /// The time of the last commit, unless the file was shrunk since.
     committed_at: Option<Instant>,
     failures: Throttle,
+    /// Since when facts have waited without a link, and whether the log has the cause.
+    outage: Option<(Instant, bool)>,
     /// How far connecting has come since the start.
     progress: Progress,
     /// Whether the outbox has a chain of tallies.
@@ -122,6 +127,7 @@ impl Worker {
             stored_changed_at: Instant::now(),
             committed_at: None,
             failures: Throttle::default(),
+            outage: None,
             has_tallies: false,
             closing: None,
             is_active: false,
@@ -157,7 +163,12 @@ impl Worker {
             true => self.drive(client),
             false => TICK,
         };
-        self.shared.lock().is_offline = has_facts && !self.sender.has_link();
+        let is_offline = has_facts && !self.sender.has_link();
+        self.shared.lock().is_offline = is_offline;
+        match is_offline && !is_stopping {
+            true => self.log_outage(client),
+            false => self.outage = None,
+        }
         let served = self.serve();
         self.shared.lock().is_sending = self.sender.is_sending();
         if is_over && !served.any {
@@ -175,6 +186,22 @@ impl Worker {
         }
         self.shrink_after(SHRINK_AFTER);
         NextTurn::After(if is_bursting { BURST_TICK } else { pause })
+    }
+
+    /// Logs once in each outage why the node has no link.
+    fn log_outage(&mut self, client: &impl Access) {
+        let (since, is_logged) = self.outage.get_or_insert_with(|| (Instant::now(), false));
+        if !*is_logged
+            && since.elapsed() >= LOG_OUTAGE_AFTER
+            && let Some(code) =
+                client.access(|it, _| it.status().links.iter().find_map(link_failure))
+        {
+            *is_logged = true;
+            let folder = self.shared.files.folder().path().display();
+            let cause = NodeError::Unreachable(code);
+            let text = format_args!("the facts stay in {folder} while the node retries: {cause}");
+            self.log.warn(Subject::Outbox, text);
+        }
     }
 
     /// Syncs for the last time, and closes the files.
