@@ -2,6 +2,8 @@
 
 mod cases;
 mod clock;
+mod mobile;
+mod network;
 mod site;
 
 use std::path::{Path, PathBuf};
@@ -11,11 +13,12 @@ use std::time::Duration;
 use crate::load::System;
 use crate::{Result, report, server};
 use cases::{Activity, Day};
+use mobile::Fault;
 use site::{Party, Product};
 
 const TITLE: &str = "Time and data on a link";
 const LONG_PROBE: Option<Duration> = Some(Duration::from_secs(600));
-const ROWS: [(&str, Case); 11] = [
+const ROWS: [(&str, Case); 17] = [
     (
         "250 kB from the device at 50 kbit/s",
         Case::Photo(Party::Device, Party::Desk),
@@ -57,6 +60,30 @@ const ROWS: [(&str, Case); 11] = [
         "Probe of 10 minutes: a day with a reading each minute",
         Case::Day(Activity::Reports, LONG_PROBE),
     ),
+    (
+        "Fault: a reading after a NAT has forgotten a link with that probe",
+        Case::Fault(Fault::ForgetfulNat),
+    ),
+    (
+        "Fault: 60 readings behind 250 kB, on a link that works 20 s a minute",
+        Case::Fault(Fault::Flapping),
+    ),
+    (
+        "Fault: 250 kB from the device at 16 kbit/s, with a queue of 64 kB",
+        Case::Fault(Fault::DeepBuffer(Party::Device, Party::Desk)),
+    ),
+    (
+        "Fault: the same towards the device",
+        Case::Fault(Fault::DeepBuffer(Party::Desk, Party::Device)),
+    ),
+    (
+        "Fault: 4 kB through a tunnel that drops packets above 1,400 bytes",
+        Case::Fault(Fault::Tunnel),
+    ),
+    (
+        "Fault: a reading when the first name server is dead",
+        Case::Fault(Fault::DeadNameServer),
+    ),
 ];
 
 #[derive(Clone, Copy)]
@@ -68,6 +95,7 @@ enum Case {
     SingleRun,
     /// The device's activity, and its probe interval unless that is the default.
     Day(Activity, Option<Duration>),
+    Fault(Fault),
 }
 
 #[derive(Debug, clap::Args)]
@@ -96,7 +124,7 @@ pub(crate) fn run(args: &Args, tidings: &Path) -> Result<()> {
         return Err("no row has this text in its title. remove --rows".into());
     }
     eprintln!(
-        "measuring {} rows, which takes about five minutes by default",
+        "measuring {} rows, which takes about twelve minutes by default",
         rows.len()
     );
     let mut table = String::from("| | tidings | Mosquitto |\n|---|--:|--:|\n");
@@ -133,6 +161,10 @@ fn measure(case: Case, product: Product<'_>, args: &Args) -> Result<String> {
         Case::FirstReading => format!("{:.1}", cases::first_reading(product)?),
         Case::LastValues => format!("{:.1}", cases::last_values(product)?),
         Case::SingleRun => format!("{:.1} kB", cases::single_run(product)? as f64 / 1e3),
+        Case::Fault(fault) => match fault.measure(product)? {
+            Some(time) => format!("{:.1} s", time.as_secs_f64()),
+            None => format!("over {} s", mobile::LIMIT.as_secs()),
+        },
         Case::Day(activity, probe) => {
             let day = Day {
                 activity,

@@ -23,7 +23,7 @@ pub(super) fn photo(product: Product<'_>, from: Party, to: Party) -> Result<Dura
     let site = start_in_turn(product, Line::slow(50_000, ROUND_TRIP))?;
     let mut pair = Pair::connect(&site, from, to)?;
     let started = Instant::now();
-    pair.exchange("x".repeat(250_000))?;
+    pair.exchange(photo_line())?;
     Ok(started.elapsed())
 }
 
@@ -152,15 +152,15 @@ impl Day {
 }
 
 /// A running publisher and its subscriber.
-struct Pair<'a> {
+pub(super) struct Pair<'a> {
     site: &'a Site<'a>,
-    publisher: Process,
-    subscriber: Process,
+    pub(super) publisher: Process,
+    pub(super) subscriber: Process,
 }
 
 impl<'a> Pair<'a> {
     /// Returns once a first message has arrived.
-    fn connect(site: &'a Site<'a>, from: Party, to: Party) -> Result<Self> {
+    pub(super) fn connect(site: &'a Site<'a>, from: Party, to: Party) -> Result<Self> {
         let mut pair = Self {
             site,
             subscriber: site.spawn(site.subscriber(to))?,
@@ -177,8 +177,12 @@ impl<'a> Pair<'a> {
 }
 
 /// A payload of 36 bytes.
-fn reading(number: u32) -> String {
+pub(super) fn reading(number: u32) -> String {
     format!("{number:036}")
+}
+
+pub(super) fn photo_line() -> String {
+    "x".repeat(250_000)
 }
 
 fn start_in_turn(product: Product<'_>, line: Line) -> Result<Site<'_>> {
@@ -187,7 +191,7 @@ fn start_in_turn(product: Product<'_>, line: Line) -> Result<Site<'_>> {
 }
 
 /// Cases start one at a time, so that they leave CPU time to those that are already measuring.
-fn take_turn() -> MutexGuard<'static, ()> {
+pub(super) fn take_turn() -> MutexGuard<'static, ()> {
     static STARTING: Mutex<()> = Mutex::new(());
     STARTING.lock().unwrap_or_else(PoisonError::into_inner)
 }
