@@ -10,9 +10,10 @@ use crate::{StartError, timeouts};
 
 /// The number of connections that the kernel queues until they are accepted.
 const BACKLOG: i32 = 1024;
+/// With its headers, such a segment fits the 1,400 bytes of most tunnels. It adds 0.3 % of bytes.
+const SEGMENT: u32 = 1340;
 /// With its headers, such a segment fits the 1,280 bytes that IPv6 demands of every path.
-#[cfg(any(target_os = "linux", target_os = "android"))]
-const SHORT_SEGMENT: u32 = 1200;
+const SHORT_SEGMENT: u32 = 1220;
 
 /// Creates an unconnected, non-blocking socket for the family of `address`. `buffers` is the
 /// kernel's buffer size per direction, in bytes.
@@ -32,7 +33,8 @@ pub fn socket(address: SocketAddr, buffers: Option<u32>) -> io::Result<TcpStream
 /// Like [`socket`], for a dial whose TLS handshake may take `tls_timeout`.
 ///
 /// Some tunnels drop full packets without telling their sender, and a TLS handshake has such
-/// packets. So if `tls_timeout` has grown, this asks both sides for short segments, on Linux.
+/// packets. On Linux, this therefore asks both sides for slightly shorter segments, and for still
+/// shorter ones if `tls_timeout` has grown. Loopback keeps its long segments.
 ///
 /// # Errors
 /// The operating system's errors.
@@ -43,12 +45,21 @@ pub fn dialling_socket(
     tls_timeout: Duration,
 ) -> io::Result<TcpStream> {
     let socket = Socket::from(socket(address, buffers)?);
-    if tls_timeout > timeouts::TLS_HANDSHAKE {
-        #[cfg(any(target_os = "linux", target_os = "android"))]
-        socket.set_tcp_mss(SHORT_SEGMENT)?;
+    if !address.ip().to_canonical().is_loopback() {
+        let has_grown = tls_timeout > timeouts::TLS_HANDSHAKE;
+        limit_segments(&socket, if has_grown { SHORT_SEGMENT } else { SEGMENT });
     }
     Ok(socket.into())
 }
+
+/// A kernel that refuses this can still connect, so that is no error.
+#[cfg(any(target_os = "linux", target_os = "android"))]
+fn limit_segments(socket: &Socket, bytes: u32) {
+    socket.set_tcp_mss(bytes).ok();
+}
+
+#[cfg(not(any(target_os = "linux", target_os = "android")))]
+fn limit_segments(_: &Socket, _: u32) {}
 
 /// Starts to connect a [`dialling_socket`], for a driver that waits for the result itself.
 ///
@@ -95,4 +106,26 @@ fn bind(address: SocketAddr, buffers: Option<u32>) -> io::Result<(TcpListener, S
     let listener = TcpListener::from(socket);
     let bound = listener.local_addr()?;
     Ok((listener, bound))
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use socket2::SockRef;
+
+    use super::*;
+
+    #[test]
+    fn a_dial_asks_for_shorter_segments_after_a_handshake_has_timed_out() {
+        let segment = |address: &str, seconds| {
+            let timeout = Duration::from_secs(seconds);
+            let unconnected = dialling_socket(address.parse().unwrap(), None, timeout).unwrap();
+            SockRef::from(&unconnected).tcp_mss().unwrap()
+        };
+        assert_eq!([10, 30].map(|it| segment("192.0.2.1:1", it)), [1340, 1220]);
+        let plain = socket("127.0.0.1:1".parse().unwrap(), None).unwrap();
+        assert_eq!(
+            segment("127.0.0.1:1", 30),
+            SockRef::from(&plain).tcp_mss().unwrap()
+        );
+    }
 }
