@@ -68,10 +68,6 @@ pub(super) struct ClientLink {
 }
 
 impl ClientLink {
-    fn poll_timeout(&self) -> Option<Instant> {
-        soonest(self.unanswered.poll_timeout(), self.watch.poll_timeout())
-    }
-
     /// Moves as many queued publications as possible into a run, and completes it.
     fn write_run<'a>(
         &mut self,
@@ -133,6 +129,13 @@ fn held_until(connection: &Connection<ClientLink>, resend_for: Duration) -> Opti
         .mono;
     let alive = heard.saturating_add(link.probe_every().min(connection.timeout()) + PROBE_MARGIN);
     (bits == capability::CREDIT).then(|| alive.min(since.saturating_add(resend_for)))
+}
+
+/// When the requests of a link must be checked next.
+#[inline]
+fn next_check(connection: &Connection<ClientLink>) -> Option<Instant> {
+    let watch = connection.state.watch.poll_timeout(connection.arrived());
+    soonest(connection.state.unanswered.poll_timeout(), watch)
 }
 
 /// Whether a link needs further probes while it owes an answer.
@@ -452,7 +455,7 @@ impl Links {
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        let requests = self.connections.iter().map(|(_, c)| c.state.poll_timeout());
+        let requests = self.connections.iter().map(|(_, c)| next_check(c));
         requests.fold(
             soonest(self.dialler.poll_timeout(), self.connections.poll_timeout()),
             soonest,
@@ -475,12 +478,11 @@ impl Links {
             return Some((link, Ending::Error(error)));
         }
         let mut connections = self.connections.iter_mut();
-        let (link, connection) = connections.find(|(_, c)| c.state.poll_timeout() == due)?;
+        let (link, connection) = connections.find(|(_, c)| next_check(c) == due)?;
         drop(connections);
         let (clock, timeout) = (clock_of(connection, now.mono), connection.timeout());
-        let verdict = if connection.state.watch.poll_timeout() == due {
-            let arrived = connection.arrived();
-            (connection.state.watch).handle_timeout(clock.read, arrived, timeout)?
+        let verdict = if connection.state.unanswered.poll_timeout() != due {
+            connection.state.watch.handle_timeout(clock.read, timeout)?
         } else {
             let held_until = self.resend_for.and_then(|it| held_until(connection, it));
             match (connection.state.unanswered).handle_timeout(&clock, timeout, held_until) {

@@ -43,18 +43,17 @@ impl Watch {
         }
     }
 
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
-        Some(self.0.as_ref()?.due)
+    pub(super) fn poll_timeout(&self, arrived: u64) -> Option<Instant> {
+        Some(self.0.as_ref().filter(|it| it.arrived == arrived)?.due)
     }
 
     /// Runs the check that is due.
     pub(super) fn handle_timeout(
         &mut self,
         clock: ReadClock,
-        arrived: u64,
         timeout: Duration,
     ) -> Option<Verdict> {
-        let mut silence = self.0.take().filter(|it| it.arrived == arrived)?;
+        let mut silence = self.0.take()?;
         let Some(next) = (silence.timer).check(clock, silence.due, PROBE_AFTER + timeout) else {
             return Some(Verdict::End);
         };
