@@ -73,7 +73,11 @@ impl Weather {
             Outage::Flaps { up, .. } => up,
             Outage::Stalls(_) => BETWEEN_STALLS / 3,
         };
-        if now < *self.change_at.get_or_insert(now.saturating_add(first)) {
+        if now
+            < *self
+                .change_at
+                .get_or_insert_with(|| now.saturating_add(first))
+        {
             return;
         }
         let lasts = match self.outage {
