@@ -192,6 +192,22 @@ fn a_member_that_left_before_the_demanded_time_needs_no_lookup_unless_it_is_requ
 }
 
 #[test]
+fn a_stale_term_does_not_excuse_a_member_whose_tallies_show_that_it_has_returned() {
+    let mut life = Life::new();
+    let mut returning = life.deploy(1, 1);
+    let left = life.wait(MINUTE);
+    let mut other = life.deploy(2, 1);
+    let from = life.wait(DAY);
+    life.wait(DAY);
+    life.run(&mut returning, 1);
+    let until = life.wait(DAY);
+    life.run(&mut other, 1);
+    let text = term_line(&term(1, &[START, left], left)) + &life.export();
+    let month = complete().complete_from(from).complete_until(until);
+    assert_eq!(verdict(month.require(id(2)), &text), "ends_early");
+}
+
+#[test]
 fn a_former_member_must_have_closed_shortly_before_it_left() {
     let mut life = Life::new();
     let mut old = life.deploy(1, 1);
