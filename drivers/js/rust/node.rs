@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use js_sys::{Array, Uint8Array};
+use tidings::internal::called_at;
 use tidings::{Accepted, Client, LinkState, Publish, Refusal, StationRef};
 use tidings_common::NodeError;
 use tidings_common::files::NodeConfig;
@@ -170,13 +171,13 @@ impl Node {
             request = request.ttl(duration(millis));
         }
         let request = if anycast { request.one() } else { request };
-        Ok(Step::new(offer(node, request, is_submission)))
+        Ok(offer(node, request, is_submission))
     }
 
     /// Like `offer`, for the publication that clears a topic.
     pub fn clear(&self, topic: &str) -> Result<Step, Failure> {
         let request = steps::clearing(&self.0, topic)?;
-        Ok(Step::new(offer(self.0.clone(), request, false)))
+        Ok(offer(self.0.clone(), request, false))
     }
 
     /// Whether a publication waits for `reserveEpochs` and `epochsKept`.
@@ -256,7 +257,17 @@ fn join(node: &Driver, admission: Option<Admission>) -> Result<(), NodeError> {
     Ok(())
 }
 
-async fn offer(node: Driver, request: Publish, is_submission: bool) -> Result<JsValue, Failure> {
+/// A time to live counts from this call, although the step may first wait in line.
+fn offer(node: Driver, request: Publish, is_submission: bool) -> Step {
+    let request = called_at(request, node.now());
+    Step::new(offer_in_turn(node, request, is_submission))
+}
+
+async fn offer_in_turn(
+    node: Driver,
+    request: Publish,
+    is_submission: bool,
+) -> Result<JsValue, Failure> {
     until(|| (!node.holds_calls()).then_some(())).await;
     loop {
         let request = request.clone();

@@ -22,7 +22,7 @@ const MAX_TIMER_MS = 2 ** 31 - 1;
 export interface SendOptions extends Abortable {
   /** Delivers the publication to one subscriber only. */
   anycast?: boolean | undefined;
-  /** How long the publication stays valid, in milliseconds. At most an hour. */
+  /** How long the publication stays valid after the call, in milliseconds. At most an hour. */
   ttl?: number | undefined;
 }
 

@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 
 import { eventually, range } from "./support/processes.js";
 import { history, opened, payloads, realm, station, take } from "./support/stations.js";
@@ -78,6 +79,21 @@ describe("sending", { concurrency: 4 }, () => {
     });
     await server.start();
     await Promise.all([...before, after, node.flush()]);
+    assert.deepEqual(payloads(await history(node, "demo/a")), range(2501));
+  });
+
+  it("a ttl counts from the call, even for one that waits in line", async (t) => {
+    const server = await station(t);
+    const node = await opened(t, server.address);
+    await server.kill();
+    await isDown(node);
+    const before = range(2500).map((at) => node.submit("demo/a", at));
+    const order = node.submit("demo/a", "order", { ttl: 200 });
+    const failed = assert.rejects(order, { code: "refused", reason: "expired" });
+    const after = node.submit("demo/a", 2500);
+    await sleep(300);
+    await server.start();
+    await Promise.all([...before, failed, after, node.flush()]);
     assert.deepEqual(payloads(await history(node, "demo/a")), range(2501));
   });
 

@@ -10,6 +10,7 @@ use std::time::Duration;
 use pyo3::prelude::*;
 use pyo3::types::PyString;
 use tidings::call::Call;
+use tidings::internal::called_at;
 use tidings::{LinkState, LinkStatus, Publish};
 use tidings_common::node::{self as steps, DrainLimit, Driver};
 use tidings_mio::Target;
@@ -251,7 +252,9 @@ impl Node {
         }
         let mut request = payload::publication(node, topic, value, default)?;
         if let Some(ttl) = ttl {
-            request = request.ttl(arguments::duration("ttl", ttl)?);
+            // The time counts from this call, even if its step begins later.
+            let now = node.poll_client(|_, now| now);
+            request = called_at(request.ttl(arguments::duration("ttl", ttl)?), now);
         }
         Ok(if anycast { request.one() } else { request })
     }

@@ -1,5 +1,6 @@
 """Opening, sending and closing."""
 
+import json
 import logging
 import pickle
 import signal
@@ -35,6 +36,14 @@ def test_leaving_the_block_flushes_more_than_a_window(station, node):
         for number in range(3000):
             publisher.submit("demo/n", number)
     assert payloads(history(node)) == list(range(3000))
+
+
+def test_a_ttl_that_passes_while_send_waits_for_keys_fails_as_expired(team, command, station):
+    # This station has no distributor, so the keys never come.
+    invitation = json.loads("{" + command("invite team carol --json").expect("{"))
+    node = tidings.open(json.dumps({**invitation, "stations": [station.address]}))
+    with node, pytest.raises(tidings.Refused, match="expired"):
+        node.send("demo/acme/valve", "open", ttl=0.5)
 
 
 def test_a_refusal_reaches_send_flush_and_close_once(server):

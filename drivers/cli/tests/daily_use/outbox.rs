@@ -3,6 +3,7 @@
 mod accidents;
 mod copies;
 mod kills;
+mod mobile;
 mod refusals;
 mod twins;
 
