@@ -74,7 +74,7 @@ impl Traffic {
     fn earns(&self, now: Instant, count: Count, used: u64, timeout: Duration) -> Option<Instant> {
         let gained = count.bytes.saturating_sub(used);
         let mut deadline = count.at.saturating_add(timeout);
-        if self.timeout == STATION_TIMEOUT {
+        if !self.has_grown() {
             deadline = deadline.min(now.saturating_add(transfer_time(gained)));
         }
         (gained >= MIN_ADVANCE && deadline > now).then_some(deadline)
@@ -123,10 +123,23 @@ impl Traffic {
 
     /// Lengthens a short timeout to the time that this link may need for a first sign of progress,
     /// if `unanswered` bytes are on their way to the peer.
-    pub(crate) fn stretch(&self, timeout: Duration, unanswered: u64) -> Duration {
+    fn stretch(&self, timeout: Duration, unanswered: u64) -> Duration {
         let delays = self.round_trip.saturating_add(self.stride);
         let needed = transfer_time(unanswered).saturating_add(delays.saturating_mul(2));
-        timeout.max(needed.min(self.timeout))
+        timeout.max(needed.min(STATION_TIMEOUT))
+    }
+
+    /// Like `stretch`, for the wait for an answer. On a link that is known to stall, a shorter wait
+    /// than the link's own would fail each time.
+    pub(super) fn stretch_wait(&self, timeout: Duration, unanswered: u64) -> Duration {
+        match self.has_grown() {
+            true => timeout.max(self.timeout),
+            false => self.stretch(timeout, unanswered),
+        }
+    }
+
+    fn has_grown(&self) -> bool {
+        self.timeout > STATION_TIMEOUT
     }
 
     /// When the next bytes of a transfer from the peer should have arrived.

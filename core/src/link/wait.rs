@@ -8,7 +8,7 @@
 //! The owner passes a `LinkClock`, which is a snapshot of the connection, to each check. If neither
 //! rule gives more time, the check returns `None`, and the owner handles the failure.
 
-use super::answer_timer::{AnswerTimer, ReadClock};
+use super::answer_timer::{AnswerTimer, ReadClock, STATION_TIMEOUT};
 use super::connection::Connection;
 use super::traffic::{Extension, Traffic};
 use crate::base::time::{Duration, Instant};
@@ -72,9 +72,11 @@ pub(crate) struct Timeouts {
 impl Timeouts {
     pub(crate) fn of<T>(connection: &Connection<T>) -> Self {
         let answer = connection.timeout();
+        // The interval leaves only the usual margin for a report that is late.
+        let grown_by = answer.saturating_sub(STATION_TIMEOUT);
         Self {
             answer,
-            subscription: answer.max(connection.link.probe_every()),
+            subscription: connection.link.probe_every().max(STATION_TIMEOUT) + grown_by,
         }
     }
 }
@@ -132,7 +134,7 @@ impl Wait {
     pub(crate) fn extend(&mut self, clock: &LinkClock, timeout: Duration) -> Option<Instant> {
         let (now, traffic) = (clock.read.now, clock.traffic.as_ref()?);
         let in_transit = clock.backlog.min(traffic.unconfirmed(clock.output_end));
-        let timeout = traffic.stretch(timeout, in_transit);
+        let timeout = traffic.stretch_wait(timeout, in_transit);
         self.extended_to = self.extended_to.max(self.began.saturating_add(timeout));
         if self.extended_to <= now {
             self.extended_to = self.extension.extend(now, traffic, timeout)?;

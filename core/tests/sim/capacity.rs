@@ -52,6 +52,11 @@ fn first_seeds_pass() {
 }
 
 #[test]
+fn seeds_that_have_found_a_fault_pass() {
+    passes([124, 206]);
+}
+
+#[test]
 fn a_link_below_the_lowest_rate_breaks_the_rules() {
     let mut work = link(4000, 100);
     work.from_device = vec![Burst::photo(250_000)];

@@ -4,7 +4,7 @@
 //! The connection calls `extend_deadlines` just before the link checks its timers. A deadline that
 //! has passed moves if enough bytes have crossed the link meanwhile, by the rule in `traffic.rs`.
 //! Otherwise it stays, and the link handles it as any other timeout. The timer of a blocked write
-//! restarts when the peer's `received` frames show that it is still reading.
+//! restarts when the peer's `received` frames show that it is still reading, or cannot arrive.
 //!
 //! A node whose timeout has grown (see `growth.rs`) probes at that interval and states it, so that
 //! the station waits as long. When its probes have been answered promptly for `SUCCESS`, it states
@@ -146,6 +146,10 @@ impl SlowLink {
     /// Moves the deadlines that have passed, as far as the traffic allows.
     pub(super) fn extend_deadlines(&mut self, now: Instant, link: &mut Link) {
         if let Some(timer) = link.frame_timeout.running() {
+            // The peer's reports wait behind its long frame.
+            if timer.deadline().is_some_and(|deadline| deadline <= now) {
+                link.writes.restart(now);
+            }
             timer.extend(now, || match core::mem::take(&mut self.frame_grace) {
                 Duration::ZERO => self.frame.extend(now, &self.traffic, self.traffic.timeout),
                 grace => Some(now.saturating_add(grace)),

@@ -113,8 +113,12 @@ mod tests {
 
     #[track_caller]
     fn ends(work: &Workload) {
-        let broken = work.run(0, &Options::default()).broken;
-        assert!(broken.is_empty(), "{work:?}: {broken:?}");
+        let options = Options {
+            trace: true,
+            ..Options::default()
+        };
+        let run = work.run(0, &options);
+        assert!(run.broken.is_empty(), "{:?}: {:?}", run.lines, run.broken);
     }
 
     fn photos(bits_per_second: u32, outage: Outage) -> [Workload; 2] {
