@@ -58,7 +58,7 @@ fn seeds_that_have_found_a_fault_pass() {
 
 #[test]
 fn a_link_below_the_lowest_rate_breaks_the_rules() {
-    let mut work = link(4000, 100);
+    let mut work = link(1000, 100);
     work.from_device = vec![Burst::photo(250_000)];
     let broken = work.run(0, &Options::default()).broken;
     let rules: Vec<_> = broken.iter().map(|broken| broken.rule).collect();

@@ -266,9 +266,12 @@ fn a_backlog_that_advances_may_take_longer_than_a_minute() {
 }
 
 #[test]
-fn a_subscription_may_be_silent_for_the_probe_interval_and_at_least_30_seconds() {
-    for (probe, deadline) in [(5, 30_000), (100, 100_000)] {
-        for kind in [FrameKind::Subscribed, FrameKind::Progress] {
+fn only_an_accepted_subscription_may_be_silent_for_a_probe_interval_above_30_seconds() {
+    for (probe, once_accepted) in [(5, 30_000), (100, 100_000)] {
+        for (kind, deadline) in [
+            (FrameKind::Subscribed, 30_000),
+            (FrameKind::Progress, once_accepted),
+        ] {
             let mut rig = Rig::with(1, |config| config.probe_every(Duration::from_secs(probe)));
             rig.script(withhold(FrameKind::Progress).withhold(kind));
             rig.subscribe(subscription());
@@ -278,11 +281,11 @@ fn a_subscription_may_be_silent_for_the_probe_interval_and_at_least_30_seconds()
 }
 
 #[test]
-fn a_publication_may_be_unanswered_for_the_probe_interval_and_at_least_30_seconds() {
-    for (probe, deadline) in [(5, 30_000), (100, 100_000)] {
+fn a_publication_may_be_unanswered_for_30_seconds_whatever_the_probe_interval() {
+    for probe in [5, 100, 600] {
         let mut rig = Rig::with(1, |config| config.probe_every(Duration::from_secs(probe)));
         rig.script(withhold(FrameKind::Published));
         rig.publish();
-        rig.assert_closes_after(deadline);
+        rig.assert_closes_after(30_000);
     }
 }

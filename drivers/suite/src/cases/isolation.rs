@@ -59,6 +59,10 @@ pub fn a_connection_of_garbage_ends_only_its_own_link<D: Driver>(driver: &D) {
             .set_read_timeout(Some(TIMEOUT))
             .expect("a timeout can be set");
         scanner.write_all(bytes).expect("written");
+        // This could begin a slow handshake, which a station with room may await for 90 s.
+        if D::SECURE && bytes.starts_with(b"\x16\x03") {
+            scanner.shutdown(std::net::Shutdown::Write).expect("ended");
+        }
         // The station may reply before it closes the connection.
         let mut answer = Vec::new();
         if let Err(error) = scanner.read_to_end(&mut answer) {
