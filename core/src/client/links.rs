@@ -14,6 +14,7 @@
 //! If a link times out in the middle of a transfer, the network may merely have deep buffers. The
 //! next link to that station then gets a longer timeout, by the rule in `link/growth.rs`.
 
+mod liveness;
 mod watch;
 mod window;
 
@@ -22,6 +23,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
+use self::liveness::{clock_of, is_within_transfer, next_check, watch_request};
 use self::watch::{Verdict, Watch};
 use self::window::PublishWindow;
 use super::config::{Batches, ClientConfig};
@@ -35,7 +37,7 @@ use crate::code::{CloseReason, DiagnosticCode};
 use crate::collections::btree::BTreeSet;
 use crate::crypto::Signer;
 use crate::link::answer_timer::STATION_TIMEOUT;
-use crate::link::connection::{Connection, Connections, Ending, PendingOutput};
+use crate::link::connection::{Connections, Ending, PendingOutput};
 use crate::link::dialler::{DialState, Dialler};
 use crate::link::growth::Growth;
 use crate::link::traffic::Traffic;
@@ -111,63 +113,6 @@ pub(super) struct Links {
     resend_for: Option<Duration>,
     /// The encoded pass that every link begins with.
     pub(super) pass: Option<Bytes>,
-}
-
-/// How long a client that is held back waits for the answer to a probe.
-const PROBE_MARGIN: Duration = Duration::from_secs(10);
-
-/// Until when a station may hold a resending client's oldest publication (WIRE.md section 9.10).
-/// It must keep answering probes meanwhile.
-fn held_until(connection: &Connection<ClientLink>, resend_for: Duration) -> Option<Instant> {
-    let link = &connection.link;
-    // A backbone has no rings, so its stations wait for no subscriber.
-    let bits = link.capabilities() & (capability::CREDIT | capability::CHECKED_POSITIONS);
-    let since = connection.state.unanswered.owes_since()?;
-    let heard = link
-        .answered()
-        .map_or_else(|| connection.since(), |a| a.heard)
-        .mono;
-    let alive = heard.saturating_add(link.probe_every().min(connection.timeout()) + PROBE_MARGIN);
-    (bits == capability::CREDIT).then(|| alive.min(since.saturating_add(resend_for)))
-}
-
-/// When the requests of a link must be checked next.
-#[inline]
-fn next_check(connection: &Connection<ClientLink>) -> Option<Instant> {
-    let watch = connection.state.watch.poll_timeout(connection.arrived());
-    soonest(connection.state.unanswered.poll_timeout(), watch)
-}
-
-/// Whether a link needs further probes while it owes an answer.
-#[inline]
-fn probes_rarely(connection: &Connection<ClientLink>) -> bool {
-    connection.link.probe_every() > PROBE_EVERY
-}
-
-#[inline]
-fn watch_request(connection: &mut Connection<ClientLink>, now: Instant) {
-    if probes_rarely(connection) {
-        let (clock, arrived) = (LinkClock::of(connection, now).read, connection.arrived());
-        connection.state.watch.handle_request(clock, arrived);
-    }
-}
-
-/// Whether a long frame or a backlog has begun to cross the link, and has not arrived.
-fn is_within_transfer(connection: &Connection<ClientLink>) -> bool {
-    let sending = connection.state.unanswered.owes_since();
-    let sending = sending.zip(connection.traffic());
-    connection.is_within_long_frame()
-        || sending.is_some_and(|(since, traffic)| traffic.has_confirmed_after(since))
-}
-
-/// The link's clock, with the bytes that must cross the link before an answer can be expected.
-#[inline]
-fn clock_of(connection: &Connection<ClientLink>, now: Instant) -> LinkClock {
-    let (state, clock) = (&connection.state, LinkClock::of(connection, now));
-    match state.queue.is_empty() {
-        true => clock.with_transmitted(state.unanswered.bytes()),
-        false => clock.with_queued(state.unanswered.bytes() + state.encoded_bytes),
-    }
 }
 
 impl Links {
@@ -480,17 +425,7 @@ impl Links {
         let mut connections = self.connections.iter_mut();
         let (link, connection) = connections.find(|(_, c)| next_check(c) == due)?;
         drop(connections);
-        let (clock, timeout) = (clock_of(connection, now.mono), connection.timeout());
-        let verdict = if connection.state.unanswered.poll_timeout() != due {
-            connection.state.watch.handle_timeout(clock.read, timeout)?
-        } else {
-            let held_until = self.resend_for.and_then(|it| held_until(connection, it));
-            match (connection.state.unanswered).handle_timeout(&clock, timeout, held_until) {
-                true => Verdict::End,
-                // A station that holds a publication back shows with a `pong` that it is alive.
-                false => probes_rarely(connection).then_some(Verdict::Probe)?,
-            }
-        };
+        let verdict = liveness::check(connection, now.mono, self.resend_for)?;
         if verdict == Verdict::Probe {
             connection.probe(now);
             self.connections.refresh(link, actions);

@@ -11,7 +11,7 @@ use crate::Result;
 use crate::process::run_in;
 
 pub(super) const SERVER: Ipv4Addr = Ipv4Addr::new(10, 0, 2, 2);
-/// The router drops whatever is sent here.
+/// The router drops all packets to this address.
 pub(super) const DEAD_HOST: Ipv4Addr = Ipv4Addr::new(10, 0, 2, 9);
 
 #[derive(Clone, Copy)]

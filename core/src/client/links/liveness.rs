@@ -1,0 +1,89 @@
+//! Judges whether the station of one link still answers its requests.
+//!
+//! Two timers can end a link. The `PublishWindow` times the oldest publication, and the `Watch`
+//! times the silence after any request. This module runs the one that is due, with what the
+//! connection knows about its traffic and its probes.
+
+use super::ClientLink;
+use super::watch::Verdict;
+use crate::base::time::{Duration, Instant, soonest};
+use crate::link::PROBE_EVERY;
+use crate::link::connection::Connection;
+use crate::link::wait::LinkClock;
+use crate::wire::capability;
+
+/// How long a client that is held back waits for the answer to a probe.
+const PROBE_MARGIN: Duration = Duration::from_secs(10);
+
+/// Until when a station may hold a resending client's oldest publication (WIRE.md section 9.10).
+/// It must keep answering probes meanwhile.
+fn held_until(connection: &Connection<ClientLink>, resend_for: Duration) -> Option<Instant> {
+    let link = &connection.link;
+    // A backbone has no rings, so its stations wait for no subscriber.
+    let bits = link.capabilities() & (capability::CREDIT | capability::CHECKED_POSITIONS);
+    let since = connection.state.unanswered.owes_since()?;
+    let heard = link
+        .answered()
+        .map_or_else(|| connection.since(), |a| a.heard)
+        .mono;
+    let alive = heard.saturating_add(link.probe_every().min(connection.timeout()) + PROBE_MARGIN);
+    (bits == capability::CREDIT).then(|| alive.min(since.saturating_add(resend_for)))
+}
+
+/// When the requests of a link must be checked next.
+#[inline]
+pub(super) fn next_check(connection: &Connection<ClientLink>) -> Option<Instant> {
+    let watch = connection.state.watch.poll_timeout(connection.arrived());
+    soonest(connection.state.unanswered.poll_timeout(), watch)
+}
+
+/// Whether a link needs further probes while it owes an answer.
+#[inline]
+fn probes_rarely(connection: &Connection<ClientLink>) -> bool {
+    connection.link.probe_every() > PROBE_EVERY
+}
+
+#[inline]
+pub(super) fn watch_request(connection: &mut Connection<ClientLink>, now: Instant) {
+    if probes_rarely(connection) {
+        let (clock, arrived) = (LinkClock::of(connection, now).read, connection.arrived());
+        connection.state.watch.handle_request(clock, arrived);
+    }
+}
+
+/// Whether a long frame or a backlog has begun to cross the link, and has not arrived.
+pub(super) fn is_within_transfer(connection: &Connection<ClientLink>) -> bool {
+    let sending = connection.state.unanswered.owes_since();
+    let sending = sending.zip(connection.traffic());
+    connection.is_within_long_frame()
+        || sending.is_some_and(|(since, traffic)| traffic.has_confirmed_after(since))
+}
+
+/// The link's clock, with the bytes that must cross the link before an answer can be expected.
+#[inline]
+pub(super) fn clock_of(connection: &Connection<ClientLink>, now: Instant) -> LinkClock {
+    let (state, clock) = (&connection.state, LinkClock::of(connection, now));
+    match state.queue.is_empty() {
+        true => clock.with_transmitted(state.unanswered.bytes()),
+        false => clock.with_queued(state.unanswered.bytes() + state.encoded_bytes),
+    }
+}
+
+/// Runs the check that [`next_check`] has named.
+pub(super) fn check(
+    connection: &mut Connection<ClientLink>,
+    now: Instant,
+    resend_for: Option<Duration>,
+) -> Option<Verdict> {
+    let (clock, timeout) = (clock_of(connection, now), connection.timeout());
+    if connection.state.unanswered.poll_timeout() != next_check(connection) {
+        return connection.state.watch.handle_timeout(clock.read, timeout);
+    }
+    let held_until = resend_for.and_then(|time| held_until(connection, time));
+    let window = &mut connection.state.unanswered;
+    match window.handle_timeout(&clock, timeout, held_until) {
+        true => Some(Verdict::End),
+        // A station that holds a publication back shows with a `pong` that it is alive.
+        false => probes_rarely(connection).then_some(Verdict::Probe),
+    }
+}
