@@ -73,6 +73,7 @@ pub use self::settings::{Address, Settings};
 pub use self::step::{Step, Store, Submission};
 use self::waits::{expect_waiting_calls, is_finish_over};
 use crate::latest::ViewId;
+use crate::presence::PresenceId;
 use crate::pump::parts::{Next, Parts};
 use crate::tls::{TlsFault, TlsFaults};
 use crate::{
@@ -229,6 +230,22 @@ impl Endpoint {
         let opened = client.open_view(now, request.realm, filter, request.sources);
         let view = opened.map_err(Error::Refused)?;
         expect_waiting_calls(client);
+        Ok(view)
+    }
+
+    /// Opens a [view](crate::presence) of which members of a realm, such as `demo`, are connected.
+    ///
+    /// [`Step::Other`] announces its changes with [`Ready::Presence`](crate::Ready::Presence). The
+    /// client has the further calls: [`presence`](Client::presence),
+    /// [`poll_presence`](Client::poll_presence) and [`close_presence`](Client::close_presence).
+    ///
+    /// # Errors
+    /// [`Error::NoRealm`] or [`Error::Refused`].
+    pub fn presence(&mut self, now: Now, realm: &str) -> Result<PresenceId, Error> {
+        let realm = self.realm_of(realm)?;
+        let opened = self.client_mut().open_presence(now, realm);
+        let view = opened.map_err(Error::Refused)?;
+        expect_waiting_calls(self.client_mut());
         Ok(view)
     }
 

@@ -252,6 +252,8 @@ pub mod outbox;
 #[cfg(feature = "alloc")]
 pub mod pass;
 #[cfg(feature = "alloc")]
+pub mod presence;
+#[cfg(feature = "alloc")]
 pub mod pump;
 #[cfg(feature = "alloc")]
 #[doc(hidden)]
@@ -323,7 +325,7 @@ pub use inbound::queue::OnFull;
 pub use link::Binding;
 #[cfg(feature = "alloc")]
 pub use station::{
-    AccessRules, Admission, DeadLetter, DeadLetterReason, LinkVerifier, PeerStatus, RealmInfo,
-    RecordWrites, RefusedRequest, RingWarning, SlowSubscribers, Station, StationConfig,
+    AccessRules, Admission, DeadLetter, DeadLetterReason, LinkVerifier, MemberStatus, PeerStatus,
+    RealmInfo, RecordWrites, RefusedRequest, RingWarning, SlowSubscribers, Station, StationConfig,
     StationLink, StationStatus, TopicInfo, ValidStationConfig,
 };

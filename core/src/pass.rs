@@ -31,7 +31,7 @@ use crate::record::{Inviter, Record, Statement, are_filters, parse_filters};
 use crate::wire::cbor::{Fields, Reader, Strict, Writer};
 use crate::wire::object::{PASS_LABEL, sign_tbs, write_object};
 use crate::wire::{Object, SKEW_MS};
-use crate::{NodeId, RealmId, WallMs};
+use crate::{NodeId, RealmId, WallMs, topic};
 
 /// The life of a new draft, in milliseconds: 15 minutes.
 const DEFAULT_LIFE_MS: u64 = 15 * 60_000;
@@ -56,6 +56,13 @@ pub fn segment(text: &str) -> String {
     segment
 }
 
+/// Whether a filter of a pass is `REALM/_presence`, which lets its holder ask who is connected.
+#[doc(hidden)]
+pub fn names_presence(filter: &str, realm: RealmId) -> bool {
+    let parts = filter.split_once('/');
+    parts.is_some_and(|(name, rest)| rest == topic::PRESENCE && RealmId::of_name(name) == realm)
+}
+
 /// The contents of a pass.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -68,6 +75,8 @@ pub struct PassDraft {
     /// but a station logs it, and counts the readers with one name together when a topic is full.
     pub name: Option<String>,
     /// The 1 to 16 filters within which the holder may subscribe. None begins with `_`.
+    ///
+    /// The filter `REALM/_presence` allows [presence](crate::presence), if the inviter may ask.
     pub read: Vec<String>,
     /// The holder gets no history from before this time, which must not follow `issued_at`.
     pub since: Option<WallMs>,

@@ -18,6 +18,7 @@
 //! | `OpenCalls` | the calls that each link has open |
 //! | `PendingAnswers` | subscriptions that wait for the peers |
 //! | `Records` | signed records, and who may use each realm and topic |
+//! | `Presence` | which members have a link, and the requests that wait for a change |
 //! | `Rotation` | the anycast pointers of each topic |
 //! | `DeadLetters` | input that reached nobody |
 //! | `Reports` | diagnostics for the operator |
@@ -43,6 +44,7 @@ mod logs;
 mod mesh;
 mod open_calls;
 mod pending;
+mod presence;
 mod realms;
 mod records;
 mod relay;
@@ -62,5 +64,7 @@ pub use self::link_verifier::LinkVerifier;
 pub use self::logs::{LogReader, LogState, LogWriter, Piece, StreamReader, StreamWriter};
 pub use self::records::{AccessRules, Admission, RecordWrites};
 pub use self::reports::RefusedRequest;
-pub use self::status::{PeerStatus, RealmInfo, StationLink, StationStatus, TopicInfo};
+pub use self::status::{
+    MemberStatus, PeerStatus, RealmInfo, StationLink, StationStatus, TopicInfo,
+};
 pub use self::types::RingWarning;

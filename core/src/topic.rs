@@ -71,6 +71,21 @@ pub fn is_topic_segment(text: &str) -> bool {
     check_topic(text).is_ok() && !text.contains('/')
 }
 
+/// Whether a term can carry this name (WIRE.md section 12.4). Such a name is also a topic segment.
+pub(crate) fn is_member_name(name: &str) -> bool {
+    const MAX_NAME: usize = 128;
+    // These ranges hold the controls, line separators and marks of direction beyond ASCII.
+    let is_allowed = |c: char| match c {
+        '-' | '_' | '.' | '@' => true,
+        '\0'..='\u{a9}' => c.is_ascii_alphanumeric(),
+        '\u{ad}' | '\u{61c}' | '\u{2000}'..='\u{206f}' | '\u{feff}' => false,
+        _ => true,
+    };
+    (1..=MAX_NAME).contains(&name.len())
+        && name.chars().all(is_allowed)
+        && !name.starts_with(['-', '_', '.', '@'])
+}
+
 /// Validates a filter.
 ///
 /// # Errors
@@ -174,6 +189,10 @@ pub fn is_system(topic: &str) -> bool {
 pub fn is_tally(topic: &str) -> bool {
     topic.starts_with(TALLY_PREFIX)
 }
+
+/// The second segment of the filter with which a pass allows presence.
+#[cfg(feature = "alloc")]
+pub(crate) const PRESENCE: &str = "_presence";
 
 /// Whether the filter may match more than one topic.
 pub fn has_wildcard(filter: &str) -> bool {

@@ -26,12 +26,14 @@ pub use batch::{BatchTree, SignedBatch};
 #[cfg(feature = "alloc")]
 pub(crate) use batch::{PathMemo, Proof, SignedRoot};
 pub(crate) use fields::MAX_UNREPORTED;
+#[cfg(feature = "alloc")]
+pub(crate) use frames::PresenceRow;
 pub use frames::{
-    Challenge, Checkpoint, Connect, Credit, CreditLimits, Event, FeedOpen, FindRecords, Frame,
-    Goodbye, Hello, History, Interest, InterestAck, InterestEntries, InterestEntry, MAX_DETAIL,
-    Opener, Outstanding, Pace, Phase, Position, Progress, Publish, Published, PublishedRun,
-    PutRecord, RecordStored, Records, Refused, ResumeOutcome, Role, Route, Skipped, Subscribe,
-    SubscribePaced, Subscribed, VERSION, Via,
+    Absence, Challenge, Checkpoint, Connect, Credit, CreditLimits, Event, FeedOpen, FindPresence,
+    FindRecords, Frame, Goodbye, Hello, History, Interest, InterestAck, InterestEntries,
+    InterestEntry, MAX_DETAIL, Opener, Outstanding, Pace, Phase, Position, PresencePage, Progress,
+    Publish, Published, PublishedRun, PutRecord, RecordStored, Records, Refused, ResumeOutcome,
+    Role, Route, Skipped, Subscribe, SubscribePaced, Subscribed, VERSION, Via,
 };
 pub use framing::{
     DEFAULT_MAX_FRAME, FrameFault, FrameSplit, HANDSHAKE_CAP, MAX_HEAD, MAX_MAX_FRAME,

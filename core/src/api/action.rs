@@ -89,6 +89,8 @@ pub enum Ready {
     Service(ServiceId),
     /// Call `poll_change` until it returns `None`, if the application wants the changes.
     View(crate::latest::ViewId),
+    /// Call `poll_presence` until it returns `None`, if the application wants the changes.
+    Presence(crate::presence::PresenceId),
 }
 
 /// A lookup or computation that the client delegates to its driver.

@@ -13,8 +13,8 @@
 //! incoming publication, and `dispatch` routes frames and timers. `credit` paces the stations by
 //! the readers, `reading` serves the drivers' `read` and `submit`, and `stored` serves the outbox.
 //! `network` serves a driver whose network, clock or membership changes.
-//! `calls`, `distribution`, `pulls`, `records`, `subscriptions` and `views` connect the part of
-//! that name.
+//! `calls`, `distribution`, `presence`, `pulls`, `records`, `subscriptions` and `views` connect the
+//! part of that name.
 
 mod calls;
 mod credit;
@@ -23,6 +23,7 @@ mod distribution;
 mod host;
 mod network;
 mod passes;
+mod presence;
 mod pulls;
 mod purpose;
 mod reading;
@@ -101,6 +102,7 @@ pub struct Client {
     admission: Admission,
     subscriptions: Subscriptions,
     views: Views,
+    presence: Vec<crate::presence::View>,
     publishing: Publishing,
     groups: Groups,
     records: Records<purpose::Purpose>,
@@ -131,6 +133,7 @@ impl Client {
             groups: Groups::new(id, signer.profile(), seed),
             records: Records::new(&config),
             views: Views::default(),
+            presence: Vec::new(),
             calls: Calls::default(),
             distribution: Distribution::default(),
             reports: Reports::default(),
@@ -212,15 +215,21 @@ impl Client {
     fn check_subscribe(&mut self, request: &Subscribe) -> Result<(), Refusal> {
         self.check_open()?;
         request.check()?;
+        self.check_room_to_subscribe()?;
+        self.groups.check_subscribe(request)
+    }
+
+    fn check_room_to_subscribe(&self) -> Result<(), Refusal> {
         // A view counts once, also while it has no link.
         let visible = self
             .subscriptions
             .len()
             .saturating_sub(self.views.subscriptions.len());
-        if visible + self.views.open.len() >= self.config.limits.subscriptions {
+        if visible + self.views.open.len() + self.presence.len() >= self.config.limits.subscriptions
+        {
             return Err(Refusal::TooManySubscriptions);
         }
-        self.groups.check_subscribe(request)
+        Ok(())
     }
 
     /// Ends a subscription. Its stream yields the queued items, the pending notices and `Ended`.
@@ -468,6 +477,7 @@ impl Client {
             .dialler
             .handle_dial_failed(now, station, reason)?;
         self.report(DiagnosticCode::ConnectFailed, Some(station), reason);
+        self.update_presence();
         Ok(())
     }
 

@@ -134,7 +134,8 @@ impl Links {
                 | capability::PEER_LOGS
                 | capability::TERMS
                 | capability::TALLIES
-                | capability::PASSES,
+                | capability::PASSES
+                | capability::PRESENCE,
             max_frame: config.max_frame,
             allow_local: config.allow_local,
             probe_every: config.probe_every,

@@ -410,6 +410,11 @@ impl<T> Connection<T> {
         self.since
     }
 
+    /// The bytes of the answers that the driver has not taken yet.
+    pub(crate) fn unsent_answer_bytes(&self) -> usize {
+        self.priority_out.len()
+    }
+
     /// Queues an answer ahead of the owner's other output.
     pub(crate) fn answer(&mut self, frame: &Frame<'_>) {
         if !self.closed {

@@ -7,12 +7,10 @@ use core::ops::Range;
 use super::Inviter;
 use crate::code::SourceRefusal;
 use crate::wire::SKEW_MS;
-use crate::{NodeId, WallMs};
+use crate::{NodeId, WallMs, topic};
 
 /// The most spans in a term.
 pub(super) const MAX_SPANS: usize = 128;
-/// The longest name, in bytes.
-const MAX_NAME: usize = 128;
 
 /// The realm key's statement about a node's past and present memberships.
 ///
@@ -80,16 +78,7 @@ impl Term {
 
     /// Whether a term can carry this [`name`](Self::name).
     pub fn is_name(name: &str) -> bool {
-        // These ranges hold the controls, line separators and marks of direction beyond ASCII.
-        let is_allowed = |c: char| match c {
-            '-' | '_' | '.' | '@' => true,
-            '\0'..='\u{a9}' => c.is_ascii_alphanumeric(),
-            '\u{ad}' | '\u{61c}' | '\u{2000}'..='\u{206f}' | '\u{feff}' => false,
-            _ => true,
-        };
-        (1..=MAX_NAME).contains(&name.len())
-            && name.chars().all(is_allowed)
-            && !name.starts_with(['-', '_', '.', '@'])
+        topic::is_member_name(name)
     }
 
     /// The end of the last span.

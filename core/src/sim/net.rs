@@ -605,7 +605,9 @@ impl Net {
                 }
             }
             Action::Report(report) => self.tap.reports.push((index, report.reason)),
-            Action::Ready(Ready::Call(_) | Ready::Service(_) | Ready::View(_))
+            Action::Ready(
+                Ready::Call(_) | Ready::Service(_) | Ready::View(_) | Ready::Presence(_),
+            )
             | Action::Keys { .. }
             | Action::Progress { .. } => {}
         }

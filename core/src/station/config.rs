@@ -344,6 +344,7 @@ impl StationConfig {
             | capability::TERMS
             | capability::TALLIES
             | capability::PASSES
+            | capability::PRESENCE
             | bit(self.has_credit, capability::CREDIT)
             | bit(self.batch_signatures, capability::BATCH | capability::RUNS)
             | bit(!self.kept.is_empty(), capability::PEER_LOGS)

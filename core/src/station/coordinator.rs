@@ -13,7 +13,7 @@
 //! `transmit` serves a link. `waiting` decides whether a publication waits. `backbone` is the
 //! driver's side of the external logs and the relay, and `exchange` reads and serves kept logs
 //! between peers. `access` applies the operator's rules, and `refusals` describes what was refused.
-//! `crowds`, `logs`, `mesh`, `realms` and `records` connect the part of the same name.
+//! `crowds`, `logs`, `mesh`, `presence`, `realms` and `records` connect the part of the same name.
 
 mod access;
 mod anycast;
@@ -25,6 +25,7 @@ mod input;
 mod logs;
 mod mesh;
 mod own;
+mod presence;
 mod publish;
 mod realms;
 mod records;
@@ -47,6 +48,7 @@ use super::logs::{Logs, OutputCounts};
 use super::mesh::Mesh;
 use super::open_calls::OpenCalls;
 use super::pending::PendingAnswers;
+use super::presence::Presence;
 use super::realms::Realms;
 use super::records::Records;
 use super::relay::Relay;
@@ -124,6 +126,7 @@ pub struct Station {
     open_calls: OpenCalls,
     pending: PendingAnswers,
     records: Records,
+    presence: Presence,
     rotation: Rotation,
     dead_letters: DeadLetters,
     reports: Reports,
@@ -169,6 +172,7 @@ impl Station {
             open_calls: OpenCalls::default(),
             pending: PendingAnswers::default(),
             records,
+            presence: Presence::default(),
             rotation: Rotation::default(),
             dead_letters: DeadLetters::new(limits.dead_letters),
             reports: Reports::default(),
@@ -190,6 +194,7 @@ impl Station {
         for peer in core::mem::take(&mut station.config.peers) {
             station.insert_peer(now, peer);
         }
+        station.list_all_members(now);
         station
     }
 
@@ -218,6 +223,7 @@ impl Station {
             self.now = now.after(before);
             if slept(before, self.now, || self.poll_timeout()) {
                 self.links.probe_all(self.now);
+                self.list_all_members(self.now);
                 let reason = self.logs.handle_jump(self.now);
                 self.reports
                     .record(self.now, DiagnosticCode::ClockJumped, reason);
@@ -303,6 +309,7 @@ impl Station {
         self.flow.remove_link(link);
         self.open_calls.remove_link(link);
         self.records.remove_link(link);
+        self.note_link_ended(now, link, ending);
         self.mesh.remove_rival(link);
         for log in &mut self.logs.kept {
             log.sources.remove_link(now.mono, link);

@@ -21,7 +21,7 @@ use self::read_budget::ReadBudget;
 use super::config::StationConfig;
 use super::cursor::Cursor;
 use super::round_robin::RoundRobin;
-use super::types::{CursorId, EventReader, PeerLinks, Queue, Rejection};
+use super::types::{CursorId, EventReader, PeerLinks, Queue, Rejection, prefix};
 use crate::api::action::{Action, Intake, Transmit};
 use crate::api::error::{LinkError, Misuse};
 use crate::api::limits::StationLimits;
@@ -29,6 +29,7 @@ use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::{
     CloseReason, DiagnosticCode, HandshakeRefusal, OutcomeCode, PublishRefusal, SubscribeRefusal,
 };
+use crate::collections::arena::Handle;
 use crate::crypto::Signer;
 use crate::link::connection::{
     Connection, Connections, Ending, LinkAction, NextFrame, PendingOutput,
@@ -64,6 +65,8 @@ pub(super) struct LinkState {
     pub(super) peer: Option<StationRef>,
     /// Whether the feed of that peer has output.
     pub(super) feed_ready: bool,
+    /// The node for which the link counts. A connection forgets its peer as soon as it fails.
+    node: Option<NodeId>,
     /// The remote address, if the driver has named it.
     pub(super) address: Option<core::net::SocketAddr>,
     /// Whether the node's last request was for a realm that does not admit it.
@@ -101,6 +104,8 @@ pub(super) struct Links {
     pub(super) connections: Connections<LinkState>,
     /// The links beyond the limit. Only a realm's services may complete a handshake on them.
     pub(super) reserved: BTreeSet<LinkId>,
+    /// The established links of nodes, by the start of each node's id.
+    by_node: BTreeSet<(u64, LinkId)>,
     limits: StationLimits,
     read_budget: ReadBudget,
     actions: VecDeque<LinkAction>,
@@ -122,6 +127,7 @@ impl Links {
         Self {
             connections: Connections::new(settings, config.limits.answers),
             reserved: BTreeSet::new(),
+            by_node: BTreeSet::new(),
             limits: config.limits.clone(),
             read_budget: ReadBudget::new(config.limits.read_bytes),
             actions: VecDeque::new(),
@@ -137,6 +143,33 @@ impl Links {
     /// The identity of the node or station at the other end, if the link is established.
     pub(super) fn remote_id(&self, link: LinkId) -> Option<NodeId> {
         self.connections.remote_id(link)
+    }
+
+    /// The established links of a node.
+    pub(super) fn of_node(&self, node: NodeId) -> impl Iterator<Item = LinkId> {
+        let bound = |part| (prefix(node.as_bytes()), LinkId::from_parts(part, part));
+        let links = self
+            .by_node
+            .range(bound(0)..=bound(u32::MAX))
+            .map(|(_, link)| *link);
+        links.filter(move |link| self.remote_id(*link) == Some(node))
+    }
+
+    /// Counts an established link for its node. Returns the node if it had no other link.
+    pub(super) fn add_to_node(&mut self, link: LinkId) -> Option<NodeId> {
+        let connection = self.connections.get_mut(link)?;
+        let node = connection.peer().filter(|peer| peer.role == Role::Node)?.id;
+        connection.state.node = Some(node);
+        let is_first = self.of_node(node).next().is_none();
+        self.by_node.insert((prefix(node.as_bytes()), link));
+        is_first.then_some(node)
+    }
+
+    /// Stops counting a link for its node. Returns the node if it has no other link.
+    pub(super) fn remove_from_node(&mut self, link: LinkId) -> Option<NodeId> {
+        let node = self.state(link)?.node.take()?;
+        self.by_node.remove(&(prefix(node.as_bytes()), link));
+        self.of_node(node).next().is_none().then_some(node)
     }
 
     /// Whether the node on this link resends what the station refuses for a temporary reason.

@@ -38,6 +38,7 @@ use crate::api::limits::MemoryReport;
 use crate::base::time::{Instant, Now};
 use crate::code::{PublishRefusal, RecordRefusal, SubscribeRefusal};
 use crate::crypto::Profile;
+use crate::link::Peer;
 use crate::pass::Pass;
 use crate::record::{self, Record, RecordKey, RecordSlot, Statement, Subject};
 use crate::wire::Publication;
@@ -53,6 +54,14 @@ pub(super) enum PutOutcome {
     Refused(RecordRefusal),
     /// The record is accepted, and `handle_written` returns its submission for the answer.
     AwaitsStorage,
+}
+
+/// A node whose member record or term in a trusted realm has changed.
+#[derive(Debug)]
+pub(super) struct ChangedMember {
+    pub(super) realm: RealmId,
+    pub(super) node: NodeId,
+    pub(super) is_renamed: bool,
 }
 
 #[derive(Debug, Default)]
@@ -79,6 +88,8 @@ pub(super) struct Records {
     pub(super) available: bool,
     /// Whether handshakes wait, because the driver reads the records for the first time.
     pub(super) is_loading: bool,
+    /// The station takes these after each record that it passes in.
+    pub(super) changed: Vec<ChangedMember>,
     counts: Counts,
 }
 
@@ -100,11 +111,13 @@ impl Records {
             rates: BTreeMap::new(),
             available: !config.loads_later,
             is_loading: config.loads_later,
+            changed: Vec::new(),
             counts: Counts::default(),
         };
         for record in initial {
             let merged = records.merge(now, record, Priority::Acknowledged);
             records.counts.refused += u64::from(merged.is_err());
+            records.changed.clear();
         }
         records
     }
@@ -222,6 +235,10 @@ impl Records {
         priority: Priority,
     ) -> Result<(), RecordRefusal> {
         let (realm, subject) = (record.realm(), record.statement().subject());
+        let is_trusted = self.access.realm_key(&realm) == Some(record.signer());
+        let is_renamed = record
+            .term()
+            .is_some_and(|term| term.name.as_deref() != self.name_of(realm, term.node));
         match self.table.insert(now, record.clone(), priority) {
             Err(RecordRefusal::StoreFull) if self.is_for_service(&record) => {
                 self.table.insert(now, record, Priority::Reserved)?;
@@ -231,6 +248,11 @@ impl Records {
         self.access.members.recheck(now.mono, realm, &subject);
         if let Subject::Member(node) | Subject::Term(node) = subject {
             self.holders.recheck(now.mono, node);
+            self.changed.extend(is_trusted.then_some(ChangedMember {
+                realm,
+                node,
+                is_renamed,
+            }));
         }
         Ok(())
     }
@@ -393,6 +415,26 @@ impl Records {
         }
     }
 
+    /// Checks that the node of a link may learn which members of a realm are connected.
+    pub(super) fn check_presence(
+        &mut self,
+        now: Now,
+        (link, peer): (LinkId, &Peer),
+        realm: RealmId,
+    ) -> Result<(), SubscribeRefusal> {
+        let table = self.available.then_some(&self.table);
+        let evidence = &Evidence { now, table };
+        let checked = match self.holders.get(link) {
+            Some(holder) => self.access.check_holder_presence(evidence, holder, realm),
+            None if self.access.realm_key(&realm) == Some(self.key_id(peer)) => Ok(()),
+            None => self.access.check_presence(evidence, peer.id, realm),
+        };
+        match checked {
+            Err(_) if self.is_undecided(&realm) => Err(SubscribeRefusal::Draining),
+            checked => checked,
+        }
+    }
+
     /// Whether records that the store cannot vouch for now might admit a node. A refusal must then
     /// be a temporary one.
     fn is_undecided(&self, realm: &RealmId) -> bool {
@@ -527,6 +569,10 @@ impl Records {
             ("records_refused", self.counts.refused),
             ("records_rewritten", self.counts.rewritten),
         ]
+    }
+
+    pub(super) fn capacity(&self) -> usize {
+        self.table.capacity()
     }
 
     pub(super) fn report_memory(&self, report: &mut MemoryReport) {

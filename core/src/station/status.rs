@@ -8,7 +8,7 @@ use crate::base::time::{Duration, WallMs};
 use crate::diagnostic::FaultCounts;
 use crate::link::ProbeCounts;
 use crate::store::KeptRealm;
-use crate::wire::{Position, Role};
+use crate::wire::{Absence, Position, Role};
 use crate::{LinkId, NodeId, RealmId};
 
 /// One link of a station.
@@ -37,6 +37,34 @@ pub struct StationLink {
     pub open_calls: usize,
     /// Whether the node has no subscription, and the realm of its last request does not admit it.
     pub not_admitted: bool,
+}
+
+/// One member of a trusted realm, as a single station sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberStatus {
+    /// Where the member stands in [`Station::members`](crate::Station::members).
+    pub place: u64,
+    /// The realm.
+    pub realm: RealmId,
+    /// The id of the member's key.
+    pub id: NodeId,
+    /// The name in its term.
+    pub name: Option<String>,
+    /// The number of its links. Unlike a view, this allows no time for a lost link to return.
+    pub links: usize,
+    /// Since when it has had a link, or has had none.
+    pub since: WallMs,
+    /// Why it has no link.
+    pub reason: Option<Absence>,
+    /// The remote address of its newest link, which may have ended, if the driver has named it.
+    pub address: Option<core::net::SocketAddr>,
+    /// The bytes that it has added to the realm's log today, in UTC. `None` if that is in memory.
+    pub stored_today: Option<u64>,
+    /// When the station last refused a publication or a subscription of it, and the reason's code.
+    pub last_refusal: Option<(WallMs, &'static str)>,
+    /// The [lag](TopicInfo::lag) of its slowest subscription.
+    pub lag: u64,
 }
 
 /// One peer of a station.

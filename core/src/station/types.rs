@@ -230,3 +230,8 @@ pub(super) enum Arrival {
     /// From a peer's log, while the station catches up with it.
     Backlog,
 }
+
+/// The start of a hash, as the key of a compact index. The index's user compares the whole value.
+pub(super) fn prefix(hash: &[u8; 32]) -> u64 {
+    u64::from_be_bytes(core::array::from_fn(|index| hash[index]))
+}

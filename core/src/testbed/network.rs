@@ -18,8 +18,8 @@ use super::wires::Wires;
 use crate::crypto::SecretKey;
 use crate::endpoint::{Address, Settings, Step};
 use crate::{
-    AccessRules, Admission, Duration, Endpoint, Entropy, Instant, KeyId, NodeId, Now, RealmId,
-    Seed, Station, StationConfig, soonest,
+    Admission, Duration, Endpoint, Entropy, Instant, KeyId, NodeId, Now, RealmId, Seed, Station,
+    StationConfig, soonest,
 };
 
 const NO_NODE: &str = "this host is a station; pass a node";
@@ -153,13 +153,18 @@ impl Network {
             config = config.interest_interval(Duration::ZERO);
         }
         if let Some(((realm, key), group)) = self.trust.zip(self.setup.group.as_ref()) {
-            let rules = AccessRules::default()
+            let rules = self
+                .setup
+                .rules
+                .clone()
                 .trust(realm, key)
                 .admit(realm, Admission::Members)
                 .admit_by_default(Admission::Nodes(BTreeSet::new()))
                 .sealed(realm, group)
                 .sealed(realm, &format!("{group}/**"));
             config = config.rules(rules);
+        } else {
+            config = config.rules(self.setup.rules.clone());
         }
         (self.setup.configure)(self.station(host).disk.load(config))
     }

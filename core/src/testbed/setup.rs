@@ -6,7 +6,7 @@ use alloc::string::String;
 use core::fmt;
 
 use crate::store::Retention;
-use crate::{Duration, RealmId, StationConfig, topic};
+use crate::{AccessRules, Duration, RealmId, StationConfig, topic};
 
 /// How long `tidings up` keeps a new realm.
 const WEEK: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -28,6 +28,7 @@ pub struct Setup {
     pub(super) stations: usize,
     pub(super) kept: BTreeMap<RealmId, Retention>,
     pub(super) has_tls: bool,
+    pub(super) rules: AccessRules,
     pub(super) configure: Box<dyn Fn(StationConfig) -> StationConfig + Send>,
 }
 
@@ -39,6 +40,7 @@ impl Setup {
             stations: 1,
             kept: BTreeMap::new(),
             has_tls: false,
+            rules: AccessRules::default(),
             configure: Box::new(|config| config),
         }
     }
@@ -80,6 +82,13 @@ impl Setup {
             ..Retention::default()
         };
         self.kept.insert(RealmId::of_name(realm), retention);
+        self
+    }
+
+    /// Gives the stations rules, such as permissions. For a private realm, the bed adds the
+    /// realm's key and its admission.
+    pub fn rules(mut self, rules: AccessRules) -> Self {
+        self.rules = rules;
         self
     }
 

@@ -35,3 +35,5 @@ pub const TALLIES: u64 = 1 << 13;
 pub const PASSES: u64 = 1 << 14;
 /// Deadlines that last while bytes advance: the frames `received` and `keepalive`.
 pub const SLOW_LINKS: u64 = 1 << 15;
+/// The frames `find_presence` and `presence`.
+pub const PRESENCE: u64 = 1 << 16;

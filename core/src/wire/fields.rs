@@ -51,6 +51,14 @@ pub(super) fn id(value: Value<'_>) -> Option<u64> {
     uint(value).filter(|number| *number > 0)
 }
 
+/// 0 or 1, because a frame has no booleans.
+pub(super) fn flag(value: Value<'_>) -> Option<bool> {
+    value
+        .unsigned()
+        .filter(|number| *number <= 1)
+        .map(|number| number == 1)
+}
+
 pub(super) fn wall(value: Value<'_>) -> Option<WallMs> {
     uint(value).map(WallMs::new)
 }

@@ -4,6 +4,7 @@ mod decode;
 mod encode;
 mod frequent;
 mod interest;
+mod presence;
 mod records;
 
 use core::fmt;
@@ -19,6 +20,9 @@ pub(super) use encode::{
     publish_entries, publish_run_entries,
 };
 pub use interest::{InterestEntries, InterestEntry};
+#[cfg(feature = "alloc")]
+pub(crate) use presence::PresenceRow;
+pub use presence::{Absence, FindPresence, PresencePage};
 pub use records::{FindRecords, PutRecord, RecordStored, Records};
 
 /// The protocol version.
@@ -517,6 +521,8 @@ pub enum Frame<'a> {
         interval_ms: u64,
         wall: WallMs,
     },
+    FindPresence(FindPresence<'a>),
+    Presence(PresencePage<'a>),
 }
 
 #[cfg(feature = "alloc")]

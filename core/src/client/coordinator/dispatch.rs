@@ -49,6 +49,7 @@ pub(super) enum Timer {
     Calls,
     Dials,
     Views,
+    Presence,
 }
 
 impl Client {
@@ -230,6 +231,7 @@ impl Client {
             self.records_link_up(link);
             self.admission.handle_links(self.now, true);
             self.add_call_link(link);
+            self.update_presence();
             self.views.wake(self.now);
         }
         Ok(())
@@ -287,6 +289,11 @@ impl Client {
                     });
                 }
             }
+            Frame::Presence(page) => {
+                self.links.check_id(link, page.id)?;
+                self.handle_presence((link, page.id), Ok(page));
+            }
+            Frame::Refused(it) if self.handle_presence((link, it.id), Err(it.reason)) => {}
             Frame::Subscribed(wire::Subscribed { id, .. })
             | Frame::Refused(wire::Refused { id, .. })
             | Frame::Checkpoint(wire::Checkpoint { id, .. })
@@ -303,6 +310,7 @@ impl Client {
             Frame::RecordStored(frame) => self.handle_record_stored(self.now, link, frame),
             Frame::Goodbye(goodbye) => self.end_link(link, Ending::of_goodbye(goodbye)),
             Frame::Credit(_)
+            | Frame::FindPresence(_)
             | Frame::FindRecords(_)
             | Frame::Interest(_)
             | Frame::InterestSingle(_)
@@ -479,6 +487,7 @@ impl Client {
             self.admission.handle_links(self.now, false);
         }
         self.remove_call_link(link);
+        self.update_presence();
         self.views.wake(self.now);
         true
     }
@@ -514,6 +523,7 @@ impl Client {
 
     pub(super) fn next_timer(&self) -> Option<(Instant, Timer)> {
         let unanswered = self.links.dialler.next_unanswered();
+        let presence = self.presence.iter().filter_map(|view| view.poll_timeout());
         let timers = [
             (unanswered.map(|(at, _)| at), Timer::Dials),
             (self.checks.poll_timeout(), Timer::Checks),
@@ -523,6 +533,7 @@ impl Client {
             (self.reports.poll_timeout(), Timer::Reports),
             (self.sweep_at, Timer::Sweep),
             (self.views.due, Timer::Views),
+            (presence.min(), Timer::Presence),
             (self.records.poll_timeout(), Timer::Records),
             (self.admission.poll_timeout(), Timer::Admission),
             (self.publishing.poll_timeout(), Timer::Publishing),
@@ -564,6 +575,7 @@ impl Client {
             Timer::Calls => self.calls_timeout(),
             Timer::Sweep => self.sweep(),
             Timer::Views => self.update_views(),
+            Timer::Presence => self.update_presence(),
             Timer::Records => self.records_timeout(now),
             Timer::Admission => {
                 if let Some(released) = self.admission.handle_timeout(now) {

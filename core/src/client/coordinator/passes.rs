@@ -26,6 +26,10 @@ impl Client {
                 self.request_upstream(id, link);
             }
         }
+        for view in &mut self.presence {
+            view.handle_pass();
+        }
+        self.update_presence();
         self.calls.mailboxes.handle_new_pass();
         self.update_calls();
     }

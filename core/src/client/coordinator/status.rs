@@ -106,6 +106,10 @@ impl Client {
             let bytes = views.iter().map(|view| view.memory()).sum();
             report.add("views", views.len(), limits.subscriptions, bytes);
         }
+        if let views @ [_, ..] = &self.presence[..] {
+            let bytes = views.iter().map(|view| view.memory()).sum();
+            report.add("presence", views.len(), limits.subscriptions, bytes);
+        }
         report
     }
 }

@@ -29,6 +29,10 @@ impl Station {
         let now = self.advance_clock(now);
         rules.check()?;
         self.records.set_rules(now, rules);
+        self.list_all_members(now);
+        for link in self.links.ids() {
+            self.review_watcher(now, link);
+        }
         for (_, link) in self.mesh.linked().collect::<Vec<_>>() {
             self.send_rules(link);
         }
@@ -48,6 +52,7 @@ impl Station {
             let cursors = self.links.cursors(link);
             let ids = cursors.filter_map(|id| Some((link, self.subscriptions.get(id)?.id)));
             self.review(now, Vec::from_iter(ids));
+            self.review_watcher(now, link);
         }
     }
 

@@ -156,6 +156,7 @@ impl Station {
             self.links.set_refusal(link, reason);
         }
         result?;
+        self.note_link_established(now, link);
         self.attach_peer(now, link);
         Ok(())
     }
@@ -204,6 +205,7 @@ impl Station {
         let request_id = match frame {
             Frame::Publish(publish) => Some(publish.id),
             Frame::Subscribe(subscribe) => Some(subscribe.id),
+            Frame::FindPresence(find) => Some(find.id),
             Frame::SubscribePaced(paced) | Frame::SubscribeTallied(paced) => {
                 Some(paced.subscribe.id)
             }
@@ -277,12 +279,14 @@ impl Station {
             Frame::Credit(credit) => self.handle_credit(now, link, credit),
             Frame::Unsubscribe(id) => self.handle_unsubscribe(now, link, *id),
             Frame::FindRecords(find) => self.handle_find_records(now, link, find),
+            Frame::FindPresence(find) => self.handle_find_presence(now, link, find),
             // These frames answer a request, and a station sends no requests to a node.
             Frame::CaughtUp(_)
             | Frame::Checkpoint(_)
             | Frame::Event(_)
             | Frame::LogEnd(_)
             | Frame::Outstanding(_)
+            | Frame::Presence(_)
             | Frame::Progress(_)
             | Frame::Published(_)
             | Frame::RecordStored(_)

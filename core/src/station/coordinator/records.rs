@@ -14,7 +14,7 @@ use crate::base::settled_clock::EXPIRY_HELD;
 use crate::base::time::Now;
 use crate::code::{DiagnosticCode, RecordRefusal};
 use crate::record::Record;
-use crate::station::records::{PutOutcome, RecordSubmission, RecordWrites};
+use crate::station::records::{ChangedMember, PutOutcome, RecordSubmission, RecordWrites};
 use crate::wire::{FindRecords, Frame, PutRecord, RecordStored, Records, capability};
 use crate::{LinkId, StationConfig};
 
@@ -169,11 +169,27 @@ impl Station {
         self.apply_records(now);
     }
 
-    /// Withdraws what former members and delegates may no longer read, and shares new records.
+    /// Updates the rosters, withdraws what nodes may no longer read, and shares new records.
     fn apply_records(&mut self, now: Now) {
         let ended = core::iter::from_fn(|| self.records.next_ended_membership(now));
-        for node in BTreeSet::from_iter(ended.map(|(_, node)| node)) {
+        let mut doubtful = BTreeSet::from_iter(ended.map(|(_, node)| node));
+        while let Some(ChangedMember {
+            realm,
+            node,
+            is_renamed,
+        }) = self.records.changed.pop()
+        {
+            self.list_member(now, (realm, node));
+            if is_renamed {
+                self.presence.handle_renamed(now.mono, (realm, node));
+            }
+            doubtful.extend(self.records.owners_affected_by(realm, node));
+        }
+        for node in doubtful {
             self.review(now, self.subscriptions.of_node(node).collect());
+            for link in Vec::from_iter(self.links.of_node(node)) {
+                self.review_watcher(now, link);
+            }
         }
         self.review_holders(now);
         self.send_records(now);

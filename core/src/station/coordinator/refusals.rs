@@ -54,6 +54,9 @@ impl Station {
         reason: &'static str,
     ) {
         let sender = (self.links.remote_id(link), self.link_address(link));
+        if let Some(node) = sender.0.filter(|_| code != DiagnosticCode::NearLimit) {
+            self.presence.handle_refusal(now, node, reason);
+        }
         let pass_name = self.records.named_holder(link).map(|(_, name)| name);
         self.reports
             .record_refusal(now, code, reason, sender, pass_name);

@@ -144,6 +144,8 @@ impl Station {
         self.logs.report_memory(self.relay.memory(), &mut report);
         self.mesh.report_memory(limits, capacity, &mut report);
         self.records.report_memory(&mut report);
+        self.presence
+            .report_memory(self.records.capacity(), &mut report);
         report
     }
 }

@@ -291,6 +291,7 @@ impl Station {
     /// Ends a subscription. An unknown id is ignored.
     pub(super) fn handle_unsubscribe(&mut self, now: Now, link: LinkId, id: u64) {
         self.flow.requests.remove((link, id));
+        self.presence.cancel(link, id);
         if let Some(id) = self.links.unsubscribe(link, id)
             && let Some(cursor) = self.subscriptions.remove(id)
         {

@@ -50,6 +50,7 @@ impl Station {
             (self.subscriptions.poll_timeout(), Self::progress_timeout),
             (self.flow.poll_timeout(), Self::flow_timeout),
             (self.records.poll_timeout(), Self::records_timeout),
+            (self.presence.poll_timeout(), Self::presence_timeout),
             (self.reports.poll_timeout(), Self::reports_timeout),
             (self.sweep_deadline, Self::sweep),
         ];

@@ -554,6 +554,10 @@ impl Log for ExternalLog {
         self.readers.remove(id);
     }
 
+    fn lag(&self, id: CursorId) -> Option<u64> {
+        self.readers.lag(id)
+    }
+
     fn describe(&self, _: &RealmId, _: &dyn RealmIndex, topics: &mut [TopicInfo]) {
         self.readers.describe(topics);
     }

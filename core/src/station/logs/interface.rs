@@ -46,6 +46,9 @@ pub(in crate::station) trait Log {
     /// Removes a cursor.
     fn detach(&mut self, id: CursorId);
 
+    /// The number of publications that a cursor has not been sent. `None` before it reads.
+    fn lag(&self, id: CursorId) -> Option<u64>;
+
     /// Fills in how much was published and how far the cursors lag. `topics` is sorted by name.
     fn describe(&self, realm: &RealmId, realms: &dyn RealmIndex, topics: &mut [TopicInfo]);
 }

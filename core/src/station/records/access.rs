@@ -94,8 +94,13 @@ impl Access {
         // A tally lists what a node has published, so any permission to publish covers it.
         let is_tally = topic::is_tally(name);
         let allows = |filter: &str| is_tally || topic::covers(filter, name);
+        let own = if is_tally {
+            Own::AnyMember
+        } else {
+            Own::NamedIn(name)
+        };
         if !call::is_call_topic(name)
-            && !judge.permits(rules.publishers.get(&realm), publisher, allows)
+            && !judge.permits(rules.publishers.get(&realm), publisher, own, allows)
         {
             return Err(PublishRefusal::NotPermitted);
         }
@@ -115,20 +120,53 @@ impl Access {
         node: NodeId,
         wanted: Wanted<'_>,
     ) -> Result<(), SubscribeRefusal> {
+        self.check_reader(evidence, node, wanted, Own::NamedIn(wanted.filter))
+    }
+
+    fn check_reader(
+        &mut self,
+        evidence: &Evidence<'_>,
+        node: NodeId,
+        wanted: Wanted<'_>,
+        own: Own<'_>,
+    ) -> Result<(), SubscribeRefusal> {
         let Wanted { realm, filter, .. } = wanted;
         let (rules, mut judge) = self.judge(evidence, realm);
         if !judge.is_among(rules.admission(&realm), node) {
             return Err(SubscribeRefusal::NotAllowed);
         }
-        let mut permits = |allows: &dyn Fn(&str) -> bool| {
-            judge.permits(rules.subscribers.get(&realm), node, allows)
+        let mut permits = |own, allows: &dyn Fn(&str) -> bool| {
+            judge.permits(rules.subscribers.get(&realm), node, own, allows)
         };
         let is_permitted = (call::is_call_topic(filter)
-            || permits(&|rule| topic::covers(rule, filter)))
-            && (!wanted.has_tallies || permits(&|rule| covers_tallies(rule, realm)));
+            || permits(own, &|rule| topic::covers(rule, filter)))
+            && (!wanted.has_tallies || permits(Own::Nobody, &|rule| covers_tallies(rule, realm)));
         is_permitted
             .then_some(())
             .ok_or(SubscribeRefusal::NotPermitted)
+    }
+
+    /// Checks that a node is an admitted member, and that a rule shows it the realm's presence.
+    pub(super) fn check_presence(
+        &mut self,
+        evidence: &Evidence<'_>,
+        node: NodeId,
+        realm: RealmId,
+    ) -> Result<(), SubscribeRefusal> {
+        let (rules, mut judge) = self.judge(evidence, realm);
+        if !judge.is_endorsed(None, node) || !judge.is_among(rules.admission(&realm), node) {
+            return Err(SubscribeRefusal::NotAllowed);
+        }
+        let mut watchers = rules.watchers.get(&realm).into_iter().flatten();
+        match watchers.any(|who| judge.is_among(who, node)) {
+            true => Ok(()),
+            false => Err(SubscribeRefusal::NotPermitted),
+        }
+    }
+
+    pub(super) fn has_own_subscribers(&self, realm: &RealmId) -> bool {
+        let mut permissions = self.rules.subscribers.get(realm).into_iter().flatten();
+        permissions.any(|(_, who)| *who == Admission::Own)
     }
 
     /// Whether a node may read a term. Its signer may, so that an issuer needs no membership.
@@ -179,6 +217,15 @@ fn covers_tallies(filter: &str, realm: RealmId) -> bool {
     filter == "**" || names_realm && matches!(rest, "**" | "*" | "_tally")
 }
 
+/// Whom a permission for `own` allows in one request.
+#[derive(Clone, Copy)]
+enum Own<'a> {
+    /// The member whose name is in this topic or filter.
+    NamedIn(&'a str),
+    AnyMember,
+    Nobody,
+}
+
 /// Finds out which nodes a rule of one realm stands for.
 struct Judge<'a> {
     evidence: &'a Evidence<'a>,
@@ -194,11 +241,21 @@ impl Judge<'_> {
         &mut self,
         permissions: Option<&Vec<Permission>>,
         node: NodeId,
+        own: Own<'_>,
         allows: impl Fn(&str) -> bool,
     ) -> bool {
         permissions.is_none_or(|permissions| {
             let mut all = permissions.iter();
-            all.any(|(filter, who)| allows(filter) && self.is_among(who, node))
+            all.any(|(filter, who)| {
+                allows(filter)
+                    && match (who, own) {
+                        (Admission::Own, Own::NamedIn(topic)) => {
+                            self.owner(filter, topic) == Some(node)
+                        }
+                        (Admission::Own, Own::AnyMember) => self.is_endorsed(None, node),
+                        _ => self.is_among(who, node),
+                    }
+            })
         })
     }
 
@@ -209,7 +266,22 @@ impl Judge<'_> {
             Admission::Nodes(nodes) => nodes.contains(&node),
             Admission::Members => self.is_endorsed(None, node),
             Admission::Org(org) => self.is_endorsed(Some(org), node),
+            Admission::Own => false,
         }
+    }
+
+    /// The only member whose name stands in `topic` where `filter` has its first `*`.
+    fn owner(&mut self, filter: &str, topic: &str) -> Option<NodeId> {
+        let mut segments = filter.split('/').zip(topic.split('/'));
+        let (_, name) = segments.find(|(pattern, _)| *pattern == "*")?;
+        let (now, table) = (self.evidence.now, self.evidence.table?);
+        let realm_key = *self.rules.realm_keys.get(&self.realm)?;
+        let mut members = table
+            .named(self.realm, realm_key, name)
+            .filter(|(_, term)| self.is_endorsed(None, term.node));
+        let (record, term) = members.next()?;
+        let is_valid = term.stolen_at.is_none() && table.valid_until(now, &record.slot()).is_some();
+        (is_valid && members.next().is_none()).then_some(term.node)
     }
 
     /// Whether a node is a member, or a delegate of `org`. If so, its next check is scheduled.

@@ -1,17 +1,19 @@
-//! What the records say about who a node is: one of a realm's services, or a named visitor.
+//! What the records say about who a node is: a member, a realm's service, or a named visitor.
 //!
 //! The *services* of a trusted realm are its issuers and its distributors. Every member depends on
 //! them, so a station reserves room for their records and their links.
 
+use alloc::vec::Vec;
+
 use super::Records;
 use crate::link::Peer;
-use crate::record::{self, Record, Statement, Subject};
-use crate::{KeyId, LinkId, NodeId, RealmId};
+use crate::record::{self, Record, RecordSlot, Statement, Subject, Term};
+use crate::{Instant, KeyId, LinkId, NodeId, Now, RealmId};
 
 impl Records {
     /// Whether a node has the key of a trusted realm, of an organisation in it or of a distributor.
     pub(in crate::station) fn is_service(&self, peer: &Peer) -> bool {
-        let key = KeyId::of_key(self.profile.name(), peer.key.as_bytes());
+        let key = self.key_id(peer);
         self.access.realm_keys().any(|(realm, realm_key)| {
             key == realm_key
                 || self.is_appointed(realm, key.as_bytes())
@@ -46,9 +48,65 @@ impl Records {
     pub(in crate::station) fn named_holder(&self, link: LinkId) -> Option<(NodeId, &str)> {
         let pass = &self.holders.get(link)?.held.as_ref()?.pass;
         let (realm, name) = (pass.contents().realm, pass.contents().name.as_deref()?);
-        let realm_key = self.access.realm_key(&realm)?;
-        let key = Subject::Term(pass.inviter()).key(realm, realm_key);
-        let term = self.table.get(&record::slot(&key, realm_key))?.term()?;
+        let term = self.term_of(realm, pass.inviter())?;
         term.inviter.as_ref().map(|_| (pass.inviter(), name))
+    }
+
+    pub(super) fn key_id(&self, peer: &Peer) -> KeyId {
+        KeyId::of_key(self.profile.name(), peer.key.as_bytes())
+    }
+
+    /// The nodes for which a trusted realm has signed a member record, which may have expired.
+    pub(in crate::station) fn members(&self) -> impl Iterator<Item = (RealmId, NodeId)> {
+        self.table.iter().filter_map(|record| {
+            let Statement::Member { node } = record.statement() else {
+                return None;
+            };
+            let realm = record.realm();
+            (self.access.realm_key(&realm)? == record.signer()).then_some((realm, *node))
+        })
+    }
+
+    /// When a node's membership ends. `None` if it is no member now.
+    pub(in crate::station) fn member_until(
+        &self,
+        now: Now,
+        realm: RealmId,
+        node: NodeId,
+    ) -> Option<Instant> {
+        let slot = self.realm_slot(realm, &Subject::Member(node))?;
+        Some(self.table.valid_until(now, &slot)?.mono)
+    }
+
+    pub(in crate::station) fn name_of(&self, realm: RealmId, node: NodeId) -> Option<&str> {
+        self.term_of(realm, node)?.name.as_deref()
+    }
+
+    /// The nodes that may lose a subscription under `own` when the records of `node` change: that
+    /// node, and those that share its name.
+    pub(in crate::station) fn owners_affected_by(
+        &self,
+        realm: RealmId,
+        node: NodeId,
+    ) -> Vec<NodeId> {
+        let realm_key = self.access.realm_key(&realm);
+        let Some(realm_key) = realm_key.filter(|_| self.access.has_own_subscribers(&realm)) else {
+            return Vec::new();
+        };
+        let name = self.name_of(realm, node).into_iter();
+        let terms = name.flat_map(|name| self.table.named(realm, realm_key, name));
+        terms.map(|(_, term)| term.node).chain([node]).collect()
+    }
+
+    fn term_of(&self, realm: RealmId, node: NodeId) -> Option<&Term> {
+        self.table
+            .get(&self.realm_slot(realm, &Subject::Term(node))?)?
+            .term()
+    }
+
+    /// The slot of what a realm's key says about a subject.
+    fn realm_slot(&self, realm: RealmId, subject: &Subject) -> Option<RecordSlot> {
+        let realm_key = self.access.realm_key(&realm)?;
+        Some(record::slot(&subject.key(realm, realm_key), realm_key))
     }
 }

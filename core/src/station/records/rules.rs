@@ -27,11 +27,16 @@ pub enum Admission {
     Members,
     /// Only the current delegates of the organisation with this name.
     Org(String),
+    /// Only the member whose name stands in the topic where the permission's filter has its first
+    /// `*`. If two members share that name, this allows neither. It never allows a pass.
+    ///
+    /// It is valid only in a permission.
+    Own,
 }
 
 impl Admission {
     fn needs_records(&self) -> bool {
-        matches!(self, Self::Members | Self::Org(_))
+        matches!(self, Self::Members | Self::Org(_) | Self::Own)
     }
 
     fn is_nobody(&self) -> bool {
@@ -43,6 +48,7 @@ impl Admission {
         match self {
             Self::Open => vec!["open".into()],
             Self::Members => vec!["members".into()],
+            Self::Own => vec!["own".into()],
             Self::Org(org) => vec![format!("org:{org}")],
             Self::Nodes(nodes) if nodes.is_empty() => vec!["none".into()],
             Self::Nodes(nodes) => nodes.iter().map(|node| format!("node:{node}")).collect(),
@@ -72,6 +78,7 @@ pub struct AccessRules {
     pub(super) publishers: BTreeMap<RealmId, Vec<Permission>>,
     pub(super) subscribers: BTreeMap<RealmId, Vec<Permission>>,
     pub(super) sealed: BTreeMap<RealmId, Vec<String>>,
+    pub(super) watchers: BTreeMap<RealmId, Vec<Admission>>,
 }
 
 impl AccessRules {
@@ -125,6 +132,14 @@ impl AccessRules {
         self
     }
 
+    /// Lets the members among `who` ask for a realm's [presence](crate::presence). Without such a
+    /// rule, only a node with the realm's own key may ask. It needs [`trust`](Self::trust).
+    #[must_use]
+    pub fn presence(mut self, realm: RealmId, who: Admission) -> Self {
+        self.watchers.entry(realm).or_default().push(who);
+        self
+    }
+
     /// Checks that every rule can do what it says.
     ///
     /// # Errors
@@ -140,8 +155,18 @@ impl AccessRules {
             for (filter, who) in permissions {
                 check_filter(setting, filter)?;
                 check_who(setting, who, has_key(realm))?;
+                if *who == Admission::Own && !filter.split('/').any(|segment| segment == "*") {
+                    let must = "written with a `*` for the member's name if they are for `own`";
+                    return Err(ConfigError { setting, must });
+                }
             }
             check_overrides(setting, permissions, self.admission(realm))?;
+        }
+        for (realm, watchers) in &self.watchers {
+            // Only members may ask, whomever else a rule names.
+            for who in watchers.iter().chain([&Admission::Members]) {
+                check_who("presence", who, has_key(realm))?;
+            }
         }
         let mut sealed = self.sealed.values().flatten();
         sealed.try_for_each(|filter| check_filter("sealed", filter))
@@ -189,6 +214,11 @@ impl AccessRules {
                 add("sealed", &realm.to_string(), vec![String::new()], filter);
             }
         }
+        for (realm, watchers) in &self.watchers {
+            for who in watchers {
+                add("presence", &realm.to_string(), who.words(), "");
+            }
+        }
         let hash = Sha256::new_with_prefix(DIGEST_LABEL);
         lines
             .iter()
@@ -204,6 +234,10 @@ fn check_who(setting: &'static str, who: &Admission, has_key: bool) -> Result<()
         Admission::Org(org) if !topic::is_topic_segment(org) || org.len() > 255 => refuse(
             setting,
             "for an organisation whose name is one topic segment of at most 255 bytes",
+        ),
+        Admission::Own if matches!(setting, "admit" | "presence") => refuse(
+            setting,
+            "for others than `own`, which needs the filter of a permission",
         ),
         _ if has_key || !who.needs_records() => Ok(()),
         Admission::Members if setting == "admit" => {

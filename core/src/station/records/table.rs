@@ -20,8 +20,9 @@ use crate::base::settled_clock::SettledClock;
 use crate::base::time::{Instant, Now, WallMs};
 use crate::code::RecordRefusal;
 use crate::record::{
-    self, Inviter, MAX_PER_KEY, MAX_RECORD, Record, RecordKey, RecordSlot, Statement, Subject,
+    self, Inviter, MAX_PER_KEY, MAX_RECORD, Record, RecordKey, RecordSlot, Statement, Subject, Term,
 };
+use crate::station::types::prefix;
 use crate::{KeyId, RealmId};
 
 /// The estimated memory for a record with its index entries, in bytes.
@@ -77,6 +78,8 @@ pub(super) struct Table {
     fingerprints: BTreeMap<Fingerprint, u64>,
     /// The directories and the delegations of distributors.
     appointments: BTreeSet<Appointment>,
+    /// The serial of each term that has a name, by `name_key`.
+    names: BTreeSet<(u64, u64)>,
     /// The slots that use the reserved room.
     reserved: BTreeSet<RecordSlot>,
     removals: Deadlines<u64>,
@@ -95,6 +98,7 @@ impl Table {
             slots: BTreeMap::new(),
             fingerprints: BTreeMap::new(),
             appointments: BTreeSet::new(),
+            names: BTreeSet::new(),
             reserved: BTreeSet::new(),
             removals: Deadlines::default(),
             // Storage does not say when the station stopped.
@@ -129,6 +133,7 @@ impl Table {
         self.term_bytes += term_cost(&record);
         self.slots.insert(slot, serial);
         self.appointments.extend(appointment(&record, serial));
+        self.names.extend(name_entry(&record, serial));
         if priority == Priority::Reserved {
             self.reserved.insert(slot);
         }
@@ -180,6 +185,9 @@ impl Table {
             self.fingerprints
                 .remove(&fingerprint(entry.record.as_bytes()));
             self.removals.cancel(entry.removal, serial);
+            if let Some(name) = name_entry(&entry.record, serial) {
+                self.names.remove(&name);
+            }
             if let Some(appointment) = appointment(&entry.record, serial) {
                 self.appointments.remove(&appointment);
             }
@@ -224,6 +232,24 @@ impl Table {
             .filter_map(|(.., serial)| self.record(serial))
     }
 
+    /// The terms with this name that a key has signed for a realm, each with its record.
+    pub(super) fn named(
+        &self,
+        realm: RealmId,
+        signer: KeyId,
+        name: &str,
+    ) -> impl Iterator<Item = (&Record, &Term)> {
+        let key = name_key(signer, name);
+        self.names
+            .range((key, 0)..=(key, u64::MAX))
+            .filter_map(move |(_, serial)| {
+                let record = self.record(serial)?;
+                let term = record.term()?;
+                let found = (record.realm(), record.signer(), term.name.as_deref()?);
+                (found == (realm, signer, name)).then_some((record, term))
+            })
+    }
+
     /// Returns the first record whose serial is at least `serial`.
     pub(super) fn at_or_after(&self, serial: u64) -> Option<(u64, &Record)> {
         let (serial, entry) = self.entries.range(serial..).next()?;
@@ -259,9 +285,12 @@ impl Table {
         Some(Expiry::Removed(slot))
     }
 
+    pub(super) fn capacity(&self) -> usize {
+        self.max_bytes / RECORD_COST + self.reserved.len()
+    }
+
     pub(super) fn report_memory(&self, report: &mut MemoryReport) {
-        let capacity = self.max_bytes / RECORD_COST + self.reserved.len();
-        report.add("records", self.entries.len(), capacity, self.bytes);
+        report.add("records", self.entries.len(), self.capacity(), self.bytes);
     }
 }
 
@@ -276,6 +305,16 @@ fn appointment(record: &Record, serial: u64) -> Option<Appointment> {
         _ => return None,
     };
     Some((record.realm(), *id, serial))
+}
+
+fn name_entry(record: &Record, serial: u64) -> Option<(u64, u64)> {
+    let name = record.term()?.name.as_deref()?;
+    Some((name_key(record.signer(), name), serial))
+}
+
+fn name_key(signer: KeyId, name: &str) -> u64 {
+    let hash = Sha256::new_with_prefix(signer.as_bytes()).chain_update(name);
+    prefix(&hash.finalize().into())
 }
 
 /// The bytes charged for a record. Apart from terms, all records of a slot cost the same.

@@ -1,5 +1,6 @@
 //! Frame decoding. Errors are reported in the order of WIRE.md section 3.
 
+use super::presence::{FindPresence, PresencePage, read_cursor, read_rows};
 use super::{
     Challenge, Checkpoint, Connect, Credit, CreditLimits, Event, FeedOpen, FindRecords, Frame,
     Goodbye, Hello, Interest, InterestAck, InterestEntries, Opener, Outstanding, Phase, Progress,
@@ -12,8 +13,8 @@ use crate::api::error::LinkError;
 use crate::code::{OutcomeCode, SkipReason};
 use crate::wire::NUMBER_LIMIT;
 use crate::wire::capability::{
-    BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PASSES, PEER_LOGS, RECORDS, RULES, RUNS, SLOW_LINKS,
-    TALLIES,
+    BATCH, CHECKED_POSITIONS, CREDIT, HISTORY, PASSES, PEER_LOGS, PRESENCE, RECORDS, RULES, RUNS,
+    SLOW_LINKS, TALLIES,
 };
 use crate::wire::cbor::{self, Entries, Reader, Value};
 use crate::wire::fields::{self as read, fields};
@@ -161,6 +162,8 @@ fn established<'a>(
         "outstanding" if has(PEER_LOGS) => outstanding(entries),
         "log_sync" if has(PEER_LOGS) => only_id(entries).map(Frame::LogSync),
         "log_end" if has(PEER_LOGS) => only_id(entries).map(Frame::LogEnd),
+        "find_presence" if has(PRESENCE) => find_presence(entries),
+        "presence" if has(PRESENCE) => presence(entries),
         "opener" | "challenge" | "connect" | "hello" => Err(LinkError::UnexpectedFrame),
         unknown => Ok(Frame::Unknown(unknown)),
     }
@@ -554,5 +557,35 @@ fn checkpoint(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
     Ok(Frame::Checkpoint(Checkpoint {
         id: required(id)?,
         position: required(position)?,
+    }))
+}
+
+fn find_presence(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+    fields!(entries;
+        id: b"id" => read::id,
+        realm: b"realm" => read::bytes,
+        cursor: b"cursor" => read_cursor,
+    );
+    Ok(Frame::FindPresence(FindPresence {
+        id: required(id)?,
+        realm: RealmId::new(*required(realm)?),
+        cursor: required(cursor)?,
+    }))
+}
+
+fn presence(entries: Entries<'_>) -> Result<Frame<'_>, LinkError> {
+    fields!(entries;
+        id: b"id" => read::id,
+        more: b"more" => read::flag,
+        rows: b"rows" => read_rows,
+        reset: b"reset" => read::flag,
+        cursor: b"cursor" => read_cursor,
+    );
+    Ok(Frame::Presence(PresencePage {
+        id: required(id)?,
+        more: required(more)?,
+        rows: required(rows)?,
+        reset: required(reset)?,
+        cursor: required(cursor)?,
     }))
 }

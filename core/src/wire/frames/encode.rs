@@ -33,6 +33,7 @@ impl Frame<'_> {
             Self::EventRun(_) => "event_run",
             Self::FeedOpen(_) => "feed_open",
             Self::FeedSync(_) => "feed_sync",
+            Self::FindPresence(_) => "find_presence",
             Self::FindRecords(_) => "find_records",
             Self::Goodbye(_) => "goodbye",
             Self::Hello(_) => "hello",
@@ -49,6 +50,7 @@ impl Frame<'_> {
             Self::Pass(_) => "pass",
             Self::Ping(_) => "ping",
             Self::Pong(_) => "pong",
+            Self::Presence(_) => "presence",
             Self::Progress(_) => "progress",
             Self::Publish(_) => "publish",
             Self::Published(_) => "published",
@@ -221,6 +223,20 @@ impl Frame<'_> {
             Self::Records(frame) => {
                 record_answer(w, 4, frame.id, frame.reason);
                 w.text("records").bytes(frame.records);
+                base(w, self.frame_type());
+            }
+            Self::FindPresence(frame) => {
+                w.map(5).text("id").unsigned(frame.id);
+                w.text("realm").bytes(frame.realm.as_bytes());
+                w.text("cursor").bytes(frame.cursor);
+                base(w, self.frame_type());
+            }
+            Self::Presence(frame) => {
+                w.map(7).text("id").unsigned(frame.id);
+                w.text("more").unsigned(frame.more.into());
+                w.text("rows").bytes(frame.rows);
+                w.text("reset").unsigned(frame.reset.into());
+                w.text("cursor").bytes(frame.cursor);
                 base(w, self.frame_type());
             }
             Self::Checkpoint(frame) => {

@@ -410,6 +410,13 @@ impl Readers {
         }
     }
 
+    pub(super) fn lag(&self, id: CursorId) -> Option<u64> {
+        match &self.table.get(&id)?.state {
+            State::Reading(reader) => Some(reader.lag),
+            _ => None,
+        }
+    }
+
     pub(super) fn memory(&self) -> usize {
         let states = self.table.values().map(|each| match &each.state {
             State::Syncing(..) | State::Searching(..) => 0,

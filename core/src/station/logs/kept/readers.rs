@@ -301,6 +301,10 @@ impl Readers {
         }
     }
 
+    pub(super) fn lag(&self, id: CursorId) -> Option<u64> {
+        self.reading.get(&id).map(Reader::lag)
+    }
+
     pub(super) fn memory(&self) -> usize {
         let pages: usize = self.reading.values().map(Reader::page_bytes).sum();
         pages + (self.reading.len() + self.starting.len()) * 2 * size_of::<Reader>()

@@ -133,6 +133,12 @@ impl Log for Rings {
         }
     }
 
+    fn lag(&self, id: CursorId) -> Option<u64> {
+        let topics = self.readers.get(id)?.topics();
+        let lags = topics.filter_map(|(topic, slot)| self.logs.get(topic)?.lag(slot));
+        Some(lags.sum())
+    }
+
     fn describe(&self, realm: &RealmId, realms: &dyn RealmIndex, topics: &mut [TopicInfo]) {
         for info in topics {
             let topic = realms.topic(realm, &info.name);

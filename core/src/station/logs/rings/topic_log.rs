@@ -410,6 +410,11 @@ impl TopicLog {
         })
     }
 
+    /// The number of entries that the reader in a slot has not read.
+    pub(super) fn lag(&self, slot: u32) -> Option<u64> {
+        Some(self.ring.lag(self.readers.get(slot as usize)?.next))
+    }
+
     /// Fills in the figures of the ring.
     pub(super) fn describe(&self, info: &mut TopicInfo) {
         let lags = self.readers.iter().map(|reader| self.ring.lag(reader.next));

@@ -4,15 +4,15 @@
 //! counts only while it, the inviter's term and the inviter's membership are all valid. Its holder
 //! may subscribe to its own inbox for calls, and to filters that the pass, the inviter's term and
 //! the station's rules for the inviter all allow. It may publish only calls that ask a distributor
-//! for keys.
+//! for keys. It may ask for presence if the pass names that, and the inviter may ask.
 
 use alloc::string::String;
 
-use super::{Access, Evidence, Wanted};
+use super::{Access, Evidence, Own, Wanted};
 use crate::call::{self, Message};
 use crate::code::{PublishRefusal, SubscribeRefusal};
 use crate::distributor::{Procedure, org_of};
-use crate::pass::Pass;
+use crate::pass::{Pass, names_presence};
 use crate::record::{self, Inviter, Statement, Subject};
 use crate::station::records::holders::{HeldPass, Holder};
 use crate::wire::{Body, Publication};
@@ -67,7 +67,22 @@ impl Access {
         let is_within = call::is_inbox(pass.contents().node, filter)
             || pass.contents().read.iter().any(is_read) && inviter.covers(filter);
         match is_within && !wanted.has_tallies {
-            true => self.check_subscribe(evidence, pass.inviter(), wanted),
+            true => self.check_reader(evidence, pass.inviter(), wanted, Own::Nobody),
+            false => Err(SubscribeRefusal::NotPermitted),
+        }
+    }
+
+    pub(in super::super) fn check_holder_presence(
+        &mut self,
+        evidence: &Evidence<'_>,
+        holder: &Holder,
+        realm: RealmId,
+    ) -> Result<(), SubscribeRefusal> {
+        let found = self.pass_for(evidence, holder, realm);
+        let (pass, _) = found.ok_or(SubscribeRefusal::NotAllowed)?;
+        let mut filters = pass.contents().read.iter();
+        match filters.any(|filter| names_presence(filter, realm)) {
+            true => self.check_presence(evidence, pass.inviter(), realm),
             false => Err(SubscribeRefusal::NotPermitted),
         }
     }

@@ -1,0 +1,199 @@
+//! Which members have a link to this station, and the requests that wait for a change of that.
+//!
+//! Each trusted realm has a `Roster`, which is only in memory. A *watcher* asks for the changes
+//! after its cursor. The station holds that request until there are some, and answers the held
+//! requests in rounds, at most once a second. It remembers nothing else about a watcher, so one
+//! that stops asking costs nothing. Beyond `MAX_HELD` requests of a link, it refuses the next.
+
+mod roster;
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::net::SocketAddr;
+
+pub(super) use self::roster::{Bookmark, Roster, Row};
+use super::types::Rejection;
+use crate::api::limits::MemoryReport;
+use crate::base::time::{Instant, Now, soonest};
+use crate::code::{CloseReason, SubscribeRefusal};
+use crate::link::connection::Ending;
+use crate::wire::Absence;
+use crate::{LinkId, NodeId, RealmId};
+
+/// The shortest time between two rounds of answers.
+const ROUND_MS: u64 = 1_000;
+/// The most requests that a station holds for one link.
+const MAX_HELD: usize = 16;
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Request {
+    pub(super) link: LinkId,
+    pub(super) id: u64,
+    pub(super) realm: RealmId,
+    pub(super) bookmark: Option<Bookmark>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Presence {
+    /// A roster stays when its realm is no longer trusted, so that its serials never repeat.
+    pub(super) rosters: BTreeMap<RealmId, Roster>,
+    held: BTreeMap<(LinkId, u64), Request>,
+    last_round: Option<Instant>,
+    next_round: Option<Instant>,
+}
+
+impl Presence {
+    /// Records until when a node is a member, or that it is none.
+    pub(super) fn set_member(
+        &mut self,
+        now: Instant,
+        (realm, node): (RealmId, NodeId),
+        expires: Option<Instant>,
+        has_link: bool,
+    ) {
+        let roster = self.rosters.entry(realm).or_default();
+        let before = roster.last_serial;
+        match expires {
+            Some(expires) => roster.admit(now, node, expires, has_link),
+            None => roster.remove(node),
+        }
+        if roster.last_serial != before {
+            self.schedule_round(now);
+        }
+    }
+
+    pub(super) fn handle_renamed(&mut self, now: Instant, (realm, node): (RealmId, NodeId)) {
+        let roster = self.rosters.get_mut(&realm);
+        if roster.and_then(|roster| roster.change(node)).is_some() {
+            self.schedule_round(now);
+        }
+    }
+
+    pub(super) fn handle_first_link(&mut self, now: Instant, node: NodeId) {
+        self.set_state(now, node, None, None);
+    }
+
+    pub(super) fn handle_last_link_ended(
+        &mut self,
+        now: Instant,
+        node: NodeId,
+        ending: Ending,
+        address: Option<SocketAddr>,
+    ) {
+        let absence = match ending {
+            Ending::Remote(CloseReason::Normal) => Absence::Closed,
+            Ending::Remote(_) => Absence::Lost,
+            _ if ending.reason() == CloseReason::LivenessLost => Absence::TimedOut,
+            _ => Absence::Dropped,
+        };
+        self.set_state(now, node, Some(absence), address);
+    }
+
+    fn set_state(
+        &mut self,
+        now: Instant,
+        node: NodeId,
+        absence: Option<Absence>,
+        address: Option<SocketAddr>,
+    ) {
+        let mut is_member = false;
+        for row in self
+            .rosters
+            .values_mut()
+            .filter_map(|roster| roster.change(node))
+        {
+            (row.absence, row.since) = (absence, now);
+            row.address = address.map(|address| (address.ip(), address.port()));
+            is_member = true;
+        }
+        if is_member {
+            self.schedule_round(now);
+        }
+    }
+
+    /// Notes a refusal for the operator. Watchers do not see it.
+    pub(super) fn handle_refusal(&mut self, now: Now, node: NodeId, reason: &'static str) {
+        for row in self
+            .rosters
+            .values_mut()
+            .filter_map(|roster| roster.get_mut(node))
+        {
+            row.refusal = Some(Box::new((now.wall, reason)));
+        }
+    }
+
+    /// Holds a request until a round in which it has news.
+    pub(super) fn hold(
+        &mut self,
+        now: Instant,
+        request: Request,
+    ) -> Result<(), Rejection<SubscribeRefusal>> {
+        let held = self.held_for(request.link).len();
+        Rejection::check(held, MAX_HELD, SubscribeRefusal::TooManySubscriptions)?;
+        self.held.insert((request.link, request.id), request);
+        if has_news(&self.rosters, &request) {
+            self.schedule_round(now);
+        }
+        Ok(())
+    }
+
+    pub(super) fn held_for(&self, link: LinkId) -> Vec<Request> {
+        let held = self.held.range((link, 0)..=(link, u64::MAX));
+        held.map(|(_, request)| *request).collect()
+    }
+
+    pub(super) fn cancel(&mut self, link: LinkId, id: u64) {
+        self.held.remove(&(link, id));
+    }
+
+    pub(super) fn remove_link(&mut self, link: LinkId) {
+        for request in self.held_for(link) {
+            self.cancel(link, request.id);
+        }
+    }
+
+    fn schedule_round(&mut self, now: Instant) {
+        if !self.held.is_empty() {
+            let earliest = self
+                .last_round
+                .map_or(now, |at| at.saturating_add_millis(ROUND_MS));
+            self.next_round.get_or_insert_with(|| earliest.max(now));
+        }
+    }
+
+    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+        let expiries = self.rosters.values().map(|roster| roster.next_expiry);
+        expiries.fold(self.next_round, soonest)
+    }
+
+    /// Handles the due timers, and returns the requests that the station must answer now.
+    pub(super) fn handle_timeout(&mut self, now: Instant) -> Vec<Request> {
+        if self.next_round.take_if(|at| *at <= now).is_none() {
+            for roster in self.rosters.values_mut() {
+                roster.expire(now);
+            }
+            self.schedule_round(now);
+            return Vec::new();
+        }
+        self.last_round = Some(now);
+        let due = self
+            .held
+            .extract_if(.., |_, request| has_news(&self.rosters, request));
+        due.map(|(_, request)| request).collect()
+    }
+
+    /// `capacity` is that of the record store, which has a record for each row.
+    pub(super) fn report_memory(&self, capacity: usize, report: &mut MemoryReport) {
+        if !self.rosters.is_empty() {
+            let rows = self.rosters.values().map(Roster::len).sum();
+            let bytes: usize = self.rosters.values().map(Roster::memory).sum();
+            let held = self.held.len() * 2 * size_of::<Request>();
+            report.add("presence", rows, capacity, bytes + held);
+        }
+    }
+}
+
+fn has_news(rosters: &BTreeMap<RealmId, Roster>, request: &Request) -> bool {
+    (rosters.get(&request.realm)).is_some_and(|roster| roster.has_news(request.bookmark))
+}
