@@ -191,6 +191,8 @@ class K:
     # Section 16: passes.
     passes_bytes = 4096
     passes_name_max = 256
+    presence_cursor_max = 32
+    presence_last_state = 6
     passes_life_ms = 86_400_000
     passes_filters = 16
     passes_inviter_bytes = 1024

@@ -3,6 +3,7 @@
 from functools import partial
 
 import gen_frames
+import gen_presence
 from cast import NOW, REALM, frame
 from family import Family
 from model_cbor import enc
@@ -55,6 +56,8 @@ EXAMPLES: dict[str, tuple[int, Json]] = {
     "pass": (PASSES, {"pass": b"checked later"}),
     "received": (SLOW_LINKS, {"bytes": 62_500}),
     "keepalive": (SLOW_LINKS, {"wall_ms": NOW, "interval_ms": 600_000}),
+    "find_presence": (gen_presence.PRESENCE, {"id": 5, "realm": REALM, "cursor": b"opaque"}),
+    "presence": (gen_presence.PRESENCE, gen_presence.PAGE),
 }
 
 
@@ -84,6 +87,7 @@ def family() -> Family:
     for name, answer in answers.items():
         f.accept(name, given(8, "open", enc(answer)), known=True)
     credit_and_history(f)
+    gen_presence.pages(f, partial(given, gen_presence.PRESENCE, "open"))
     for count in (0, 8, 9):
         listed = given(PEER_LOGS, "open", enc(frame("outstanding", id=1, peers=bytes(32 * count))))
         if count <= 8:

@@ -117,7 +117,9 @@ def wrong_values(name, good):
         out = [one for one in out if one[0] != "bytes"]
     elif name == "accepted":
         out = [one for one in out if one[0] != "bytes"] + [("513_bytes", bytes(513))]
-    elif name == "peers":
+    elif name == "cursor":
+        out = [one for one in out if one[0] != "bytes"] + [("33_bytes", bytes(33))]
+    elif name in ("peers", "rows"):
         out += [("one_byte_short", good[:-1]), ("one_byte_long", good + b"\x00")]
     elif type(good) is bytes:
         out = [one for one in out if one[0] != "bytes"]

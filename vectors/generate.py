@@ -26,9 +26,8 @@ import gen_node
 import gen_objects
 import gen_order
 import gen_packed_positions
-import gen_passes
 import gen_peer_logs
-import gen_permissions
+import gen_presence
 import gen_records
 import gen_resume
 import gen_rfc
@@ -59,10 +58,10 @@ FAMILIES = (
     gen_calls.family,
     gen_key_history.family,
     gen_derived_keys.family,
-    gen_permissions.family,
+    gen_presence.permissions,
     gen_terms.family,
     gen_tallies.family,
-    gen_passes.family,
+    gen_presence.passes,
     gen_invitations.family,
     gen_exports.family,
     gen_topics.topics,

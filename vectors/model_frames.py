@@ -8,6 +8,7 @@ from pathlib import Path
 import ed25519
 from constants import K
 from model_cbor import Refused, walk
+from model_members import are_rows, is_cursor
 from model_wire import (
     check_filter,
     is_bytes,
@@ -229,6 +230,14 @@ FRAMES = {
     "received": {"bytes": (YES, uint)},
     "keepalive": {"wall_ms": (YES, uint), "interval_ms": (YES, uint)},
     "pass": {"pass": (YES, lambda v: type(v) is bytes)},
+    "find_presence": {"id": (YES, an_id), "realm": (YES, bytes_of("id_bytes")), "cursor": (YES, is_cursor)},
+    "presence": {
+        "id": (YES, an_id),
+        "more": (YES, lambda v: uint(v) and v <= 1),
+        "rows": (YES, are_rows),
+        "reset": (YES, lambda v: uint(v) and v <= 1),
+        "cursor": (YES, is_cursor),
+    },
 }
 FRAMES["subscribe_tallied"] = dict(FRAMES["subscribe_paced"])
 FRAMES["interest_single"] = dict(FRAMES["interest"])
@@ -238,6 +247,7 @@ CAPABILITY |= dict.fromkeys(("publish_run", "event_run", "published_run"), 1024)
 CAPABILITY |= dict.fromkeys(("subscribe_paced", "credit", "caught_up"), 128)
 CAPABILITY |= dict.fromkeys(("put_record", "record_stored", "find_records", "records"), 8)
 CAPABILITY["rules"] = 512
+CAPABILITY |= dict.fromkeys(("find_presence", "presence"), 65536)
 CAPABILITY["pass"] = 16384
 CAPABILITY |= dict.fromkeys(("received", "keepalive"), 32768)
 CAPABILITY["subscribe_tallied"] = 8192

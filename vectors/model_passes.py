@@ -69,7 +69,7 @@ def may_subscribe(realm: Realm, held: Json, term: Json, wanted: str) -> bool:
         return True
     lists = (held["read"], term["filters"])
     is_within = all(any(covers(own, wanted) for own in filters) for filters in lists)
-    return is_within and realm.permits("may_subscribe", held["inviter"], wanted)
+    return is_within and realm.permits("may_subscribe", held["inviter"], wanted, has_own=False)
 
 
 def may_publish(realm: Realm, term: Json, tbs: Json) -> bool:
@@ -99,6 +99,12 @@ def request(entry: Json) -> Json:
     if is_publish:
         require(may_publish(realm, term, fields), "not_permitted")
         return {"answer": "published"}
+    if kind == "find_presence":
+        parts = [each.partition("/") for each in held["read"]]
+        named = [wire.realm_id(name.encode()) for name, _, rest in parts if rest == "_presence"]
+        require(realm.realm in named, "not_permitted")
+        realm.check_presence(term["node"])
+        return {"answer": "presence"}
     require(kind != "subscribe_tallied", "not_permitted")
     require(may_subscribe(realm, held, term, frame["filter"]), "not_permitted")
     return {"answer": "subscribed"}

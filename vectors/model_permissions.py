@@ -78,13 +78,32 @@ class Realm:
         rules = self.rules("admit") or self.rules("admit", "")
         return any(self.is_among(who, node) for who, _ in rules)
 
-    def permits(self, setting: str, node: bytes, name: str) -> bool:
+    def owners(self, pattern: str, topic: str) -> set[bytes]:
+        """The members whose name stands in the topic at the pattern's first `*`."""
+        name = topic.split("/")[pattern.split("/").index("*")]
+        realm_key = self.rules("trust")[0][0]
+        nodes = {model_records.read(data)[0].get("node") for data in self.records}
+        members = [node for node in nodes if node and self.is_among("members", node)]
+        terms = [self.live(realm_key, "term", node=node) for node in members]
+        return {term["node"] for term in terms if term and term.get("name") == name}
+
+    def permits(self, setting: str, node: bytes, name: str, has_own: bool = True) -> bool:
+        def allows(who: str, outer: str) -> bool:
+            if who == "own":
+                return has_own and self.owners(outer, name) == {node}
+            return self.is_among(who, node)
+
         rules = self.rules(setting)
         return (
             not rules
             or name.split("/")[0] == "_call"
-            or any(self.is_among(who, node) and covers(outer, name) for who, outer in rules)
+            or any(covers(outer, name) and allows(who, outer) for who, outer in rules)
         )
+
+    def check_presence(self, node: bytes) -> None:
+        """Section 19."""
+        require(self.is_among("members", node) and self.admits(node), "not_allowed")
+        require(any(self.is_among(who, node) for who, _ in self.rules("presence")), "not_permitted")
 
 
 def check_subscribe(entry: Json, lines: list[str], frame: Json) -> None:
@@ -112,7 +131,12 @@ def check_publish(entry: Json, frame: Json) -> None:
 
 
 def family(entry: Json) -> Json:
-    kind, frame = read_frame(bytes.fromhex(entry["hex"]), "open")
+    kind, frame = read_frame(bytes.fromhex(entry["hex"]), "open", entry["capabilities"])
+    if kind == "find_presence":
+        realm, who = Realm(entry, entry["rules"], frame["realm"]), Who(entry["seed"])
+        if (wire.key_id(who.key).hex(), "") not in realm.rules("trust"):
+            realm.check_presence(who.id)
+        return {"answer": "presence"}
     if kind == "publish":
         check_publish(entry, frame)
         return {"answer": "published"}

@@ -1,7 +1,6 @@
 """Records: WIRE.md section 12."""
 
 import hashlib
-import re
 from typing import Any
 
 from constants import K
@@ -17,6 +16,7 @@ from model_layout import (
     sized,
     with_hex,
 )
+from model_members import is_name
 from model_station import Json
 from model_wire import check_filter, is_topic, is_uint, key_id, node_id, verify_object
 
@@ -29,14 +29,6 @@ KEYS = {
     "advertisement": {"org", "directory", "delegation"},
 }
 OPTIONAL_KEYS = {"term": {"name", "lasting", "stolen_at", "group", "filters"}}
-BEYOND_ASCII = "[^\x00-\xa9\xad\u061c\u2000-\u206f\ufeff]"
-NAME = re.compile(f"([A-Za-z0-9]|{BEYOND_ASCII})([-_.@A-Za-z0-9]|{BEYOND_ASCII})*")
-
-
-def is_name(value: Any) -> bool:
-    if type(value) is not str:
-        return False
-    return NAME.fullmatch(value) is not None and len(value.encode()) <= K.terms_name_max
 
 
 def are_spans(value: Any) -> bool:

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use tidings::wire::Frame;
+use tidings::wire::{Frame, capability};
 use tidings::{AccessRules, Admission, Instant, NodeId, Now, Station, StationConfig, WallMs};
 
 use crate::entry::{Fields, Result, key, refused, unknown, without_nulls};
@@ -49,14 +49,17 @@ type Answer = std::result::Result<&'static str, &'static str>;
 
 fn next_answer(station: &mut Station, link: &Peer, now: Now) -> Result<Option<Answer>> {
     for body in link.receive(station, now)? {
-        return Ok(Some(match peer::decode(&body)? {
-            Frame::Subscribed(_) => Ok("subscribed"),
-            Frame::Refused(refusal) => Err(refusal.reason.text()),
-            Frame::Published(answer) => {
-                answer.reason.map_or(Ok("published"), |why| Err(why.text()))
-            }
-            _ => continue,
-        }));
+        return Ok(Some(
+            match Frame::decode_with(&body, capability::PRESENCE)? {
+                Frame::Subscribed(_) => Ok("subscribed"),
+                Frame::Presence(_) => Ok("presence"),
+                Frame::Refused(refusal) => Err(refusal.reason.text()),
+                Frame::Published(answer) => {
+                    answer.reason.map_or(Ok("published"), |why| Err(why.text()))
+                }
+                _ => continue,
+            },
+        ));
     }
     Ok(None)
 }
@@ -75,6 +78,7 @@ fn rules(lines: &[Value]) -> Result<AccessRules> {
             "sealed" => rules.sealed(realm.parse()?, filter),
             "may_publish" => rules.may_publish(realm.parse()?, filter, admission(who)?),
             "may_subscribe" => rules.may_subscribe(realm.parse()?, filter, admission(who)?),
+            "presence" => rules.presence(realm.parse()?, admission(who)?),
             "admit" => {
                 let mut who = admission(who)?;
                 // A list has one line for each node.
@@ -98,6 +102,7 @@ fn admission(who: &str) -> Result<Admission> {
     Ok(match who.split_once(':').unwrap_or((who, "")) {
         ("open", "") => Admission::Open,
         ("members", "") => Admission::Members,
+        ("own", "") => Admission::Own,
         ("none", "") => Admission::Nodes(BTreeSet::new()),
         ("org", name) => Admission::Org(name.to_owned()),
         ("node", id) => Admission::Nodes([id.parse()?].into()),

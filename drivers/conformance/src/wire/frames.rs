@@ -99,6 +99,13 @@ pub(crate) fn fields(frame: &Frame<'_>) -> Result<Value> {
         | Frame::LogEnd(id)
         | Frame::LogSync(id)
         | Frame::Replayed(id) => json!({ "id": id }),
+        Frame::FindPresence(frame) => json!({
+            "id": frame.id, "realm": frame.realm.to_string(), "cursor": hex(frame.cursor),
+        }),
+        Frame::Presence(frame) => json!({
+            "id": frame.id, "more": u8::from(frame.more), "rows": hex(frame.rows),
+            "reset": u8::from(frame.reset), "cursor": hex(frame.cursor),
+        }),
         Frame::Outstanding(frame) => json!({
             "id": frame.id, "peers": hex(frame.peers.as_flattened()),
         }),

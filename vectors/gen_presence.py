@@ -1,0 +1,123 @@
+"""Adds the entries for presence (WIRE.md section 19) and for `own` (12.3) to three families."""
+
+from collections.abc import Callable
+
+import gen_passes
+import gen_permissions
+from cast import ALICE, BOB, REALM, frame
+from family import Family
+from gen_passes import MEMBERS, inviter, signed
+from gen_permissions import TO_ALICE, TO_BOB, Cases, lines, publish, rule, subscribe
+from gen_records import record, tombstone
+from gen_terms import term
+from model_cbor import enc
+from model_station import Json
+from model_wire import key_id
+from script import body
+
+PRESENCE = 65536
+BITS = gen_passes.BITS | PRESENCE
+ASK = body("find_presence", id=1, realm=REALM, cursor=b"")
+
+
+def row(state: int = 1, age: int = 60_000, name: bytes = b"pump") -> bytes:
+    return bytes(ALICE.id) + bytes([state]) + age.to_bytes(8) + bytes([len(name)]) + name
+
+
+PAGE: Json = {"id": 5, "more": 0, "rows": row(), "reset": 1, "cursor": b"opaque"}
+
+
+def pages(f: Family, given: Callable[[bytes], Json]) -> None:
+    def page(**change: object) -> Json:
+        return given(enc(frame("presence", **(PAGE | change))))
+
+    f.accept("find_presence_from_the_start", given(bytes.fromhex(ASK)), known=True)
+    f.accept("presence_continued", page(reset=0, more=1, cursor=bytes(32)), known=True)
+    for flag in ("more", "reset"):
+        f.refuse(f"presence_{flag}_2", page(**{flag: 2}), "bad_field")
+    for name, rows in {
+        "no_row": b"",
+        "every_state": b"".join(row(state) for state in range(7)),
+        "no_name": row(name=b""),
+        "the_longest_name": row(name="é".encode() * 64),
+        "the_greatest_age": row(age=2**53 - 1),
+    }.items():
+        f.accept(f"presence_with_{name}", page(rows=rows), known=True)
+    for name, rows in {
+        "an_unknown_state": row(7),
+        "an_age_of_2_53": row(age=2**53),
+        "a_name_of_129_bytes": row(name=b"a" * 129),
+        "a_control_in_a_name": row(name=b"a\x1b"),
+        "markup_in_a_name": row(name=b"a<b>"),
+        "a_mark_of_direction_in_a_name": row(name="a\u202e".encode()),
+        "a_name_that_is_no_utf_8": row(name=b"a\xff"),
+        "a_wrong_second_row": row() + row(7),
+    }.items():
+        f.refuse(f"presence_with_{name}", page(rows=rows), "bad_field")
+
+
+def permissions() -> Family:
+    f = gen_permissions.family()
+    owners(Cases(f))
+    watchers(Cases(f))
+    return f
+
+
+def owners(cases: Cases) -> None:
+    rules = lines(rule("may_publish", "own", "a/*/*"), rule("may_subscribe", "own", "a/*/*"))
+    named, namesake = term(name="pump"), term(name="pump", node=BOB.id)
+    alice = [record("member"), named]
+    bob, former_bob = record("member", node=BOB.id), tombstone("member", node=BOB.id)
+    for name, is_allowed, topic, records in (
+        ("name", True, "a/pump/x", alice),
+        ("with_another_name", False, "a/valve/x", alice),
+        ("with_another_case", False, "a/Pump/x", alice),
+        ("name_at_the_second_wildcard", False, "a/x/pump", alice),
+        ("name_outside_the_filter", False, "b/pump/x", alice),
+        ("without_a_term", False, "a/pump/x", [record("member")]),
+        ("term_of_another_key", False, "a/pump/x", [record("member"), term([], BOB, name="pump")]),
+        ("after_a_revocation", False, "a/pump/x", [tombstone("member"), named]),
+        ("name_that_is_shared", False, "a/pump/x", [*alice, bob, namesake]),
+        ("name_of_a_former_member", True, "a/pump/x", [*alice, former_bob, namesake]),
+    ):
+        refusal = None if is_allowed else "not_permitted"
+        for verb, ask in (("publish", publish), ("subscribe", subscribe)):
+            cases.add(f"{verb}_own_{name}", refusal, ask(topic), rules, *records, capabilities=BITS)
+    for name, refusal, asked in (
+        ("below_the_name", None, subscribe("a/pump/*")),
+        ("for_the_name", "not_permitted", subscribe("a/*/x")),
+    ):
+        cases.add(f"own_wildcard_{name}", refusal, asked, rules, *alice, capabilities=BITS)
+
+
+def watchers(cases: Cases) -> None:
+    member, for_members = [record("member")], rule("presence", "members")
+    as_operator = ["admit//none/", rule("trust", key_id(ALICE.key).hex())]
+    for name, refusal, rules, records in (
+        ("for_members", None, lines(MEMBERS, for_members), member),
+        ("for_this_member", None, lines(MEMBERS, rule("presence", TO_ALICE)), member),
+        ("for_another_member", "not_permitted", lines(MEMBERS, rule("presence", TO_BOB)), member),
+        ("without_a_rule", "not_permitted", lines(MEMBERS), member),
+        ("for_the_realm_key", None, as_operator, []),
+        ("for_a_stranger", "not_allowed", lines(rule("presence", "open")), []),
+        ("after_a_revocation", "not_allowed", lines(MEMBERS, for_members), [tombstone("member")]),
+        ("without_admission", "not_allowed", lines(rule("admit", "none"), for_members), member),
+    ):
+        cases.add(f"presence_{name}", refusal, ASK, rules, *records, capabilities=BITS)
+
+
+def passes() -> Family:
+    f = gen_passes.family()
+    for_bob, named = rule("presence", TO_BOB), "io.example/_presence"
+    own = rule("may_subscribe", "own", "a/*")
+    for name, refusal, asked, allowing, read in (
+        ("presence_named", None, ASK, for_bob, named),
+        ("presence_under_a_wildcard", "not_permitted", ASK, for_bob, "io.example/**"),
+        ("presence_of_another_realm", "not_permitted", ASK, for_bob, "other/_presence"),
+        ("presence_beyond_the_inviter", "not_permitted", ASK, rule("presence", TO_ALICE), named),
+        ("own_topic_of_the_inviter", "not_permitted", subscribe("a/site"), own, "a/site"),
+    ):
+        more = {"kind": "request", "capabilities": BITS, "pass": signed(read=[read]).hex()}
+        records = gen_passes.MEMBER, inviter(name="site")
+        Cases(f).add(name, refusal, asked, lines(MEMBERS, allowing), *records, **more)
+    return f
