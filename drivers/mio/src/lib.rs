@@ -55,6 +55,7 @@ mod reader;
 
 #[cfg(feature = "files")]
 mod latest;
+mod presence;
 
 mod deprecated;
 mod node;
@@ -74,6 +75,7 @@ pub use deprecated::*;
 pub use latest::Latest;
 pub use node::{Node, Pending};
 pub use poll_driver::PollDriver;
+pub use presence::Presence;
 #[cfg(feature = "files")]
 pub use reader::Reader;
 pub use server::StationServer;

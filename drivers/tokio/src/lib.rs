@@ -51,6 +51,7 @@ mod reader;
 
 #[cfg(feature = "files")]
 mod latest;
+mod presence;
 
 mod blocking;
 mod deprecated;
@@ -83,6 +84,7 @@ pub use deprecated::*;
 #[cfg(feature = "files")]
 pub use latest::Latest;
 pub use node::{Node, NodeBuilder};
+pub use presence::Presence;
 pub use publish::{PUBLISH_TIMEOUT, Pending};
 pub use publisher::Publisher;
 #[cfg(feature = "files")]

@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use tidings::pass::PassDraft;
+use tidings::pass::{PassDraft, names_presence};
 use tidings::record::Inviter;
 use tidings::{NodeId, RealmId, WallMs};
 use tidings_json::Invitation;
@@ -59,13 +59,14 @@ fn sign(site: &str, node: NodeId, options: &PassOptions, now: WallMs) -> Result<
     let (inviter, key) = inviter.zip(site.key()).ok_or(
         "this invitation is no inviter's. make one with tidings invite DIR NAME --inviter FILTER --json",
     )?;
-    if let Some(filter) = options.read.iter().find(|filter| !inviter.covers(filter)) {
+    let realm = RealmId::of_name(realm::name(None, &site.group));
+    let is_allowed = |filter| inviter.covers(filter) || names_presence(filter, realm);
+    if let Some(filter) = options.read.iter().find(|filter| !is_allowed(filter)) {
         let own = inviter.filters();
         return Err(format!(
             "{filter:?} is no valid filter within the inviter's {own:?}. choose a narrower one"
         ));
     }
-    let realm = RealmId::of_name(realm::name(None, &site.group));
     let mut draft = PassDraft::new(realm, node, options.read.clone(), now);
     (draft.name, draft.since) = (options.name.clone(), options.since);
     if let Some(life) = options.life {

@@ -71,6 +71,8 @@ pub enum NodeError {
     TimedOut,
     /// The sources are members or an organisation, and the node cannot look those up.
     UnknownMembers,
+    /// No station says which members are connected.
+    NoPresence(tidings::presence::Obstacle),
 }
 
 impl NodeError {
@@ -173,6 +175,7 @@ impl fmt::Display for NodeError {
                     count => write!(f, "{and}set aside: {count}; see tidings outbox status"),
                 }
             }
+            Self::NoPresence(obstacle) => obstacle.fmt(f),
             Self::NotAccepted(error) => error.fmt(f),
             Self::NotResuming => f.write_str(
                 "the reader keeps no position; start it with `resume` or `resume_from`, in ordered mode",

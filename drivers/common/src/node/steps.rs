@@ -29,6 +29,7 @@ pub(crate) mod target;
 pub mod unstored;
 mod viewing;
 mod wait;
+mod watching;
 
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -53,6 +54,7 @@ pub use self::sending::{
 pub use self::target::{Target, connect, first_link, ready};
 pub use self::viewing::Viewing;
 pub use self::wait::{DrainLimit, LASTING, log_unanswered, unreachable};
+pub use self::watching::Watching;
 use crate::files::{FileError, GrantSource};
 use crate::requests::NodeHandle;
 use crate::{ClientRef, EpochFile, NodeError, StartError, secrets};
