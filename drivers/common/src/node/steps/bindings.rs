@@ -54,7 +54,9 @@ impl ErrorKind {
             | NodeError::UnknownMembers => Self::InvalidArgument,
             NodeError::Refused(reason) if reason.is_passing() => Self::Unreachable,
             NodeError::Unreachable(_) | NodeError::Wait(_) => Self::Unreachable,
-            NodeError::Refused(_) | NodeError::StationRefused(_) => Self::Refused,
+            NodeError::Refused(_) | NodeError::StationRefused(_) | NodeError::NoPresence(_) => {
+                Self::Refused
+            }
             NodeError::Delayed(_) => Self::Delayed,
             NodeError::File(_) | NodeError::OutboxFull(_) => Self::File,
             NodeError::NotAccepted(_) | NodeError::NotDrained { .. } => Self::NotAccepted,
