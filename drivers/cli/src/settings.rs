@@ -12,6 +12,7 @@ pub(crate) mod node_args;
 mod parsed;
 mod permissions;
 pub(crate) mod prepared;
+mod presence;
 pub(crate) mod restart;
 pub(crate) mod sealing;
 pub(crate) mod station;

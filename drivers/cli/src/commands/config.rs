@@ -38,7 +38,7 @@ pub(crate) fn run(command: ConfigCommand) -> Result<Exit, Failure> {
 fn check(file: &Path, json: bool) -> Result<Exit, Failure> {
     let checked = Config::check(file);
     if let Ok(config) = &checked {
-        for (key, why) in config.station.admission.idle_permissions() {
+        for (key, why) in config.station.admission.idle_rules() {
             log(format_args!("warning: station.{key}: {why}"));
         }
     }

@@ -42,7 +42,7 @@ use self::member_log::MemberLog;
 use self::own_station::OwnStation;
 use self::services::{FactAges, Services};
 use self::untrusted::{Untrusted, Watch};
-use super::membership::{Grants, Lapses};
+use super::membership::{Grants, Lapses, Terms};
 use super::monitor::RenewalMetrics;
 use super::station::{RunningStation, StationArgs};
 use crate::settings::config::Config;
@@ -134,6 +134,9 @@ pub(crate) async fn run(args: UpArgs) -> Result<Exit, Failure> {
     settings.keep_keys = args.keep_keys.or(settings.keep_keys);
     add_remembered_filters(server, &mut settings.keep.keep_last);
     warn_of_open_values(&settings);
+    if settings.admission.permissions.has_own() && Terms::of(&realm.issuer).is_none() {
+        log("warning: own allows nobody, because this folder issues no names. add --terms");
+    }
     let (local, has_backbone) = (local_address(server), settings.backbone.is_requested());
     let log_age = log_age(&realm, server, &settings);
     let ages = fact_ages(&realm, &settings, log_age);

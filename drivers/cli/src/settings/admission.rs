@@ -7,14 +7,12 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 use tidings::{AccessRules, Admission, KeyId, RealmId};
 
-use super::permissions::{Mistake, PermissionSettings, parse_who, who_text};
+use super::permissions::{Mistake, PermissionSettings, Rule, parse_rule, who_text};
+use super::presence::PresenceSettings;
 use super::readers::{report_error, trust};
 use crate::files::tomlfile::{Context, Section};
 use crate::terminal::exit::Failure;
 use crate::values::{parse, realm};
-
-/// A realm's name and the nodes to admit there. `None` stands for all realms without a rule.
-type Rule = (Option<String>, Admission);
 
 const CONFLICT: &str = "a realm has conflicting rules. keep one of them; only node:ID may repeat";
 
@@ -32,6 +30,8 @@ pub(crate) struct AdmissionSettings {
     pub(crate) admit: Vec<Rule>,
     #[command(flatten)]
     pub(crate) permissions: PermissionSettings,
+    #[command(flatten)]
+    pub(crate) presence: PresenceSettings,
 }
 
 impl AdmissionSettings {
@@ -57,6 +57,7 @@ impl AdmissionSettings {
             trust,
             admit: admit.unwrap_or_default(),
             permissions: PermissionSettings::read(section, context),
+            presence: PresenceSettings::read(section, context),
         }
     }
 
@@ -67,19 +68,22 @@ impl AdmissionSettings {
             .extend(combine(flags.admit).ok_or_else(conflict)?);
         self.trust = realm::override_trust(&self.trust, &flags.trust)?;
         self.permissions.override_with(flags.permissions);
+        self.presence.override_with(flags.presence);
         self.data = flags.data.or_else(|| self.data.take());
         Ok(())
     }
 
     pub(crate) fn rules(&self) -> AccessRules {
-        self.permissions.apply(self.realm_rules())
+        let rules = self.permissions.apply(self.realm_rules());
+        self.presence.apply(rules, &self.trust)
     }
 
     /// The rules in force, as the keys of a file with their entries.
-    pub(crate) fn entries(&self) -> [(&'static str, Vec<String>); 4] {
+    pub(crate) fn entries(&self) -> [(&'static str, Vec<String>); 5] {
         let mut all = self
             .permissions
             .missing_from(&PermissionSettings::default());
+        all.extend(self.presence.missing_from(&PresenceSettings::default()));
         let sealed = self.permissions.sealed.iter();
         all.extend(sealed.map(|filter| ("sealed", filter.clone())));
         // A later rule replaces an earlier one.
@@ -99,7 +103,14 @@ impl AdmissionSettings {
             }
         }
         let all = BTreeSet::from_iter(all);
-        ["admit", "may_publish", "may_subscribe", "sealed"].map(|key| {
+        [
+            "admit",
+            "may_publish",
+            "may_subscribe",
+            "presence",
+            "sealed",
+        ]
+        .map(|key| {
             let own = all.iter().filter(|(other, _)| *other == key);
             (key, own.map(|(_, entry)| entry.clone()).collect())
         })
@@ -123,7 +134,8 @@ impl AdmissionSettings {
     pub(super) fn mistaken_permission(&self) -> Option<Mistake> {
         let rules = self.realm_rules();
         rules.check().ok()?;
-        self.permissions.mistake(&rules)
+        let mistake = self.permissions.mistake(&rules);
+        mistake.or_else(|| self.presence.mistake(&self.trust))
     }
 
     /// Refuses the settings that would open a private realm by accident.
@@ -142,8 +154,14 @@ impl AdmissionSettings {
         }
     }
 
-    /// The permissions for realms that admit nobody, each as its key and a description.
-    pub(crate) fn idle_permissions(&self) -> impl Iterator<Item = Mistake> {
+    /// The rules that have no effect, each as its key and a description.
+    pub(crate) fn idle_rules(&self) -> impl Iterator<Item = Mistake> {
+        self.idle_permissions()
+            .chain(self.presence.idle_rule(&self.trust))
+    }
+
+    /// The permissions for realms that admit nobody.
+    fn idle_permissions(&self) -> impl Iterator<Item = Mistake> {
         let nobody = Admission::Nodes([].into());
         self.permissions.filters().filter_map(move |(key, filter)| {
             let name = realm::name(None, filter);
@@ -192,11 +210,6 @@ impl AdmissionSettings {
 fn obstacle(folder: &Path) -> Option<String> {
     let nearest = folder.ancestors().find(|path| path.exists())?;
     (!nearest.is_dir()).then(|| format!("{} is not a folder. name another", nearest.display()))
-}
-
-fn parse_rule(text: &str) -> Result<Rule, String> {
-    let (realm, who) = realm::split_setting(text)?;
-    Ok((realm.map(str::to_owned), parse_who(who)?))
 }
 
 /// Merges the listed nodes of each realm. Returns `None` if other rules for one realm differ.

@@ -9,10 +9,14 @@ use crate::values::{parse, realm};
 /// A filter, and the nodes that may use it. Its first segment names its realm.
 type Permission = (String, Admission);
 
+/// A realm's name and the nodes of its rule. `None` stands for all realms without one.
+pub(super) type Rule = (Option<String>, Admission);
+
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct PermissionSettings {
-    /// Who may publish on these topics: open, members, none, node:ID or org:NAME; repeatable; all
-    /// other publications of that realm are refused
+    /// Who may publish on these topics: open, members, none, node:ID, org:NAME, or own for the
+    /// member whose name stands at the first *; repeatable; all other publications of that realm
+    /// are refused
     #[arg(long, value_name = "FILTER=WHO", value_parser = parse_permission)]
     may_publish: Vec<Permission>,
     /// Who may subscribe inside this filter; repeatable; all other subscriptions of that realm are
@@ -65,6 +69,12 @@ impl PermissionSettings {
     pub(super) fn covers(&self, key: &str, realm: &str) -> bool {
         let mut filters = self.filters();
         filters.any(|(other, filter)| other == key && realm::name(None, filter) == realm)
+    }
+
+    /// Whether a permission depends on the names of members.
+    pub(crate) fn has_own(&self) -> bool {
+        let mut all = self.may_publish.iter().chain(&self.may_subscribe);
+        all.any(|(_, who)| *who == Admission::Own)
     }
 
     /// Whether the rules let every admitted node publish on some topic of a filter.
@@ -142,8 +152,19 @@ fn realm_of(filter: &str) -> RealmId {
     RealmId::of_name(realm::name(None, filter))
 }
 
-/// Parses the WHO of an admission or a permission.
-pub(super) fn parse_who(text: &str) -> Result<Admission, String> {
+/// Parses `[REALM=]WHO`.
+pub(super) fn parse_rule(text: &str) -> Result<Rule, String> {
+    let (realm, who) = realm::split_setting(text)?;
+    match parse_who(who)? {
+        Admission::Own => {
+            Err("own needs a filter, so use it in may_publish or may_subscribe".into())
+        }
+        who => Ok((realm.map(str::to_owned), who)),
+    }
+}
+
+/// Parses the WHO of a rule or a permission.
+fn parse_who(text: &str) -> Result<Admission, String> {
     if let Some(org) = text.trim().strip_prefix("org:") {
         return match topic::is_topic_segment(org) && !org.contains(',') {
             true => Ok(Admission::Org(org.to_owned())),
@@ -153,12 +174,13 @@ pub(super) fn parse_who(text: &str) -> Result<Admission, String> {
     Ok(match text.trim().to_ascii_lowercase().as_str() {
         "open" => Admission::Open,
         "members" => Admission::Members,
+        "own" => Admission::Own,
         "none" => Admission::Nodes([].into()),
         node => match parse::node(node) {
             Ok(node) => Admission::Nodes([node].into()),
             Err(_) => {
                 return Err(
-                    "write open, members, none, org:NAME, or node: and 64 hex digits".into(),
+                    "write open, members, none, org:NAME, or node: and 64 hex digits. a permission also takes own".into(),
                 );
             }
         },
@@ -170,6 +192,7 @@ pub(super) fn who_text(who: &Admission) -> String {
     match who {
         Admission::Open => "open".to_owned(),
         Admission::Members => "members".to_owned(),
+        Admission::Own => "own".to_owned(),
         Admission::Org(org) => format!("org:{org}"),
         Admission::Nodes(nodes) if let Some(node) = nodes.first() => format!("node:{node}"),
         _ => "none".to_owned(),
@@ -180,7 +203,11 @@ fn parse_permission(text: &str) -> Result<Permission, String> {
     let (filter, who) = text
         .rsplit_once('=')
         .ok_or("write FILTER=WHO, as in demo/news/**=members")?;
-    Ok((parse_filter(filter)?, parse_who(who)?))
+    let (filter, who) = (parse_filter(filter)?, parse_who(who)?);
+    if who == Admission::Own && !filter.split('/').any(|segment| segment == "*") {
+        return Err("own needs a * for the member's name, as in demo/sensors/*/**=own".into());
+    }
+    Ok((filter, who))
 }
 
 /// Spaces around the filter are dropped, because they would select other topics.

@@ -85,7 +85,7 @@ fn warn_of_left_secret(settings: &StationPart) {
 }
 
 pub(crate) fn warn_of_rules(settings: &StationPart, station: &StationServer) {
-    for (key, why) in settings.admission.idle_permissions() {
+    for (key, why) in settings.admission.idle_rules() {
         log(format_args!("warning: {key}: {why}"));
     }
     let listeners = [Some(station.local_addr()), station.websocket_addr()];

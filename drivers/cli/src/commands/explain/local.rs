@@ -116,7 +116,7 @@ const MESH: &[Row] = &[
     [
         "rules_differ",
         "a peer has other access rules, so a node that one station refuses may use the other",
-        "give all stations the same --trust, --admit, --may-publish, --may-subscribe and --sealed",
+        "give all stations the same --trust, --admit, --may-publish, --may-subscribe, --presence and --sealed",
     ],
     [
         "rules_unknown",

@@ -92,7 +92,8 @@ pub(super) fn save_websocket(folder: &Folder, used: &WebSocketSettings) -> Resul
     Ok(())
 }
 
-/// Saves the flags without which a later run would open topics, erase history or lift a quota.
+/// Saves the flags without which a later run would open topics, hide presence, erase history or
+/// lift a quota.
 pub(super) fn save_flags(
     folder: &Folder,
     flags: &StationArgs,
@@ -101,6 +102,12 @@ pub(super) fn save_flags(
     let file = folder.station_file();
     let permissions = &flags.admission.permissions;
     let mut lasting = permissions.missing_from(&saved.admission.permissions);
+    lasting.extend(
+        flags
+            .admission
+            .presence
+            .missing_from(&saved.admission.presence),
+    );
     let longer = flags.keep.longer_than(&saved.keep);
     lasting.extend(longer.into_iter().map(|entry| ("keep", entry)));
     let quota = flags.keep.quota().filter(|_| saved.keep.quota().is_none());

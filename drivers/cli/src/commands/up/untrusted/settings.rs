@@ -42,6 +42,7 @@ const SHARED_KEYS: &[&str] = &[
     "may_publish",
     "may_subscribe",
     "pin",
+    "presence",
     "probe_every",
     "sealed",
     "slow_subscribers",
