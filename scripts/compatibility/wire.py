@@ -7,7 +7,7 @@ from pathlib import Path
 
 import history
 import terms
-from releases import CURRENT, FIRST, THIRD, Release
+from releases import CURRENT, FIRST, SIXTH, THIRD, Release
 from scene import EXIT_REFUSED, LINES, Check, Scene, Station
 
 SCHEMES = ("tcp", "tls")
@@ -21,6 +21,8 @@ def checks(release: Release) -> Iterator[Check]:
             roles = "{} publisher, {} station, {} subscriber".format(*map(names.get, mix))
             yield f"{roles}, {scheme}", partial(check_exchange, old, scheme, *mix)
     yield "released nodes at a current station's topic limit", partial(check_topic_limit, old)
+    if SIXTH.is_at_least(release):
+        yield "who at a released station", partial(check_no_presence, old)
 
     # The first release has no mesh and no backbone.
     pairs = [(CURRENT, CURRENT)] if release == FIRST else [(old, CURRENT), (CURRENT, old)]
@@ -33,6 +35,13 @@ def checks(release: Release) -> Iterator[Check]:
         yield from terms.wire_checks(release)
     if release.is_at_least(THIRD):
         yield from history.wire_checks(release)
+
+
+def check_no_presence(released: Path) -> None:
+    with Scene() as scene:
+        who = scene.start(CURRENT, f"who --realm demo {scene.station(released).flag}")
+        who.expect(EXIT_REFUSED)
+        who.wait_for("not supported")
 
 
 def check_exchange(

@@ -23,3 +23,4 @@ pub(crate) mod subscribe;
 pub(crate) mod top;
 pub(crate) mod up;
 pub(crate) mod verify;
+pub(crate) mod who;

@@ -18,7 +18,7 @@ use commands::cli::{self, Command};
 use commands::data::DataCommand;
 use commands::{
     bench, config, conformance, data, demo, distributor, explain, group, invite, manual,
-    membership, publish, station, subscribe, up, verify,
+    membership, publish, station, subscribe, up, verify, who,
 };
 use files::keyfile;
 use terminal::exit::{self, Exit, Failure};
@@ -80,6 +80,7 @@ fn run(command: Command) -> Result<Exit, Failure> {
         Command::Top(args) => block_on(commands::top::run(args)),
         Command::Up(args) => block_on(up::run(args)),
         Command::Verify(args) => verify::run(&args),
+        Command::Who(args) => block_on(who::run(args)),
     }
 }
 

@@ -24,6 +24,7 @@ use super::subscribe::args::SubArgs;
 use super::top::TopArgs;
 use super::up::UpArgs;
 use super::verify::VerifyArgs;
+use super::who::WhoArgs;
 use crate::settings::node_args::NodeArgs;
 use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::logging::{self, LogArgs};
@@ -114,7 +115,7 @@ pub(crate) enum Command {
     Station(StationArgs),
     /// Subscribe, print facts in order, and report any that may be missing
     Sub(SubArgs),
-    /// Show the links, peers, topics, rates and lag of a station, live
+    /// Show the links, members, peers, topics, rates and lag of a station, live
     #[cfg(feature = "top")]
     Top(TopArgs),
     /// Run a private realm from one folder until Ctrl-C
@@ -123,6 +124,8 @@ pub(crate) enum Command {
     Up(UpArgs),
     /// Check the signatures and the completeness of a file from sub --json --signed
     Verify(VerifyArgs),
+    /// List the members of a private realm, and whether each is connected
+    Who(WhoArgs),
 }
 
 impl Command {

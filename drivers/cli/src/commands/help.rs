@@ -12,7 +12,10 @@ const TASKS: [(&str, &[&str]); 5] = [
         "Look into facts and notices",
         &["explain", "verify", "outbox"],
     ),
-    ("Operate stations", &["station", "top", "config", "data"]),
+    (
+        "Operate stations",
+        &["station", "top", "who", "config", "data"],
+    ),
     (
         "Manage keys and members without up",
         &[

@@ -1,6 +1,8 @@
-//! The HTTP endpoint of a station, with `/metrics`, `/healthz` and `/status`, or of a renewal.
+//! The HTTP endpoint of a station, with `/metrics`, `/healthz`, `/status` and `/members`, or of a
+//! renewal.
 
 pub(crate) mod meanings;
+pub(crate) mod members;
 mod metrics;
 pub(crate) mod snapshot;
 mod users;
@@ -14,7 +16,7 @@ use hyper::body::Incoming;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::{Method, Request, Response, StatusCode, Uri};
 use hyper_util::rt::TokioIo;
 use tidings_common::timeouts::ACCEPT_PAUSE;
 use tokio::net::{TcpListener, TcpStream};
@@ -22,6 +24,7 @@ use tokio::task::JoinSet;
 
 use crate::terminal::exit::Failure;
 use crate::terminal::stderr::log;
+use members::MemberPage;
 use metrics::Metrics;
 pub(crate) use metrics::RenewalMetrics;
 use snapshot::{Observed, Snapshot};
@@ -40,7 +43,7 @@ type Page = (StatusCode, &'static str, String);
 
 /// What an endpoint serves.
 pub(crate) trait Pages: Send + Sync + 'static {
-    fn page(&self, path: &str) -> Page;
+    fn page(&self, uri: &Uri) -> Page;
 }
 
 pub(crate) struct Monitor {
@@ -72,7 +75,7 @@ impl Monitor {
         if !self.address.ip().is_loopback() {
             tracing::warn!(
                 target: "tidings",
-                "anyone who can reach {} can read topic names, and the ids and names of nodes. restrict that port",
+                "anyone who can reach {} can read topic names, and the ids, names and addresses of nodes. restrict that port",
                 self.address
             );
         }
@@ -103,7 +106,7 @@ async fn answer(stream: TcpStream, pages: Arc<dyn Pages>) {
 
 fn route(request: &Request<Incoming>, pages: &dyn Pages) -> Response<String> {
     let (status, kind, body) = match *request.method() {
-        Method::GET | Method::HEAD => pages.page(request.uri().path()),
+        Method::GET | Method::HEAD => pages.page(request.uri()),
         _ => (StatusCode::METHOD_NOT_ALLOWED, TEXT, "use GET\n".into()),
     };
     let mut response = Response::new(body);
@@ -115,8 +118,8 @@ fn route(request: &Request<Incoming>, pages: &dyn Pages) -> Response<String> {
 }
 
 impl Pages for RenewalMetrics {
-    fn page(&self, path: &str) -> Page {
-        match path {
+    fn page(&self, uri: &Uri) -> Page {
+        match uri.path() {
             "/metrics" => (
                 StatusCode::OK,
                 PROMETHEUS,
@@ -129,18 +132,26 @@ impl Pages for RenewalMetrics {
 
 /// A station, and the renewal that runs beside it.
 impl Pages for (Observed, Option<RenewalMetrics>) {
-    fn page(&self, path: &str) -> Page {
+    fn page(&self, uri: &Uri) -> Page {
         let (observed, renewal) = self;
         let snapshot = || Snapshot::of(observed);
         let unavailable =
             |cause: &str| (StatusCode::SERVICE_UNAVAILABLE, TEXT, format!("{cause}\n"));
-        match path {
+        match uri.path() {
             "/metrics" => (
                 StatusCode::OK,
                 PROMETHEUS,
                 Metrics::of(Some(&snapshot()), renewal.as_ref()).to_string(),
             ),
             "/status" => (StatusCode::OK, "application/json", snapshot().to_json()),
+            "/members" => match MemberPage::of(observed, uri.query().unwrap_or_default()) {
+                Some(page) => (StatusCode::OK, "application/json", page.to_json()),
+                None => (
+                    StatusCode::BAD_REQUEST,
+                    TEXT,
+                    "write /members?from=N, where N is the previous page's next\n".into(),
+                ),
+            },
             "/healthz" if let Some(problem) = observed.backbone.problem() => unavailable(&problem),
             "/healthz"
                 if let Some(problem) = renewal.as_ref().and_then(RenewalMetrics::problem) =>
@@ -155,7 +166,7 @@ impl Pages for (Observed, Option<RenewalMetrics>) {
             _ => (
                 StatusCode::NOT_FOUND,
                 TEXT,
-                "try /metrics, /healthz or /status\n".into(),
+                "try /metrics, /healthz, /status or /members\n".into(),
             ),
         }
     }

@@ -1,5 +1,6 @@
-//! `tidings top`: polls a station's `/status` and shows it live.
+//! `tidings top`: polls a station's `/status` and `/members`, and shows them live.
 
+mod members;
 mod view;
 
 use std::error::Error;
@@ -16,6 +17,7 @@ use hyper::header::HOST;
 use hyper_util::rt::TokioIo;
 use ratatui::DefaultTerminal;
 use ratatui::crossterm::event::{self, Event, KeyCode, KeyModifiers};
+use serde::de::DeserializeOwned;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -26,6 +28,7 @@ use crate::terminal::exit::{Exit, Failure, print};
 use crate::terminal::format;
 use crate::terminal::signals::Shutdown;
 use crate::values::parse;
+use members::{Members, Selection};
 use view::View;
 
 const REFRESH: Duration = Duration::from_secs(1);
@@ -44,17 +47,31 @@ pub(crate) struct TopArgs {
 }
 
 pub(crate) async fn run(TopArgs { address, once }: TopArgs) -> Result<Exit, Failure> {
-    let mut view = View::new(fetch(address).await?);
+    let mut view = View::new(fetch(address, "/status").await?);
+    let mut members = Members::default();
+    // A station before 0.1.6 has no such pages.
+    while let Ok(page) = fetch(address, &members.next_path()).await {
+        if members.update(page) {
+            break;
+        }
+    }
+    view.members = members.select();
     if once || !format::stdout_is_screen() {
         sleep(REFRESH).await;
-        view.update(Ok(fetch(address).await?));
+        view.update(Ok(fetch(address, "/status").await?));
         return print(&view.to_text());
     }
     let (sender, snapshots) = mpsc::channel(1);
     tokio::spawn(async move {
-        sleep(REFRESH).await;
-        while sender.send(fetch(address).await).await.is_ok() {
+        while !sender.is_closed() {
             sleep(REFRESH).await;
+            let snapshot = fetch(address, "/status").await;
+            if snapshot.is_ok()
+                && let Ok(page) = fetch(address, &members.next_path()).await
+            {
+                members.update(page);
+            }
+            sender.send((snapshot, members.select())).await.ok();
         }
     });
     let shown = ratatui::try_init().and_then(|terminal| {
@@ -84,13 +101,14 @@ fn read_events() -> io::Result<std::sync::mpsc::Receiver<io::Result<Event>>> {
 fn show(
     terminal: &mut DefaultTerminal,
     mut view: View,
-    mut snapshots: mpsc::Receiver<Result<Snapshot, Failure>>,
+    mut snapshots: mpsc::Receiver<(Result<Snapshot, Failure>, Selection)>,
 ) -> io::Result<()> {
     let events = read_events()?;
     let mut changed = true;
     while !Shutdown::is_requested() {
-        if let Ok(snapshot) = snapshots.try_recv() {
+        if let Ok((snapshot, members)) = snapshots.try_recv() {
             view.update(snapshot);
+            view.members = members;
             changed = true;
         }
         if changed {
@@ -109,24 +127,27 @@ fn show(
     Ok(())
 }
 
-async fn fetch(address: SocketAddr) -> Result<Snapshot, Failure> {
-    let answer = timeout(monitor::TIMEOUT, request_status(address)).await;
+async fn fetch<T: DeserializeOwned>(address: SocketAddr, path: &str) -> Result<T, Failure> {
+    let answer = timeout(monitor::TIMEOUT, request(address, path)).await;
     answer
         .unwrap_or_else(|_| Err("no answer".into()))
         .map_err(|error| {
             let next = "start the station with --metrics HOST:PORT, and name that address";
             Failure::new(
                 Exit::NoStation,
-                format!("cannot read http://{address}/status: {error}. {next}"),
+                format!("cannot read http://{address}{path}: {error}. {next}"),
             )
         })
 }
 
-async fn request_status(address: SocketAddr) -> Result<Snapshot, Box<dyn Error + Send + Sync>> {
+async fn request<T: DeserializeOwned>(
+    address: SocketAddr,
+    path: &str,
+) -> Result<T, Box<dyn Error + Send + Sync>> {
     let stream = TokioIo::new(TcpStream::connect(address).await?);
     let (mut sender, connection) = http1::handshake(stream).await?;
     tokio::spawn(timeout(monitor::TIMEOUT, connection));
-    let request = Request::get("/status").header(HOST, address.to_string());
+    let request = Request::get(path).header(HOST, address.to_string());
     let response = sender.send_request(request.body(String::new())?).await?;
     if !response.status().is_success() {
         return Err(response.status().to_string().into());

@@ -9,7 +9,7 @@ pub(crate) const TEXT: &str = r#"# Settings of a tidings station and node. Every
 [station]                              # tidings station --config FILE
 listen = "tcp://127.0.0.1:7400"        # this host only; use "tls://0.0.0.0:7400" on a network
 #key = "station.key"                   # from tidings keygen; without it or keep, the node id changes on every start
-#metrics = "127.0.0.1:7401"            # serve /metrics, /healthz and /status here, without authentication
+#metrics = "127.0.0.1:7401"            # serve /metrics, /healthz, /status and /members here, without authentication
 #websocket = "127.0.0.1:7402"          # also accept nodes over WebSocket here, for browsers
 websocket_origins = []                 # the sites whose pages may connect, as "https://example.com"
 trusted_proxies = []                   # IP addresses or networks whose X-Forwarded-For names a WebSocket's client

@@ -22,6 +22,7 @@ fn the_names_in_the_tables_of_the_manual_are_explained() {
         "membership",
         "mesh",
         "operations",
+        "presence",
         "security",
     ] {
         let file = format!("{}/../../docs/{page}.md", env!("CARGO_MANIFEST_DIR"));

@@ -8,6 +8,7 @@ mod lists;
 mod names;
 mod operator;
 mod passes;
+mod presence;
 mod secrets;
 mod slow_links;
 mod sources;

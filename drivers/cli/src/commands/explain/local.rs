@@ -7,7 +7,7 @@ use tidings::wire::cbor::CborFault;
 pub(super) type Row = [&'static str; 3];
 
 /// Each set with its heading.
-const SETS: [(&str, &[Row]); 8] = [
+const SETS: [(&str, &[Row]); 10] = [
     (
         "what a signed export has besides facts and notices",
         EXPORTS,
@@ -19,6 +19,8 @@ const SETS: [(&str, &[Row]); 8] = [
     ("why facts are delayed", DELAYS),
     ("why a call failed", CALLS),
     ("why a node's own publish call fails", PUBLISHING),
+    ("why a member is offline", ABSENCES),
+    ("why a node gets no list of members", PRESENCE),
 ];
 
 /// Every name, with the heading of its set.
@@ -390,6 +392,57 @@ const CALLS: &[Row] = &[
         "bad_reply",
         "the target sent an invalid answer, or kept changing its key",
         "check that only one process serves under its key",
+    ],
+];
+
+const ABSENCES: &[Row] = &[
+    [
+        "closed",
+        "the member closed its last link on purpose",
+        "start its program, if that should be running",
+    ],
+    [
+        "lost",
+        "its connection broke, as when its process is killed",
+        "check the member's log and its supervisor",
+    ],
+    [
+        "timed_out",
+        "it stopped answering the station's probes",
+        "check its power and its network",
+    ],
+    [
+        "dropped",
+        "the station ended its link",
+        "look for the cause in the station's log",
+    ],
+    [
+        "not_seen",
+        "it has not connected since the station started, or since its invitation",
+        "check the device, and whether it uses a station that you have not asked",
+    ],
+    [
+        "not_listed",
+        "the folder has its membership, but no station that answers does",
+        "start tidings up, which sends memberships to the stations",
+    ],
+    [
+        "lapsed",
+        "its membership was not renewed in time",
+        "run tidings invite DIR --renew NAME",
+    ],
+];
+
+const PRESENCE: &[Row] = &[
+    [
+        "not_supported",
+        "the station is too old to say who is connected",
+        "upgrade it to 0.1.6 or later",
+    ],
+    [
+        "too_many_members",
+        "the station lists more members than this node may hold",
+        "raise node.limits.lanes",
     ],
 ];
 

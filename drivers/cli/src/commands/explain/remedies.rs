@@ -23,7 +23,7 @@ pub(super) fn remedy(code: &CodeInfo) -> Option<&'static str> {
             "give a --key that the station's --admit allows; tidings realm admit adds a member"
         }
         ("SubscribeRefusal", "not_permitted") => {
-            "subscribe inside one filter that the station's --may-subscribe gives to this --key"
+            "subscribe inside one filter that the station's --may-subscribe gives to this --key; tidings who needs its --presence"
         }
         ("PublishRefusal", "not_permitted") => {
             "give a --key that the station's --may-publish allows on this topic"

@@ -13,7 +13,7 @@ use tidings::crypto::SecretKey;
 use tidings::grant::Grant;
 use tidings::internal::issuer::{self as rules, Listed, Refusal};
 use tidings::record::{Record, key_id};
-use tidings::{KeyId, RealmId};
+use tidings::{KeyId, NodeId, RealmId};
 
 use super::list::{Contents, List, Owner, Stamp, unusable};
 use super::now;
@@ -165,6 +165,11 @@ impl Issuer {
     /// Reads all records, apart from terms.
     pub(crate) fn issued(&self) -> Result<Listed, Failure> {
         self.records.read(|list| list.all().cloned())
+    }
+
+    /// Reads the records about the `wanted` nodes, apart from terms.
+    pub(crate) fn issued_to(&self, wanted: impl Fn(NodeId) -> bool) -> Result<Listed, Failure> {
+        self.records.read(|list| list.about_nodes(wanted))
     }
 
     /// A value that changes with the lists of the records and of the terms.

@@ -51,6 +51,18 @@ impl<'a> Terms<'a> {
         self.each(|term| term.name.clone())
     }
 
+    /// Like [`names`](Self::names), but verifies only the terms of the `wanted` nodes.
+    pub(crate) fn names_of(
+        self,
+        wanted: impl Fn(NodeId) -> bool,
+    ) -> Result<BTreeMap<NodeId, String>, Failure> {
+        let listed = self.0.terms.read(|list| list.about_nodes(wanted))?;
+        let terms = listed.values().filter_map(|issued| issued.record.term());
+        Ok(terms
+            .filter_map(|term| Some((term.node, term.name.clone()?)))
+            .collect())
+    }
+
     /// The nodes whose terms have no name.
     pub(crate) fn nameless(self) -> Result<Vec<NodeId>, Failure> {
         let nameless = self.each(|term| term.name.is_none().then_some(()))?;

@@ -56,7 +56,7 @@ pub(crate) struct StationArgs {
     /// on a free port unless a flag names one
     #[arg(long)]
     pub(crate) alone: bool,
-    /// Serve /metrics, /healthz and /status over HTTP, without authentication, such as on
+    /// Serve /metrics, /healthz, /status and /members over HTTP, without authentication, such as on
     /// 127.0.0.1:7401
     #[arg(long, value_name = "HOST:PORT", value_parser = parse::socket_address)]
     metrics: Option<SocketAddr>,

@@ -11,6 +11,7 @@ use ratatui::style::Stylize;
 use ratatui::text::{Line, Text};
 use ratatui::widgets::{Block, Borders, Row, Table};
 
+use super::members::Selection;
 use crate::commands::monitor::snapshot::Snapshot;
 use crate::terminal::exit::Failure;
 use crate::terminal::format::{self, count, printable};
@@ -25,6 +26,7 @@ pub(super) struct View {
     before: Option<Snapshot>,
     /// Why the last refresh failed.
     failure: Option<Failure>,
+    pub(super) members: Selection,
 }
 
 impl View {
@@ -33,13 +35,15 @@ impl View {
             now,
             before: None,
             failure: None,
+            members: Selection::default(),
         }
     }
 
     pub(super) fn update(&mut self, snapshot: Result<Snapshot, Failure>) {
         match snapshot {
             Ok(now) => {
-                let before = std::mem::replace(self, Self::new(now)).now;
+                let before = std::mem::replace(&mut self.now, now);
+                self.failure = None;
                 self.before = (before.uptime_ms < self.now.uptime_ms).then_some(before);
             }
             Err(failure) => (self.before, self.failure) = (None, Some(failure)),
@@ -120,6 +124,9 @@ impl View {
 
     fn sections(&self) -> Vec<Section> {
         let mut sections = vec![self.topics(), self.links()];
+        if !self.members.rows.is_empty() {
+            sections.push(self.members());
+        }
         if !self.now.peers.is_empty() {
             sections.push(self.peers());
         }
@@ -186,6 +193,36 @@ impl View {
         });
         let header = ["age", "round trip", "filters", "unanswered", "id"];
         Section::new("links", self.now.links_omitted, header, rows)
+    }
+
+    fn members(&self) -> Section {
+        let age = |time: u64| millis(format::now().saturating_sub(time));
+        let rows = self.members.rows.iter().map(|member| {
+            let mut who = match &member.name {
+                Some(name) => shown(name).into_owned(),
+                None => format!("{:.16}", member.id),
+            };
+            who.extend(member.address.map(|address| format!(" {}", address.ip())));
+            if let Some(refusal) = &member.last_refusal {
+                who += &format!(", {} {} ago", refusal.reason, age(refusal.at));
+            }
+            let stored = member.stored_today.map(|bytes| ByteSize(bytes).to_string());
+            [
+                member.reason.as_deref().unwrap_or("online").to_owned(),
+                age(member.since),
+                stored.unwrap_or_else(|| "-".into()),
+                count(member.lag),
+                who,
+            ]
+        });
+        let header = [
+            "state",
+            "for",
+            "kept today",
+            "lag",
+            "name, address, last refusal",
+        ];
+        Section::new("members", self.members.omitted, header, rows)
     }
 
     fn peers(&self) -> Section {

@@ -10,14 +10,14 @@ use crate::common::wait_until;
 use crate::daily_use::monitoring::{between, request};
 use crate::daily_use::site::{Process, Site};
 
-fn invite(site: &Site, name: &str) -> (Process, TcpSocket) {
+pub(super) fn invite(site: &Site, name: &str) -> (Process, TcpSocket) {
     let port = reserve_port();
     let at = port.local_addr().unwrap();
     let line = format!("invite team {name} --station {at} --untrusted");
     (site.start(&line).exits(0), port)
 }
 
-fn station(site: &Site, folder: &str) -> Process {
+pub(super) fn station(site: &Site, folder: &str) -> Process {
     let line = format!("station --config {folder}/station.toml");
     site.start(&line).awaits("listening on")
 }

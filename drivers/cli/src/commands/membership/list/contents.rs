@@ -11,7 +11,7 @@ use tidings::crypto::Profile;
 use tidings::internal::issuer::{Issued, Listed, merge};
 use tidings::record::{Record, Subject};
 use tidings::wire::cbor::Writer;
-use tidings::{KeyId, RealmId, WallMs};
+use tidings::{KeyId, NodeId, RealmId, WallMs};
 
 use crate::terminal::exit::Failure;
 use crate::terminal::format;
@@ -21,6 +21,8 @@ const FORMAT: u64 = 1;
 const MAX_SEARCHES: usize = 16;
 /// How many further records a change verifies, to find those that have ended.
 const SAMPLE: usize = 64;
+/// What precedes a node's id in a record, in hex: the key `node`, and the head of 32 bytes.
+const NODE_FIELD: &str = "646e6f64655820";
 
 #[derive(Debug, Deserialize, Serialize)]
 struct ListFile {
@@ -158,6 +160,24 @@ impl Contents {
         let mut found = Listed::new();
         for (_, issued) in self.find(subjects)? {
             merge(&mut found, issued);
+        }
+        Ok(found)
+    }
+
+    /// Returns the records about the `wanted` nodes, without verifying those about others.
+    pub(crate) fn about_nodes(&self, wanted: impl Fn(NodeId) -> bool) -> Result<Listed, Failure> {
+        let (field, mut found) = (Finder::new(NODE_FIELD), Listed::new());
+        for (index, entry) in self.file.records.iter().enumerate() {
+            let hex = entry.record.get();
+            let start = field.find(hex.as_bytes()).map(|at| at + NODE_FIELD.len());
+            let claimed = start.and_then(|at| hex.get(at..at + 64)?.parse::<NodeId>().ok());
+            if claimed.is_none_or(&wanted) {
+                let issued = self.issued(index)?;
+                let subject = issued.record.statement().subject();
+                if subject.node().is_some_and(&wanted) {
+                    merge(&mut found, issued);
+                }
+            }
         }
         Ok(found)
     }
