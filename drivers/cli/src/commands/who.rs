@@ -1,7 +1,7 @@
 //! `tidings who`: lists the members of a private realm, and whether each is connected.
 //!
-//! The node joins no group, so it needs no distributor. With the folder of `tidings up`, it asks
-//! with the realm's own key, which needs no rule at the stations.
+//! The node waits for no keys, so it needs no distributor. With the folder of `tidings up`, it
+//! asks with the realm's own key, which needs no rule at the stations.
 
 mod operator;
 mod rows;
@@ -16,6 +16,7 @@ use futures_util::future::join_all;
 use tidings::presence::{Change, Member};
 use tidings::record::{Query, Record, Statement};
 use tidings::{NodeId, RealmId};
+use tidings_common::files::GrantSource;
 use tidings_tokio::{Node, NodeError, Presence};
 use tokio::time::timeout;
 
@@ -74,6 +75,10 @@ pub(crate) async fn run(mut args: WhoArgs) -> Result<Exit, Failure> {
     config.realm = Some(name.to_owned());
     if let Some(operator) = &operator {
         config.key = Some(operator.key_file());
+    }
+    // A node shows its pass only when it joins the group.
+    if matches!(config.grants(), Some(GrantSource::Pass(..))) {
+        config.group.clone_from(&args.node.file.group);
     }
     // A view waits for as long as its node resends.
     let patience = args.node.wait.unwrap_or(LIST_TIMEOUT);

@@ -85,6 +85,21 @@ fn only_the_operator_may_ask_until_a_reload_adds_a_rule() {
 }
 
 #[test]
+fn a_pass_shows_presence_only_if_it_names_that() {
+    let site = Site::new();
+    let _service = up(&site, "--presence members");
+    let inviter = site.start("invite team site --inviter demo/acme/** --json");
+    site.write("site", inviter.exits(0).out());
+    let id = site.keygen("page.key");
+    for (filter, code) in [("demo/_presence", 0), ("demo/acme/**", 4)] {
+        let pass = site.start(&format!("invite site --id {id} --read {filter}"));
+        site.write("page", pass.exits(0).out());
+        let asked = site.start("who --config page --key page.key --json");
+        assert_eq!(rows(&asked.exits(code)).len(), usize::from(code == 0));
+    }
+}
+
+#[test]
 fn a_relay_answers_without_its_home_and_the_folder_adds_what_it_lacks() {
     let site = Site::new();
     let service = up(&site, "--presence members");
