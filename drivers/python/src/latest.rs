@@ -8,20 +8,16 @@ use tidings::latest::{self, Status};
 use tidings_common::node::Viewing;
 use tidings_mio::Node;
 
-use crate::errors::Closed;
 use crate::fact::Fact;
 use crate::notice::Notice;
 use crate::overdue::Awaited;
 use crate::owned::Owned;
 use crate::step::{Step, until};
+use crate::view::SharedView;
 
 #[pyclass(frozen, weakref, module = "tidings._native")]
-pub(crate) struct Latest(Arc<Shared>);
-
-struct Shared {
-    /// Absent once the view is closed.
-    view: Owned<Viewing<Node>>,
-    node: Owned<Node>,
+pub(crate) struct Latest {
+    view: SharedView<Viewing<Node>>,
     stations: Arc<[String]>,
 }
 
@@ -39,29 +35,22 @@ impl Latest {
             if waits {
                 until(&node, view.loaded()).await?;
             }
-            Ok(Self(Arc::new(Shared {
-                view: Owned::new(view),
-                node: Owned::new(node),
-                stations,
-            })))
+            let view = SharedView::new(view, node);
+            Ok(Self { view, stations })
         });
         Ok(step?.awaiting(Awaited::Subscription))
-    }
-
-    fn with<T>(&self, read: impl FnOnce(&Viewing<Node>) -> T) -> PyResult<T> {
-        let result = self.0.view.lock()?.as_ref().map(read);
-        result.ok_or_else(|| Closed::new_err("these values are closed; call `latest` again"))
     }
 }
 
 #[pymethods]
 impl Latest {
     fn get(&self, topic: &str) -> PyResult<Option<Fact>> {
-        Ok(self.with(|view| view.get(topic))?.map(Fact::from))
+        Ok(self.view.with(|view| view.get(topic))?.map(Fact::from))
     }
 
     fn values(&self) -> PyResult<Vec<Fact>> {
         Ok(self
+            .view
             .with(Viewing::values)?
             .into_iter()
             .map(Fact::from)
@@ -69,32 +58,30 @@ impl Latest {
     }
 
     fn refused(&self) -> PyResult<Vec<String>> {
-        self.with(Viewing::refused)
+        self.view.with(Viewing::refused)
     }
 
     fn status(&self) -> &'static str {
-        self.with(Viewing::status).unwrap_or(Status::Offline).text()
+        self.view
+            .with(Viewing::status)
+            .unwrap_or(Status::Offline)
+            .text()
     }
 
     fn reason(&self) -> Option<&'static str> {
-        Some(self.with(Viewing::obstacle).ok()??.text())
+        Some(self.view.with(Viewing::obstacle).ok()??.text())
     }
 
     fn changed(&self) -> PyResult<Step> {
-        let shared = Arc::clone(&self.0);
-        Step::new(&self.0.node, |node| async move {
-            let attempt = || match &*shared.view.lock_for_step() {
-                Some(view) => view.poll_change(),
-                None => Some(None),
-            };
-            let change = until(&node, attempt).await;
-            Ok(change.map(|change| Change(change, Arc::clone(&shared.stations))))
+        let stations = Arc::clone(&self.stations);
+        self.view.changed(move |view| {
+            let change = view.poll_change()?;
+            Some(change.map(|change| Change(change, Arc::clone(&stations))))
         })
     }
 
     fn close(&self, py: Python<'_>) {
-        let view = self.0.view.take();
-        py.detach(|| drop(view));
+        self.view.close(py);
     }
 }
 

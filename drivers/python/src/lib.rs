@@ -19,10 +19,12 @@ mod notice;
 mod overdue;
 mod owned;
 mod payload;
+mod presence;
 mod reader;
 mod station;
 mod step;
 mod verify;
+mod view;
 mod wakers;
 
 use pyo3::prelude::*;
@@ -42,6 +44,7 @@ mod native {
         latest::Latest,
         logs::{has_logs, take_logs},
         node::{Node, after_fork, before_fork, open},
+        presence::Presence,
         reader::Reader,
         station::Station,
         step::Step,

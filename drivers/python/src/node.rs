@@ -20,6 +20,7 @@ use crate::errors::{CLOSED, Closed, Failure};
 use crate::latest::Latest;
 use crate::overdue::Awaited;
 use crate::owned::Owned;
+use crate::presence::Presence;
 use crate::reader::{Options, Reader};
 use crate::step::{Step, until};
 use crate::{arguments, calls, payload};
@@ -186,6 +187,10 @@ impl Node {
     fn latest(&self, filter: String, sources: &Bound<'_, PyAny>, wait: bool) -> PyResult<Step> {
         let (stations, sources) = (Arc::clone(&self.stations), arguments::sources(sources)?);
         Latest::start(&self.node, stations, filter, sources, wait)
+    }
+
+    fn presence(&self, realm: String, wait: bool) -> PyResult<Step> {
+        Presence::start(&self.node, realm, wait)
     }
 
     fn call(

@@ -20,6 +20,8 @@ pub(crate) enum Awaited {
     Link,
     /// A station's acceptance of a reader.
     Subscription,
+    /// The first list of a view of presence.
+    Members,
     /// Room or keys for a publication.
     Room,
     /// First room, and then an outcome. The flag says whether the node has taken the publication.
@@ -42,6 +44,10 @@ impl Awaited {
             Self::Subscription => (
                 false,
                 "the reader did not start within the timeout; check `node.links`, and read again",
+            ),
+            Self::Members => (
+                false,
+                "the members did not load within the timeout; check `node.links`, and ask again",
             ),
             Self::Outcome(is_taken) if is_taken.load(Ordering::Relaxed) => (
                 true,

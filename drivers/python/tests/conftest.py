@@ -158,7 +158,7 @@ def server(command, free_address):
 @pytest.fixture
 def team(command):
     """A realm of `tidings up` with the members alice and bob."""
-    up = command("up team --group demo/acme --listen tcp://127.0.0.1:0")
+    up = command("up team --group demo/acme --presence members --listen tcp://127.0.0.1:0")
     up.expect("invite team")
     for name in "alice", "bob":
         command(f"invite team {name}").finish()

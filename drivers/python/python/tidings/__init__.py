@@ -17,7 +17,7 @@ for half a second at most, and a node that is closing refuses them. If the handl
 """
 
 from . import aio, testing
-from ._blocking import Latest, Node, Reader, Service, open
+from ._blocking import Latest, Node, Presence, Reader, Service, open
 from ._errors import (
     CallError,
     Closed,
@@ -49,6 +49,7 @@ from ._native import (
     segment,
 )
 from ._notice import Notice
+from ._presence import Member, PresenceChange
 from ._verify import Proof, Range, Report, Term, verify
 
 __version__ = _VERSION
@@ -65,6 +66,7 @@ __all__ = [
     "InvalidArgument",
     "Latest",
     "Link",
+    "Member",
     "Node",
     "NotAccepted",
     "NotDrained",
@@ -72,6 +74,8 @@ __all__ = [
     "OutboxFull",
     "PayloadError",
     "PossibleLoss",
+    "Presence",
+    "PresenceChange",
     "Proof",
     "Range",
     "Reader",

@@ -9,6 +9,7 @@ from ._latest import BaseLatest, Change
 from ._lifetime import finish_time, leaving_block
 from ._native import Accepted, Fact, Request
 from ._notice import Notice
+from ._presence import BasePresence, PresenceChange
 from ._thread_wait import wait
 from ._types import Complete, Default, Duration, Path, Position, ReadOptions, Since, Sources, Until
 
@@ -175,6 +176,17 @@ class Node(BaseNode):
         """
         return wait(self._node.clear(topic), timeout)
 
+    def presence(
+        self, realm: str, *, wait: bool = True, timeout: Duration | None = None
+    ) -> "Presence":
+        """Loads the members of a private realm, and follows which of them are connected.
+
+        Raises `Refused` with the reason "not_permitted" unless the stations' `--presence` includes
+        this node, or "not_supported" if they are too old. The options are those of `latest`.
+        """
+        presence = _thread_wait.wait(self._node.presence(realm, wait), timeout)
+        return Presence(self._lifetime.adopt(presence), realm)
+
     def call(
         self,
         realm: str,
@@ -256,6 +268,25 @@ class Latest(BaseLatest):
         """Waits for the next change, beginning with the first values. Returns None once closed.
 
         A topic that has changed several times since the last call appears once.
+        """
+        return wait(self._part.changed(), timeout)
+
+
+class Presence(BasePresence):
+    """A mapping from names to members, from `Node.presence`. The node updates it in the background.
+
+    A member's id also works as its key. If several members share a name, that name finds one of
+    them, preferably one that is online. The others, and those without a name, are listed by id.
+    """
+
+    def changes(self) -> Iterator[PresenceChange]:
+        """Iterates over `changed`."""
+        return iter(self.changed, None)
+
+    def changed(self, timeout: Duration | None = None) -> PresenceChange | None:
+        """Waits for the next change, beginning with the first members. Returns None once closed.
+
+        A member that has changed several times since the last call appears once.
         """
         return wait(self._part.changed(), timeout)
 

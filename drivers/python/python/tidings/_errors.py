@@ -44,6 +44,11 @@ class Unreachable(Error):
 class Refused(Error):
     """A station, a distributor or one of the node's limits refuses the request."""
 
+    @property
+    def reason(self) -> str | None:
+        """A code such as "not_permitted", if a station does not serve a reader or a view."""
+        return str(self.args[1]) if len(self.args) > 1 else None
+
 
 class NotAccepted(Error):
     """Publications were `refused`, or are `unknown`: those may or may not have arrived.

@@ -45,7 +45,7 @@ class BaseNode:
 
 
 class Closable:
-    _part: _native.Latest | _native.Reader | _native.Service
+    _part: _native.Latest | _native.Presence | _native.Reader | _native.Service
 
     def close(self) -> None:
         """Ends it, also for those who wait for it. A reader saves its last commit."""

@@ -28,7 +28,8 @@ _REPORT = 2.0
 # The seconds for which a dropped node that has served stays open. No flush waits for a reply.
 _LAST_REPLY = 2.0
 
-_Part = TypeVar("_Part", _native.Latest, _native.Reader, _native.Service)
+_AnyPart = _native.Latest | _native.Presence | _native.Reader | _native.Service
+_Part = TypeVar("_Part", bound=_AnyPart)
 
 # A node stays here until it is closed, so that garbage collection drops no publication.
 _open: set["Lifetime"] = set()
@@ -76,7 +77,7 @@ class Lifetime:
             with _logging_failures():
                 self._node.abort()
             for handle in self._handles.copy():
-                if isinstance(part := handle(), _native.Latest | _native.Reader | _native.Service):
+                if isinstance(part := handle(), _AnyPart):
                     part.close()
             _open.discard(self)
             forward_logs()

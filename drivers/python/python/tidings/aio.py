@@ -25,12 +25,13 @@ from ._lifetime import finish_time, leaving_block
 from ._loop_wait import wait
 from ._native import Accepted, Fact, Request, Step
 from ._notice import Notice
+from ._presence import BasePresence, PresenceChange
 from ._types import Complete, Default, Duration, Path, Position, ReadOptions, Since, Sources, Until
 
 if TYPE_CHECKING:
     from typing_extensions import Self
 
-__all__ = ["Latest", "Node", "Reader", "Service", "open"]
+__all__ = ["Latest", "Node", "Presence", "Reader", "Service", "open"]
 
 _T = TypeVar("_T")
 
@@ -150,6 +151,13 @@ class Node(BaseNode):
         """Removes a topic's value. See `tidings.Node.clear`."""
         return await wait(self._node.clear(topic), timeout)
 
+    async def presence(
+        self, realm: str, *, wait: bool = True, timeout: Duration | None = None
+    ) -> "Presence":
+        """Follows which members of a realm are connected. See `tidings.Node.presence`."""
+        presence = await _loop_wait.wait(self._node.presence(realm, wait), timeout)
+        return Presence(self._lifetime.adopt(presence), realm)
+
     async def call(
         self,
         realm: str,
@@ -217,6 +225,18 @@ class Latest(BaseLatest, _AsyncClosable):
 
     async def changed(self, timeout: Duration | None = None) -> Change | None:
         """Waits for the next change, or returns None once closed. See `tidings.Latest.changed`."""
+        return await wait(self._part.changed(), timeout)
+
+
+class Presence(BasePresence, _AsyncClosable):
+    """A mapping from names to members, from `Node.presence`. See `tidings.Presence`."""
+
+    def changes(self) -> AsyncIterator[PresenceChange]:
+        """Iterates over `changed`."""
+        return _Items(self._part.changed)
+
+    async def changed(self, timeout: Duration | None = None) -> PresenceChange | None:
+        """Waits for the next change, or returns None once closed."""
         return await wait(self._part.changed(), timeout)
 
 
