@@ -27,6 +27,19 @@ extern "C" {
     #[wasm_bindgen(js_name = newChange)]
     pub(crate) fn new_change(kind: &str, subject: JsValue) -> JsValue;
 
+    #[wasm_bindgen(js_name = newMember)]
+    pub(crate) fn new_member(
+        id: &str,
+        name: Option<&str>,
+        state: &str,
+        since: f64,
+        reason: Option<&str>,
+    ) -> JsValue;
+
+    /// `subject` is the member or the status.
+    #[wasm_bindgen(js_name = newPresenceChange)]
+    pub(crate) fn new_presence_change(kind: &str, subject: JsValue) -> JsValue;
+
     /// `items` alternates between keys and values.
     #[wasm_bindgen(js_name = newMap)]
     pub(crate) fn new_map(items: Array) -> JsValue;

@@ -13,8 +13,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tidings::code::{PublishRefusal, SubscribeRefusal, UnopenedReason};
-use tidings::latest::{Obstacle, Status, View, ViewId};
+use tidings::code::{PublishRefusal, UnopenedReason};
 use tidings::{Action, Client, Instant, Now, Outcome, Publish, Refused, Ticket};
 use tidings_common::internal::endpoint_settings;
 use tidings_common::node::{self as steps, Context};
@@ -29,6 +28,7 @@ use tidings_tls::internal::Plumbing as _;
 use crate::bridge::Sockets;
 use crate::renewal::Renewal;
 use crate::sockets::Orders;
+use crate::view::OpenView;
 
 /// How often a link with a full socket tries again. A WebSocket has no event for that.
 const WRITE_RETRY: Duration = Duration::from_millis(4);
@@ -50,7 +50,7 @@ pub(crate) struct State {
     /// The epochs that `src/key.ts` is writing to the program's store.
     pub(crate) storing: Option<Reservation>,
     /// The open views. A refused one needs a new invitation, even if the program never polls it.
-    pub(crate) views: Vec<ViewId>,
+    pub(crate) views: Vec<OpenView>,
     /// Present if a function supplies the invitations.
     pub(crate) renewal: Option<Renewal>,
     /// The publications for which a `Pending` exists.
@@ -181,17 +181,11 @@ impl State {
             return Some(deadline);
         };
         let client = self.endpoint.client();
-        let mut views = self.views.iter().filter_map(|id| client.view(*id));
-        if is_refused || views.any(lacks_membership) {
+        if is_refused || self.views.iter().any(|view| view.lacks_membership(client)) {
             renewal.schedule.handle_refusal(now.mono);
         }
         Some(deadline.min(renewal.schedule.deadline()))
     }
-}
-
-fn lacks_membership(view: &View) -> bool {
-    view.status() == Status::Refused
-        && view.obstacle() == Some(Obstacle::Station(SubscribeRefusal::NotAllowed))
 }
 
 /// Whether a new invitation could end this refusal.

@@ -72,6 +72,7 @@ impl Failure {
             NodeError::Refused(tidings::Refusal::WrongClock) => {
                 vec![("reason", "wrong_clock".into())]
             }
+            NodeError::NoPresence(obstacle) => vec![("reason", obstacle.text().into())],
             NodeError::StationRefused(reason) => vec![("reason", reason.text().into())],
             _ => Vec::new(),
         };

@@ -1,9 +1,7 @@
 //! Views of the current state. The core has their rules.
 
 use js_sys::Array;
-use tidings::code::SubscribeRefusal::NotAllowed;
 use tidings::latest::Change;
-use tidings_common::NodeError;
 use tidings_common::node::Viewing;
 use wasm_bindgen::prelude::*;
 
@@ -13,7 +11,8 @@ use crate::errors::Failure;
 use crate::facts::Facts;
 use crate::node::Node;
 use crate::reader::sources;
-use crate::step::{Step, until};
+use crate::step::Step;
+use crate::view::{OpenView, load};
 
 /// Freeing it closes the view.
 #[wasm_bindgen]
@@ -31,18 +30,10 @@ impl Latest {
             viewing: Viewing::open(&node, filter, sources(&from)?)?,
             facts: Facts::new(),
         };
-        node.lock().views.push(latest.viewing.id());
+        OpenView::Latest(latest.viewing.id()).register(&node);
         Ok(Step::new(async move {
-            if !waits {
-                return Ok(latest.into());
-            }
-            loop {
-                match until(latest.viewing.loaded()).await {
-                    Err(NodeError::StationRefused(NotAllowed)) if node.holds_calls() => {
-                        until(|| (!node.holds_calls()).then_some(())).await;
-                    }
-                    loaded => break loaded?,
-                }
+            if waits {
+                load(&node, || latest.viewing.loaded()).await?;
             }
             Ok(latest.into())
         }))
@@ -96,7 +87,6 @@ impl Latest {
 
 impl Drop for Latest {
     fn drop(&mut self) {
-        let views = &mut self.viewing.node().lock().views;
-        views.retain(|id| *id != self.viewing.id());
+        OpenView::Latest(self.viewing.id()).unregister(self.viewing.node());
     }
 }

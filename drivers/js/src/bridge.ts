@@ -2,7 +2,9 @@
 
 import { TidingsError, type ErrorCode } from "./errors.js";
 import { Cbor, type Fact, type Notice, type Payload } from "./items.js";
-import type { Change, Status } from "./latest.js";
+import type { Change } from "./latest.js";
+import type { Member, PresenceChange } from "./presence.js";
+import type { Status } from "./view.js";
 
 export { warn } from "./errors.js";
 export type { Sockets } from "./sockets.js";
@@ -57,6 +59,21 @@ export function newChange(kind: Change["kind"], subject: unknown): Change {
     case "status":
       return { kind, status: subject as Status };
   }
+}
+
+export function newMember(
+  id: string,
+  name: string | undefined,
+  state: Member["state"],
+  since: number,
+  reason: string | undefined,
+): Member {
+  return { id, name, online: state === "online", state, since: date(since), reason };
+}
+
+export function newPresenceChange(kind: PresenceChange["kind"], subject: unknown): PresenceChange {
+  if (kind === "status") return { kind, status: subject as Status };
+  return { kind, member: subject as Member };
 }
 
 export function newMap(items: unknown[]): unknown {

@@ -18,7 +18,7 @@ export type ErrorCode =
   | "not_accepted"
   /** Facts may be missing, as `notice` says. The reader can go on. */
   | "possible_loss"
-  /** A station refuses a reader, a distributor refuses the keys, or the node is at a limit. */
+  /** A station refuses a reader or a view, a distributor the keys, or the node is at a limit. */
   | "refused"
   /** A key, an epoch or a position cannot be read, written or locked. */
   | "store_failed"

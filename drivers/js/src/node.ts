@@ -11,10 +11,12 @@ import { Opaque } from "./opaque.js";
 import { Outbox } from "./outbox.js";
 import { Parts } from "./parts.js";
 import { encodable } from "./payload.js";
+import { Presence } from "./presence.js";
 import { Reader, type ReadOptions } from "./reader.js";
 import { Service } from "./service.js";
 import type { Store } from "./store.js";
 import type { Abortable, Link } from "./types.js";
+import type { ViewOptions } from "./view.js";
 
 /** A longer timer would fire at once. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
@@ -139,6 +141,21 @@ export class Node extends Opaque implements AsyncDisposable {
     const waits = options.wait === undefined || flag("wait", options.wait);
     const step = native.Latest.start(engine.node, text("the filter", filter), sources, waits);
     return new Latest(engine, this.#parts, await engine.run(step, signal), signal);
+  }
+
+  /**
+   * Returns a view of which members of a private realm are connected, by default once it has loaded
+   * them. It rejects with `refused` and the reason `not_permitted` unless the stations'
+   * `--presence` includes this node, or `not_supported` if they are too old. A pass must name
+   * `REALM/_presence`.
+   */
+  async presence(realm: string, options: ViewOptions = {}): Promise<Presence> {
+    checkOptions(options, ["wait", "signal"]);
+    this.#checkOpen();
+    const [engine, { signal }] = [this.#engine, options];
+    const waits = options.wait === undefined || flag("wait", options.wait);
+    const step = native.Presence.start(engine.node, text("the realm", realm), waits);
+    return new Presence(engine, this.#parts, await engine.run(step, signal), signal);
   }
 
   /** Sends an encrypted request to the node with the id `target`, and returns the reply. */

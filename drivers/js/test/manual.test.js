@@ -15,7 +15,7 @@ describe("the manual", { concurrency: 3 }, () => {
 
   for (const { heading, code, output } of blocks("js")) {
     it(`shows what its example prints: ${heading}`, async (t) => {
-      const { folder, invite } = await realm(t);
+      const { folder, invite } = await realm(t, { flags: ["--presence", "members"] });
       for (const name of ["alice", "bob"]) {
         writeFileSync(join(folder, `${name}.json`), await invite(name));
       }
