@@ -3,6 +3,7 @@
 //! Arguments select measurements by name.
 
 mod members;
+mod presence;
 mod rotation;
 mod sensors;
 
@@ -14,13 +15,14 @@ use tidings_benches::dedup::Table;
 use tidings_benches::fixtures::{Facts, after, key};
 use tidings_benches::reader::{Reader, Setup};
 
-const MEASUREMENTS: [(&str, fn()); 6] = [
+const MEASUREMENTS: [(&str, fn()); 7] = [
     ("dedup", dedup_entries),
     ("publishers", idle_publishers),
     ("sensors", sensors::sensors),
     ("lookups", members::lookups),
     ("strangers", members::strangers),
     ("rotation", rotation::rotation),
+    ("presence", presence::presence),
 ];
 
 fn main() -> ExitCode {

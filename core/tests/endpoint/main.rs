@@ -6,4 +6,5 @@ mod beyond_facts;
 mod driver;
 mod driving;
 mod mobile;
+mod presence;
 mod script;
