@@ -25,7 +25,9 @@ export class Realm {
     // `up` saves these flags, with the ports that it has picked.
     const listen = ["--listen", "tcp://127.0.0.1:0", "--websocket", "127.0.0.1:0"];
     const allowed = origins.flatMap((origin) => ["--websocket-origin", origin]);
-    await realm.#up("--group", "demo/acme", ...listen, ...allowed);
+    // Each member may publish only under its own name, and may ask who is connected.
+    const rules = ["--may-publish", "demo/acme/*/**=own", "--presence", "members"];
+    await realm.#up("--group", "demo/acme", ...listen, ...allowed, ...rules);
     return realm;
   }
 

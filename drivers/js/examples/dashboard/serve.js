@@ -57,7 +57,8 @@ async function admit(request) {
   const { origin = "", "content-length": length } = request.headers;
   if (!origins.includes(origin) || length !== "64") return;
   const id = await text(request);
-  return /^[0-9a-f]{64}$/.test(id) ? invite(inviter, id, { read: ["demo/acme/**"] }) : undefined;
+  const read = ["demo/acme/**", "demo/_presence"];
+  return /^[0-9a-f]{64}$/.test(id) ? invite(inviter, id, { read }) : undefined;
 }
 
 server.on("request", (request, response) => {

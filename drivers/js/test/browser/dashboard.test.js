@@ -16,6 +16,8 @@ import {
 } from "../support/processes.js";
 import { opened } from "../support/stations.js";
 
+import { invite } from "tidings";
+
 const MARKUP = "<img src=x onerror=alert(1)>";
 
 /** The command, with ports that stay free across a restart in place of the example's port 0. */
@@ -35,7 +37,7 @@ async function withFreePorts(t) {
   return file;
 }
 
-it("the dashboard shows its past, named and silent publishers, text as text, an outage and a gap", async (t) => {
+it("the dashboard shows its past, names, presence, text as text, an outage and a gap", async (t) => {
   const env = { ...process.env, TIDINGS: await withFreePorts(t) };
   const options = { cwd: PACKAGE, env, killSignal: "SIGTERM" };
   const server = start(t, process.execPath, ["examples/dashboard/serve.js", "0"], options);
@@ -44,10 +46,9 @@ it("the dashboard shows its past, named and silent publishers, text as text, an 
   const [, folder, pid] = await server.expect(/runs in (\S+)\. .* kill -9 (\d+)/);
   const [, url] = await server.expect(/open (\S+)/);
   const member = await opened(t, await run(TIDINGS, ["invite", folder, "alice", "--json"]));
-  await member.send("demo/acme/<b>note", "older");
-  await member.send("demo/acme/<b>note", MARKUP);
-  await member.close();
-  await run(TIDINGS, ["invite", folder, "alice", "--revoke"]);
+  await member.send("demo/acme/alice/<b>note", "older");
+  await member.send("demo/acme/alice/<b>note", MARKUP);
+  await assert.rejects(member.send("demo/acme/pump/flow", 0), { reason: "not_permitted" });
 
   const page = await (await profile(t, browser)).newPage();
   await page.goto(url.replace("127.0.0.1", "localhost"));
@@ -59,14 +60,34 @@ it("the dashboard shows its past, named and silent publishers, text as text, an 
   const row = page.locator(`tr[title="${member.id}"] td`);
   assert.equal(await row.nth(0).textContent(), `\u2068alice\u2069 (${member.id.slice(0, 8)})`);
   assert.equal(await row.nth(1).textContent(), "2");
-  await note
-    .and(page.locator(".silent"))
-    .getByText(/^\d+ s ago$/)
-    .waitFor();
-  await row.nth(2).getByText(/ago$/).waitFor();
-  await eventually(async () => (await page.locator(".silent").count()) === 2);
+  await row.getByText("online").waitFor();
+  await member.close();
+  await row.getByText(/^offline \(closed, \d+ s ago\)$/).waitFor();
+  await note.getByText("offline").waitFor();
+  await run(TIDINGS, ["invite", folder, "alice", "--revoke"]);
+  await row.getByText("not a member").waitFor();
+  await eventually(async () => (await page.locator(".absent").count()) === 2);
   assert.deepEqual(await page.locator(".badge").allTextContents(), ["No loss reported", "Link up"]);
   assert.equal((await fetch(`${url}invitation`, { method: "POST", body: member.id })).status, 403);
+
+  // A page whose pass lacks the filter still shows the values, even those of a former member.
+  const site = await run(TIDINGS, [
+    "invite",
+    folder,
+    "other",
+    "--inviter",
+    "demo/acme/**",
+    "--json",
+  ]);
+  const limited = await page.context().newPage();
+  await limited.route("**/invitation", async (route) => {
+    const body = await invite(site, route.request().postData(), { read: ["demo/acme/**"] });
+    await route.fulfill({ body });
+  });
+  await limited.goto(url);
+  await limited.getByText("Presence is not shown: not_permitted").waitFor();
+  await limited.locator("tr", { hasText: "alice" }).getByText("unknown").waitFor();
+  await limited.close();
 
   // The station has facts to count only if the publishers are back before the page is.
   process.kill(Number(pid), "SIGKILL");

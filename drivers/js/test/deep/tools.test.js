@@ -96,7 +96,8 @@ describe("the package connects", () => {
     const { cwd, write, options } = await project(t, "react", "react-dom", "esbuild");
     const port = await freePort();
     const origin = `http://localhost:${port}`;
-    const team = await realm(t, { flags: ["--websocket-origin", origin] });
+    const rules = [...RECIPE.matchAll(/(--may-\w+) '(.*?)'/g)].flatMap((found) => found.slice(1));
+    const team = await realm(t, { flags: ["--websocket-origin", origin, ...rules] });
     symlinkSync(join(team.folder, "team"), join(cwd, "team"));
     options.env.PATH = dirname(TIDINGS) + delimiter + options.env.PATH;
     const shell = (lines) => run("sh", ["-ec", lines], options);
@@ -109,7 +110,7 @@ describe("the package connects", () => {
 
     const page = await (await profile(t, browser)).newPage();
     await page.goto(origin);
-    await page.getByText("demo/acme/sensors/pressure: 3.6 bar from pump").waitFor();
+    await page.getByText("demo/acme/sensors/pump/pressure: 3.6 bar from pump").waitFor();
     await shell(invites.at(-1).replace("3.6", "3.7"));
     await page.getByText("3.7 bar").waitFor();
     await shell(invites.at(-1).replace("'3.6 bar'", `'{"ns": 1798444800000000001}' --json`));

@@ -42,6 +42,8 @@ try {
   const node = await open(invite, { onLinks: view.showLinks });
   // The visitor's clock may be wrong.
   view.useClock(() => node.now());
+  // The node keeps this view up to date. Without the wait, a refusal does not hide the values.
+  view.usePresence(await node.presence("demo", { wait: false }));
   await Promise.all([followValues(node), followHistory(node)]);
 } catch (error) {
   view.showFailure(String(error));

@@ -8,24 +8,29 @@ const MAX_PUBLISHERS = 48;
 const MAX_NOTICES = 50;
 const MAX_TEXT = 80;
 const COLOURS = 6;
-/** The sample publishers send twice a second. After this silence, a value is marked as old. */
-const SILENCE_MS = 5000;
 const LINK_TEXTS = { up: "Link up", connecting: "Connecting", down: "Link down" };
 
-/** @type {Map<string, {card: HTMLElement, time: number}>} */
+/** @type {Map<string, {card: HTMLElement, publisher: string}>} */
 const topics = new Map();
 /** @type {Map<string, Series>} */
 const plots = new Map();
-/** @type {Map<string, {row: HTMLTableRowElement, count: number, time: number}>} */
+/** @type {Map<string, {row: HTMLTableRowElement, count: number}>} */
 const publishers = new Map();
 /** The times in which facts may be missing. @type {[number, number][]} */
 let gaps = [];
 let losses = 0;
 let now = () => new Date();
+/** @type {import("tidings").Presence | undefined} */
+let members;
 
 /** @param {() => Date} source */
 export function useClock(source) {
   now = source;
+}
+
+/** @param {import("tidings").Presence} source */
+export function usePresence(source) {
+  members = source;
 }
 
 /** @param {import("tidings").Link[]} links */
@@ -67,7 +72,7 @@ export function showValue(fact) {
   const topic = topics.get(fact.topic) ?? addTopic(fact.topic);
   if (!topic) return;
   const { value, unit } = reading(fact.payload);
-  topic.time = fact.publishedAt.getTime();
+  topic.publisher = fact.publisher;
   topic.card.dataset.colour = listPublisher(fact)?.row.dataset.colour ?? "";
   find("output", topic.card).textContent = String(value).slice(0, MAX_TEXT);
   find(".unit", topic.card).textContent = unit.slice(0, MAX_TEXT);
@@ -139,7 +144,7 @@ function addTopic(name) {
   const template = /** @type {HTMLTemplateElement} */ (find("#topic"));
   const card = /** @type {HTMLElement} */ (find("article", template.content).cloneNode(true));
   find("h2", card).textContent = name.replace("demo/acme/", "");
-  const topic = { card, time: 0 };
+  const topic = { card, publisher: "" };
   topics.set(name, topic);
   const sorted = [...topics].sort(([one], [other]) => one.localeCompare(other));
   find("#topics").replaceChildren(...sorted.map(([, { card }]) => card));
@@ -151,34 +156,37 @@ function addTopic(name) {
  * @param {import("tidings").Fact} fact
  */
 function listPublisher(fact) {
-  const { publisher, publishedAt } = fact;
+  const { publisher } = fact;
   let known = publishers.get(publisher);
   if (!known && publishers.size >= MAX_PUBLISHERS) {
     showFailure(`Only ${MAX_PUBLISHERS} publishers are listed.`);
     return undefined;
   }
   if (!known) {
-    known = { row: document.createElement("tr"), count: 0, time: 0 };
+    known = { row: document.createElement("tr"), count: 0 };
     known.row.append(...[who(fact), "0", ""].map((text) => element("td", text)));
     known.row.title = publisher;
     known.row.dataset.colour = String(publishers.size % COLOURS);
     publishers.set(publisher, known);
     find("#publishers").append(known.row);
   }
-  known.time = Math.max(known.time, publishedAt.getTime());
   return known;
 }
 
 function draw() {
   const end = now().getTime();
   gaps = gaps.filter(([, to]) => to > end - SPAN_MS).slice(-MAX_NOTICES);
-  for (const { row, time } of publishers.values()) {
-    const isSilent = row.classList.toggle("silent", end - time > SILENCE_MS);
-    find("td:last-child", row).textContent = isSilent ? ago(end - time) : clock(new Date(time));
+  const obstacle = members?.status === "refused" ? members.reason : undefined;
+  setText(find("#no-presence"), obstacle ? `Presence is not shown: ${obstacle}` : "");
+  for (const [id, { row }] of publishers) {
+    const { state, details, isAbsent } = presenceOf(id);
+    row.classList.toggle("absent", isAbsent);
+    setText(find("td:last-child", row), state + details);
   }
-  for (const [name, { card, time }] of topics) {
-    const isSilent = card.classList.toggle("silent", end - time > SILENCE_MS);
-    find(".age", card).textContent = isSilent ? ago(end - time) : "";
+  for (const [name, { card, publisher }] of topics) {
+    const { state, isAbsent } = presenceOf(publisher);
+    card.classList.toggle("absent", isAbsent);
+    setText(find(".presence", card), isAbsent ? state : "");
     const plot = (plots.get(name) ?? new Series()).plot(end, gaps);
     find(".line", card).setAttribute("d", plot.line);
     find(".gaps", card).setAttribute("d", plot.gaps);
@@ -186,6 +194,28 @@ function draw() {
   }
 }
 setInterval(draw, 200);
+
+/**
+ * Looks a publisher up by its id, because its name may have passed to another device.
+ * @param {string} id
+ */
+function presenceOf(id) {
+  if (members?.status !== "live") return { state: "unknown", details: "", isAbsent: false };
+  const member = members.get(id);
+  if (!member) return { state: "not a member", details: "", isAbsent: true };
+  const { state, since, reason } = member;
+  const details = reason ? ` (${reason}, ${ago(now().getTime() - since.getTime())})` : "";
+  return { state, details, isAbsent: state === "offline" };
+}
+
+/**
+ * Leaves an equal text alone, so that a screen reader does not repeat it.
+ * @param {HTMLElement} target
+ * @param {string} text
+ */
+function setText(target, text) {
+  if (target.textContent !== text) target.textContent = text;
+}
 
 /**
  * @param {string} selector
