@@ -225,9 +225,7 @@ impl View {
             }
             return;
         };
-        let grace_end = self.grace_end(id).filter(|end| now.mono < *end);
-        // A station that has just restarted has yet to see the members that it had.
-        let may_return = grace_end.is_some() && old.is_some_and(|old| old.state != State::Offline);
+        let may_return = self.grace_end(id) > Some(now.mono);
         let (state, since, reason) = if claim.is_linked(now.mono) {
             (State::Online, claim.since, None)
         } else if may_return || self.sources.iter().any(|source| source.has_lost(&id)) {
@@ -243,18 +241,19 @@ impl View {
             since,
             reason,
         });
-        if let Some(end) = grace_end.filter(|_| state != State::Offline) {
+        if let Some(end) = self.grace_end(id).filter(|end| now.mono < *end) {
             self.graces.insert(end, id);
         }
     }
 
-    /// When the last grace of a member ends. One that a link has left takes precedence over that of
-    /// a station which has never seen the member.
+    /// When the last grace of a member ends. A station that has not seen it counts only while its
+    /// state is unknown, because that station may have had it before a restart.
     fn grace_end(&self, id: NodeId) -> Option<Instant> {
-        let ends = self
+        let is_unknown = self.members.get(&id)?.state == State::Unknown;
+        let claims = self
             .claims(id)
-            .map(|claim| (claim.was_seen(), claim.grace_ends));
-        Some(ends.max()?.1)
+            .filter(|claim| claim.was_seen() || is_unknown);
+        claims.map(|claim| claim.grace_ends).max()
     }
 
     /// Asks the refusing stations again at the next update, because the node has a new pass.
