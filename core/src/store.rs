@@ -174,6 +174,14 @@ pub enum Request {
     Locate(Locate),
     /// Answer with [`Event::Read`] or [`Event::ReadFailed`].
     Read(Read),
+    /// A [`Commit`], for a store whose [`KeptValues`] have declared that it takes this request.
+    #[doc(hidden)]
+    CommitWithUsage {
+        /// The commit, which alone decides the answer.
+        commit: Commit,
+        /// The publishers' daily counts. They replace the previous ones if the commit is stored.
+        snapshot: Bytes,
+    },
 }
 
 /// Appends entries, replaces the state, and removes old entries. Appending and replacing are one

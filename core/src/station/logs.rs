@@ -36,7 +36,6 @@ pub(super) use self::output::{Output, OutputCounts};
 pub use self::piece::Piece;
 pub(super) use self::rings::Rings;
 use self::usage::Usage;
-use crate::RealmId;
 use crate::api::limits::{MemoryReport, StationLimits};
 use crate::backbone::Request;
 use crate::base::rng::Entropy;
@@ -44,6 +43,7 @@ use crate::base::settled_clock::EXPIRY_HELD;
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::store::KeptRealm;
 use crate::store::KeptValues;
+use crate::{NodeId, RealmId, WallMs};
 
 /// Which realm has which log.
 #[derive(Debug)]
@@ -199,6 +199,22 @@ impl Logs {
             LogId::External(index) => self.external.get_mut(index),
             _ => None,
         }
+    }
+
+    /// The bytes that a publisher has stored in a realm since midnight UTC, as its quota counts
+    /// them. `None` if the realm has no durable log.
+    pub(super) fn stored_today(
+        &self,
+        now: WallMs,
+        realm: &RealmId,
+        publisher: &NodeId,
+    ) -> Option<u64> {
+        let usage = match self.find(realm)? {
+            LogId::Rings => return None,
+            LogId::Kept(index) => &self.kept[index].usage,
+            LogId::External(index) => &self.external[index].usage,
+        };
+        Some(usage.stored_today(now, publisher))
     }
 
     /// The number of external logs that make their publishers wait.

@@ -1,4 +1,4 @@
-//! What a store tells its station of the last values that it keeps beyond its log.
+//! What a store tells its station of the last values and the counts that it keeps beyond its log.
 //!
 //! Such a store serves a read of last values from any number on, even below its removed entries.
 //! It also names the late entries of each commit, with `Event::CommittedWithLate`.
@@ -6,6 +6,8 @@
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+
+use bytes::Bytes;
 
 use crate::store::Entry;
 use crate::wire::Publication;
@@ -15,6 +17,7 @@ use crate::{NodeId, topic};
 const OVERHEAD_BYTES: usize = 160;
 
 /// The topics whose last values a store keeps beyond its log, and the room that each value takes.
+/// It also has what each publisher has used of its [quota](crate::StationConfig::keep_quota).
 ///
 /// The `LogStore` of `tidings-common` returns this, for
 /// [`StationConfig::keep_last`](crate::StationConfig::keep_last).
@@ -23,12 +26,28 @@ pub struct KeptValues {
     pub(crate) filters: Vec<Arc<str>>,
     /// The entry's number and the size of each value, including those that are still in the log.
     pub(crate) topics: BTreeMap<Arc<str>, (u64, u64)>,
+    pub(crate) usage: Option<SavedUsage>,
+}
+
+/// The publishers' daily counts at a start. See `station/logs/kept/snapshots.rs`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SavedUsage {
+    /// The counts up to the end of the log.
+    pub(crate) snapshot: Bytes,
+    /// The last entry that the store's own snapshot counts.
+    pub(crate) through: u64,
+    /// The size of the later entries.
+    pub(crate) unsaved_bytes: usize,
 }
 
 /// Declares that a store keeps the last values of `filters`. `topics` has the entry's number and
 /// the size of each value.
 pub fn declare(filters: Vec<Arc<str>>, topics: BTreeMap<Arc<str>, (u64, u64)>) -> KeptValues {
-    KeptValues { filters, topics }
+    KeptValues {
+        filters,
+        topics,
+        usage: None,
+    }
 }
 
 /// Whether these filters keep the last value of a topic. A marker's empty topic has none.

@@ -6,6 +6,7 @@ mod frames;
 mod history;
 mod idle;
 mod passes;
+mod quotas;
 mod starting;
 mod transfer;
 

@@ -29,6 +29,9 @@
 //!
 //! `refusing-v1/` holds the first log with `keep_full = "refuse"`. It has the facts of `log-v1/`.
 //!
+//! `usage-v1/` holds that log with the first snapshot for quotas, which was written from its format
+//! alone. It counts 1,000 bytes on day 20,000, for a publisher whose id repeats the byte 7.
+//!
 //! `up-v1/` holds the first folder of `tidings up`, without the station's stores. Its member
 //! `alice` pulled one key of `demo/acme`, and six seconds later one of `demo/acme/pay`.
 //!
@@ -82,6 +85,7 @@ use crate::common::{
 };
 use serde_json::Value;
 use tidings::distributor::{DistributorConfig, DistributorSecret};
+use tidings::store::KeptValues;
 use tidings::wire::Positions;
 use tidings::{Client, ClientConfig, Instant, KeyId, Now, Turn, WallMs};
 use tidings_common::files::{KeyStore, NodeConfig, SecretFile};
@@ -372,6 +376,25 @@ fn a_kept_log_remembers_that_it_refuses_when_it_is_full() {
         assert_eq!(retention.refuses_when_full, refuses, "{set}");
     }
     assert_log("refusing-v1", "1\n2\n3\nx\n", "3\nx\n");
+}
+
+#[test]
+fn a_kept_log_keeps_the_counts_for_quotas() {
+    let (through, day, bytes) = (
+        4_u64.to_be_bytes(),
+        20_000_u32.to_be_bytes(),
+        1000_u64.to_be_bytes(),
+    );
+    let snapshot = [&through[..], &[7; 32], &day, &bytes].concat();
+    let files = Files::of("usage-v1");
+    let mut store = LogStore::open(&files.0, RealmId::of_name("demo")).unwrap();
+    let (contents, found) = (store.contents(), store.kept_values());
+    let mut restore = |snapshot: &[u8]| {
+        KeptValues::default().with_usage(&contents, snapshot, &mut |read| store.handle(read))
+    };
+    assert_eq!(found, restore(&snapshot));
+    assert_ne!(found, restore(&snapshot[..8]));
+    assert_log("usage-v1", "1\n2\n3\nx\n", "3\nx\n");
 }
 
 /// The station runs on mio, because the command's tests of kept realms all use tokio.

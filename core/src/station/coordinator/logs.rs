@@ -169,7 +169,10 @@ impl Station {
         let log = self.logs.kept(&realm)?;
         let request = log.poll_request(self.now, &mut effects);
         self.apply(self.now, effects);
-        if matches!(request, Some(Request::Commit(_))) {
+        if matches!(
+            request,
+            Some(Request::Commit(_) | Request::CommitWithUsage { .. })
+        ) {
             self.release(Wait::Log);
         }
         request

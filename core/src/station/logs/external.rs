@@ -18,6 +18,7 @@ mod fingerprint;
 mod last_values;
 mod reader;
 mod readers;
+mod recount;
 mod resume;
 mod scan;
 mod search;
@@ -34,6 +35,7 @@ pub(in crate::station) use self::entry::{Decoder, ENTRY_OVERHEAD};
 use self::entry::{OFFSETS, ParsedEntry, Recent};
 use self::reader::{Stop, View};
 use self::readers::Readers;
+use self::recount::Recount;
 pub(super) use self::scan::Scan;
 use self::search::Answered;
 pub use self::state::LogState;
@@ -42,6 +44,7 @@ use super::effect::Effect;
 use super::interface::{DurableLog, Log, Written};
 use super::output::Output;
 use super::usage::Usage;
+use crate::RealmId;
 use crate::backbone::{Entry, Request};
 use crate::base::rng::Entropy;
 use crate::base::time::{Duration, Instant, Now};
@@ -54,7 +57,6 @@ use crate::station::types::{
 };
 use crate::store::KeptRealm;
 use crate::wire::{NUMBER_LIMIT, Position, Publication};
-use crate::{RealmId, WallMs};
 
 /// A log is unavailable if it returns none of the station's entries for this long. This leaves a
 /// cluster enough time to elect a leader.
@@ -95,7 +97,9 @@ pub(in crate::station) struct ExternalLog {
     cache: Cache,
     recent: Recent,
     readers: Readers,
-    usage: Usage,
+    pub(super) usage: Usage,
+    /// `Some` while the scan has yet to pass entries from before the start.
+    recount: Option<Recount>,
     /// `None` if the log has no history.
     scan: Option<Scan>,
     follower: Follower,
@@ -138,6 +142,7 @@ impl ExternalLog {
             recent: Recent::default(),
             readers: Readers::new(new_run_id(entropy)),
             usage,
+            recount: None,
             scan,
             follower: Follower::NotStarted,
             read: Read::Idle,
@@ -273,9 +278,7 @@ impl ExternalLog {
         self.head_at = now;
         let own = self.appends.confirm(&entry.bytes);
         let parsed = decoder.decode(self.realm, entry, own.is_some(), &mut self.recent);
-        if own.is_none() {
-            self.count_usage(decoder.wall, &parsed);
-        }
+        self.count_usage(&decoder, &parsed, own.is_some());
         let origins = own.as_ref().map_or(&[][..], |own| &own.origins);
         self.announce(&parsed, origins, subscribers, &mut effects);
         // New subscriptions start before this entry's publications, because a node may have
@@ -304,12 +307,21 @@ impl ExternalLog {
         effects
     }
 
-    /// Counts the publications that another station has appended.
-    fn count_usage(&mut self, now: WallMs, entry: &ParsedEntry) {
-        for item in entry.items.iter().filter(|item| !item.is_copy) {
-            if let Some(dated) = item.rank {
-                let (publisher, bytes) = (dated.rank.publisher, item.object.len());
-                self.usage.add(now, publisher, bytes, entry.stored_at);
+    /// Counts each publication of a followed entry once. `append` has already counted those of the
+    /// station's own entries, before it could know which of them are copies.
+    fn count_usage(&mut self, decoder: &Decoder<'_>, entry: &ParsedEntry, is_own: bool) {
+        if let Some(recount) = &mut self.recount {
+            recount.handle_followed(entry);
+        }
+        for item in &entry.items {
+            match (is_own, item.is_copy, decoder.charge(item)) {
+                (true, true, Some(charge)) => self.usage.refund(charge),
+                (false, false, Some(charge)) => {
+                    let (now, bytes) = (decoder.wall, item.object.len());
+                    self.usage
+                        .add(now, charge.publisher, bytes, entry.stored_at);
+                }
+                _ => {}
             }
         }
     }
@@ -324,6 +336,8 @@ impl ExternalLog {
     ) -> bool {
         let follower = core::mem::replace(&mut self.follower, Follower::Running);
         let Some(head) = self.cache.end() else {
+            let has_past = self.has_history() && entry.sequence > 1;
+            self.recount = has_past.then(|| Recount::new(entry.sequence));
             return true;
         };
         if entry.sequence == head.sequence && Some(entry::check(entry)) == head.check {
@@ -341,6 +355,7 @@ impl ExternalLog {
             // Other stations, and this one after a restart, learn of the rollback from the log.
             if floor.is_some() {
                 self.timed_appends(now).mark(head.stored_at);
+                self.recount = None;
             }
             if let Read::From(_) = self.read {
                 self.read = Read::Outdated;
@@ -420,6 +435,10 @@ impl ExternalLog {
             }
             if let Some(scan) = &mut self.scan {
                 scan.handle_page(from, &page, &mut self.cache);
+                if let Some(recount) = &mut self.recount {
+                    recount.handle_page(&page, scan.next, &decoder, &mut self.usage);
+                }
+                self.recount.take_if(|recount| recount.is_done());
                 if scan.next_read(&self.cache).is_none() {
                     self.readers.handle_scanned(&mut effects);
                 }
@@ -463,6 +482,7 @@ impl ExternalLog {
             + self.cache.memory()
             + self.recent.memory()
             + self.usage.memory()
+            + self.recount.as_ref().map_or(0, Recount::memory)
             + self.readers.memory()
     }
 }

@@ -24,6 +24,7 @@ mod pruning;
 mod reader;
 mod readers;
 mod run_ids;
+mod snapshots;
 mod sources;
 mod start;
 mod tail;
@@ -42,6 +43,7 @@ use self::pruning::Pruning;
 use self::reader::View;
 use self::readers::{Readers, Turn};
 use self::run_ids::RunIds;
+use self::snapshots::Snapshots;
 pub(in crate::station) use self::sources::FrameResult;
 use self::sources::Sources;
 use self::tail::Tail;
@@ -113,7 +115,9 @@ pub(in crate::station) struct KeptLog {
     notes: Notes,
     timeline: Timeline,
     pruning: Pruning,
-    usage: Usage,
+    pub(super) usage: Usage,
+    /// `None` if the store does not save the usage.
+    snapshots: Option<Snapshots>,
     values: ValueQuota,
     run_ids: RunIds,
     appends: Appends,
@@ -142,7 +146,7 @@ impl KeptLog {
         stored: &Stored,
         values: &KeptValues,
         budget: usize,
-        usage: Usage,
+        mut usage: Usage,
         entropy: &mut Entropy,
     ) -> Self {
         let Contents { id, extent, state } = &stored.contents;
@@ -150,6 +154,8 @@ impl KeptLog {
         let is_commit_due = state.notes.retention.unwrap_or_default() != stored.retention;
         let mut sources = Sources::new(now.mono, state.sources, extent.last, stored.retention.age);
         let pruning = Pruning::new(stored.retention);
+        let restore = |saved| Snapshots::restore(saved, stored.retention.bytes, &mut usage);
+        let snapshots = values.usage.as_ref().map(restore);
         let values = ValueQuota::new(values, stored.retention.bytes);
         let newest = state.notes.times.wall_of(extent.last_at);
         sources
@@ -177,6 +183,7 @@ impl KeptLog {
             notes: state.notes,
             pruning,
             usage,
+            snapshots,
             values,
             run_ids: RunIds::new(&state.run_ids, *id, extent.last, new_run_id(entropy)),
             appends: Appends::new(extent.last, extent.last_at),

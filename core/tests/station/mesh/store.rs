@@ -1,6 +1,6 @@
 //! The store of a kept realm, with faults that a test sets by hand.
 
-use tidings::store::{Event, MemoryStore, Request, Retention};
+use tidings::store::{Event, KeptValues, MemoryStore, Request, Retention};
 use tidings::{Now, Station, StationConfig};
 
 use crate::common::realm;
@@ -17,6 +17,8 @@ pub(crate) struct Store {
     /// Whether the disk fails every read.
     pub(crate) is_unreadable: bool,
     pub(crate) commits: usize,
+    /// The snapshots of the publishers' counts, of which a start finds the last.
+    pub(crate) snapshots: Vec<Vec<u8>>,
 }
 
 impl Default for Store {
@@ -27,13 +29,22 @@ impl Default for Store {
             is_stalled: false,
             is_unreadable: false,
             commits: 0,
+            snapshots: Vec::new(),
         }
     }
 }
 
 impl Store {
     pub(crate) fn open(&self, config: StationConfig) -> StationConfig {
-        config.keep(realm(), self.retention, self.log.contents())
+        let (mut log, contents) = (self.log.clone(), self.log.contents());
+        let snapshot = self.snapshots.last().cloned().unwrap_or_default();
+        let values = KeptValues::default().with_usage(&contents, &snapshot, &mut |request| {
+            assert_eq!(log.check(&request), Ok(()));
+            log.serve(request)
+        });
+        config
+            .keep(realm(), self.retention, contents)
+            .keep_last(realm(), values)
     }
 
     pub(crate) fn len(&self) -> u64 {
@@ -50,6 +61,11 @@ impl Store {
         assert_eq!(self.log.check(&request), Ok(()));
         match &mut request {
             Request::Commit(_) => self.commits += 1,
+            Request::CommitWithUsage { snapshot, .. } => {
+                self.commits += 1;
+                self.snapshots
+                    .extend((!self.log.is_full).then(|| snapshot.to_vec()));
+            }
             Request::Read(read) => read.max_bytes = PAGE_BYTES,
             _ => {}
         }

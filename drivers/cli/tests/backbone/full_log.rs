@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use tidings::code::PublishRefusal;
-use tidings::{Outcome, Publish};
+use tidings::{Outcome, Publish, Start};
 use tidings_tokio::Node;
 
 use crate::backbone::nats::{Nats, log_stream};
-use crate::backbone::nodes::{connect, fact, publish, read_three, read_until, realm, subscribe};
+use crate::backbone::nodes::{
+    connect, fact, publish, read_three, read_until, realm, request, subscribe,
+};
 use crate::backbone::watched::Watched;
 use crate::common::{TIMEOUT, folder, run, stdout};
 
@@ -101,5 +103,23 @@ async fn a_publisher_has_one_quota_at_all_stations() {
         let id = stdout(&id);
         station.logs(&format!("quota_used; node {}", id.trim()));
         assert!(station.is_healthy());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_quota_outlasts_a_kill_of_the_station() {
+    let Some(nats) = Nats::start("") else { return };
+    let key = folder("lasting-quota").join("key");
+    run(&["keygen", key.to_str().unwrap()]);
+    for expected in [[true, true], [true, false], [false, false]] {
+        let station = Watched::start(&nats.url(), &["--keep=demo", "--keep-quota=250kB"]);
+        // The last values wait until the station has read the stream.
+        let mut reader = subscribe(&station, request("demo/a").history(Start::Last)).await;
+        read_until(&mut reader, "caught_up").await;
+        let builder = Node::builder(tidings_common::files::load_key(&key).unwrap());
+        let node = builder.station(&station.address).unwrap().start().unwrap();
+        node.connected(1, TIMEOUT).await.unwrap();
+        assert_eq!([is_routed(&node).await, is_routed(&node).await], expected);
+        station.process.signal("-KILL");
     }
 }

@@ -80,6 +80,11 @@
 //! A filter is written like a topic. `lost` is 1 if damage has cost values of unknown topics. The
 //! last three fields of a listing are as in a change. A listing without a value marks damage.
 //!
+//! # Counts for quotas
+//!
+//! A log of any version may have the table `usage` (tag 8). Its only row has key 1, and the body is
+//! the station's snapshot of its publishers' daily counts. Releases up to 0.1.5 ignore the table.
+//!
 //! # Earlier versions
 //!
 //! Version 2 has no journal, and version 1 has no packs either. The first commit that appends to
@@ -117,6 +122,7 @@ mod tables;
 #[cfg(test)]
 mod tests;
 mod unkept;
+mod usage;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -171,6 +177,7 @@ struct Log {
     is_broken: bool,
     failures: Throttle,
     failed_reads: Throttle,
+    failed_snapshots: Throttle,
 }
 
 impl LogStore {
@@ -210,6 +217,7 @@ impl LogStore {
                 is_broken: false,
                 failures: Throttle::default(),
                 failed_reads: Throttle::default(),
+                failed_snapshots: Throttle::default(),
             },
             _lock: opened.lock,
         })
@@ -275,19 +283,31 @@ impl Log {
                 .map_or_else(|error| self.read_failed(rows, &error), Event::Read),
             Request::Locate(locate) => locate::start(rows, &self.disk.meta, &locate)
                 .map_or_else(|error| self.read_failed(rows, &error), Event::Located),
-            Request::Commit(commit) => match (self.commit(rows, &commit), self.extent()) {
-                (Some(Changes { late, .. }), extent) if !late.is_empty() => {
-                    Event::CommittedWithLate { extent, late }
+            Request::Commit(commit) => {
+                let changes = self.commit(rows, &commit);
+                self.committed(changes)
+            }
+            Request::CommitWithUsage { commit, snapshot } => {
+                let changes = self.commit(rows, &commit);
+                if changes.is_some() {
+                    self.save_usage(rows, &snapshot);
                 }
-                (changes, extent) => Event::Committed {
-                    is_stored: changes.is_some(),
-                    extent,
-                },
-            },
+                self.committed(changes)
+            }
             // A request of a newer core.
-            _ => Event::Committed {
-                is_stored: false,
-                extent: self.extent(),
+            _ => self.committed(None),
+        }
+    }
+
+    /// The answer to a commit, which has `changes` if it is stored.
+    fn committed(&self, changes: Option<Changes>) -> Event {
+        match (changes, self.extent()) {
+            (Some(Changes { late, .. }), extent) if !late.is_empty() => {
+                Event::CommittedWithLate { extent, late }
+            }
+            (changes, extent) => Event::Committed {
+                is_stored: changes.is_some(),
+                extent,
             },
         }
     }

@@ -29,6 +29,7 @@ use crate::code::ObjectFault;
 use crate::crypto::Profile;
 use crate::diagnostic::FaultCounts;
 use crate::rules::verifier::Verifier;
+use crate::station::logs::usage::{Charge, day_of};
 use crate::store::DatedRank;
 use crate::wire::Publication;
 use crate::{RealmId, RunId, WallMs};
@@ -43,7 +44,7 @@ pub(in crate::station) const ENTRY_OVERHEAD: usize = HEADER_BYTES + LENGTH_BYTES
 pub(super) const OFFSETS: u64 = 1024;
 pub(super) const MAX_PUBLICATIONS: usize = OFFSETS as usize - 1;
 /// The fewest publications that [`Recent`] remembers.
-const RECENT: usize = 4096;
+pub(super) const RECENT: usize = 4096;
 
 /// Starts an entry. `writer` and `number` make it unique.
 pub(super) fn begin(writer: RunId, number: u64) -> Vec<u8> {
@@ -188,6 +189,23 @@ impl Decoder<'_> {
             items,
             memory,
         }
+    }
+
+    /// What a publication of today uses of its publisher's quota.
+    pub(super) fn charge(&self, item: &Item) -> Option<Charge> {
+        let publisher = match item.rank {
+            Some(dated) => dated.rank.publisher,
+            None => {
+                Publication::parse(&item.object, self.profile)
+                    .ok()?
+                    .publisher
+            }
+        };
+        Some(Charge {
+            publisher,
+            day: day_of(self.wall),
+            bytes: item.object.len() as u64,
+        })
     }
 
     fn parse<'a>(&self, realm: RealmId, object: &'a [u8]) -> Result<Publication<'a>, ObjectFault> {

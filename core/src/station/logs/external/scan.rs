@@ -19,7 +19,7 @@ use crate::base::time::Duration;
 pub(in crate::station::logs) struct Scan {
     pub(super) last_values: LastValues,
     /// The scan has passed all entries below this number.
-    next: u64,
+    pub(super) next: u64,
 }
 
 impl Scan {

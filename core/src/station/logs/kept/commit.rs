@@ -15,6 +15,7 @@ use alloc::vec::Vec;
 
 use super::appends::Staged;
 use super::format::{Content, Kind, LOST, Notes, State};
+use super::snapshots::charge_of;
 use super::{InFlight, KeptLog};
 use crate::WallMs;
 use crate::base::settled_clock::EXPIRY_HELD;
@@ -85,6 +86,13 @@ impl KeptLog {
             remove_before: commit.remove_before,
             notes: new_notes,
         }));
+        let entries = commit.entries.iter().map(|(entry, _)| entry);
+        if let Some(snapshots) = &mut self.snapshots
+            && let Some(snapshot) =
+                snapshots.begin_commit(now.wall, &self.extent, entries, &self.usage)
+        {
+            return Request::CommitWithUsage { commit, snapshot };
+        }
         Request::Commit(commit)
     }
 
@@ -118,6 +126,8 @@ impl KeptLog {
             self.values.finish(extent.last, result.late);
             let staged = self.finish_commit(now.mono, commit, effects);
             self.announce(staged, subscribers, effects);
+            let snapshots = self.snapshots.as_ref();
+            self.is_commit_due |= snapshots.is_some_and(|it| it.is_behind(&extent));
         } else {
             self.values.abandon();
             self.abandon(now.mono, effects);
@@ -214,11 +224,17 @@ impl KeptLog {
     /// Forgets everything that is not stored, and stops taking publications.
     fn abandon(&mut self, now: Instant, effects: &mut Vec<Effect>) {
         self.status.failed_commits += 1;
+        if let Some(snapshots) = &mut self.snapshots {
+            snapshots.abandon();
+        }
         let both = self.appends.abandon(self.status.extent.last);
         let lost_since = both.iter().filter_map(|staged| staged.horizon).min();
         for staged in both {
             for (entry, _, origin) in staged.entries {
                 effects.extend(origin.map(|(link, _)| Effect::Undecided(link)));
+                if let Some(charge) = charge_of(&entry, &self.timeline.times) {
+                    self.usage.refund(charge);
+                }
                 match Content::parse(&entry.bytes).map(|content| content.kind) {
                     Some(Kind::Hole(peer, from)) => self.sources.holes.add(peer, Some(from)),
                     Some(Kind::Publication(lost)) => {

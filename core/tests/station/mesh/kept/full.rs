@@ -165,3 +165,110 @@ fn a_publisher_that_resends_beyond_its_quota_delays_no_other() {
     mesh.run(6 * MINUTE);
     assert_eq!(mesh.outcomes, [NOT_STORED]);
 }
+
+/// Restarts station 0 with a quota that this many large publications reach.
+fn restart_with_quota(mesh: &mut MeshNet, count: u64) {
+    let stations = mesh.stores.len();
+    mesh.restart_as(0, member(0, stations).keep_quota(count << 17));
+    mesh.run(MINUTE);
+}
+
+/// Sends large publications until one is refused, and returns how many were stored.
+fn use_quota(mesh: &mut MeshNet, publisher: usize) -> usize {
+    (0..100)
+        .take_while(|_| send_large(mesh, publisher, 1) == [ROUTED])
+        .count()
+}
+
+#[test]
+fn a_restart_keeps_the_counts_of_the_day_even_if_their_entries_are_gone() {
+    for mut mesh in [kept(), of_one_mib(1, 3600, false), keeping_for(1, 5)] {
+        let (heavy, light) = (mesh.node(&[0]), mesh.node(&[0]));
+        send_large(&mut mesh, light, 1);
+        for _ in 0..4 {
+            assert_eq!(send_large(&mut mesh, heavy, 3), [ROUTED; 3]);
+            restart_with_quota(&mut mesh, 14);
+        }
+        assert_eq!(use_quota(&mut mesh, heavy), 2);
+        assert_eq!(use_quota(&mut mesh, light), 13);
+
+        mesh.set_wall_ahead(DAY as i64);
+        restart_with_quota(&mut mesh, 14);
+        assert_eq!(send_large(&mut mesh, heavy, 1), [ROUTED]);
+        restart_with_quota(&mut mesh, 14);
+        assert_eq!(use_quota(&mut mesh, heavy), 13);
+    }
+}
+
+#[test]
+fn a_restart_keeps_the_count_of_what_a_peer_has_accepted() {
+    let mut mesh = keeping(2, &Store::default());
+    let publisher = mesh.node(&[0, 1]);
+    mesh.cut(publisher, 0);
+    assert_eq!(send_large(&mut mesh, publisher, 2), [ROUTED; 2]);
+    mesh.heal();
+    restart_with_quota(&mut mesh, 3);
+    mesh.cut(publisher, 1);
+    assert_eq!(use_quota(&mut mesh, publisher), 1);
+}
+
+#[test]
+fn few_commits_carry_a_snapshot_and_a_start_can_do_without_it() {
+    let mut mesh = kept();
+    let publisher = mesh.node(&[0]);
+    restart_with_quota(&mut mesh, 66);
+    assert_eq!(use_quota(&mut mesh, publisher), 66);
+    assert_eq!(store(&mut mesh, 0).snapshots.len(), 1);
+    let intact = store(&mut mesh, 0).snapshots[0].clone();
+    let (cut, beyond_the_log) = (intact[..30].to_vec(), vec![0xff; intact.len()]);
+    for (quota, snapshot) in (67..).zip([intact, cut, beyond_the_log]) {
+        store(&mut mesh, 0).snapshots.push(snapshot);
+        restart_with_quota(&mut mesh, quota);
+        assert_eq!(use_quota(&mut mesh, publisher), 1);
+    }
+}
+
+#[test]
+fn a_snapshot_has_a_whole_fleet_or_in_a_small_log_its_heaviest_members() {
+    for (log_bytes, records) in [(34 << 20, 50_000), (1 << 20, 1489)] {
+        let mut mesh = keeping_for(1, 5);
+        let publisher = mesh.node(&[0]);
+        let day = ((mesh.now().wall.as_millis() / DAY) as u32).to_be_bytes();
+        let record = |id: &[u8], bytes: u64| [id, &day, &bytes.to_be_bytes()].concat();
+        let mut snapshot = [vec![0; 8], record(id(publisher).as_bytes(), 2 << 17)].concat();
+        snapshot.extend((1..50_000_u32).flat_map(|n| record(&n.to_be_bytes().repeat(8), 100)));
+        let disk = store(&mut mesh, 0);
+        (disk.retention.bytes, disk.snapshots) = (log_bytes, vec![snapshot]);
+        for quota in [3, 4] {
+            restart_with_quota(&mut mesh, quota);
+            assert_eq!(use_quota(&mut mesh, publisher), 1);
+            mesh.run(MINUTE);
+        }
+        assert_eq!(store(&mut mesh, 0).snapshots[1].len(), 8 + 44 * records);
+    }
+}
+
+#[test]
+fn a_start_with_a_wrong_clock_keeps_the_counts() {
+    for days in [-9, 9] {
+        let mut mesh = kept();
+        let publisher = mesh.node(&[0]);
+        send_large(&mut mesh, publisher, 2);
+        mesh.set_wall_ahead(days * DAY as i64);
+        restart_with_quota(&mut mesh, 3);
+        mesh.set_wall_ahead(0);
+        mesh.run(MINUTE);
+        assert_eq!(use_quota(&mut mesh, publisher), 1);
+    }
+}
+
+#[test]
+fn a_failed_commit_uses_no_quota() {
+    let mut mesh = rationed(1);
+    let publisher = mesh.node(&[0]);
+    store(&mut mesh, 0).log.is_full = true;
+    assert_eq!(use_quota(&mut mesh, publisher), 0);
+    store(&mut mesh, 0).log.is_full = false;
+    mesh.run(MINUTE);
+    assert_eq!(use_quota(&mut mesh, publisher), 3);
+}

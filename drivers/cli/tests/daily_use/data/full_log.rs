@@ -84,6 +84,24 @@ fn only_the_publisher_beyond_its_quota_is_refused_and_the_log_names_it() {
 }
 
 #[test]
+fn a_quota_outlasts_a_kill_and_the_eviction_of_its_entries() {
+    let flags = "--data data --keep demo --keep-bytes 1MiB --keep-quota 2MB";
+    let (site, station, _) = monitored_at(Site::new(), flags);
+    let heavy = site.keygen("heavy.key");
+    site.publish("--key heavy.key", large_lines(20)).exits(0);
+    site.publish("", "light\n").exits(0);
+    assert!(history(&site).lines().count() < 20);
+    station.running.signal("-KILL");
+    drop(station);
+
+    let (site, station, _) = monitored_at(site, flags);
+    let _publisher = site.publish("--key heavy.key", "one more\n");
+    let _station = station.awaits(&format!("quota_used; node {heavy}"));
+    site.publish("", "light\n").exits(0);
+    assert!(!history(&site).contains("one more"));
+}
+
+#[test]
 fn mistakes_in_these_settings_name_the_next_step() {
     let site = Site::new();
     for (flags, message) in [

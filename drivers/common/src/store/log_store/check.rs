@@ -17,7 +17,7 @@ use super::last_values::LastValues;
 use super::marks::Marks;
 use super::meta::Meta;
 use super::tables;
-use super::{buckets, file, read};
+use super::{buckets, file, read, usage};
 use crate::store::sqlite::failure::{Cause, diagnose};
 use crate::store::sqlite::file::wal_bytes;
 use crate::store::sqlite::rows::Rows;
@@ -242,6 +242,10 @@ impl Check<'_> {
         if !rows.is_intact(tables::SPANS)? {
             self.damage
                 .push("a checksum fails in the index of topics".into());
+        }
+        if usage::load(rows)?.is_none() {
+            self.damage
+                .push("the counts for quotas are unreadable".into());
         }
         // Damage to free pages shows only when an append needs them.
         let sql = "PRAGMA quick_check(1)";

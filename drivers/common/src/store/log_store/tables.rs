@@ -11,6 +11,8 @@ pub(super) const BUCKETS: &Table = table!(5, "buckets");
 /// Only a log that keeps last values has these two.
 pub(super) const LISTINGS: &Table = table!(6, "listings");
 pub(super) const VALUES: &Table = table!(7, "kept");
+/// A log of any version may have this one.
+pub(super) const USAGE: &Table = table!(8, "usage");
 
 pub(super) const LAYOUT: Layout = Layout {
     application_id: *b"tdgs",

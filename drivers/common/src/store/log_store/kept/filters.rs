@@ -61,7 +61,7 @@ impl LogStore {
     }
 
     /// Returns the argument of `StationConfig::keep_last`, for a driver of your own. It reads the
-    /// matching last values of the log.
+    /// matching last values of the log, and up to 64 MiB of entries to restore the quotas.
     pub fn kept_values(&mut self) -> KeptValues {
         let filters = self.log.kept.filters().to_vec();
         let listings = self.log.kept.by_topic.iter();
@@ -87,7 +87,7 @@ impl LogStore {
                 }
             }
         }
-        declare(filters, topics)
+        self.add_usage(declare(filters, topics))
     }
 
     pub(crate) fn values_beyond_log(&self) -> u64 {
