@@ -79,7 +79,7 @@ pub struct StationConfig {
     /// The realms of the backbone that have history, and its age.
     history: BTreeMap<RealmId, Duration>,
     kept: BTreeMap<RealmId, Stored>,
-    kept_values: BTreeMap<RealmId, KeptValues>,
+    pub(super) kept_values: BTreeMap<RealmId, KeptValues>,
     keep_quota: Option<u64>,
     pub(crate) interest_interval: Duration,
     pub(crate) batch_signatures: bool,
@@ -246,8 +246,9 @@ impl StationConfig {
     /// of UTC: at least 1. Default: no limit.
     ///
     /// Once a publisher has reached that, the station refuses its publications as `not_stored`
-    /// until midnight. The count includes what other stations have accepted, and starts at zero
-    /// with each start. Beyond 65,536 publishers in a realm, the station forgets the lighter half.
+    /// until midnight. The count includes what other stations have accepted. It survives a restart
+    /// with the drivers' store, and on a backbone with history. Beyond 65,536 publishers in a
+    /// realm, the station forgets the lightest.
     #[must_use]
     pub fn keep_quota(mut self, bytes: u64) -> Self {
         self.keep_quota = Some(bytes);

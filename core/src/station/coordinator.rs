@@ -188,6 +188,8 @@ impl Station {
             entropy,
             config,
         };
+        // The logs have taken what they need, and this grows with the number of publishers.
+        station.config.kept_values.clear();
         for log in &station.logs.kept {
             station.realms.keep(log.realm(), &mut station.entropy);
         }

@@ -58,7 +58,7 @@ impl Station {
             since: now.wall.saturating_sub(age.as_millis() as u64),
             reason: row.absence,
             address: newest.map_or_else(|| row.address.map(Into::into), |it| it.state.address),
-            stored_today: None, // QUOTA
+            stored_today: self.logs.stored_today(now.wall, &realm, &row.node),
             last_refusal: row.refusal.as_deref().copied(),
             lag: lags.max().unwrap_or(0),
         }
