@@ -146,6 +146,8 @@ fn the_metrics_port_pages_the_members_and_top_reads_every_page() {
     let http = between(&service.err(), "http://", "/metrics");
     site.start("invite team pump").exits(0);
     let _refused = sub(&site, "pump", "").awaits("not_permitted");
+    site.start("pub demo/a/pump --config pump/node.toml -m 1")
+        .exits(0);
     let ids = String::from_iter((1..=500).map(|number| format!(" {number:064x}")));
     let admit = format!("realm admit team/realm.key {ids} --config team/operator.toml");
     site.start(&admit).exits(0);
@@ -162,6 +164,7 @@ fn the_metrics_port_pages_the_members_and_top_reads_every_page() {
     let mut members = first["members"].as_array().unwrap().iter();
     let pump = members.find(|row| row["name"] == "pump").unwrap();
     assert_eq!(pump["last_refusal"]["reason"], "not_permitted");
+    assert!(pump["stored_today"].as_u64() > Some(100), "{pump}");
     assert_eq!(request(&http, "GET /members?from=x").0, 400);
     let top = site.start(&format!("top {http}")).exits(0).out();
     assert!(top.contains("members: 502\n"), "{top}");
