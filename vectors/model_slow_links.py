@@ -37,6 +37,7 @@ class End:
         self.published = 0
         self.frame_left = 0
         self.probe_at, self.misses = self.interval, 0
+        self.missed_probe_end = 0
         self.progress_at: int | None = None
         self.sent: list[str] = []
         self.shown = 0
@@ -79,6 +80,8 @@ class End:
             rise = step["received"] - total(self.log, "out")
             if rise > 0:
                 self.log.append((self.now, "out", rise))
+                if rise >= K.slow_least_bytes and step["received"] < self.missed_probe_end:
+                    self.misses = 0
             elif not self.is_station:
                 self.log.append((self.now, "in", K.slow_hold_bytes))
         elif "keepalive" in step and self.has_bit:
@@ -126,6 +129,7 @@ class End:
         del self.waits[detail]
         if detail == "liveness_lost" and self.misses + 1 < K.probe_misses:
             self.probe_at, self.misses = self.now, self.misses + 1
+            self.missed_probe_end = wait.request_end
         else:
             self.send(f"goodbye {detail}")
             self.is_up = False

@@ -166,6 +166,12 @@ impl Keepalive {
         true
     }
 
+    /// Stops counting the last missed probe against the peer.
+    #[cfg(feature = "alloc")]
+    pub(super) fn excuse_miss(&mut self) {
+        self.missed = 0;
+    }
+
     /// The number of the probe to be written now, if there is one.
     pub(super) fn due(&self) -> Option<u64> {
         matches!(self.state, State::Due { .. }).then_some(self.counts.sent + 1)

@@ -129,6 +129,12 @@ impl WriteStall {
         self.stalled_since = self.stalled_since.map(|_| now);
     }
 
+    /// Adds time to a running timer.
+    #[cfg(feature = "alloc")]
+    pub(super) fn postpone(&mut self, by: Duration) {
+        self.stalled_since = self.stalled_since.map(|since| since.saturating_add(by));
+    }
+
     pub(super) const fn queued(&self) -> u64 {
         self.queued
     }

@@ -57,6 +57,16 @@ fn seeds_that_have_found_a_fault_pass() {
 }
 
 #[test]
+fn a_blocked_write_lasts_while_its_reports_queue_behind_a_backlog() {
+    passes([362, 401]);
+}
+
+#[test]
+fn short_outages_do_not_add_up_while_probes_queue_behind_a_backlog() {
+    passes([405]);
+}
+
+#[test]
 fn a_link_below_the_lowest_rate_breaks_the_rules() {
     let mut work = link(1000, 100);
     work.from_device = vec![Burst::photo(250_000)];

@@ -4,7 +4,8 @@
 //! The connection calls `extend_deadlines` just before the link checks its timers. A deadline that
 //! has passed moves if enough bytes have crossed the link meanwhile, by the rule in `traffic.rs`.
 //! Otherwise it stays, and the link handles it as any other timeout. The timer of a blocked write
-//! restarts when the peer's `received` frames show that it is still reading, or cannot arrive.
+//! restarts when the peer's `received` frames show that it is still reading. Those frames queue
+//! behind the peer's other output, so arriving bytes extend that timer too.
 //!
 //! A node whose timeout has grown (see `growth.rs`) probes at that interval and states it, so that
 //! the station waits as long. When its probes have been answered promptly for `SUCCESS`, it states
@@ -44,6 +45,12 @@ pub(super) struct SlowLink {
     /// The time that the incomplete frame has yet to get beyond `FRAME_TIMEOUT`.
     frame_grace: Duration,
     probe: Extension,
+    /// The bytes of the output at which the latest probe ends, and the one before it.
+    probe_end: u64,
+    earlier_probe_end: u64,
+    write: Extension,
+    /// The deadline of the blocked write to which `write` belongs.
+    write_deadline: Option<Instant>,
     pub(super) node_interval: Option<Duration>,
 }
 
@@ -55,6 +62,10 @@ impl SlowLink {
             frame: Extension::default(),
             frame_grace: Duration::ZERO,
             probe: Extension::default(),
+            probe_end: 0,
+            earlier_probe_end: 0,
+            write: Extension::default(),
+            write_deadline: None,
             node_interval: None,
         }
     }
@@ -116,12 +127,18 @@ impl SlowLink {
 
     pub(super) fn handle_probe_queued(&mut self, link: &Link) {
         self.probe = Extension::new(Some(&self.traffic), link.queued());
+        self.earlier_probe_end = core::mem::replace(&mut self.probe_end, link.queued());
     }
 
     /// Handles the peer's byte count, and returns whether it has advanced. A station repeats its
     /// count while it waits for memory.
     pub(super) fn handle_received(&mut self, now: Instant, link: &mut Link, bytes: u64) -> bool {
         let rise = self.traffic.handle_confirmed(now, bytes.min(link.queued()));
+        // A peer cannot answer a probe that has yet to reach it. If that miss counted, two short
+        // outages within one backlog would end the link, however far apart they were.
+        if rise >= MIN_ADVANCE && self.traffic.unconfirmed(self.earlier_probe_end) > 0 {
+            link.keepalive.excuse_miss();
+        }
         let is_held = rise == 0 && !is_to_node(link);
         if is_held {
             self.traffic.handle_held(now);
@@ -146,10 +163,6 @@ impl SlowLink {
     /// Moves the deadlines that have passed, as far as the traffic allows.
     pub(super) fn extend_deadlines(&mut self, now: Instant, link: &mut Link) {
         if let Some(timer) = link.frame_timeout.running() {
-            // The peer's reports wait behind its long frame.
-            if timer.deadline().is_some_and(|deadline| deadline <= now) {
-                link.writes.restart(now);
-            }
             timer.extend(now, || match core::mem::take(&mut self.frame_grace) {
                 Duration::ZERO => self.frame.extend(now, &self.traffic, self.traffic.timeout),
                 grace => Some(now.saturating_add(grace)),
@@ -158,6 +171,21 @@ impl SlowLink {
         if let Some((timer, timeout)) = link.keepalive.outstanding() {
             timer.extend(now, || self.probe.extend(now, &self.traffic, timeout));
         }
+        self.extend_write(now, link);
+    }
+
+    /// Arriving bytes count from the first timer that finds the write blocked, which keeps this
+    /// work off the path of every write. While bytes arrive, each report is such a timer.
+    fn extend_write(&mut self, now: Instant, link: &mut Link) {
+        if link.write_deadline() != self.write_deadline {
+            self.write = Extension::new(Some(&self.traffic), 0);
+        }
+        if let Some(due) = link.write_deadline().filter(|due| *due <= now)
+            && let Some(later) = self.write.extend(now, &self.traffic, link.write_timeout())
+        {
+            link.writes.postpone(later.saturating_since(due));
+        }
+        self.write_deadline = link.write_deadline();
     }
 }
 
