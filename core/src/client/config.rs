@@ -246,7 +246,8 @@ impl ClientConfig {
     ///
     /// A longer interval saves data, because the station follows it up to 15 minutes. Both sides
     /// then notice an idle link's death later, and the windows of gaps start earlier. After a
-    /// request, the node still notices it within 35 seconds.
+    /// request, the node still notices it within 35 seconds, or 95 if a transfer has lately
+    /// stalled.
     #[must_use]
     pub fn probe_every(mut self, every: Duration) -> Self {
         self.probe_every = every;

@@ -23,7 +23,7 @@ use alloc::vec::Vec;
 
 use bytes::Bytes;
 
-use self::liveness::{clock_of, is_within_transfer, next_check, watch_request};
+use self::liveness::{clock_of, next_check, transfer_advanced_at, watch_request};
 use self::watch::{Verdict, Watch};
 use self::window::PublishWindow;
 use super::config::{Batches, ClientConfig};
@@ -47,6 +47,11 @@ use crate::wire::capability::{self, RUNS};
 use crate::wire::{Frame, Role, Route, RunWriter, SKEW_MS, max_object, publish_head};
 use crate::{LinkId, StationRef, Ticket};
 
+/// A transport that breaks after its transfer has stood still for this long counts as timed out,
+/// because the station's `goodbye` may have been lost. The station waits 30 s for further bytes,
+/// and reports the last ones up to 10 s late.
+const STALLED_AFTER: Duration = Duration::from_secs(20);
+
 #[derive(Debug)]
 enum QueuedFrame {
     Encoded(Vec<u8>),
@@ -67,6 +72,8 @@ pub(super) struct ClientLink {
     encoded_bytes: usize,
     /// The publications that the driver is writing, each with the byte count at which it ends.
     writing: VecDeque<(u64, Ticket)>,
+    /// If the transport has broken within a transfer, when that transfer last advanced.
+    broken_transfer: Option<Instant>,
 }
 
 impl ClientLink {
@@ -207,6 +214,7 @@ impl Links {
             queue: VecDeque::new(),
             encoded_bytes: 0,
             writing: VecDeque::new(),
+            broken_transfer: None,
         };
         let connections = &mut self.connections;
         let dial = |expected| connections.dial(now, expected, binding, entropy.draw(), state);
@@ -244,8 +252,9 @@ impl Links {
     /// Ends a link and discards its queue. Returns `None` if the link had already ended.
     pub(super) fn stop(&mut self, link: LinkId, ending: Ending) -> Option<Stopped> {
         let connection = self.connections.stop(link, ending)?;
+        let transfer = transfer_advanced_at(connection);
         if let Some(station) = self.dialler.get_mut(connection.state.station) {
-            if ending.reason() == CloseReason::LivenessLost && is_within_transfer(connection) {
+            if ending.reason() == CloseReason::LivenessLost && transfer.is_some() {
                 station.silence_growth.grow();
             } else if connection.traffic().is_some() && connection.timeout() == STATION_TIMEOUT {
                 station.silence_growth = Growth::default();
@@ -253,6 +262,7 @@ impl Links {
         }
         let state = &mut connection.state;
         state.watch = Watch::default();
+        state.broken_transfer = transfer.filter(|_| ending.reason() == CloseReason::Io);
         // A station can answer a queued publication, which removes it from the window.
         let is_unsent = |frame: &QueuedFrame| match frame {
             QueuedFrame::Publish(_, id) => state.unanswered.contains(*id),
@@ -272,6 +282,12 @@ impl Links {
     /// Removes a stopped link and schedules the next dial.
     pub(super) fn remove(&mut self, now: Now, link: LinkId) -> Result<(), Misuse> {
         let removed = self.connections.remove(link).ok_or(Misuse::DeadHandle)?;
+        if let Some(advanced_at) = removed.state.broken_transfer
+            && now.mono.saturating_since(advanced_at) >= STALLED_AFTER
+            && let Some(station) = self.dialler.get_mut(removed.state.station)
+        {
+            station.silence_growth.grow();
+        }
         let others = self.connections.iter().any(|(_, other)| other.is_live());
         self.dialler
             .handle_down(now, removed.state.station, removed.link.error(), others);

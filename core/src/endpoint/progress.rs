@@ -8,6 +8,7 @@
 //! answered at all, get what a timeout has after it has grown once.
 
 use crate::code::CloseReason;
+use crate::link::dialler::ConfiguredStation;
 use crate::link::growth::{Growth, LONGEST};
 use crate::tls::timeout::HANDSHAKE_TIMEOUT;
 use crate::{Client, Duration, Instant, LinkState, LinkStatus, StationRef};
@@ -65,7 +66,7 @@ impl Progress {
 
     /// Notes whether the client has completed a stage. Call it before the other methods.
     pub fn update(&mut self, client: &Client, now: Instant) {
-        if !self.had_stalled && !self.has_stalled && has_stalled(client) {
+        if !self.had_stalled && has_stalled(client) {
             *self = Self::new(client, now);
             self.has_stalled = true;
         }
@@ -91,7 +92,7 @@ impl Progress {
 
     /// Lengthens a default `timeout` to what the current stage may need on a distant link.
     pub fn allowance(&self, client: &Client, timeout: Duration) -> Duration {
-        let is_slow = !client.has_link() && client.has_link_that(has_only_timed_out);
+        let is_slow = !client.has_link() && client.has_station_that(has_only_timed_out);
         let connected = Stage::Dialling(DialStage::Connected as u8);
         let has_answered = self.current >= connected || self.counted & connected.bit() != 0;
         timeout.max(if is_slow && self.has_stalled {
@@ -132,11 +133,16 @@ fn has_stalled(client: &Client) -> bool {
 }
 
 /// Whether the attempts to reach a station have failed for nothing but time, if at all.
-fn has_only_timed_out(link: LinkStatus) -> bool {
-    use CloseReason::{HandshakeTimeout, LivenessLost};
+fn has_only_timed_out(station: &ConfiguredStation) -> bool {
+    use CloseReason::{HandshakeTimeout, Io, LivenessLost};
     let is_timeout = |code| code == CONNECT_TIMEOUT || code == HandshakeTimeout.text();
-    link.dial_failure.is_none_or(is_timeout)
-        && matches!(link.last_end, None | Some(HandshakeTimeout | LivenessLost))
+    station.dial_failure.is_none_or(is_timeout)
+        && match station.last_end {
+            None | Some(HandshakeTimeout | LivenessLost) => true,
+            // A stalled link can lose the `goodbye` that names the timeout.
+            Some(Io) => station.silence_growth.has_grown(),
+            Some(_) => false,
+        }
 }
 
 impl Stage {

@@ -80,9 +80,9 @@ impl Traffic {
         (gained >= MIN_ADVANCE && deadline > now).then_some(deadline)
     }
 
-    /// Whether the peer's count has risen after this time.
-    pub(crate) fn has_confirmed_after(&self, time: Instant) -> bool {
-        self.confirmed.bytes > 0 && self.confirmed.at > time
+    /// When the peer's count last rose.
+    pub(crate) fn confirmed_at(&self) -> Option<Instant> {
+        (self.confirmed.bytes > 0).then_some(self.confirmed.at)
     }
 
     pub(super) fn handle_arrived(&mut self, now: Instant, bytes: u64) {

@@ -2,12 +2,13 @@
 //! deadlines, and the simulator has whole transfers.
 
 use tidings::code::CloseReason;
+use tidings::internal::Progress;
 use tidings::record::{Query, RecordError};
 use tidings::wire::capability::{MESH, RECORDS, SLOW_LINKS};
 use tidings::wire::{self, Frame, Role};
 use tidings::{Action, Client, ClientConfig, KeyId, LinkEvent, Publish, StationConfig, StationRef};
 
-use crate::common::{self, Far, TOPIC, at, id_of, move_to, realm, signer};
+use crate::common::{self, Far, TOPIC, at, id_of, move_to, realm, secs, signer};
 
 /// A client and its scripted station, which move in steps of a second.
 struct Pair {
@@ -41,13 +42,17 @@ impl Pair {
         )
     }
 
-    /// Replaces a link that the client has ended, after the longest backoff.
-    fn reconnect(&mut self) {
+    fn break_transport(&mut self) {
         let (link, reason) = (self.far.id, CloseReason::Io);
         let down = LinkEvent::Down { link, reason };
         self.client
             .handle_link(at(self.seconds * 1000), down)
             .unwrap();
+    }
+
+    /// Replaces the link, after the longest backoff.
+    fn reconnect(&mut self) {
+        self.break_transport();
         self.run(self.seconds + 30, |_| {});
         self.far = Self::answer(&mut self.client, self.seconds);
     }
@@ -254,4 +259,59 @@ fn a_grown_timeout_returns_to_its_default_on_a_link_that_works() {
     assert_eq!(pair.run(pair.seconds + 500, Pair::read), None);
     assert_eq!(silence(&mut pair, false), 30);
     assert_eq!(silence(&mut pair, false), 30);
+}
+
+/// A client whose upload has stood still for this many seconds, while probes still reach it.
+fn with_stalled_upload(seconds: u64) -> Pair {
+    let mut pair = Pair::new();
+    pair.publish(500_000);
+    assert_eq!(pair.run(2, Pair::read), None);
+    pair.send(&Frame::Received(100_000));
+    assert_eq!(pair.run(2 + seconds, |_| {}), None);
+    pair.send(&Frame::Ping(&[0; 16]));
+    pair
+}
+
+fn with_stalled_download(seconds: u64) -> Pair {
+    let mut pair = Pair::new();
+    let mut start = [0; 2000];
+    start[..4].copy_from_slice(&50_000_u32.to_be_bytes());
+    assert!(pair.far.raw(&mut pair.client, at(0), &start).is_ok());
+    assert_eq!(pair.run(seconds, |_| {}), None);
+    pair
+}
+
+#[test]
+fn a_broken_transport_makes_the_next_wait_longer_only_if_its_transfer_had_stalled() {
+    let next_wait = |mut pair: Pair| {
+        pair.reconnect();
+        silence(&mut pair, true)
+    };
+    for stalled in [with_stalled_upload, with_stalled_download] {
+        assert_eq!([19, 20].map(stalled).map(next_wait), [30, 90]);
+    }
+    let mut idle = Pair::new();
+    assert_eq!(idle.run(25, |_| {}), None);
+    assert_eq!(next_wait(idle), 30);
+}
+
+#[test]
+fn a_drain_awaits_the_next_link_if_a_transport_breaks_after_its_transfer_has_stalled() {
+    let time_left = |mut pair: Pair| {
+        let mut progress = Progress::new(&pair.client, at(0).mono);
+        pair.break_transport();
+        let now = at(pair.seconds * 1000).mono;
+        progress.update(&pair.client, now);
+        let allowed = progress.allowance(&pair.client, secs(5));
+        allowed.saturating_sub(progress.stalled_for(now)).as_secs()
+    };
+    assert_eq!([19, 20].map(with_stalled_upload).map(time_left), [0, 90]);
+}
+
+#[test]
+fn arriving_bytes_excuse_a_blocked_write_until_unsent_reports_pause_the_link() {
+    // The station never reads, and the client queues a report every 10 s.
+    let paused_at = 10 * tidings::ClientLimits::default().answers as u64;
+    let ended = Pair::new().run(2000, Pair::send_backlog);
+    assert_eq!(ended, Some(paused_at + 90));
 }

@@ -9,6 +9,7 @@ use super::watch::Verdict;
 use crate::base::time::{Duration, Instant, soonest};
 use crate::link::PROBE_EVERY;
 use crate::link::connection::Connection;
+use crate::link::traffic::Traffic;
 use crate::link::wait::LinkClock;
 use crate::wire::capability;
 
@@ -51,12 +52,14 @@ pub(super) fn watch_request(connection: &mut Connection<ClientLink>, now: Instan
     }
 }
 
-/// Whether a long frame or a backlog has begun to cross the link, and has not arrived.
-pub(super) fn is_within_transfer(connection: &Connection<ClientLink>) -> bool {
-    let sending = connection.state.unanswered.owes_since();
-    let sending = sending.zip(connection.traffic());
-    connection.is_within_long_frame()
-        || sending.is_some_and(|(since, traffic)| traffic.has_confirmed_after(since))
+/// When a long frame or a backlog last advanced, if it has begun to cross the link and has not
+/// arrived.
+pub(super) fn transfer_advanced_at(connection: &Connection<ClientLink>) -> Option<Instant> {
+    let owes_since = connection.state.unanswered.owes_since();
+    let confirmed_at = connection.traffic().and_then(Traffic::confirmed_at);
+    let sent = confirmed_at.filter(|at| owes_since.is_some_and(|since| *at > since));
+    let is_receiving = connection.is_within_long_frame();
+    sent.max(is_receiving.then(|| connection.last_arrival()))
 }
 
 /// The link's clock, with the bytes that must cross the link before an answer can be expected.
