@@ -12,7 +12,7 @@ use crate::{Client, Outcome, Refusal};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Cause {
-    /// The link was lost while the oldest row, which is long, was in transit.
+    /// The link was lost or fell silent while the oldest row, which is long, was in transit.
     Cut,
     /// A row's signature is too old to be sent, and too young to be replaced.
     Expiring,
@@ -59,8 +59,8 @@ impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {
             Self::Cut => f.write_str(
-                "the link was lost in the middle of a long fact. other topics go first, and then \
-                 it is sent again; if that repeats, publish smaller facts",
+                "the link was lost or fell silent in the middle of a long fact. other topics go \
+                 first, and then it is sent again; if that repeats, publish smaller facts",
             ),
             Self::Expiring => f.write_str(
                 "a fact that was sent without an answer must expire before it is signed again; \

@@ -144,7 +144,8 @@ impl TopicWindow {
                 return;
             }
             let ttl_ms = slot.row.ttl_ms.map(|ttl| {
-                // A clock that has gone back hides how long the row has waited.
+                // A clock that has gone back hides how long the row has waited. Counting the
+                // difference may set the row aside early, which is reported. A late order is not.
                 let age = wall.since(slot.row.stored_at).unsigned_abs();
                 ttl.saturating_sub(u32::try_from(age).unwrap_or(u32::MAX))
             });

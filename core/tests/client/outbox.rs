@@ -30,6 +30,8 @@ struct Outbox {
     length: usize,
     /// How far the node's clock is ahead of the station's.
     ahead_ms: u64,
+    stored_at: WallMs,
+    ttl_ms: Option<u32>,
     set_aside: Vec<Unsendable>,
     /// A commit with more signatures fails.
     room: usize,
@@ -61,6 +63,8 @@ impl Outbox {
             rows_per_epoch: rows,
             length: 0,
             ahead_ms: 0,
+            stored_at: WallMs::new(0),
+            ttl_ms: None,
             set_aside: Vec::new(),
             room: usize::MAX,
             signatures: BTreeMap::new(),
@@ -136,8 +140,8 @@ impl Outbox {
         Row {
             epoch: (1 << 40) + index / self.rows_per_epoch,
             seq: index % self.rows_per_epoch + 1,
-            stored_at: WallMs::new(0),
-            ttl_ms: None,
+            stored_at: self.stored_at,
+            ttl_ms: self.ttl_ms,
             group_len: 0,
             payload: admit(self.net.at(0), &request)
                 .unwrap()
@@ -219,4 +223,16 @@ fn a_topic_is_silent_after_dedup_full_until_all_that_it_has_sent_has_expired() {
     outbox.run_for(60);
     assert_eq!(outbox.signatures[&0].len(), 1);
     assert_eq!(outbox.loads.first(), Some(&(0..3)));
+}
+
+#[test]
+fn a_row_is_set_aside_if_the_clock_has_gone_back_by_more_than_its_ttl() {
+    for (back_ms, set_aside) in [(50_000, &[][..]), (70_000, &[Unsendable::Expired])] {
+        let mut outbox = Outbox::new(1, Script::default().withhold(FrameKind::Published));
+        outbox.stored_at = outbox.net.now().wall.saturating_add(back_ms);
+        outbox.ttl_ms = Some(60_000);
+        outbox.run_for(2);
+        assert_eq!(outbox.set_aside, set_aside);
+        assert_eq!(outbox.signatures.len(), 1 - set_aside.len());
+    }
 }
