@@ -97,8 +97,7 @@ impl Client {
 
     /// Whether the driver owes the result of a dial.
     pub(crate) fn awaits_dial(&self, station: StationRef) -> bool {
-        let mut stations = self.links.dialler.iter();
-        stations.any(|(found, it)| found == station && it.awaits_dial())
+        (self.links.dialler.get(station)).is_some_and(ConfiguredStation::awaits_dial)
     }
 
     /// Reports why a transport has failed before its link was established. The link itself only

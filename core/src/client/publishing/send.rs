@@ -185,8 +185,8 @@ impl Publishing {
         key: Option<SealingKey<'_>>,
         may_batch: bool,
     ) -> Result<Outgoing, Refusal> {
-        let mut draft = draft(self.node, cx.now.wall, request, number)?;
-        draft.ttl_ms = request.ttl_left_ms(cx.now)?;
+        let ttl_ms = request.ttl_left_ms(cx.now)?;
+        let draft = draft(self.node, cx.now.wall, request, number, ttl_ms);
         let (signer, len) = (
             &*cx.config.signer.0,
             object_len(&draft, key.is_some(), cx.config),
@@ -289,18 +289,19 @@ pub(super) fn draft(
     published_at: WallMs,
     request: &Publish,
     number: SequenceNumber,
-) -> Result<Draft<'_>, Refusal> {
-    Ok(Draft {
+    ttl_ms: Option<u32>,
+) -> Draft<'_> {
+    Draft {
         realm: request.realm,
         topic: &request.topic,
         publisher,
         epoch: Some(number.epoch),
         seq: number.seq,
         published_at,
-        ttl_ms: request.ttl_ms()?,
+        ttl_ms,
         one: request.one,
         body: Body::Payload(&request.payload),
-    })
+    }
 }
 
 /// The length of the singly signed object.

@@ -91,7 +91,8 @@ impl Signing {
             return Err(Refusal::UnsetClock);
         }
         let signer = &*cx.config.signer.0;
-        let draft = draft(self.node, cx.now.wall, &fact.request, fact.number)?;
+        let ttl_ms = fact.request.ttl_ms()?;
+        let draft = draft(self.node, cx.now.wall, &fact.request, fact.number, ttl_ms);
         let len = object_len(&draft, key.is_some(), cx.config);
         let seal = key.map(|(key_id, subkey)| Seal {
             key_id,
@@ -137,7 +138,8 @@ impl Publishing {
             epoch: most,
             seq: most,
         };
-        let draft = draft(self.node, WallMs::new(most), request, number)?;
+        let ttl_ms = request.ttl_ms()?;
+        let draft = draft(self.node, WallMs::new(most), request, number, ttl_ms);
         match object_len(&draft, is_sealed, config) <= limit as usize {
             true => Ok(()),
             false => Err(Refusal::TooLarge { limit }),
