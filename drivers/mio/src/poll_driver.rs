@@ -252,7 +252,10 @@ impl<M: Hosted> PollDriver<M> {
                     next_address: dial.next,
                 };
                 let timeout = self.connections.machine().tls_timeout(dial.station);
-                let connecting = tcp::dial(address, timeout).map(TcpStream::from_std);
+                let connecting = match self.connections.machine().dialled_peer(dial.station) {
+                    Some(_) => TcpStream::connect(address),
+                    None => tcp::dial(address, timeout).map(TcpStream::from_std),
+                };
                 let admitted = connecting.and_then(|stream| self.admit(stream, session, origin));
                 admitted.map_err(|error| dial_failure(&error))
             });

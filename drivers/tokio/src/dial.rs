@@ -129,8 +129,12 @@ async fn attempt<H: Host>(
     session: Option<Session>,
 ) -> Result<Connected, &'static str> {
     let tls_timeout = engine.lock().host.machine().tls_timeout(station);
+    let peer = engine.lock().host.machine().dialled_peer(station);
     let connect = async {
-        let socket = tcp::dialling_socket(address, engine.tuning.socket_buffers, tls_timeout)?;
+        let socket = match peer {
+            Some(_) => tcp::socket(address, engine.tuning.socket_buffers)?,
+            None => tcp::dialling_socket(address, engine.tuning.socket_buffers, tls_timeout)?,
+        };
         timeout(
             timeouts::CONNECT,
             TcpSocket::from_std_stream(socket).connect(address),

@@ -30,7 +30,7 @@ pub fn socket(address: SocketAddr, buffers: Option<u32>) -> io::Result<TcpStream
     Ok(socket.into())
 }
 
-/// Like [`socket`], for a dial whose TLS handshake may take `tls_timeout`.
+/// Like [`socket`], for a node's dial whose TLS handshake may take `tls_timeout`.
 ///
 /// Some tunnels drop full packets without telling their sender, and a TLS handshake has such
 /// packets. On Linux, this therefore asks both sides for slightly shorter segments, and for still
