@@ -242,7 +242,7 @@ fn failure_cause(node: &Node, args: &NodeArgs) -> Option<String> {
     let links = node.status().links;
     if node.tls_faults().of(TlsFault::TlsRequired) > 0 {
         let endpoint = match &args.stations[..] {
-            [only] => only.rsplit(['@', '/']).next().unwrap_or(only),
+            [only] => host_and_port(only),
             _ => "HOST:PORT",
         };
         return Some(format!(
@@ -288,9 +288,13 @@ fn failure_cause(node: &Node, args: &NodeArgs) -> Option<String> {
 }
 
 fn is_on_this_host(address: &str) -> bool {
-    let endpoint = address.rsplit(['@', '/']).next().unwrap_or(address);
+    let endpoint = host_and_port(address);
     let socket = endpoint.parse::<SocketAddr>();
     endpoint.starts_with("localhost:") || socket.is_ok_and(|it| it.ip().is_loopback())
+}
+
+fn host_and_port(address: &str) -> &str {
+    address.rsplit(['@', '/']).next().unwrap_or(address)
 }
 
 fn addresses(stations: &[String]) -> String {

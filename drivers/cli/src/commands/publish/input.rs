@@ -97,14 +97,15 @@ impl Source {
         let total = Arc::new(AtomicU64::new(0));
         let counter = Arc::clone(&total);
         let (raw, json, message) = (args.raw, args.json, args.message.clone());
-        let clears = args.clear;
+        let (clears, has_ttl) = (args.clear, args.ttl.is_some());
         std::thread::spawn(move || {
             let (first, reading_since) = (Cell::new(Some(begun)), Cell::new(Instant::now()));
             let send = |records: Vec<Record>| {
                 counter.fetch_add(records.len() as u64, Ordering::Relaxed);
                 let is_live = !self.rereadable && reading_since.get().elapsed() >= LIVE_AFTER;
-                let given_at = first.take();
-                let given_at = is_live.then(|| node.poll_client(|_, now| now)).or(given_at);
+                let first_at = first.take();
+                let read_at = (has_ttl && is_live).then(|| node.poll_client(|_, now| now));
+                let given_at = read_at.or(first_at);
                 let sent = sender.blocking_send(Ok(Batch { records, given_at }));
                 reading_since.set(Instant::now());
                 sent.map_err(|_| io::ErrorKind::BrokenPipe.into())

@@ -34,7 +34,8 @@ pub(crate) struct Printer {
     held_proofs: Option<BTreeMap<NodeId, Proof>>,
     /// The start of the current interruption.
     interrupted: Option<WallMs>,
-    /// When this run began. An interruption reaches further back only if it has cut a replay.
+    /// When this run began. An interruption can reach further back after a replay, a resume or a
+    /// step of the clock. Its start is then not the time of the outage.
     began: WallMs,
     /// Reasons whose advice has already been printed.
     advised: BTreeSet<&'static str>,
@@ -169,7 +170,10 @@ impl Printer {
                 let why = means(reason.text(), reason.explain().means);
                 if *from < self.began {
                     self.interrupted = Some(WallMs::new(now));
-                    return format!("{code} before it had caught up ({why})");
+                    return match from.as_millis() {
+                        0 => format!("{code} before it had caught up ({why})"),
+                        _ => format!("{code} ({why})"),
+                    };
                 }
                 self.interrupted = Some(*from);
                 format!("{code} at {} UTC ({why})", clock(from.as_millis(), now))
@@ -324,6 +328,13 @@ mod tests {
         );
         let line = printer.notice_line(&Notice::Resumed { recovered: 11 }, NOON + 2000);
         assert_eq!(line, "resumed after 2.0 s: recovering 11");
+    }
+
+    #[test]
+    fn an_interruption_that_reaches_into_an_earlier_run_claims_no_replay() {
+        let (from, reason) = (WallMs::new(NOON - 1000), CloseReason::Io);
+        let line = printer().notice_line(&Notice::Interrupted { from, reason }, NOON);
+        assert!(line.starts_with("interrupted (io"), "{line}");
     }
 
     #[test]
