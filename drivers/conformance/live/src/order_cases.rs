@@ -96,12 +96,13 @@ fn owed(rig: &mut Rig) -> Checked {
     rig.expect_facts(&mut link, [3])
 }
 
+/// Other subscribers get the numbers in between, so a hole is no loss and nothing waits for it.
 fn anycast(rig: &mut Rig) -> Checked {
     let mut link = rig.begin()?;
-    for seq in [1, 1, 2] {
+    for seq in [1, 1, 2, 6, 4] {
         link.queue_anycast(&rig.facts.anycast(seq)?);
     }
-    rig.expect_facts(&mut link, [1, 2])?;
+    rig.expect_facts(&mut link, [1, 2, 6, 4])?;
     rig.deliver(&mut link, 2)
 }
 

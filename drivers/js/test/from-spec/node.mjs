@@ -51,6 +51,7 @@ class Sequence {
       return;
     }
     this.seen.set(fact.seq, tbs);
+    if (fact.one && mistake !== "orders_anycast") return deliver(fact, false);
     if (fact.seq < this.next) return deliver(fact, true);
     if (fact.seq === 1) this.next = 1;
     this.held.set(fact.seq, fact);

@@ -24,6 +24,7 @@ const SUBSCRIBER: &[Mistake] = &[
     ("drops_older_epochs", "workers", "fact 2 of sequence 1"),
     ("reads_only_4_kib", "large_fact", "rule max_frame"),
     ("hides_conflicts", "conflicts", "rule conflict"),
+    ("orders_anycast", "anycast", "rule anycast"),
 ];
 
 const PUBLISHER: &[Mistake] = &[
