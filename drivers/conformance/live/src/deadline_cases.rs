@@ -48,10 +48,10 @@ pub(crate) const FOR_PUBLISHERS: &[Case<Rig>] = &[
     }),
     HANDSHAKE,
     ("silent_station/frame", unfinished_frame),
+    ("silent_station/probes", first_probe),
     (WRONG_PONGS, wrong_pongs),
 ];
 const HANDSHAKE: Case<Rig> = ("silent_station/handshake", unfinished_handshake);
-const LONG_INTERVAL: NotApplicable = NotApplicable("the program's probe interval exceeds 30 s");
 
 pub(crate) fn silent_station(rig: &mut Rig) -> Checked {
     let mut link = rig.begin()?;
@@ -92,10 +92,7 @@ fn unanswered_publish(rig: &mut Rig) -> Checked {
         rig.program.offer_line("later");
         connection.queue(&PROBE);
     });
-    match ended {
-        Err(_) if connection.probes == 0 => Err(LONG_INTERVAL.into()),
-        ended => ended.map(drop),
-    }
+    ended.map(drop)
 }
 
 /// The deadline covers the whole handshake, so a late challenge does not restart it.
@@ -123,16 +120,23 @@ fn unfinished_frame(rig: &mut Rig) -> Checked {
     })
 }
 
+/// A publisher probes its station, as a subscriber must in `silent_station`.
+fn first_probe(rig: &mut Rig) -> Checked {
+    let mut connection = answered_publisher(rig)?;
+    wait_for("a probe", deadline(rig), || {
+        match connection.poll_end()? {
+            Some(_) => Err(NotApplicable("the program does not keep its link").into()),
+            None => Ok((connection.probes > 0).then_some(())),
+        }
+    })
+}
+
 /// Each probe of a publisher gets a `pong` with another nonce.
 fn wrong_pongs(rig: &mut Rig) -> Checked {
     let mut connection = answered_publisher(rig)?;
     connection.misses_probe = |_| true;
     let timeout = deadline(rig).saturating_add(2 * INTERVAL);
-    match await_end(timeout, &mut connection, |_| {}) {
-        // A third probe shows that the second has had its time.
-        Err(_) if connection.probes < 3 => Err(LONG_INTERVAL.into()),
-        ended => ended.map(drop),
-    }
+    await_end(timeout, &mut connection, |_| {}).map(drop)
 }
 
 /// Answers the first publications, so that their deadline does not end the link.

@@ -5,7 +5,7 @@
 
 use serde_json::{Value, json};
 use tidings::RunId;
-use tidings::wire::{Frame, Position};
+use tidings::wire::{Frame, Position, ResumeOutcome};
 
 use crate::raw::{self, Map};
 use crate::rig::Rig;
@@ -48,22 +48,41 @@ fn play_each(rig: &mut Rig, is_chosen: fn(&Value) -> bool) -> Checked {
 }
 
 fn play(rig: &mut Rig, entry: &Value) -> Checked {
-    let mut last_seq = 0;
-    for steps in list(&entry["steps"]).split(|step| step["disconnect"] == true) {
+    let (mut last_seq, mut replay_end) = (0, None);
+    let links = list(&entry["steps"]).split(|step| step["disconnect"] == true);
+    for (index, steps) in links.enumerate() {
         let (connect, frames) = steps.split_first().ok_or("a link has no steps")?;
         let capabilities = number(&connect["capabilities"]);
-        let connection = rig.connect(capabilities)?;
+        let connection = rig.connect(capabilities).under(if index == 0 {
+            "handshake"
+        } else {
+            "reconnecting"
+        })?;
         if !connection.supports(capabilities) {
             // WIRE.md section 3.1 lets the program omit this entry.
             return Ok(());
         }
         let resume = connect["out"][0].get("resume").map(position).transpose()?;
-        let mut link = Rig::accept_on(connection, resume)?;
+        let mut link = Rig::accept_after(connection, resume, replay_end)?;
+        replay_end = frames.iter().find_map(end_of_replay);
+        if index == 0 {
+            // A probe follows each frame. If this one fails, none of those frames is the cause.
+            link.connection.settle().under("pong")?;
+        }
         for step in frames {
             play_frame(rig, &mut link, step, &mut last_seq)?;
         }
     }
     Ok(())
+}
+
+fn end_of_replay(step: &Value) -> Option<Position> {
+    match Frame::decode_with(&vectors::bytes(&step["hex"]).ok()?, 0).ok()? {
+        Frame::Subscribed(answer) if matches!(answer.resume, ResumeOutcome::Resumed { .. }) => {
+            Some(answer.position)
+        }
+        _ => None,
+    }
 }
 
 fn position(value: &Value) -> Checked<Position> {
@@ -84,12 +103,12 @@ fn play_frame(rig: &mut Rig, link: &mut Subscription, step: &Value, last_seq: &m
     match given.get("frame_type").text() {
         Some("event") if given.get("offset").unsigned() == Some(0) => {
             frame = frame.with("publication", rig.facts.anycast(1)?);
-            fact = Some(1);
+            fact = Some((1, "anycast"));
         }
         Some("event") => {
             *last_seq += 1;
             frame = frame.with("publication", rig.facts.genuine(*last_seq)?);
-            fact = Some(*last_seq);
+            fact = Some((*last_seq, "delivery"));
         }
         Some("subscribed") => {
             let resume = Map::parse(given.get("resume").rest())?;
@@ -115,6 +134,8 @@ fn play_frame(rig: &mut Rig, link: &mut Subscription, step: &Value, last_seq: &m
     if has_gap {
         rig.expect(link, &json!({ "notice": "gap" })).under("gap")?;
     }
-    rig.expect_facts(link, fact)?;
+    if let Some((seq, rule)) = fact {
+        rig.expect_facts(link, [seq]).under(rule)?;
+    }
     link.connection.settle()
 }

@@ -143,27 +143,42 @@ fn workers(rig: &mut Rig) -> Checked {
         facts
     };
     let sequences = Vec::from_iter((0..WORKERS).map(worker));
-    remembers(rig, &sequences)
+    remembers(rig, &sequences, "epochs")
 }
 
 fn crowd(rig: &mut Rig) -> Checked {
     let sequences = (0..CROWD).map(|_| rig.facts.of_another_publisher());
-    remembers(rig, &sequences.collect::<Checked<Vec<_>>>()?)
+    remembers(rig, &sequences.collect::<Checked<Vec<_>>>()?, "lanes")
+}
+
+/// A program that also fails with one or two sequences has not run out of room. It breaks the rule
+/// for a hole, or the `rule` that keeps these sequences apart.
+fn remembers(rig: &mut Rig, sequences: &[Facts], rule: &str) -> Checked {
+    let result = play_sequences(rig, sequences, "resynced");
+    if result.is_err() {
+        rig.needs_restart = true;
+        for (scene, count, rule) in [("one sequence", 1, "skipped"), ("two sequences", 2, rule)] {
+            rig.scene(scene, |rig| play_sequences(rig, &sequences[..count], rule))
+                .under(if count == 1 { "delivery" } else { rule })?;
+        }
+    }
+    result
 }
 
 /// Begins all sequences, and then continues the first two. A subscriber chooses its room, so it may
 /// drop a fact or forget a sequence. It may do neither in silence.
-fn remembers(rig: &mut Rig, sequences: &[Facts]) -> Checked {
+fn play_sequences(rig: &mut Rig, sequences: &[Facts], rule_for_holes: &str) -> Checked {
     let mut link = rig.subscribe(0)?;
     let beginnings = (0..sequences.len()).map(|index| (index, 1));
-    for (index, seq) in beginnings.chain([(1, 2), (0, 3)]) {
+    let second = (sequences.len() > 1).then_some((1, 2));
+    for (index, seq) in beginnings.chain(second).chain([(0, 3)]) {
         let payload = format!("{} of sequence {index}", facts::text(seq));
         link.queue_event(&sequences[index].with_payload(seq, &raw::text(&payload), |_| {})?);
         if seq == 3 {
             let notices = ["skipped", "resynced", "dropped"].map(|name| json!({ "notice": name }));
             if rig
                 .expect_one_of(&notices, || link.poll())
-                .under("resynced")?
+                .under(rule_for_holes)?
                 == 2
             {
                 break;

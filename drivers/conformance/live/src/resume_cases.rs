@@ -4,12 +4,12 @@ use serde_json::json;
 use tidings::code::{CloseReason, HandshakeRefusal, SkipReason};
 use tidings::wire::{Frame, Goodbye, Hello, NUMBER_LIMIT, ResumeOutcome};
 
-use crate::node_vectors;
 use crate::noise::Seed;
 use crate::rig::{Rig, position};
-use crate::rules::Blame;
+use crate::rules::{Blame, broken};
 use crate::subscription::Subscription;
 use crate::wait::{Case, Checked};
+use crate::{facts, node_vectors};
 
 pub(crate) const ALL: &[Case<Rig>] = &[
     ("positions", node_vectors::positions),
@@ -79,14 +79,26 @@ fn replay_count(rig: &mut Rig) -> Checked {
     rig.scene("an anycast and a copy in a replay", |rig| {
         let mut link = replaying(rig, 2)?;
         link.queue_anycast(&rig.facts.anycast(1)?);
-        rig.expect_facts(&mut link, [1])?;
+        rig.expect_facts(&mut link, [1]).under("anycast")?;
         drop(link);
-        let mut link = rig.accept(Some(position(1, 2)))?;
+        let connection = rig.connect(0).under("reconnecting")?;
+        let mut link = Rig::accept_after(connection, Some(position(1, 2)), Some(position(1, 10)))?;
         link.confirm(ResumeOutcome::Resumed { count: 1 }, position(1, 10));
         link.offset = 2;
         rig.send(&mut link, [2])?;
         link.offset = 10;
-        rig.deliver(&mut link, 3)?;
+        rig.send(&mut link, [3])?;
+        let lines = [
+            json!({ "seq": 3, "late": false, "payload": facts::text(3) }),
+            json!({ "seq": 2 }),
+            json!({ "notice": "conflict" }),
+        ];
+        if rig.expect_one_of(&lines, || link.poll())? > 0 {
+            return broken(
+                "copies",
+                "the program printed a line for the copy of fact 2",
+            );
+        }
         rig.deliver(&mut link, 4)
     })?;
     rig.scene("`skipped` in a replay", |rig| {
@@ -102,7 +114,7 @@ fn replay_count(rig: &mut Rig) -> Checked {
 /// Promises `count` events up to the offset 10 on a second link, and delivers the first as fact 2.
 pub(crate) fn replaying(rig: &mut Rig, count: u64) -> Checked<Subscription> {
     drop(rig.begin()?);
-    let mut link = rig.accept(Some(position(1, 1)))?;
+    let mut link = rig.accept(Some(position(1, 1))).under("reconnecting")?;
     link.confirm(ResumeOutcome::Resumed { count }, position(1, 10));
     link.offset = 1;
     rig.deliver(&mut link, 2)?;

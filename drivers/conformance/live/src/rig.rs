@@ -350,13 +350,32 @@ impl Rig {
         connection: Connection,
         resume: Option<Position>,
     ) -> Checked<Subscription> {
-        Self::accept_if(connection, resume, "a subscription", |_| true)
+        Self::accept_after(connection, resume, None)
     }
 
     /// Like [`Self::accept_on`], for a request that also `fits`. `what` describes such a request.
     pub(crate) fn accept_if(
+        connection: Connection,
+        resume: Option<Position>,
+        what: &str,
+        fits: impl Fn(Option<&SubscribePaced<'_>>) -> bool,
+    ) -> Checked<Subscription> {
+        Self::accept_request(connection, resume, None, what, fits)
+    }
+
+    /// Like [`Self::accept_on`], after a link that may have had a replay up to `replay_end`.
+    pub(crate) fn accept_after(
+        connection: Connection,
+        resume: Option<Position>,
+        replay_end: Option<Position>,
+    ) -> Checked<Subscription> {
+        Self::accept_request(connection, resume, replay_end, "a subscription", |_| true)
+    }
+
+    fn accept_request(
         mut connection: Connection,
         resume: Option<Position>,
+        replay_end: Option<Position>,
         what: &str,
         fits: impl Fn(Option<&SubscribePaced<'_>>) -> bool,
     ) -> Checked<Subscription> {
@@ -372,8 +391,10 @@ impl Rig {
             is_wanted.then(|| (to.id, paced.map(Pacing::new), to.resume))
         })?;
         if asked != resume {
+            // The program has reached the end of the replay too early, or not at all.
+            let miscounts = replay_end.is_some() && [asked, resume].contains(&replay_end);
             return broken(
-                "position",
+                if miscounts { "replay" } else { "position" },
                 format!("expected {expected}, but its `resume` is {asked:?}"),
             );
         }

@@ -62,7 +62,8 @@ class Sequence {
   endHold(seq) {
     while (this.held.has(seq)) {
       const lowest = Math.min(...this.held.keys());
-      if (this.next) print({ notice: "skipped", first: this.next, last: lowest - 1 });
+      const isHidden = mistake === "hides_holes" || (mistake === "hides_old_holes" && this.isOld());
+      if (this.next && !isHidden) print({ notice: "skipped", first: this.next, last: lowest - 1 });
       this.next = lowest;
       this.release();
     }
@@ -87,6 +88,7 @@ function onPublication({ key, tbs, signature }) {
   if (!fact.publisher.equals(keys.nodeId(key)) && mistake !== "trusts_the_publisher_field") return;
   if (fact.topic !== TOPIC && mistake !== "ignores_the_topic") return;
   if (!fact.realm.equals(REALM)) return;
+  if (fact.one && mistake === "drops_anycast") return;
   const publisher = mistake === "has_one_sequence" ? "" : key.toString("hex");
   const name = [publisher, fact.topic, fact.one].join();
   const epoch = mistake === "ignores_epoch" ? 0 : (fact.epoch ?? 0);
@@ -113,7 +115,8 @@ async function subscriber(link) {
     }
     if (type === "event") onPublication(frame.publication);
     if (frame.offset > position?.offset) position.offset = frame.offset;
-    if (type === "event" && frame.offset > 0 && --left === 0) position.offset = end;
+    const counts = frame.offset > 0 || mistake === "counts_anycast";
+    if (type === "event" && counts && --left === 0) position.offset = end;
     if (!KNOWN.includes(type) && mistake === "dies_at_unknown_frames") process.exit(1);
     if (type === "skipped" && mistake !== "ignores_skipped") print({ notice: "gap" });
     if (type === "refused" && mistake !== "ignores_refused") {

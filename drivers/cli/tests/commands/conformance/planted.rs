@@ -25,6 +25,11 @@ const SUBSCRIBER: &[Mistake] = &[
     ("reads_only_4_kib", "large_fact", "rule max_frame"),
     ("hides_conflicts", "conflicts", "rule conflict"),
     ("orders_anycast", "anycast", "rule anycast"),
+    ("hides_holes", "workers", "rule skipped"),
+    ("hides_old_holes", "workers", "rule epochs"),
+    ("drops_anycast", "positions", "rule anycast"),
+    ("drops_anycast", "replay_count", "rule anycast"),
+    ("counts_anycast", "replay_count", "rule replay"),
 ];
 
 const PUBLISHER: &[Mistake] = &[
