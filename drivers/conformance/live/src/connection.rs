@@ -82,6 +82,8 @@ pub(crate) struct Connection {
     pub(crate) probes: u64,
     /// Whether the probe with this number, counted from 1, gets a `pong` with another nonce.
     pub(crate) misses_probe: fn(u64) -> bool,
+    /// The detail of a `goodbye` that [`Self::poll_closed`] has read.
+    pub(crate) discarded_goodbye: Option<String>,
     ended: bool,
 }
 
@@ -116,6 +118,7 @@ impl Connection {
             grants: Vec::new(),
             probes: 0,
             misses_probe: |_| false,
+            discarded_goodbye: None,
             ended: false,
         })
     }
@@ -423,7 +426,13 @@ impl Connection {
     /// Discards a frame without answering it. Returns `Some` once the connection has closed.
     pub(crate) fn poll_closed(&mut self) -> Option<()> {
         self.flush();
-        self.read_body().err().map(drop)
+        let Ok(body) = self.read_body() else {
+            return Some(());
+        };
+        if let Ok(Frame::Goodbye(bye)) = Frame::decode_with(&body?, self.capabilities) {
+            self.discarded_goodbye = Some(bye.detail.to_owned());
+        }
+        None
     }
 
     /// Passes over a frame. Once the link has ended, returns the reason and the detail of its

@@ -11,6 +11,7 @@ use tidings::wire::{DEFAULT_MAX_FRAME, Frame};
 use crate::connection::{Connection, Requests};
 use crate::establish::establish;
 use crate::handshake_cases::challenge;
+use crate::publisher_cases::answered_publisher;
 use crate::resume_cases::replaying;
 use crate::rig::Rig;
 use crate::rules::Blame;
@@ -117,7 +118,12 @@ fn unfinished_frame(rig: &mut Rig) -> Checked {
             connection.queue_bytes(&[0]);
         }
         Ok(connection.poll_closed())
-    })
+    })?;
+    // The station cannot answer inside a frame, so a publication's deadline may have passed too.
+    match connection.discarded_goodbye.as_deref() {
+        Some("publish_unanswered") => Err(NotApplicable("another deadline ended the link").into()),
+        _ => Ok(()),
+    }
 }
 
 /// A publisher probes its station, as a subscriber must in `silent_station`.
@@ -137,21 +143,6 @@ fn wrong_pongs(rig: &mut Rig) -> Checked {
     connection.misses_probe = |_| true;
     let timeout = deadline(rig).saturating_add(2 * INTERVAL);
     await_end(timeout, &mut connection, |_| {}).map(drop)
-}
-
-/// Answers the first publications, so that their deadline does not end the link.
-fn answered_publisher(rig: &mut Rig) -> Checked<Connection> {
-    rig.offer_lines();
-    let (mut connection, start) = (rig.connect(0)?, Instant::now());
-    wait_for(
-        "publications",
-        rig.timeout.saturating_add(SECOND),
-        || match connection.poll_end()? {
-            Some(_) => Err(NotApplicable("the program does not keep its link").into()),
-            None => Ok((start.elapsed() > SECOND).then_some(())),
-        },
-    )?;
-    Ok(connection)
 }
 
 /// The subscription lives, but each probe gets a `pong` with another nonce.

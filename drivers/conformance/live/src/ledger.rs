@@ -42,6 +42,12 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
+    /// Whether any publication so far contains this text.
+    pub(crate) fn has_text(&self, text: &str) -> bool {
+        let mut all = self.numberings.values().flat_map(BTreeMap::values);
+        all.any(|tbs| contains(tbs, text))
+    }
+
     pub(crate) fn check(
         &mut self,
         rig: &Rig,
@@ -86,6 +92,10 @@ impl Ledger {
             is_repeat,
         })
     }
+}
+
+pub(crate) fn contains(tbs: &[u8], text: &str) -> bool {
+    tbs.windows(text.len()).any(|part| part == text.as_bytes())
 }
 
 pub(crate) fn open<'a>(facts: &Facts, object: &'a [u8]) -> Checked<Publication<'a>> {

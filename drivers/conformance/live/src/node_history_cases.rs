@@ -224,6 +224,12 @@ fn not_kept(rig: &mut Rig) -> Checked {
     // The program may give up or subscribe without history. The link refuses `subscribe_paced`.
     rig.scene("a station without capabilities", |rig| {
         let mut connection = rig.connect_with(0, DEFAULT_MAX_FRAME)?;
+        // A request, a `pong` or the link's end shows that the program has read the handshake.
+        connection.queue_ping(0);
+        match connection.expect("a known frame", |_| Some(())) {
+            Err(_) if connection.has_ended() => return Ok(()),
+            read => read?,
+        }
         let start = Instant::now();
         wait_for("only known frames", rig.timeout, || {
             let has_ended = connection.poll_end()?.is_some();

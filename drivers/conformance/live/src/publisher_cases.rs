@@ -3,6 +3,10 @@
 //! A program may publish by itself or from its standard input, may wait for each answer, and may
 //! exit once it has an outcome. So most cases demand one publication, and check any further ones.
 //!
+//! A slow program must not pass because the station stopped listening. The publication of the last
+//! line shows that the program has handled its input, and a `pong` that it has read its answers.
+//! A case does not apply to a program that stops short of the last line.
+//!
 //! A *numbering* is the series of `seq` numbers of one publisher, topic, epoch and route. `tbs` is
 //! the signed part of a publication, which stays the same when the program resends it.
 
@@ -16,7 +20,7 @@ use tidings::wire::{
 
 use crate::connection::{Connection, Requests};
 use crate::ledger::{self, Ledger, Sent};
-use crate::rig::{Rig, position};
+use crate::rig::{LINE_START, Rig, position};
 use crate::rules::{Blame, broken};
 use crate::wait::{Case, Checked, NotApplicable, wait_for};
 
@@ -28,6 +32,9 @@ const BURST: Duration = Duration::from_millis(200);
 const RETURN: Duration = Duration::from_secs(3);
 /// A publisher may add this much to its first epoch, in µs.
 const EPOCH_JITTER: u64 = 1_000_000;
+/// More than any case offers. Further publications of a program do not prolong a wait for a line.
+const MAX_LINES: usize = 300;
+const NO_LINES: NotApplicable = NotApplicable("the program does not publish all its input");
 
 pub const ALL: &[Case<Rig>] = &[
     ("publish", publish),
@@ -45,7 +52,8 @@ fn publish(rig: &mut Rig) -> Checked {
     let mut station = Station::begin(rig)?;
     let first = station.expect(rig)?;
     station.connection.queue_routed(first.id);
-    expect_no_repeat(&station.route(rig, LINGER)?)
+    expect_no_repeat(&station.finish(rig)?)?;
+    station.require_lines(rig)
 }
 
 /// The numbers and lengths cross the sizes at which a head of CBOR grows.
@@ -59,11 +67,16 @@ fn many_lines(rig: &mut Rig) -> Checked {
     }
     let first = station.expect(rig)?;
     station.connection.queue_routed(first.id);
-    expect_no_repeat(&station.route(rig, 2 * LINGER)?)
+    rig.offer_lines();
+    expect_no_repeat(&station.route_input(rig)?)?;
+    match station.ledger.has_text(&rig.last_line()) {
+        true => Ok(()),
+        false => Err(NO_LINES.into()),
+    }
 }
 
 /// The lines grow beyond the station's `max_frame`. The connection checks each frame's length.
-/// A program may give up a line that does not fit, so this case demands no publication.
+/// A program may give up a line that does not fit, and may then exit.
 fn small_frames(rig: &mut Rig) -> Checked {
     rig.offer_lines();
     let mut station = Station::on(rig.connect_with(RESEND, MIN_MAX_FRAME)?);
@@ -71,7 +84,18 @@ fn small_frames(rig: &mut Rig) -> Checked {
     for length in (60..300).step_by(2).chain([2_000]) {
         rig.program.offer_line(&"x".repeat(length));
     }
-    station.route(rig, LINGER).map(drop)
+    rig.offer_lines();
+    station.gather_until(
+        rig,
+        rig.timeout.limit,
+        Connection::queue_routed,
+        |_, sent| sent.is_some(),
+    )?;
+    station.route_input(rig)?;
+    match station.ledger.has_text(LINE_START) {
+        true => station.require_lines(rig),
+        false => Err(NO_LINES.into()),
+    }
 }
 
 /// A final answer neither ends the link, nor frees its number, nor is a reason to send again.
@@ -90,14 +114,12 @@ fn answers(rig: &mut Rig) -> Checked {
             for sent in station.expect_burst(rig)?.iter().rev() {
                 station.answer(sent.id, refusal);
             }
-            let mut later = station.route(rig, BURST)?;
-            rig.offer_lines();
-            later.extend(station.route(rig, LINGER)?);
+            let later = station.finish(rig)?;
             // Without `resend`, WIRE.md section 9.2 lets a publisher repeat a refused publication.
-            match refusal.is_none() || station.connection.supports(RESEND) {
-                true => expect_no_repeat(&later),
-                false => Ok(()),
+            if refusal.is_none() || station.connection.supports(RESEND) {
+                expect_no_repeat(&later)?;
             }
+            station.require_lines(rig)
         })?;
     }
     Ok(())
@@ -108,7 +130,7 @@ fn lost_link(rig: &mut Rig) -> Checked {
     let mut station = Station::begin(rig)?;
     let first = station.expect(rig)?;
     station.connection.queue_routed(first.id);
-    station.gather(rig, BURST, |_, _| {})?;
+    station.rest_of_burst(rig)?;
     let nonce = station.connection.dialler_nonce;
     let resends = station.connection.supports(RESEND);
     let mut ledger = station.close();
@@ -122,7 +144,8 @@ fn lost_link(rig: &mut Rig) -> Checked {
     }
     ledger.allows_holes = !resends;
     station.ledger = ledger;
-    station.route(rig, LINGER).map(drop)
+    station.finish(rig)?;
+    station.require_lines(rig)
 }
 
 /// The link ends before any answer. A program that announces `resend` must send the same bytes,
@@ -155,6 +178,7 @@ fn passing_refusal(rig: &mut Rig) -> Checked {
                     .iter()
                     .any(|it| it.numbering == refused[0].numbering)
             {
+                refused.extend(station.settle(rig, |_, _| {})?);
                 refused.extend(station.gather(rig, LINGER, |_, _| {})?);
                 if refused.iter().any(|sent| sent.is_repeat) {
                     return broken(
@@ -191,7 +215,9 @@ fn new_epoch(rig: &mut Rig) -> Checked {
             station.connection.dialler_nonce,
         ))
     };
+    let start = Instant::now();
     let mut earlier = first_of_run(rig)?;
+    let mut epochs = Vec::from_iter(ledger::open(&rig.facts, &earlier.0)?.epoch);
     for _ in 0..2 {
         rig.restart_program()?;
         let later = first_of_run(rig)?;
@@ -199,7 +225,14 @@ fn new_epoch(rig: &mut Rig) -> Checked {
             return broken("nonce", "two runs used the same handshake nonce");
         }
         compare_runs(rig, &earlier.0, &later.0)?;
+        epochs.extend(ledger::open(&rig.facts, &later.0)?.epoch);
         earlier = later;
+    }
+    let are_whole_seconds = epochs.iter().all(|epoch| epoch.is_multiple_of(1_000_000));
+    if are_whole_seconds && start.elapsed() >= Duration::from_secs(1) {
+        return Err(
+            NotApplicable("the program starts too slowly to test its coarse epochs").into(),
+        );
     }
     Ok(())
 }
@@ -250,19 +283,38 @@ pub(crate) fn establish(rig: &mut Rig) -> Checked<Connection> {
     }
 }
 
+/// Answers the first publications, so that their deadline does not end the link.
+pub(crate) fn answered_publisher(rig: &mut Rig) -> Checked<Connection> {
+    rig.offer_lines();
+    let mut station = Station::on(rig.connect(0)?);
+    station.unread = Some(station.expect(rig).under("signing")?);
+    station.route_input(rig)?;
+    let mut connection = station.connection;
+    connection.requests = Requests::Serve;
+    match connection.has_ended() {
+        true => Err(NotApplicable("the program does not keep its link").into()),
+        false => Ok(connection),
+    }
+}
+
 /// The scripted station's end of a publisher's link.
 struct Station {
     connection: Connection,
     ledger: Ledger,
     /// A publication that `poll` returns once more.
     unread: Option<Sent>,
+    awaits_pong: bool,
 }
+
+/// Answers the publication with this id, or leaves it unanswered.
+type Answer = fn(&mut Connection, u64);
 
 enum Request {
     Publish((u64, Route, Vec<u8>)),
     /// The request's id, and whether it has a position.
     Subscribe(u64, bool),
     Unsubscribe,
+    Pong,
 }
 
 impl Station {
@@ -277,6 +329,7 @@ impl Station {
             connection,
             ledger: Ledger::default(),
             unread: None,
+            awaits_pong: false,
         }
     }
 
@@ -322,32 +375,115 @@ impl Station {
     /// The first publication, and those that follow without an answer.
     fn expect_burst(&mut self, rig: &Rig) -> Checked<Vec<Sent>> {
         let mut burst = vec![self.expect(rig)?];
-        burst.extend(self.gather(rig, BURST, |_, _| {})?);
+        burst.extend(self.rest_of_burst(rig)?);
         Ok(burst)
+    }
+
+    /// A program may wait for an answer before its next line, so a silence also ends the burst.
+    fn rest_of_burst(&mut self, rig: &Rig) -> Checked<Vec<Sent>> {
+        let mut rest = self.gather_lines(rig, LINGER, |_, _| {})?;
+        rest.extend(self.gather(rig, BURST, |_, _| {})?);
+        Ok(rest)
+    }
+
+    /// Accepts publications until the program has read the answers so far, and has published new
+    /// lines after that.
+    fn finish(&mut self, rig: &mut Rig) -> Checked<Vec<Sent>> {
+        // A program may read its link only while it has something to publish.
+        self.probe();
+        rig.offer_lines();
+        let mut all = self.settle(rig, Connection::queue_routed)?;
+        rig.offer_lines();
+        all.extend(self.route_input(rig)?);
+        Ok(all)
+    }
+
+    /// Sends a `ping`, unless one is unanswered.
+    fn probe(&mut self) {
+        if !std::mem::replace(&mut self.awaits_pong, true) {
+            self.connection.queue_ping(0);
+            self.connection.flush();
+        }
+    }
+
+    /// The publications that arrive until the program has answered a probe.
+    fn settle(&mut self, rig: &Rig, answer: Answer) -> Checked<Vec<Sent>> {
+        self.probe();
+        let all = self.gather_until(rig, rig.timeout.limit, answer, |it, _| !it.awaits_pong)?;
+        match self.awaits_pong && !self.connection.has_ended() {
+            true => broken("pong", "the program did not answer a ping"),
+            false => Ok(all),
+        }
+    }
+
+    /// Accepts publications until some time after the last line, if the program publishes lines.
+    fn route_input(&mut self, rig: &Rig) -> Checked<Vec<Sent>> {
+        let (patience, answer) = (rig.timeout.limit, Connection::queue_routed);
+        let mut all = Vec::new();
+        if !self.ledger.has_text(LINE_START) {
+            all = self.gather(rig, LINGER, answer)?;
+        }
+        if self.ledger.has_text(LINE_START) {
+            all.extend(self.gather_lines(rig, patience, answer)?);
+            all.extend(self.gather(rig, LINGER, answer)?);
+        }
+        Ok(all)
+    }
+
+    /// Whether the program publishes its lines, and has stayed without getting to the last one.
+    fn owes_lines(&self, rig: &Rig) -> bool {
+        self.ledger.has_text(LINE_START)
+            && !self.ledger.has_text(&rig.last_line())
+            && !self.connection.has_ended()
+    }
+
+    fn require_lines(&self, rig: &Rig) -> Checked {
+        match self.owes_lines(rig) {
+            true => Err(NO_LINES.into()),
+            false => Ok(()),
+        }
+    }
+
+    /// The publications up to that of the last line, or up to a silence as long as `patience`.
+    fn gather_lines(
+        &mut self,
+        rig: &Rig,
+        patience: Duration,
+        answer: Answer,
+    ) -> Checked<Vec<Sent>> {
+        let (mut all, last) = (Vec::new(), rig.last_line());
+        let mut is_owed = self.owes_lines(rig);
+        while is_owed && all.len() < MAX_LINES {
+            let next = self.gather_until(rig, patience, answer, |_, sent| sent.is_some())?;
+            is_owed = next.iter().any(|sent| !ledger::contains(&sent.tbs, &last));
+            all.extend(next);
+        }
+        Ok(all)
     }
 
     fn expect(&mut self, rig: &Rig) -> Checked<Sent> {
         wait_for("a whole publication", rig.timeout, || self.poll(rig))
     }
 
-    /// Collects the publications that arrive in this time, and answers each with `routed`.
-    fn route(&mut self, rig: &Rig, time: Duration) -> Checked<Vec<Sent>> {
-        self.gather(rig, time, Connection::queue_routed)
+    /// The publications that arrive in this time, or until the program closes the link in order.
+    fn gather(&mut self, rig: &Rig, time: Duration, answer: Answer) -> Checked<Vec<Sent>> {
+        self.gather_until(rig, time, answer, |_, _| false)
     }
 
-    /// The publications that arrive in this time, or until the program closes the link in order.
-    fn gather(
+    /// Like [`Self::gather`], but ends early once `is_done`, which gets the latest publication.
+    fn gather_until(
         &mut self,
         rig: &Rig,
         time: Duration,
-        answer: fn(&mut Connection, u64),
+        answer: Answer,
+        is_done: fn(&Self, Option<&Sent>) -> bool,
     ) -> Checked<Vec<Sent>> {
         let (mut all, start) = (Vec::new(), Instant::now());
         wait_for(
             "valid publications",
             rig.timeout.saturating_add(time),
             || {
-                while start.elapsed() < time {
+                while start.elapsed() < time && !is_done(self, all.last()) {
                     let sent = match self.poll(rig) {
                         Err(_) if self.connection.has_ended() => break,
                         Ok(None) => return Ok(None),
@@ -374,6 +510,7 @@ impl Station {
             }
             Frame::Subscribe(to) => Some(Request::Subscribe(to.id, to.resume.is_some())),
             Frame::Unsubscribe(_) => Some(Request::Unsubscribe),
+            Frame::Pong(nonce) if self.awaits_pong && *nonce == [0; 16] => Some(Request::Pong),
             _ => None,
         })?;
         match request {
@@ -390,6 +527,7 @@ impl Station {
                     position: position(1, 0),
                 }));
             }
+            Some(Request::Pong) => self.awaits_pong = false,
             Some(Request::Unsubscribe) | None => {}
         }
         Ok(None)

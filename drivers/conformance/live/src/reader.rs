@@ -73,10 +73,15 @@ impl Reader {
         Ok(())
     }
 
-    /// Expects the station to send no event for a moment. An event would precede the pong.
+    /// Expects the station to send no event for a moment. That moment begins when the station has
+    /// read all requests, because a `pong` may overtake an event.
     pub(crate) fn expect_no_event(&mut self, why: &str) -> Checked {
-        self.connection.drain()?;
+        self.expect_only_a_pong(why)?;
         std::thread::sleep(QUIET);
+        self.expect_only_a_pong(why)
+    }
+
+    fn expect_only_a_pong(&mut self, why: &str) -> Checked {
         self.connection.queue_ping(0);
         self.expect(&format!("no event {why}"), |frame| {
             matches!(frame, Frame::Pong(_)).then_some(())

@@ -31,6 +31,8 @@ const BACKOFF: Duration = Duration::from_secs(30);
 const TOPIC: &str = "conformance/facts";
 /// The number of lines that a publisher gets on its standard input.
 const LINES: u64 = 3;
+/// A publication with this text shows that the program publishes those lines.
+pub(crate) const LINE_START: &str = "offered ";
 /// The alarms with which each case and each scene begins.
 const LOSS_NOTICES: [&str; 5] = ["conflict", "ended", "gap", "lagged", "skipped"];
 
@@ -336,8 +338,13 @@ impl Rig {
     pub(crate) fn offer_lines(&mut self) {
         for _ in 0..LINES {
             self.lines += 1;
-            self.program.offer_line(&facts::text(self.lines));
+            self.program.offer_line(&self.last_line());
         }
+    }
+
+    /// The last line of [`Self::offer_lines`].
+    pub(crate) fn last_line(&self) -> String {
+        format!("{LINE_START}{}", self.lines)
     }
 
     /// Waits for a connection and its request to subscribe from `resume`.

@@ -13,6 +13,9 @@ use crate::wait::{Case, Checked, NotApplicable, wait_for};
 
 /// The answers to this many pings take about 10 MB, which is more than socket buffers hold.
 const MAX_PINGS: u128 = 200_000;
+/// The answers to fewer pings than these fit into the usual socket buffers.
+const MIN_PINGS: u128 = 20_000;
+const TOO_SLOW: NotApplicable = NotApplicable("the program answers too slowly to fill its socket");
 /// The station answers no probe while it sends pings, so a slow subscriber gets fewer of them.
 const MAX_FLOOD: Duration = Duration::from_secs(20);
 /// Keeps the pings at the subscriber's pace. The kernel would take megabytes of them, and the
@@ -92,7 +95,10 @@ fn out_of_date(rig: &mut Rig) -> Checked {
     let mut link = rig.begin()?;
     link.queue_event(&rig.facts.flawed(2, Flaw::Expired)?);
     link.queue_event(&rig.facts.flawed(3, Flaw::NotYetValid)?);
-    rig.expect(&mut link, &json!({ "notice": "dropped" }))
+    rig.expect(&mut link, &json!({ "notice": "dropped" }))?;
+    // That notice may be for the first alone. If either was accepted, it comes before fact 4.
+    rig.alarms.retain(|notice| *notice != "skipped");
+    rig.deliver(&mut link, 4)
 }
 
 fn split_frames(rig: &mut Rig) -> Checked {
@@ -137,6 +143,16 @@ fn restart(rig: &mut Rig) -> Checked {
 /// The station stops reading until the subscriber's writes are partial. No byte may be lost.
 fn slow_reader(rig: &mut Rig) -> Checked {
     let mut link = rig.begin()?;
+    // A subscriber that is this slow would seem blocked while it is only busy.
+    let start = Instant::now();
+    (0..100).for_each(|number| link.connection.queue_ping(number));
+    link.queue_progress();
+    (0..100)
+        .try_for_each(|number| link.connection.expect_pong(number))
+        .under("pong")?;
+    if start.elapsed() > 2 * STALL {
+        return Err(TOO_SLOW.into());
+    }
     link.connection.limit_send_buffer(SEND_BUFFER)?;
     let (mut pings, start) = (0, Instant::now());
     while pings < MAX_PINGS
@@ -151,14 +167,18 @@ fn slow_reader(rig: &mut Rig) -> Checked {
         // A subscriber can need longer than its deadline to read what the socket buffers hold.
         link.queue_progress();
     }
+    let ran_out_of_time = start.elapsed() >= MAX_FLOOD && pings < MIN_PINGS;
     // The subscriber may still be answering the pings in its receive buffer.
     std::thread::sleep(STALL);
     for number in 0..pings {
         link.keep_alive();
         link.connection.expect_pong(number)?;
     }
-    rig.send(&mut link, [2])?;
-    rig.expect_facts(&mut link, [2])
+    rig.deliver(&mut link, 2)?;
+    match ran_out_of_time {
+        true => Err(TOO_SLOW.into()),
+        false => Ok(()),
+    }
 }
 
 /// A replay is longer than the first grant, so it arrives whole only if the subscriber grants more.

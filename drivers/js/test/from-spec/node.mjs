@@ -1,16 +1,18 @@
 // A small node that shares no code with tidings, and can make one planted mistake.
 // `drivers/cli/tests/commands/conformance/planted.rs` runs it under `tidings conformance`.
-// Usage: node.mjs subscriber|publisher PORT MISTAKE
+// Usage: node.mjs subscriber|publisher PORT MISTAKE [MS_PER_LINE]
+// With the last argument, a publisher publishes its standard input at that pace.
 
 import crypto from "node:crypto";
 import { once } from "node:events";
 import net from "node:net";
+import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { decode } from "../../examples/from-spec/cbor.mjs";
+import { decode, encode } from "../../examples/from-spec/cbor.mjs";
 import * as keys from "../../examples/from-spec/keys.mjs";
 import { Link } from "../../examples/from-spec/link.mjs";
 
-const [role, port, mistake] = process.argv.slice(2);
+const [role, port, mistake, msPerLine] = process.argv.slice(2);
 const TOPIC = "conformance/facts";
 const REALM = keys.sha256("conformance");
 const KNOWN = ["subscribed", "refused", "event", "progress", "skipped", "pong"];
@@ -89,6 +91,10 @@ function onPublication({ key, tbs, signature }) {
   if (fact.topic !== TOPIC && mistake !== "ignores_the_topic") return;
   if (!fact.realm.equals(REALM)) return;
   if (fact.one && mistake === "drops_anycast") return;
+  const age = Date.now() - fact.published_at;
+  if (age > 900_000 || (age < -300_000 && mistake !== "accepts_the_future")) {
+    return print({ notice: "dropped" });
+  }
   const publisher = mistake === "has_one_sequence" ? "" : key.toString("hex");
   const name = [publisher, fact.topic, fact.one].join();
   const epoch = mistake === "ignores_epoch" ? 0 : (fact.epoch ?? 0);
@@ -133,10 +139,39 @@ const changes = {
 }[mistake];
 let seq = 0;
 
-async function publisher(link) {
-  const fact = { topic: TOPIC, epoch, seq: ++seq, payload: "hello", ...changes };
-  link.send("publish", { id: 1, route: "all", publication: keys.publication(signer, fact) });
-  for (;;) await link.receive();
+async function publishLines(link, socket) {
+  let id = 0;
+  for await (const line of createInterface(process.stdin)) {
+    await sleep(Number(msPerLine));
+    const number = mistake === "counts_in_one_byte" ? (seq % 255) + 1 : seq + 1;
+    const fact = { topic: TOPIC, epoch, seq: number, payload: line };
+    const request = { id: ++id, route: "all", publication: keys.publication(signer, fact) };
+    try {
+      link.send("publish", request);
+      seq++;
+    } catch {
+      // The line does not fit the station's `max_frame`.
+      if (mistake !== "sends_long_lines" || line.length < 1000) continue;
+      const body = encode({ version: 1, frame_type: "publish", ...request });
+      socket.write(keys.join(Buffer.of(0, 0, body.length >> 8, body.length), body));
+    }
+  }
+}
+
+async function publisher(link, socket) {
+  if (msPerLine) {
+    publishLines(link, socket);
+  } else {
+    const fact = { topic: TOPIC, epoch, seq: ++seq, payload: "hello", ...changes };
+    link.send("publish", { id: 1, route: "all", publication: keys.publication(signer, fact) });
+  }
+  for (;;) {
+    const frame = await link.receive();
+    if (frame.outcome === "no_subscriber" && mistake === "slowly_reuses_numbers") {
+      await sleep(1500);
+      seq--;
+    }
+  }
 }
 
 for (;;) {
@@ -145,7 +180,7 @@ for (;;) {
     await once(socket, "connect");
     const link = new Link({ socket, binding: Buffer.alloc(32) });
     await link.handshake(signer);
-    await { subscriber, publisher }[role](link);
+    await { subscriber, publisher }[role](link, socket);
   } catch (error) {
     console.error(error.message);
   }

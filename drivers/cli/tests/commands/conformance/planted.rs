@@ -30,6 +30,7 @@ const SUBSCRIBER: &[Mistake] = &[
     ("drops_anycast", "positions", "rule anycast"),
     ("drops_anycast", "replay_count", "rule anycast"),
     ("counts_anycast", "replay_count", "rule replay"),
+    ("accepts_the_future", "out_of_date", "NotYetValid"),
 ];
 
 const PUBLISHER: &[Mistake] = &[
@@ -41,13 +42,20 @@ const PUBLISHER: &[Mistake] = &[
     ("adds_a_key", "publish", "`sender` in `tbs`"),
 ];
 
+/// Each shows only after seconds, in a publisher that needs 20 ms for each line.
+const SLOW_PUBLISHER: &[Mistake] = &[
+    ("counts_in_one_byte", "many_lines", "rule number_once"),
+    ("sends_long_lines", "small_frames", "rule peer_max_frame"),
+    ("slowly_reuses_numbers", "answers", "rule number_once"),
+];
+
 fn has_node() -> bool {
     let found = Command::new("node").arg("--version").output();
     found.inspect_err(|_| skip("node is not installed")).is_ok()
 }
 
 /// Returns the exit code and the report.
-fn test(profile: &str, cases: &[&str], mistake: &str) -> (Option<i32>, String) {
+fn test(profile: &str, cases: &[&str], mistake: &str, pace: Option<&str>) -> (Option<i32>, String) {
     let mut arguments = vec![
         "conformance",
         "--parallel",
@@ -59,24 +67,25 @@ fn test(profile: &str, cases: &[&str], mistake: &str) -> (Option<i32>, String) {
     let output = run(&[
         &arguments[..],
         &["--", "node", NODE, profile, "{port}", mistake],
+        pace.as_slice(),
     ]
     .concat());
     (output.status.code(), stdout(&output) + &stderr(&output))
 }
 
 /// Each case passes without a mistake, so only the mistake can make it fail.
-fn finds(profile: &str, mistakes: &[Mistake]) {
+fn finds(profile: &str, mistakes: &[Mistake], pace: Option<&str>) {
     if !has_node() {
         return;
     }
     let cases = Vec::from_iter(mistakes.iter().map(|(_, case, _)| *case));
-    let (code, report) = test(profile, &cases, "none");
+    let (code, report) = test(profile, &cases, "none", pace);
     assert_eq!(code, Some(0), "{report}");
     assert!(report.lines().all(|line| line.ends_with(" ok")), "{report}");
     thread::scope(|scope| {
         for (mistake, case, part) in mistakes {
             scope.spawn(move || {
-                let (code, report) = test(profile, &[case], mistake);
+                let (code, report) = test(profile, &[case], mistake, pace);
                 assert_eq!(code, Some(1), "{mistake}: {report}");
                 assert!(report.contains(part), "{mistake}: {report}");
                 assert!(report.contains("section"), "{mistake}: {report}");
@@ -87,12 +96,26 @@ fn finds(profile: &str, mistakes: &[Mistake]) {
 
 #[test]
 fn each_mistake_of_a_subscriber_fails_its_case() {
-    finds("subscriber", SUBSCRIBER);
+    finds("subscriber", SUBSCRIBER, None);
 }
 
 #[test]
 fn each_mistake_of_a_publisher_fails_its_case() {
-    finds("publisher", PUBLISHER);
+    finds("publisher", PUBLISHER, None);
+}
+
+#[test]
+fn a_slow_publisher_is_judged_on_all_its_input() {
+    finds("publisher", SLOW_PUBLISHER, Some("20"));
+}
+
+#[test]
+fn a_publisher_that_ignores_its_input_does_not_pass_the_cases_about_lines() {
+    if has_node() {
+        let (code, report) = test("publisher", &["many_lines", "small_frames"], "none", None);
+        assert_eq!(code, Some(0), "{report}");
+        assert_eq!(report.matches("does not apply").count(), 2, "{report}");
+    }
 }
 
 /// No step of `duplicates` sends an unknown frame, so only the noise can reveal this mistake.
@@ -120,7 +143,7 @@ fn a_failure_by_noise_is_replayed_from_its_seed() {
 #[test]
 fn resending_does_not_apply_to_a_publisher_that_does_not_announce_it() {
     if has_node() {
-        let (code, report) = test("publisher", &["resend"], "none");
+        let (code, report) = test("publisher", &["resend"], "none", None);
         assert_eq!(code, Some(0), "{report}");
         assert!(report.contains("does not apply"), "{report}");
     }
