@@ -15,6 +15,7 @@ mod delivery;
 mod endings;
 mod error_messages;
 mod fleet;
+mod held_bursts;
 mod idle_lanes;
 mod limits;
 mod long_lived;

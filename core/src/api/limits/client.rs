@@ -51,7 +51,8 @@ pub struct ClientLimits {
     /// instead. At the limit, the slowest reader gets `Lagged`. If that frees too little, the fact
     /// is `Dropped { bytes_full }`.
     pub held_bytes: usize,
-    /// Items in one stream before `on_full` applies. Default 1024.
+    /// Items in one stream before `on_full` applies. Default 1024. When a gap releases the facts
+    /// behind it, a stream of 500 items or more may exceed this for 100 ms.
     pub queue_capacity: usize,
     /// Facts that one lane buffers behind a gap before it skips the gap early. Default 1024.
     pub order_max_buffer: usize,

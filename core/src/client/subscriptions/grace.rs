@@ -7,6 +7,10 @@
 //! reading the links that feed the subscription. If its timer fires first, it becomes `Used` and
 //! the queue's `OnFull` policy applies, so a stuck reader cannot block the other subscriptions. The
 //! stream makes it `Available` again whenever the reader empties the queue.
+//!
+//! The end of a hold can release more facts in one call than the queue takes, so that even the
+//! quickest reader would lose some. The queue is then `Extended` into its reserve for the same
+//! time. The input pauses only if that is not enough.
 
 use super::shared::{Context, Timer};
 use crate::SubscriptionId;
@@ -25,6 +29,7 @@ const TIME_PER_ITEM: Duration = Duration::from_micros(200);
 pub(super) enum Grace {
     Available,
     Running { until: Instant },
+    Extended { until: Instant },
     Used,
 }
 
@@ -46,9 +51,21 @@ impl Grace {
         }
     }
 
-    /// Ends the pause if it is running, and prevents another.
+    /// Extends a queue that held facts are filling up. A queue of fewer than `MAX_ITEMS` keeps its
+    /// exact capacity.
+    pub(super) fn extend(&mut self, cx: &mut Context<'_>, id: SubscriptionId, queued: usize) {
+        if *self == Self::Available && queued >= MAX_ITEMS {
+            let until = cx.now.mono.saturating_add(TIME_PER_ITEM * MAX_ITEMS as u32);
+            *self = Self::Extended { until };
+            cx.shared.timers.insert(until, Timer::Grace(id));
+        }
+    }
+
+    /// Ends the pause or the extension, and prevents another.
     pub(super) fn end(&mut self, cx: &mut Context<'_>, id: SubscriptionId) {
-        if let Self::Running { until } = core::mem::replace(self, Self::Used) {
+        if let Self::Running { until } | Self::Extended { until } =
+            core::mem::replace(self, Self::Used)
+        {
             cx.shared.timers.cancel(Some(until), Timer::Grace(id));
             cx.shared.in_grace.retain(|other| *other != id);
         }

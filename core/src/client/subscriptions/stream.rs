@@ -90,7 +90,18 @@ impl Stream {
     pub(super) fn is_full(&self) -> bool {
         match self.paced == Paced::Fully || matches!(self.grace, Grace::Running { .. }) {
             true => self.queue.len() >= self.queue.bounds().items || self.queue.is_full(),
-            false => self.queue.is_full(),
+            false => self.queue.is_full() || self.is_extended() && self.is_overfull(),
+        }
+    }
+
+    fn is_extended(&self) -> bool {
+        matches!(self.grace, Grace::Extended { .. })
+    }
+
+    /// Gives the reader time for the facts that the end of a hold releases.
+    pub(super) fn extend(&mut self, cx: &mut Context<'_>) {
+        if self.on_full != OnFull::Pause && self.paced == Paced::No {
+            self.grace.extend(cx, self.id, self.queue.len());
         }
     }
 
@@ -100,7 +111,7 @@ impl Stream {
         core::mem::replace(&mut self.paced, paced)
     }
 
-    /// Whether a pausing stream would soon evict items, because notices need no credit.
+    /// Whether a stream in its reserve would soon evict items, because notices need no credit.
     pub(super) fn is_overfull(&self) -> bool {
         let QueueBounds {
             items,
@@ -155,7 +166,12 @@ impl Stream {
             }
         };
         let is_batched = matches!(&item, Item::Fact(delivery) if delivery.is_batched);
+        let is_extended = self.is_extended();
+        self.queue.set_paced(self.paced != Paced::No || is_extended);
         self.change(cx, |queue| drop(queue.push(item)));
+        if is_extended && (is_batched || self.is_full()) && !cx.shared.in_grace.contains(&self.id) {
+            cx.shared.in_grace.push(self.id);
+        }
         if is_batched && self.on_full != OnFull::Pause && self.paced != Paced::Fully {
             self.grace.start(cx, self.id, &self.queue);
         }

@@ -405,6 +405,10 @@ impl Subscriber {
                 }
             }
             self.stream.push(cx, item);
+            // The flag still says whether the lane was holding facts before this change.
+            if lane.is_waiting {
+                self.stream.extend(cx);
+            }
         }
     }
 
