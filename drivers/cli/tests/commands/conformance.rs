@@ -10,6 +10,23 @@ use serde_json::Value;
 
 use crate::common::{Station, folder, refused, run, stderr, stdout, tidings};
 
+/// Whether each line and frame takes 50 ms, as `scripts/conformance --delayed` asks.
+fn is_delayed() -> bool {
+    std::env::var_os("TIDINGS_TEST_DELAYED").is_some()
+}
+
+/// The words between the command's flags and the program.
+fn before_program() -> &'static [&'static str] {
+    const DELAY: &str = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../js/test/from-spec/delay.mjs"
+    );
+    match is_delayed() {
+        true => &["--", "node", DELAY, "{port}"],
+        false => &["--"],
+    }
+}
+
 fn vectors() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../vectors")
 }
@@ -108,10 +125,21 @@ fn a_folder_without_vectors_is_a_usage_error() {
 /// Tests `tidings sub` with `suffix` appended to its shell command.
 #[cfg(unix)]
 fn test_sub(flags: &[&str], suffix: &str) -> (Option<i32>, String) {
-    let line =
-        format!("\"$0\" sub conformance/facts --from open --json --station {{address}} {suffix}");
-    let program = ["--", "sh", "-c", &line, env!("CARGO_BIN_EXE_tidings")];
-    let output = run(&[&["conformance", "--seed=1"], flags, &program].concat());
+    let line = format!("\"$0\" sub conformance/facts --from open --json --station \"$1\" {suffix}");
+    let program = [
+        "sh",
+        "-c",
+        &line,
+        env!("CARGO_BIN_EXE_tidings"),
+        "{address}",
+    ];
+    let output = run(&[
+        &["conformance", "--seed=1"],
+        flags,
+        before_program(),
+        &program,
+    ]
+    .concat());
     (output.status.code(), stdout(&output) + &stderr(&output))
 }
 

@@ -4,13 +4,14 @@ use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread;
+use std::time::Duration;
 
 use tidings::WallMs;
 use tidings::code::{OutcomeCode, PublishRefusal};
 use tidings::wire::capability::{CREDIT, HISTORY, RUNS};
 use tidings::wire::{CreditLimits, Frame, History, Pace, SubscribePaced};
 
-use super::keeping;
+use super::{is_delayed, keeping};
 use crate::common::{Station, run, stderr, stdout};
 
 /// Changes a frame of either direction. Frames that it pushes follow that frame.
@@ -210,6 +211,9 @@ fn forward(from: &mut TcpStream, to: &mut TcpStream, fault: Fault) -> io::Result
     from.read_exact(&mut length)?;
     let mut body = vec![0; u32::from_be_bytes(length) as usize];
     from.read_exact(&mut body)?;
+    if is_delayed() {
+        thread::sleep(Duration::from_millis(50));
+    }
     let mut bytes = Vec::new();
     match Frame::decode_with(&body, CREDIT | HISTORY | RUNS) {
         // The handshake is signed, so it must pass unchanged.

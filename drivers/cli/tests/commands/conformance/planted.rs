@@ -3,6 +3,7 @@
 use std::process::Command;
 use std::thread;
 
+use super::before_program;
 use crate::common::skip::skip;
 use crate::common::{run, stderr, stdout};
 
@@ -66,7 +67,8 @@ fn test(profile: &str, cases: &[&str], mistake: &str, pace: Option<&str>) -> (Op
     arguments.extend(cases.iter().flat_map(|case| ["--case", case]));
     let output = run(&[
         &arguments[..],
-        &["--", "node", NODE, profile, "{port}", mistake],
+        before_program(),
+        &["node", NODE, profile, "{port}", mistake],
         pace.as_slice(),
     ]
     .concat());
@@ -125,14 +127,17 @@ fn a_failure_by_noise_is_replayed_from_its_seed() {
         return;
     }
     let program = [
-        "--",
         "node",
         NODE,
         "subscriber",
         "{port}",
         "dies_at_unknown_frames",
     ];
-    let with = |flags: &[&str]| stdout(&run(&[&["conformance"], flags, &program].concat()));
+    let with = |flags: &[&str]| {
+        stdout(&run(
+            &[&["conformance"], flags, before_program(), &program].concat()
+        ))
+    };
     assert!(with(&["--case=duplicates", "--seed=0"]).ends_with(" ok\n"));
     let mut reports = (1..20).map(|seed| with(&["--case=duplicates", &format!("--seed={seed}")]));
     let report = reports.find(|report| report.contains("FAILED")).unwrap();
