@@ -3,6 +3,8 @@
 use std::collections::VecDeque;
 use std::io::{self, IoSlice, Read, Write};
 use std::net::TcpStream;
+use std::ops::RangeInclusive;
+use std::time::{Duration, Instant};
 
 use bytes::{Buf, BytesMut};
 use tidings::code::{CloseReason, OutcomeCode};
@@ -378,6 +380,32 @@ impl Connection {
     pub(crate) fn settle(&mut self) -> Checked {
         self.queue_ping(0);
         self.expect_pong(0)
+    }
+
+    /// How long the peer needs to answer this many pings.
+    pub(crate) fn time_pings(&mut self, count: u128) -> Checked<Duration> {
+        let start = Instant::now();
+        (0..count).for_each(|number| self.queue_ping(number));
+        (0..count)
+            .try_for_each(|number| self.expect_pong(number))
+            .under("pong")?;
+        Ok(start.elapsed())
+    }
+
+    /// Splits the numbers of a flood, if the peer is slow. The answers to its probes would
+    /// otherwise wait behind the flood until it gave up.
+    pub(crate) fn portions(
+        &mut self,
+        numbers: RangeInclusive<u64>,
+    ) -> Checked<Vec<RangeInclusive<u64>>> {
+        if self.time_pings(20)? < Duration::from_millis(300) {
+            return Ok(vec![numbers]);
+        }
+        let last = *numbers.end();
+        Ok(numbers
+            .step_by(100)
+            .map(|first| first..=last.min(first + 99))
+            .collect())
     }
 
     /// Waits until the peer closes the connection. Fails on any frame.

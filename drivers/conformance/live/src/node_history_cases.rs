@@ -186,11 +186,13 @@ fn history_credit(rig: &mut Rig) -> Checked {
     let limits = link.limits().unwrap_or_default();
     let count = (limits.items + 10).min(MAX_EVENTS);
     let mut last = 2 + count;
-    replay(rig, &mut link, 3..=last)?;
+    for portion in link.connection.portions(3..=last)? {
+        replay(rig, &mut link, portion)?;
+    }
     drop(link);
     let mut link = accept(rig, Some(position(1, last)), rig.facts.yesterday())?;
     link.confirm(ResumeOutcome::Resumed { count: 0 }, position(1, last));
-    link.offset = last;
+    (link.offset, link.behind_ms) = (last, DAY_MS);
 
     // Megabytes pass before the next line.
     rig.timeout = rig.timeout.with_limit(rig.timeout.limit.saturating_mul(3));
@@ -204,16 +206,26 @@ fn history_credit(rig: &mut Rig) -> Checked {
         ("invalid objects", raw::Map::default().encode(), count),
         ("large invalid objects", large, large_count),
     ] {
-        (0..count).for_each(|_| link.queue_event(&object));
+        flood(&mut link, &object, count)?;
         last += 1;
         replay(rig, &mut link, last..=last).context(format_args!("after {count} {what}:"))?;
     }
     finish(rig, &mut link, last + 1)?;
     // With `always`, the limits still apply.
     let copy = rig.facts.genuine(last + 1)?;
-    (0..count).for_each(|_| link.queue_event(&copy));
+    flood(&mut link, &copy, count)?;
     rig.deliver(&mut link, last + 2)
         .context("after `caught_up`:")
+}
+
+/// Sends an object `count` times.
+fn flood(link: &mut Subscription, object: &[u8], count: u64) -> Checked {
+    for portion in link.connection.portions(1..=count)? {
+        link.connection.settle()?;
+        link.poll()?;
+        portion.for_each(|_| link.queue_event(object));
+    }
+    Ok(())
 }
 
 fn not_kept(rig: &mut Rig) -> Checked {

@@ -144,15 +144,10 @@ fn restart(rig: &mut Rig) -> Checked {
 fn slow_reader(rig: &mut Rig) -> Checked {
     let mut link = rig.begin()?;
     // A subscriber that is this slow would seem blocked while it is only busy.
-    let start = Instant::now();
-    (0..100).for_each(|number| link.connection.queue_ping(number));
-    link.queue_progress();
-    (0..100)
-        .try_for_each(|number| link.connection.expect_pong(number))
-        .under("pong")?;
-    if start.elapsed() > 2 * STALL {
+    if link.connection.time_pings(100)? > 2 * STALL {
         return Err(TOO_SLOW.into());
     }
+    link.queue_progress();
     link.connection.limit_send_buffer(SEND_BUFFER)?;
     let (mut pings, start) = (0, Instant::now());
     while pings < MAX_PINGS
@@ -193,10 +188,15 @@ fn credit(rig: &mut Rig) -> Checked {
         return Err(NotApplicable("the program resumes without credit").into());
     };
     let count = (2 * limits.items + 100).min(MAX_REPLAY);
+    let portions = link.connection.portions(2..=count + 1)?;
     link.confirm(ResumeOutcome::Resumed { count }, position(1, count + 1));
     link.offset = 1;
-    rig.send(&mut link, 2..=count + 1)?;
-    rig.expect_facts(&mut link, 2..=count + 1)?;
+    for portion in portions {
+        // The limits apply until the last portion has been sent.
+        link.behind_ms = u64::from(*portion.end() <= count);
+        rig.send(&mut link, portion.clone())?;
+        rig.expect_facts(&mut link, portion)?;
+    }
     rig.send(&mut link, [count + 2])?;
     rig.expect_facts(&mut link, [count + 2])
 }
