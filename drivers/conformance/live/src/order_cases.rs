@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tidings::WallMs;
 use tidings::wire::{NUMBER_LIMIT, SKEW_MS};
 
@@ -151,49 +151,65 @@ fn crowd(rig: &mut Rig) -> Checked {
     remembers(rig, &sequences.collect::<Checked<Vec<_>>>()?, "lanes")
 }
 
-/// A program that also fails with one or two sequences has not run out of room. It breaks the rule
-/// for a hole, or the `rule` that keeps these sequences apart.
-fn remembers(rig: &mut Rig, sequences: &[Facts], rule: &str) -> Checked {
-    let result = play_sequences(rig, sequences, "resynced");
-    if result.is_err() {
-        rig.needs_restart = true;
-        for (scene, count, rule) in [("one sequence", 1, "skipped"), ("two sequences", 2, rule)] {
-            rig.scene(scene, |rig| play_sequences(rig, &sequences[..count], rule))
-                .under(if count == 1 { "delivery" } else { rule })?;
-        }
-    }
-    result
-}
-
 /// Begins all sequences, and then continues the first two. A subscriber chooses its room, so it may
 /// drop a fact or forget a sequence. It may do neither in silence.
-fn play_sequences(rig: &mut Rig, sequences: &[Facts], rule_for_holes: &str) -> Checked {
-    let mut link = rig.subscribe(0)?;
-    let beginnings = (0..sequences.len()).map(|index| (index, 1));
-    let second = (sequences.len() > 1).then_some((1, 2));
-    for (index, seq) in beginnings.chain(second).chain([(0, 3)]) {
-        let payload = format!("{} of sequence {index}", facts::text(seq));
-        link.queue_event(&sequences[index].with_payload(seq, &raw::text(&payload), |_| {})?);
-        if seq == 3 {
-            let notices = ["skipped", "resynced", "dropped"].map(|name| json!({ "notice": name }));
-            if rig
-                .expect_one_of(&notices, || link.poll())
-                .under(rule_for_holes)?
-                == 2
-            {
-                break;
-            }
-        }
-        let lines = [
-            json!({ "seq": seq, "payload": payload }),
-            json!({ "notice": "dropped" }),
-        ];
-        // One notice may stand for all further drops.
-        if rig.expect_one_of(&lines, || link.poll())? == 1 {
-            break;
+fn remembers(rig: &mut Rig, sequences: &[Facts], rule: &str) -> Checked {
+    let Some(mut link) = begin_sequences(rig, sequences)? else {
+        return Ok(());
+    };
+    let reported = expect_hole(rig, &mut link, sequences);
+    if reported.is_err() {
+        // A program that also fails with one or two sequences has not run out of room. It breaks
+        // the rule for a hole, or the one that keeps these sequences apart.
+        rig.needs_restart = true;
+        for (scene, count, rule) in [("one sequence", 1, "skipped"), ("two sequences", 2, rule)] {
+            rig.scene(scene, |rig| {
+                match begin_sequences(rig, &sequences[..count])? {
+                    Some(mut link) => expect_hole(rig, &mut link, sequences).under(rule),
+                    None => Ok(()),
+                }
+            })?;
         }
     }
+    reported.under("resynced")
+}
+
+/// Returns `None` after a `dropped`, because one notice may stand for all further drops.
+fn begin_sequences(rig: &mut Rig, sequences: &[Facts]) -> Checked<Option<Subscription>> {
+    let mut link = rig.subscribe(0)?;
+    let beginnings = (0..sequences.len()).map(|index| (index, 1));
+    for (index, seq) in beginnings.chain((sequences.len() > 1).then_some((1, 2))) {
+        let lines = send_in_sequence(&mut link, sequences, index, seq)?;
+        if rig.expect_one_of(&lines, || link.poll())? == 1 {
+            return Ok(None);
+        }
+    }
+    Ok(Some(link))
+}
+
+/// The first sequence continues with number 3.
+fn expect_hole(rig: &mut Rig, link: &mut Subscription, sequences: &[Facts]) -> Checked {
+    let lines = send_in_sequence(link, sequences, 0, 3)?;
+    let notices = ["dropped", "skipped", "resynced"].map(|name| json!({ "notice": name }));
+    if rig.expect_one_of(&notices, || link.poll())? > 0 {
+        rig.expect_one_of(&lines, || link.poll())?;
+    }
     Ok(())
+}
+
+/// Returns the line of the fact, and that of its drop.
+fn send_in_sequence(
+    link: &mut Subscription,
+    sequences: &[Facts],
+    index: usize,
+    seq: u64,
+) -> Checked<[Value; 2]> {
+    let payload = format!("{} of sequence {index}", facts::text(seq));
+    link.queue_event(&sequences[index].with_payload(seq, &raw::text(&payload), |_| {})?);
+    Ok([
+        json!({ "seq": seq, "payload": payload }),
+        json!({ "notice": "dropped" }),
+    ])
 }
 
 /// A sealed fact is verified, held and taken for a copy like any other, under either scheme.
