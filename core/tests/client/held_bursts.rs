@@ -33,8 +33,12 @@ fn holds_that_end_together_pause_the_input_until_the_reader_has_their_facts() {
     let next = Fact::numbered(801).sign(&*node.publisher);
     let intake = node.links[0].event(&mut node.client, at(251), 1, 5000, &next);
     assert_eq!(intake, Ok(Intake::Later));
-    assert_eq!(node.words(), [800; 3].map(released).concat());
-    let intake = node.links[0].append(&mut node.client, at(251), &[]);
+    // The lanes take turns.
+    let (mut read, mut wanted) = (node.words(), [800; 3].map(released).concat());
+    read.sort();
+    wanted.sort();
+    assert_eq!(read, wanted);
+    let intake = node.links[0].event(&mut node.client, at(251), 1, 5000, &next);
     assert_eq!(intake, Ok(Intake::Open));
     assert_eq!(node.words(), ["801"]);
 }
