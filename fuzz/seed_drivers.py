@@ -37,6 +37,18 @@ def embedded_tls() -> Iterator[bytes]:
             yield step(255, write, 0, place) + b"\x15\xff"
 
 
+def endpoint() -> Iterator[bytes]:
+    """Orders in a sealed group, with and without a time to live, that wait for their keys."""
+    wait, cut, restore, restart_writer, suspend, step_clock, submit = 0, 1, 3, 5, 6, 7, 8
+    waiting = [cut, 0, restart_writer, 0, submit, 2 << 3, submit, 0]
+    for options, outage in (
+        (0xF0, [wait, 4 << 3]),
+        (0xF1, [suspend, 5 << 3]),
+        (0xF2, [step_clock, 1 << 3]),
+    ):
+        yield bytes([options, *waiting, *outage, restore, 0])
+
+
 def export_terms() -> Iterator[bytes]:
     for mode in range(8):
         for start, length, theft in ((100, 100, 129), (133, 0, 128), (134, 9, 0), (0, 244, 255)):
@@ -79,4 +91,4 @@ def upgrade() -> Iterator[bytes]:
             yield bytes([piece]) + REQUEST + lines + b"\r\nrest"
 
 
-TARGETS = (embedded, embedded_tls, export_terms, files, packs, permissions, upgrade)
+TARGETS = (embedded, embedded_tls, endpoint, export_terms, files, packs, permissions, upgrade)

@@ -4,7 +4,7 @@
 //! - no epoch is used before it is stored, and no two requests for one stored value are open;
 //! - a station has one connection, every turn ends in a wait, and `finish` ends.
 //!
-//! `script.rs` describes the input.
+//! `script.rs` describes the input. A first byte from 0xf0 on selects `sealed_group.rs` instead.
 
 #![no_main]
 
@@ -12,7 +12,10 @@
 mod driver;
 #[path = "../../core/tests/endpoint/script.rs"]
 mod script;
+#[path = "endpoint/sealed_group.rs"]
+mod sealed_group;
 
-libfuzzer_sys::fuzz_target!(|data: &[u8]| {
-    script::run(data);
+libfuzzer_sys::fuzz_target!(|data: &[u8]| match data {
+    [options @ 0xf0..=0xff, steps @ ..] => sealed_group::run(*options, steps),
+    _ => _ = script::run(data),
 });
