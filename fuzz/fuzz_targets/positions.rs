@@ -1,10 +1,14 @@
 //! The positions decoder agrees with its model. Accepted positions encode to the same bytes in any
-//! input order.
+//! input order. The embedded node has its own decoder, and resumes only from valid positions.
 
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
+use tidings::embedded::{Config, Node, Sources, Storage};
+use tidings::sim::{START, entropy, fake_signer};
 use tidings::wire::Positions;
+use tidings::{Instant, Now};
+use tidings_fuzz::draft::realm;
 use tidings_fuzz::positions::{Committed, Lane, Station, read};
 
 fuzz_target!(|data: &[u8]| {
@@ -14,6 +18,7 @@ fuzz_target!(|data: &[u8]| {
     if data.get(1..8) != Some(b"\x66packed") {
         assert_eq!(spec, read(data));
     }
+    check_embedded(data, decoded.as_ref().ok());
     let Ok(positions) = decoded else {
         return;
     };
@@ -31,6 +36,22 @@ fuzz_target!(|data: &[u8]| {
     assert_eq!(sorted.lanes(), positions.lanes());
     assert_eq!(sorted.stations(), positions.stations());
 });
+
+/// The node may refuse valid positions, because it has one station and few lanes.
+fn check_embedded(data: &[u8], decoded: Option<&Positions>) {
+    let (signer, mut storage) = (fake_signer(5), Storage::<512, 4, 2>::new());
+    let mut node: Node<'_> = Node::new(Config::new(&signer), &mut storage, entropy(0));
+    let now = Now::new(Instant::ORIGIN, START);
+    let Ok(id) = node.resume(now, realm(), "**", Sources::Open, data) else {
+        return;
+    };
+    let given = decoded.expect("the node has resumed from invalid positions");
+    let mut buffer = [0; 8192];
+    if let Ok(length) = node.checkpoint(id, &mut buffer) {
+        let saved = Positions::decode(&buffer[..length]).expect("its checkpoint is valid");
+        assert_eq!(saved.lanes(), given.lanes(), "a reboot changes the lanes");
+    }
+}
 
 fn spec(positions: &Positions) -> Committed {
     let lane = |lane: &tidings::wire::LanePosition| -> Lane {
