@@ -1,5 +1,7 @@
 //! Builds publications from fuzz input.
 
+use std::sync::LazyLock;
+
 use tidings::crypto::{SealContext, Signer};
 use tidings::sim::{FAKE_PROFILE, fake_signer};
 use tidings::wire::{Body, Draft, SKEW_MS, Sealed};
@@ -119,7 +121,8 @@ impl Seal {
 }
 
 pub fn realm() -> RealmId {
-    RealmId::of_name("fuzz")
+    static REALM: LazyLock<RealmId> = LazyLock::new(|| RealmId::of_name("fuzz"));
+    *REALM
 }
 
 /// The node that signs with the key of this seed.

@@ -29,6 +29,7 @@ use crate::mesh::{FEED_ID, PEERS, Peers};
 use crate::options::Options;
 use crate::peer::{LINKS, ONES, PeerLink, honest, stream_of};
 use crate::reader::Reader;
+use crate::trace::Trace;
 
 /// The machine under test.
 #[derive(Debug)]
@@ -101,8 +102,8 @@ pub struct Harness<'a> {
     links: [Option<PeerLink>; LINKS],
     wanted: BTreeSet<StationRef>,
     readers: Vec<SubscriptionId>,
-    trace: String,
-    /// By connection (0: the readers) and id.
+    trace: Trace,
+    /// By connection (0: the readers) and id. Empty if the traces are compared instead.
     streams: BTreeMap<(u32, u64), String>,
     /// Connections so far, and which of them the machine ended.
     connections: u32,
@@ -111,7 +112,6 @@ pub struct Harness<'a> {
     left: BTreeSet<(u32, u64)>,
     /// A link is closing. Even a lazy driver reports that immediately.
     ending: bool,
-    print: bool,
 }
 
 /// Runs an input twice and compares the results.
@@ -129,10 +129,10 @@ pub fn compare(
     let (cuts, steps) = rest.split_at(usize::from(first % 8).min(rest.len()));
     let eager = DriverStyle::default();
     let setup = Options::new(first);
-    if setup.tight || setup.paced {
+    if setup.compares_traces() {
         let whole = harness(eager, steps, setup);
         let cut = harness(DriverStyle { cuts, ..eager }, steps, setup);
-        assert_eq!(whole.trace(), cut.trace(), "the cut of the bytes shows");
+        whole.trace.assert_same(&cut.trace);
     } else {
         let whole = harness(eager, steps, setup);
         let lazy = harness(DriverStyle { cuts, lazy: true }, steps, setup);
@@ -163,13 +163,12 @@ impl<'a> Harness<'a> {
             links: [const { None }; LINKS],
             wanted: BTreeSet::new(),
             readers: Vec::new(),
-            trace: String::new(),
+            trace: Trace::new(setup.compares_traces()),
             streams: BTreeMap::new(),
             connections: 0,
             failed: BTreeSet::new(),
             left: BTreeSet::new(),
             ending: false,
-            print: std::env::var_os("TIDINGS_TRACE").is_some(),
         }
     }
 
@@ -178,11 +177,6 @@ impl<'a> Harness<'a> {
             Instant::from_micros(self.mono_us),
             WallMs::new(self.wall_ms.max(0) as u64),
         )
-    }
-
-    /// Returns all output in order.
-    pub fn trace(self) -> String {
-        self.trace
     }
 
     /// Compares this eager run with a lazy one, per reader or per link and id. A stream may end
@@ -204,11 +198,7 @@ impl<'a> Harness<'a> {
     }
 
     pub fn say(&mut self, what: std::fmt::Arguments<'_>) {
-        let at = self.trace.len();
-        writeln!(self.trace, "@{} {what}", self.mono_us / 1000).expect("text grows");
-        if self.print {
-            print!("{}", &self.trace[at..]);
-        }
+        self.trace.say(self.mono_us / 1000, what);
     }
 
     pub fn reads(&mut self, id: SubscriptionId, reader: Reader) {
@@ -490,16 +480,18 @@ impl<'a> Harness<'a> {
     /// Checks the pauses and the memory of a machine that has nothing left to drain.
     fn check_idle(&mut self) {
         let memory = self.under.memory();
-        let readers = &self.books.readers;
         let awaits_store = self.kept.iter().any(|kept| kept.disk.is_stalled);
-        let may_pause = self.backbone.iter().any(|log| log.stall.is_some())
-            || awaits_store
-            || readers.iter().any(|reader| reader.appetite.is_some())
-            // Parked publications can fill the publish window.
-            || memory.line("parked_bytes").is_some_and(|line| line.used > 0);
+        let readers = &self.books.readers;
+        let may_pause = || {
+            self.backbone.iter().any(|log| log.stall.is_some())
+                || awaits_store
+                || readers.iter().any(|reader| reader.appetite.is_some())
+                // Parked publications can fill the publish window.
+                || memory.line("parked_bytes").is_some_and(|line| line.used > 0)
+        };
         for wire in self.links.iter().flatten() {
             assert!(
-                wire.intake != Intake::Paused || may_pause,
+                wire.intake != Intake::Paused || may_pause(),
                 "paused, and nothing is left to drain"
             );
         }
@@ -618,7 +610,7 @@ impl<'a> Harness<'a> {
             if let Some(backbone) = &mut self.backbone {
                 backbone.wrote(frame);
             }
-            if let Some(name) = stream_of(frame) {
+            if let Some(name) = stream_of(frame).filter(|_| !self.setup.compares_traces()) {
                 let stream = streams.entry((connection, name)).or_default();
                 match frame {
                     Frame::Event(event) => {
@@ -631,7 +623,7 @@ impl<'a> Harness<'a> {
             }
             honest(frame, is_station, replies);
         });
-        self.say(format_args!("{at} writes {bytes:02x?}"));
+        self.trace.wrote(self.mono_us / 1000, at, bytes);
         true
     }
 
@@ -675,8 +667,10 @@ impl<'a> Harness<'a> {
 
     fn item(&mut self, index: usize, item: &Item) {
         self.say(format_args!("{index}: {item:?}"));
-        let stream = self.streams.entry((0, index as u64)).or_default();
-        writeln!(stream, "{item:?}").expect("text grows");
+        if !self.setup.compares_traces() {
+            let stream = self.streams.entry((0, index as u64)).or_default();
+            writeln!(stream, "{item:?}").expect("text grows");
+        }
         self.books.item(index, item, self.now());
     }
 

@@ -31,4 +31,5 @@ pub mod receiver;
 pub mod script;
 pub mod steps;
 pub mod topic;
+mod trace;
 pub mod trust;

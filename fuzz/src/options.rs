@@ -46,6 +46,11 @@ impl Options {
         }
     }
 
+    /// Whether the two runs must have the same trace. Otherwise only each stream must be the same.
+    pub fn compares_traces(self) -> bool {
+        self.tight || self.paced
+    }
+
     /// How long a run continues after its script. A paced one has many more timers to fire, so it
     /// only outlasts the deadlines of links, holds and lanes.
     pub fn last_wait_ms(self) -> u64 {
