@@ -87,7 +87,8 @@ def owners(cases: Cases) -> None:
         ("below_the_name", None, subscribe("a/pump/*")),
         ("for_the_name", "not_permitted", subscribe("a/*/x")),
     ):
-        cases.add(f"own_wildcard_{name}", refusal, asked, rules, *alice, capabilities=BITS)
+        entry = f"subscribe_own_wildcard_{name}"
+        cases.add(entry, refusal, asked, rules, *alice, capabilities=BITS)
 
 
 def watchers(cases: Cases) -> None:
