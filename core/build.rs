@@ -1,4 +1,4 @@
-//! Selects the code that pays only in builds that are optimised for speed.
+//! Chooses between faster and smaller code.
 //!
 //! Without optimisation, the SIMD hash is five times slower than `sha2` and needs 256 KiB of stack.
 //! Inlining the CBOR primitives would enlarge firmware and WebAssembly.
@@ -7,9 +7,16 @@ use std::env::var;
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    println!("cargo::rustc-check-cfg=cfg(for_speed, simd_hash)");
+    println!("cargo::rustc-check-cfg=cfg(for_speed, simd_hash, small_trees)");
     if matches!(var("OPT_LEVEL").as_deref(), Ok("2" | "3")) {
         println!("cargo::rustc-cfg=for_speed");
+    }
+    // `collections/btree.rs` has the reasons.
+    if var("CARGO_CFG_TARGET_FAMILY").is_ok_and(|families| families.contains("wasm"))
+        || var("CARGO_CFG_TARGET_OS").as_deref() == Ok("none")
+        || var("CARGO_CFG_FUZZING").is_ok()
+    {
+        println!("cargo::rustc-cfg=small_trees");
     }
     if var("CARGO_FEATURE_SIMD").is_ok()
         && var("CARGO_CFG_TARGET_ARCH").as_deref() == Ok("x86_64")

@@ -28,6 +28,12 @@ pub mod endpoint {
     pub use crate::tls::timeout::HANDSHAKE_TIMEOUT;
 }
 
+/// What the fuzz targets share with the simulator.
+#[cfg(feature = "__fakes")]
+pub mod fakes {
+    pub use crate::fakes::*;
+}
+
 /// The rules by which the key of a realm or an organisation admits, renews and revokes.
 pub mod issuer {
     pub use crate::issuer::*;

@@ -230,6 +230,8 @@ pub mod distributor;
 pub mod embedded;
 #[cfg(feature = "alloc")]
 pub mod endpoint;
+#[cfg(feature = "__fakes")]
+mod fakes;
 #[cfg(feature = "alloc")]
 pub mod grant;
 #[cfg(feature = "alloc")]

@@ -21,7 +21,6 @@ mod clock_skew;
 mod commit;
 mod connection;
 mod credit_audit;
-mod external_log;
 mod extra_faults;
 mod findings;
 mod frame_log;
@@ -59,22 +58,20 @@ mod world;
 
 use alloc::vec::Vec;
 
-use sha2::{Digest, Sha256};
-
 #[doc(hidden)]
 pub use self::capacity::{Burst, Workload};
 #[doc(hidden)]
-pub use self::external_log::{ExternalLog, LogDriver};
-#[doc(hidden)]
 pub use self::membership::Deployment;
 #[doc(hidden)]
-pub use self::net::{Net, START, Tap, entropy};
+pub use self::net::{Net, Tap};
 pub use self::plan::Fault;
 pub use self::report::{Broken, Outcomes, Tally};
 pub use self::sabotage::Sabotage;
 pub use self::scripted::{FrameKind, Script, ScriptedStation};
 pub use self::shrink::{Shrunk, shrink};
-use crate::crypto::{Profile, PublicKey, SignError, Signer};
+#[doc(hidden)]
+pub use crate::fakes::{ExternalLog, LogDriver, START, entropy};
+pub use crate::fakes::{FAKE_PROFILE, fake_signer};
 
 /// Settings of one simulated run.
 #[derive(Clone, Debug, Default)]
@@ -246,36 +243,4 @@ fn stable_text(part: &dyn core::fmt::Debug) -> alloc::string::String {
         .replace("GroupKeys", "Secrets")
         .replace("LinkPlan", "WayPlan")
         .replace("SubscriptionPlan", "Wanted")
-}
-
-/// A profile that signs with a keyed hash. Anyone can forge it, so use it only in simulations.
-pub const FAKE_PROFILE: Profile = Profile::FAKE;
-
-/// Returns a signer for [`FAKE_PROFILE`]. Equal seeds give equal keys.
-pub fn fake_signer(seed: u64) -> impl Signer + Clone + core::fmt::Debug + 'static {
-    let key = Sha256::new()
-        .chain_update(b"tidings fake key")
-        .chain_update(seed.to_be_bytes())
-        .finalize()
-        .into();
-    FakeSigner { key }
-}
-
-#[derive(Clone, Debug)]
-struct FakeSigner {
-    key: [u8; 32],
-}
-
-impl Signer for FakeSigner {
-    fn profile(&self) -> Profile {
-        FAKE_PROFILE
-    }
-
-    fn public_key(&self) -> [u8; 32] {
-        self.key
-    }
-
-    fn sign(&self, parts: &[&[u8]]) -> Result<[u8; 64], SignError> {
-        Ok(PublicKey::fake_signature(&self.key, parts))
-    }
 }

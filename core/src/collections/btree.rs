@@ -1,22 +1,29 @@
-//! The ordered map and set of a client.
+//! The ordered map and set of the machines.
 //!
-//! They are those of `alloc`, except in WebAssembly. A client has more than fifty types of tree,
-//! and each instance of the standard one adds about a kilobyte to a page's compressed download.
-//! The replacements have the same behaviour, and only the methods that the client calls.
+//! They are those of `alloc`, except where the amount of code matters most: in WebAssembly, in
+//! firmware, and in the instrumented build of a fuzzer. A client alone has more than fifty types of
+//! tree, and each instance of the standard one adds about a kilobyte to a page's compressed
+//! download. The replacements have the same behaviour, and only the methods that the core calls.
 
-#[cfg(any(target_family = "wasm", test))]
-#[cfg_attr(test, allow(dead_code, reason = "only WebAssembly calls every method"))]
+#[cfg(any(small_trees, test))]
+#[cfg_attr(
+    test,
+    allow(dead_code, reason = "the machines of a test use the standard trees")
+)]
 mod map;
-#[cfg(any(target_family = "wasm", test))]
-#[cfg_attr(test, allow(dead_code, reason = "only WebAssembly calls every method"))]
+#[cfg(any(small_trees, test))]
+#[cfg_attr(
+    test,
+    allow(dead_code, reason = "the machines of a test use the standard trees")
+)]
 mod set;
 #[cfg(test)]
 mod tests;
 
-#[cfg(not(target_family = "wasm"))]
+#[cfg(not(small_trees))]
 pub(crate) use alloc::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
-#[cfg(target_family = "wasm")]
+#[cfg(small_trees)]
 pub(crate) use {
     map::{BTreeMap, Entry},
     set::BTreeSet,

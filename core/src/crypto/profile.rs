@@ -10,7 +10,7 @@ pub struct Profile(pub(super) Kind);
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Kind {
     Ed25519,
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "__fakes")]
     Fake,
 }
 
@@ -19,14 +19,14 @@ impl Profile {
     pub const ED25519: Self = Self(Kind::Ed25519);
 
     /// A keyed hash in place of signatures, exposed only through `tidings::sim`.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "__fakes")]
     pub(crate) const FAKE: Self = Self(Kind::Fake);
 
     /// The profiles of this build. Only a station's log uses the list, and stations need `alloc`.
     #[cfg(feature = "alloc")]
     pub(crate) const ALL: &[Self] = &[
         Self::ED25519,
-        #[cfg(feature = "sim")]
+        #[cfg(feature = "__fakes")]
         Self::FAKE,
     ];
 
@@ -34,7 +34,7 @@ impl Profile {
     pub const fn name(self) -> &'static str {
         match self.0 {
             Kind::Ed25519 => "ed25519",
-            #[cfg(feature = "sim")]
+            #[cfg(feature = "__fakes")]
             // Same length as the real name, so that frame sizes match.
             Kind::Fake => "fakesig",
         }
@@ -44,7 +44,7 @@ impl Profile {
     pub const fn alg(self) -> &'static str {
         match self.0 {
             Kind::Ed25519 => "Ed25519",
-            #[cfg(feature = "sim")]
+            #[cfg(feature = "__fakes")]
             Kind::Fake => "FakeSig",
         }
     }

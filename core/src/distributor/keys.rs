@@ -14,7 +14,7 @@
 mod snapshot;
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -25,6 +25,7 @@ use super::pull::RANGE_PERIODS;
 use crate::base::settled_clock::SettledClock;
 use crate::call::draw;
 use crate::code::UnopenedReason;
+use crate::collections::btree::BTreeMap;
 use crate::keyring::{KeyPeriod, MOST_PERIODS, OPENS_MS};
 use crate::wire::{NUMBER_LIMIT, SKEW_MS};
 use crate::{Duration, Entropy, NodeId, Now, WallMs};

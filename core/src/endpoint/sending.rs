@@ -5,12 +5,13 @@
 //! gets exactly one result. A full queue refuses the call, and a wait that is over fails its
 //! submission.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 
 use super::epochs::Epochs;
 use super::links::Links;
 use super::step::Submission;
 use super::waits::{KeyWait, Lack, patience, waiting};
+use crate::collections::btree::BTreeMap;
 use crate::{Instant, Now, Publish, Refusal, Ticket, outbox};
 
 /// The queue takes no further submission once it has this many, or this many bytes of payload.

@@ -2,10 +2,8 @@
 
 use alloc::vec::Vec;
 
+pub(super) use crate::fakes::START;
 use crate::{Duration, Instant, Now, WallMs};
-
-/// The wall time at which a simulation starts, in September 2026.
-pub const START: WallMs = WallMs::new(1_790_000_000_000);
 
 /// The clocks of one host.
 #[derive(Debug)]

@@ -20,7 +20,6 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use super::clock::Clock;
-pub use super::clock::START;
 use super::connection::{Connection, LinkModel, STATION};
 use super::frame_log::FrameSummary;
 use super::group_keys::GroupKeys;
@@ -32,6 +31,7 @@ use super::scripted::ScriptedStation;
 use super::{Habit, Options};
 use crate::code::CloseReason;
 use crate::crypto::Profile;
+pub(super) use crate::fakes::{START, entropy};
 use crate::pump::Machine;
 use crate::{
     Action, Client, ClientConfig, Duration, Entropy, Instant, Item, LinkError, NodeId, Now,
@@ -133,11 +133,6 @@ pub struct Net {
     watch: Option<(Topics, Profile)>,
     pub(super) seen: Vec<Observation>,
     spare: Vec<Vec<u8>>,
-}
-
-/// Returns repeatable entropy. Use it only in tests.
-pub fn entropy(seed: u8) -> Entropy {
-    Entropy::from_hardware([seed; 32])
 }
 
 impl Net {

@@ -10,13 +10,12 @@
 //! draws a new key for each node that it opens. If it fails to close them, only the name in their
 //! passes shows that they belong together.
 
-use alloc::collections::BTreeMap;
-
 use sha2::{Digest, Sha256};
 
 use super::shares::Shares;
 use super::types::{CursorId, FilterKey};
 use crate::NodeId;
+use crate::collections::btree::BTreeMap;
 
 /// The station warns of a user with this many subscriptions to one filter.
 pub(super) const MANY_SUBSCRIPTIONS: usize = 1000;

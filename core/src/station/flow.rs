@@ -24,7 +24,6 @@ mod patience;
 mod requests;
 mod waiters;
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::mem::discriminant;
 
@@ -43,6 +42,7 @@ use super::types::{Queue, SubscriberLag};
 use crate::api::limits::StationLimits;
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Duration, Instant, soonest};
+use crate::collections::btree::BTreeMap;
 use crate::wire::{Publication, Publish};
 use crate::{LinkId, StationRef};
 

@@ -28,7 +28,7 @@ mod peer;
 mod reader;
 mod rival;
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -48,6 +48,7 @@ use crate::api::error::LinkError;
 use crate::api::limits::{MemoryReport, StationLimits};
 use crate::base::rng::Seed;
 use crate::base::time::{Duration, Instant, Now, soonest};
+use crate::collections::btree::BTreeMap;
 use crate::link::dialler::Dialler;
 use crate::wire::{FeedOpen, Frame, InterestEntry, Publication};
 use crate::{LinkId, NodeId, StationRef};

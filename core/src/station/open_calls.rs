@@ -5,11 +5,10 @@
 //! or its link ends. There is no timer: `count` ignores expired calls, and later requests remove
 //! them. The station warns at `MANY_CALLS`, and does not count a link's calls beyond `MAX_COUNTED`.
 
-use alloc::collections::BTreeMap;
-
 use crate::LinkId;
 use crate::base::time::{Duration, Instant};
 use crate::call::{MAX_TIMEOUT, Message, MessageId};
+use crate::collections::btree::BTreeMap;
 use crate::wire::{Body, Publication};
 
 /// The most calls that are counted for one link. A client opens no more.

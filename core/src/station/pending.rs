@@ -6,11 +6,10 @@
 //! anyway at a deadline, which it can extend once. The subscriber later gets a gap for the time in
 //! which a peer lacked the filter.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-
 use super::types::{Attached, CursorId, FilterKey};
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Duration, Instant};
+use crate::collections::btree::{BTreeMap, BTreeSet};
 
 /// The longest wait for the peers, unless they are distant.
 const MAX_WAIT: Duration = Duration::from_secs(1);

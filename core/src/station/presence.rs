@@ -8,7 +8,6 @@
 mod roster;
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
@@ -17,6 +16,7 @@ use super::types::Rejection;
 use crate::api::limits::MemoryReport;
 use crate::base::time::{Instant, Now, soonest};
 use crate::code::{CloseReason, SubscribeRefusal};
+use crate::collections::btree::BTreeMap;
 use crate::link::connection::Ending;
 use crate::wire::Absence;
 use crate::{LinkId, NodeId, RealmId};

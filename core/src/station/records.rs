@@ -21,7 +21,6 @@ mod sharing;
 mod storage;
 mod table;
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 pub(super) use self::access::Wanted;
@@ -37,6 +36,7 @@ use self::table::{Expiry, Priority, Table};
 use crate::api::limits::MemoryReport;
 use crate::base::time::{Instant, Now};
 use crate::code::{PublishRefusal, RecordRefusal, SubscribeRefusal};
+use crate::collections::btree::BTreeMap;
 use crate::crypto::Profile;
 use crate::link::Peer;
 use crate::pass::Pass;

@@ -7,7 +7,7 @@
 //! Their counts add up, but only the latest reason remains. Many limits share the code `NearLimit`,
 //! so their warnings take turns, one in each window.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::net::SocketAddr;
@@ -16,6 +16,7 @@ use super::types::nears_limit;
 use crate::api::action::Action;
 use crate::base::time::{Instant, Now};
 use crate::code::DiagnosticCode;
+use crate::collections::btree::BTreeMap;
 use crate::diagnostic::{Diagnostic, Diagnostics};
 use crate::topic::MAX_TOPIC_BYTES;
 use crate::{NodeId, StationRef};

@@ -8,8 +8,7 @@
 //! At its limit, the table forgets an arbitrary topic. That only disturbs the order of that topic's
 //! turns, so it is not reported.
 
-use alloc::collections::BTreeMap;
-
+use crate::collections::btree::BTreeMap;
 use crate::wire::{InterestEntry, Publication, Via};
 
 #[derive(Debug, Default)]

@@ -9,7 +9,6 @@
 //! blocked link. An idle cursor sends `progress` less often if its node has chosen a long keepalive
 //! interval.
 
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::cursor::{CatchUp, Cursor, Pacing, Support};
@@ -17,6 +16,7 @@ use super::types::CursorId;
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Duration, Instant};
 use crate::collections::arena::Arena;
+use crate::collections::btree::BTreeSet;
 use crate::link::PROBE_EVERY;
 use crate::rules::credit::Credit;
 use crate::wire::{EventStart, Subscribe, SubscribePaced};

@@ -1,10 +1,10 @@
 //! The driver of one of the bed's endpoints, and what that node has stored.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::host::Host;
 use super::wires::{Socket, Wires};
+use crate::collections::btree::BTreeMap;
 use crate::endpoint::plumbing::Plumbing;
 use crate::endpoint::{Settings, Step, Store};
 use crate::{Endpoint, Entropy, Group, Instant, Now, StationRef, SubscriptionId};

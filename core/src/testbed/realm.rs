@@ -4,13 +4,13 @@
 //! after each new link, so it completes an order that a station has missed, and repairs a station
 //! that was restored from a backup.
 
-use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec;
 
 use super::host::Host;
 use super::network::Network;
 use super::operator::Operator;
+use crate::collections::btree::BTreeSet;
 use crate::crypto::SecretKey;
 use crate::distributor::{DistributorConfig, DistributorSecret};
 use crate::grant::{Capability, Grant, MAX_LIFE_MS};

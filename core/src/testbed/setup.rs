@@ -1,10 +1,10 @@
 //! What a bed starts from.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use core::fmt;
 
+use crate::collections::btree::BTreeMap;
 use crate::store::Retention;
 use crate::{AccessRules, Duration, RealmId, StationConfig, topic};
 

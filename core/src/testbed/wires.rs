@@ -5,10 +5,11 @@
 //! the end of the stream arrive, or when it has room again after a partial write. The wires queue
 //! that news by its time, so the bed never searches the idle connections.
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use super::host::{Host, Links};
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::{Duration, Instant};
 
 /// The most bytes that a connection holds in each direction.

@@ -3,11 +3,11 @@
 //! A lookup visits only filter prefixes that match the topic, so unrelated filters cost nothing.
 
 use alloc::borrow::ToOwned;
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::str::Split;
 
+use crate::collections::btree::BTreeMap;
 use crate::topic;
 
 /// A filter prefix that ends at a segment boundary.

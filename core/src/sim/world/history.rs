@@ -9,7 +9,7 @@ use super::scenario::{Op, ReaderPlan, Scenario};
 use super::stores::Change;
 use crate::code::OutcomeCode;
 use crate::crypto::Profile;
-use crate::sim::external_log::ExternalLog;
+use crate::fakes::ExternalLog;
 use crate::sim::frame_log::{Fact, FrameSummary, fact_of, number_of};
 use crate::sim::hash::Hash;
 use crate::sim::keys::Keys;

@@ -6,13 +6,13 @@
 //! new records to the peers. A refusal goes to the submitter. The operator learns of it too, unless
 //! a peer has merely offered an outdated record.
 
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use super::Station;
 use crate::base::settled_clock::EXPIRY_HELD;
 use crate::base::time::Now;
 use crate::code::{DiagnosticCode, RecordRefusal};
+use crate::collections::btree::BTreeSet;
 use crate::record::Record;
 use crate::station::records::{ChangedMember, PutOutcome, RecordSubmission, RecordWrites};
 use crate::wire::{FindRecords, Frame, PutRecord, RecordStored, Records, capability};

@@ -12,10 +12,9 @@
 //! A fence has no timeout, but it ends with its link. At `max_per_link`, a new fence replaces an
 //! arbitrary one without a report.
 
-use alloc::collections::BTreeMap;
-
 use crate::LinkId;
 use crate::code::PublishRefusal;
+use crate::collections::btree::BTreeMap;
 use crate::station::types::{SequenceKey, sequence_key};
 use crate::wire::Publication;
 

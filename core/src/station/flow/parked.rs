@@ -10,10 +10,11 @@
 //! all. When a link ends, its line is dropped without answers.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 
 use crate::LinkId;
 use crate::api::limits::MemoryReport;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::wire::{InterestEntry, Publication, Publish, Route};
 
 /// What a publication costs besides its own bytes.

@@ -5,11 +5,10 @@
 //! they have waited. A link has at most one wait, so the limit on links bounds the table. `Flow`
 //! owns the timers, and decides what happens when a wait runs out.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-
 use super::patience::{MAX_ANYCAST_WAIT, MAX_PEER_ANYCAST_WAIT};
 use crate::LinkId;
 use crate::base::time::Instant;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::station::types::Queue;
 
 /// What a publication waits for.

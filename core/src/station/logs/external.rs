@@ -26,7 +26,6 @@ mod state;
 mod summary;
 mod transfer;
 
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use self::appends::Appends;
@@ -50,6 +49,7 @@ use crate::base::rng::Entropy;
 use crate::base::time::{Duration, Instant, Now};
 use crate::code::DiagnosticCode::{DeliveryGap, DeliveryInterrupted, DeliveryResumed};
 use crate::code::PublishRefusal;
+use crate::collections::btree::BTreeSet;
 use crate::station::cursor::Cursor;
 use crate::station::status::TopicInfo;
 use crate::station::types::{

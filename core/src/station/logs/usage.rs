@@ -10,7 +10,6 @@
 //! eighth, so a crowd of small publishers cannot reset the count of a heavy one. After a restart,
 //! `kept/snapshots.rs` or `external/recount.rs` restores the counts of the day.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
@@ -18,6 +17,7 @@ use super::effect::Effect;
 use crate::api::limits::fleet::{MEMBERS, room_for};
 use crate::base::time::{Duration, Instant};
 use crate::code::DiagnosticCode;
+use crate::collections::btree::BTreeMap;
 use crate::{NodeId, WallMs};
 
 pub(super) const DAY_MS: u64 = 86_400_000;

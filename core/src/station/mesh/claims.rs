@@ -8,10 +8,10 @@
 //! another version changes nothing, and the caller asks for the full set again. Claims beyond the
 //! limit are dropped, and the bitmap in the `interest_ack` tells the peer which ones.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::RealmId;
+use crate::collections::btree::BTreeMap;
 use crate::station::types::{ClaimOptions, Demand};
 use crate::topic::filter_trie::FilterTrie;
 use crate::wire::{Interest, InterestAck, InterestEntries, InterestEntry, Publication};

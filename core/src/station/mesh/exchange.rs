@@ -9,9 +9,8 @@
 //! Each link starts with an empty `Exchange`. The station's position in a peer's log is not here,
 //! because it is committed with the entries.
 
-use alloc::collections::BTreeSet;
-
 use super::FEED_ID;
+use crate::collections::btree::BTreeSet;
 use crate::station::types::WHOLE_REALM;
 use crate::wire::{
     CreditLimits, Frame, History, NUMBER_LIMIT, Pace, Position, Subscribe, SubscribePaced,

@@ -8,12 +8,12 @@
 //! pushed out of that list gets all members again.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
 use crate::NodeId;
 use crate::base::time::{Instant, WallMs, soonest};
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::station::types::prefix;
 use crate::wire::{Absence, PresenceRow};
 

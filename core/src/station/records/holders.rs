@@ -6,12 +6,11 @@
 //! until then. This table only schedules the checks. The station takes each due link, and withdraws
 //! the subscriptions that `Access` no longer allows.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-
 use super::admission::CHECK_INTERVAL_MS;
 use super::table::instant_of;
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Instant, Now};
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::pass::Pass;
 use crate::{LinkId, NodeId};
 

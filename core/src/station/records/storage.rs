@@ -7,11 +7,12 @@
 //! too much waits, the station refuses records as `unavailable`. If the driver stores no records,
 //! nothing waits.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use crate::LinkId;
 use crate::base::time::Instant;
+use crate::collections::btree::BTreeMap;
 use crate::record::{Record, RecordSlot};
 
 const MAX_BATCH: usize = 256;

@@ -1,7 +1,6 @@
 //! What a station has stored. Each write succeeds at once.
 
-use alloc::collections::BTreeMap;
-
+use crate::collections::btree::BTreeMap;
 use crate::record::{Record, RecordSlot};
 use crate::store::{MemoryStore, Retention};
 use crate::{Now, RealmId, Station, StationConfig};

@@ -16,7 +16,6 @@
 //! The type `RunId` serves for two values of 8 bytes here: the random id of a writer, and the hash
 //! of an entry, which a *checked position* carries in place of a run id.
 
-use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -26,6 +25,7 @@ use sha2::{Digest, Sha256};
 
 use crate::backbone::Entry;
 use crate::code::ObjectFault;
+use crate::collections::btree::BTreeSet;
 use crate::crypto::Profile;
 use crate::diagnostic::FaultCounts;
 use crate::rules::verifier::Verifier;

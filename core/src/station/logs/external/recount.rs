@@ -4,10 +4,10 @@
 //! nothing. `ExternalLog` counts the entries that it follows, and `Recount` the earlier ones. The
 //! counts are too low until the scan ends, and they lack what the log has removed or cannot read.
 
-use alloc::collections::BTreeSet;
 use core::ops::Range;
 
 use super::entry::{Decoder, ParsedEntry, RECENT, Recent};
+use crate::collections::btree::BTreeSet;
 use crate::station::logs::usage::{Usage, day_of};
 
 #[derive(Debug)]

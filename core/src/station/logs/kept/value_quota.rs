@@ -13,10 +13,11 @@
 //! A refused publisher gets `not_stored`. The operator gets a warning once a commit finds the
 //! values near the limit.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::collections::btree::BTreeMap;
 use crate::store::KeptValues;
 use crate::store::kept_values::{is_kept, kept_size};
 use crate::wire::Publication;
