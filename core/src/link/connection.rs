@@ -292,6 +292,21 @@ impl<T> Connection<T> {
         self.queue_probe(now);
     }
 
+    /// Whether periodic frames may go early to share a packet.
+    pub(crate) fn shares_packets(&self) -> bool {
+        self.link.keepalive.shares_packets()
+    }
+
+    /// Queues a probe that is nearly due, because another frame is about to be written. Returns
+    /// whether the deadline may have changed.
+    pub(crate) fn add_probe_to_packet(&mut self, now: Now) -> bool {
+        let is_nearly_due = self.link.keepalive.is_nearly_due(now.mono);
+        if is_nearly_due {
+            self.probe(now);
+        }
+        is_nearly_due
+    }
+
     /// Handles a `pong`, and returns whether it answers the outstanding probe.
     fn handle_pong(&mut self, now: Now, nonce: &[u8; 16]) -> bool {
         if !self.link.handle_pong(now, nonce) {

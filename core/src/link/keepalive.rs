@@ -24,6 +24,13 @@ const MAX_MISSES: u8 = 2;
 /// The timeout of the urgent probe that follows a suspension.
 const URGENT_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// How much earlier a probe may be sent, so that it shares a packet with another frame.
+#[cfg(feature = "alloc")]
+const MAX_LEAD: Duration = Duration::from_secs(2);
+/// A link keeps to its exact intervals for this many probes. A short link would save little.
+#[cfg(feature = "alloc")]
+const EXACT_PROBES: u64 = 10;
+
 /// The times of an answered probe. Data that arrives after `heard` was sent after `asked`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProbeAnswer {
@@ -127,6 +134,20 @@ impl Keepalive {
                 }
             }
         }
+    }
+
+    /// Whether periodic frames may go early to share a packet. Headers and acknowledgements are
+    /// most of an idle link's data. A short interval shows that data is cheap.
+    #[cfg(feature = "alloc")]
+    pub(super) fn shares_packets(&self) -> bool {
+        self.counts.sent >= EXACT_PROBES && self.every >= PROBE_EVERY
+    }
+
+    /// Whether the next probe should go with a frame that is sent now.
+    #[cfg(feature = "alloc")]
+    pub(super) fn is_nearly_due(&self, now: Instant) -> bool {
+        let is_near = |due: Instant| due.saturating_since(now) <= MAX_LEAD;
+        self.shares_packets() && self.deadline().is_some_and(is_near)
     }
 
     /// Brings the next probe forward to now, unless one is under way.

@@ -18,6 +18,7 @@ use crate::base::time::{Duration, Instant};
 use crate::collections::arena::Arena;
 use crate::collections::btree::BTreeSet;
 use crate::link::PROBE_EVERY;
+use crate::link::connection::Connection;
 use crate::rules::credit::Credit;
 use crate::wire::{EventStart, Subscribe, SubscribePaced};
 use crate::{LinkId, NodeId, RealmId};
@@ -25,6 +26,9 @@ use crate::{LinkId, NodeId, RealmId};
 /// The longest interval between two `progress` frames of a subscription, unless it is idle and its
 /// node probes seldom.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
+/// The interval on a link whose periodic frames share packets. Every third `progress` is then due
+/// just before a probe, and takes that along.
+const SHARED_INTERVAL: Duration = Duration::from_millis(9_800);
 
 #[derive(Debug, Default)]
 pub(super) struct Subscriptions {
@@ -132,16 +136,18 @@ impl Subscriptions {
     }
 
     /// Handles one timer, and returns its cursor if a `progress` is now due.
-    ///
-    /// `node_interval` returns the probe interval that the node on a link has stated.
-    pub(super) fn handle_timeout(
+    pub(super) fn handle_timeout<'a, S: 'a>(
         &mut self,
         now: Instant,
-        node_interval: impl Fn(LinkId) -> Option<Duration>,
+        connection_of: impl Fn(LinkId) -> Option<&'a Connection<S>>,
     ) -> Option<CursorId> {
         let id = self.progress.pop_due(now)?;
         let cursor = self.cursors.get_mut(id)?;
-        cursor.progress_at = now.saturating_add(PROGRESS_INTERVAL);
+        let connection = connection_of(cursor.link);
+        cursor.progress_at = now.saturating_add(match connection {
+            Some(connection) if connection.shares_packets() => SHARED_INTERVAL,
+            _ => PROGRESS_INTERVAL,
+        });
         self.progress.insert(cursor.progress_at, id);
         if cursor.is_idle() && now <= cursor.quiet_until {
             return None;
@@ -149,7 +155,8 @@ impl Subscriptions {
         // A node waits one probe interval for a `progress`. If its interval is longer than the
         // default, an idle cursor stays quiet for the difference. The node then has the same margin
         // as with the default.
-        let interval = node_interval(cursor.link).unwrap_or(PROBE_EVERY);
+        let interval = connection.and_then(Connection::node_interval);
+        let interval = interval.unwrap_or(PROBE_EVERY);
         cursor.quiet_until = now.saturating_add(interval.saturating_sub(PROBE_EVERY));
         cursor.progress_due = true;
         Some(id)

@@ -224,7 +224,10 @@ impl<T: PendingOutput> Connections<T> {
             return;
         };
         match *frame {
-            Frame::Ping(nonce) => connection.answer(&Frame::Pong(nonce)),
+            Frame::Ping(nonce) => {
+                connection.answer(&Frame::Pong(nonce));
+                connection.add_probe_to_packet(now);
+            }
             Frame::Pong(nonce) => {
                 self.counts.stray_pongs += u64::from(!connection.handle_pong(now, nonce));
             }

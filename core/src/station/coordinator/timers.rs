@@ -82,9 +82,16 @@ impl Station {
     }
 
     fn progress_timeout(&mut self, now: Now) {
-        let node_interval = |link| self.links.connections.get(link)?.node_interval();
-        if let Some(cursor) = self.subscriptions.handle_timeout(now.mono, node_interval) {
-            self.wake(cursor);
+        let connection_of = |link| self.links.connections.get(link);
+        let Some(cursor) = self.subscriptions.handle_timeout(now.mono, connection_of) else {
+            return;
+        };
+        self.wake(cursor);
+        if let Some(link) = self.subscriptions.get(cursor).map(|cursor| cursor.link)
+            && let Some(connection) = self.links.connections.get_mut(link)
+            && connection.add_probe_to_packet(now)
+        {
+            self.links.refresh(link);
         }
     }
 
