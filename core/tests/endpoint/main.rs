@@ -5,6 +5,7 @@ mod bed;
 mod beyond_facts;
 mod driver;
 mod driving;
+mod idle;
 mod mobile;
 mod presence;
 mod script;
