@@ -7,7 +7,7 @@ use std::env::var;
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
-    println!("cargo::rustc-check-cfg=cfg(for_speed, simd_hash, small_trees)");
+    println!("cargo::rustc-check-cfg=cfg(for_speed, simd_hash, for_size)");
     if matches!(var("OPT_LEVEL").as_deref(), Ok("2" | "3")) {
         println!("cargo::rustc-cfg=for_speed");
     }
@@ -16,7 +16,7 @@ fn main() {
         || var("CARGO_CFG_TARGET_OS").as_deref() == Ok("none")
         || var("CARGO_CFG_FUZZING").is_ok()
     {
-        println!("cargo::rustc-cfg=small_trees");
+        println!("cargo::rustc-cfg=for_size");
     }
     if var("CARGO_FEATURE_SIMD").is_ok()
         && var("CARGO_CFG_TARGET_ARCH").as_deref() == Ok("x86_64")

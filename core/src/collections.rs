@@ -17,6 +17,8 @@ pub(crate) mod name_map;
 mod range_set;
 pub mod ring;
 #[cfg(feature = "alloc")]
+pub(crate) mod sort;
+#[cfg(feature = "alloc")]
 pub(crate) mod sorted_list;
 #[cfg(feature = "alloc")]
 pub(crate) mod templates;

@@ -35,6 +35,7 @@ use crate::base::rng::{Entropy, Seed};
 use crate::base::time::{Duration, Instant, Now, WallMs, soonest};
 use crate::code::{CloseReason, DiagnosticCode};
 use crate::collections::btree::BTreeSet;
+use crate::collections::sort;
 use crate::crypto::Signer;
 use crate::link::answer_timer::STATION_TIMEOUT;
 use crate::link::connection::{Connections, Ending, PendingOutput};
@@ -532,9 +533,9 @@ impl PublishSink for Links {
         // On a backbone, keep to the oldest link. The shared log can delay one station's appends
         // for seconds, so changing stations would reorder the publications.
         if loads.iter().all(|load| load.on_backbone_since.is_some()) {
-            loads.sort_by_key(|load| (load.is_overdue, load.on_backbone_since));
+            sort::by_key(loads, |load| (load.is_overdue, load.on_backbone_since));
         } else {
-            loads.sort_by_key(|load| (load.is_overdue, load.unanswered));
+            sort::by_key(loads, |load| (load.is_overdue, load.unanswered));
         }
     }
 

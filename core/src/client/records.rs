@@ -25,6 +25,7 @@ use crate::base::deadlines::Deadlines;
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::code::RecordRefusal;
 use crate::collections::btree::BTreeMap;
+use crate::collections::sort;
 use crate::crypto::{Profile, PublicKey};
 use crate::link::wait::{LinkClock, Wait};
 use crate::record::{Found, Query, Record, RecordError, RecordKey, RecordRequest, Stored};
@@ -406,7 +407,7 @@ impl<P> Records<P> {
                 }
             }
             (Some(Request::Storing(purpose)), Answers::Put(mut stored)) => {
-                stored.sort_unstable_by_key(|(station, _)| *station);
+                sort::by_key(&mut stored, |(station, _)| *station);
                 if let Some(purpose) = purpose {
                     self.outputs
                         .push_back((now.mono, Output::Stored(purpose, stored)));

@@ -205,7 +205,8 @@ impl<H: Handle, T> Arena<H, T> {
         }
         self.free.retain(|index| (*index as usize) < slots);
         // Reuse the lowest slots first, so that the end can be freed.
-        self.free.sort_unstable_by(|a, b| b.cmp(a));
+        self.free.sort_unstable();
+        self.free.reverse();
         self.slots.shrink_to(slots + self.spare);
         self.free.shrink_to(self.free.len() + self.spare);
     }

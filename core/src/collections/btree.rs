@@ -3,15 +3,16 @@
 //! They are those of `alloc`, except where the amount of code matters most: in WebAssembly, in
 //! firmware, and in the instrumented build of a fuzzer. A client alone has more than fifty types of
 //! tree, and each instance of the standard one adds about a kilobyte to a page's compressed
-//! download. The replacements have the same behaviour, and only the methods that the core calls.
+//! download. The replacements have the same behaviour, and only the most common methods. A module
+//! that needs others, or has a tree in its public interface, imports the standard ones.
 
-#[cfg(any(small_trees, test))]
+#[cfg(any(for_size, test))]
 #[cfg_attr(
     test,
     allow(dead_code, reason = "the machines of a test use the standard trees")
 )]
 mod map;
-#[cfg(any(small_trees, test))]
+#[cfg(any(for_size, test))]
 #[cfg_attr(
     test,
     allow(dead_code, reason = "the machines of a test use the standard trees")
@@ -20,10 +21,10 @@ mod set;
 #[cfg(test)]
 mod tests;
 
-#[cfg(not(small_trees))]
+#[cfg(not(for_size))]
 pub(crate) use alloc::collections::{BTreeMap, BTreeSet, btree_map::Entry};
 
-#[cfg(small_trees)]
+#[cfg(for_size)]
 pub(crate) use {
     map::{BTreeMap, Entry},
     set::BTreeSet,

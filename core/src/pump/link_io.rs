@@ -100,6 +100,13 @@ const FRAMES_PER_WRITE: usize = 256;
 const BYTES_PER_WRITE: usize = 64 * 1024;
 /// The minimum spare capacity for one read.
 const READ_ROOM: usize = 16 * 1024;
+/// The largest input buffer that is kept while it is mostly empty. Firmware needs that memory for
+/// other work in between.
+const MAX_IDLE_INPUT: usize = if cfg!(target_os = "none") {
+    2048
+} else {
+    4 * READ_ROOM
+};
 
 /// One piece of a write: a range of the gathered bytes, or a shared body.
 #[derive(Debug)]
@@ -195,7 +202,7 @@ impl LinkIo {
         self.grown = self.grown.max(self.input.capacity());
         let intake = machine.handle_input(now, self.link, &mut self.input);
         self.may_read = intake == Ok(Intake::Open);
-        if self.grown > 4 * READ_ROOM && self.input.len() < self.grown / 4 {
+        if self.grown > MAX_IDLE_INPUT && self.input.len() < self.grown / 4 {
             // Shrink the buffer after a long frame, even if more input follows it.
             self.input = BytesMut::from(&self.input[..]);
             self.grown = self.input.capacity();

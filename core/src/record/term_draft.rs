@@ -16,6 +16,7 @@ use core::ops::Range;
 
 use super::term::MAX_SPANS;
 use super::{Record, RecordDraft, Statement, Subject, Term};
+use crate::collections::sort;
 use crate::{NodeId, RealmId, WallMs};
 
 /// A term with its version, while its issuer changes it.
@@ -193,7 +194,7 @@ impl TermDraft {
             .iter_mut()
             .for_each(|span| span.end = span.end.min(end));
         spans.retain(|span| !span.is_empty());
-        spans.sort_unstable_by_key(|span| span.start);
+        sort::by_key(spans, |span| span.start);
         spans.dedup_by(|later, earlier| {
             let touches = later.start <= earlier.end;
             if touches {

@@ -182,7 +182,7 @@ impl Positions {
         lanes.sort_unstable_by(|a, b| a.order().cmp(&b.order()).then(b.seq.cmp(&a.seq)));
         lanes.dedup_by(|later, earlier| later.order() == earlier.order());
         stations.reverse();
-        stations.sort_by_key(|station| station.station);
+        crate::collections::sort::by_key(&mut stations, |station| station.station);
         stations.dedup_by_key(|station| station.station);
         Self {
             layout: PositionsLayout::fitting(lanes.iter().map(LanePosition::view), &stations),

@@ -15,6 +15,7 @@ use super::pauses::Pauses;
 use crate::LinkId;
 use crate::base::time::{Duration, Instant};
 use crate::client::types::LinkLoad;
+use crate::collections::sort;
 
 /// How long a link may owe its oldest answer before it loses its place. A station can defer a link
 /// for this long.
@@ -35,7 +36,7 @@ impl Carriers {
         pauses: &Pauses,
         copies: usize,
     ) -> bool {
-        loads.sort_by_key(|load| {
+        sort::by_key(loads, |load| {
             let waited = load.owes_since.map(|since| now.saturating_since(since));
             let is_silent = waited.is_some_and(|waited| waited >= SILENT_AFTER);
             let refusal = pauses.refusal_order(load.link);
@@ -50,7 +51,7 @@ impl Carriers {
 
     /// Puts the links in the order of the last review.
     pub(super) fn sort(&self, loads: &mut [LinkLoad]) {
-        loads.sort_by_key(|load| self.place(load.link));
+        sort::by_key(loads, |load| self.place(load.link));
     }
 
     /// The number of carriers.

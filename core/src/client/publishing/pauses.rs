@@ -14,6 +14,7 @@ use crate::LinkId;
 use crate::base::time::Instant;
 use crate::client::types::LinkLoad;
 use crate::collections::btree::BTreeSet;
+use crate::collections::sort;
 use crate::rules::resend::RETRY_AFTER;
 
 /// A link, and the epoch that identifies a sequence.
@@ -55,7 +56,9 @@ impl Pauses {
     /// Moves the refusing links behind the others. Overdue links stay last.
     pub(super) fn sort(&self, loads: &mut [LinkLoad]) {
         if !self.refusing.is_empty() {
-            loads.sort_by_key(|load| (load.is_overdue, self.refusing.contains(&load.link)));
+            sort::by_key(loads, |load| {
+                (load.is_overdue, self.refusing.contains(&load.link))
+            });
         }
     }
 

@@ -17,6 +17,7 @@ use crate::api::action::Outcome;
 use crate::client::types::LinkLoad;
 use crate::code::PublishRefusal;
 use crate::collections::btree::BTreeSet;
+use crate::collections::sort;
 
 impl Publishing {
     /// Queues a publication for one more link. An ordered one is queued at most once.
@@ -66,7 +67,7 @@ impl Publishing {
             }
         }
         let waiting = self.needs_link.make_contiguous();
-        waiting.sort_by_key(|(rank, _)| *rank);
+        sort::by_key(waiting, |(rank, _)| *rank);
     }
 
     /// Sends the publications that need a link, as far as the links have room now.

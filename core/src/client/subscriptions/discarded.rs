@@ -15,6 +15,7 @@ use core::ops::Range;
 use super::types::Fact;
 use crate::NodeId;
 use crate::api::limits::DISCARDED_SPANS;
+use crate::collections::sort;
 
 /// Consecutive numbers of one sequence.
 #[derive(Debug)]
@@ -107,7 +108,7 @@ impl DiscardedNumbers {
             }
             !span.numbers.is_empty()
         });
-        taken.sort_unstable_by_key(|numbers| numbers.start);
+        sort::by_key(&mut taken, |numbers| numbers.start);
         taken
     }
 

@@ -11,6 +11,7 @@ use super::eviction::{self, Candidate, Evicted, LIFETIME_MS};
 use super::types::Sequence;
 use crate::api::notice::{Item, Notice};
 use crate::base::time::WallMs;
+use crate::collections::sort;
 use crate::inbound::epoch_guess::EpochGuess;
 use crate::wire::{
     LanePosition, LaneView, Positions, PositionsLayout, StationPosition, encode_positions,
@@ -87,7 +88,7 @@ impl<'a> LanePositions<'a> {
     pub(super) fn new(mut lanes: Vec<Progress<'a>>, evicted: Evicted) -> Self {
         lanes.retain(|lane| is_stated(lane.sequence.2));
         // Of two entries for one sequence, the earlier one wins.
-        lanes.sort_by(|one, other| one.sequence.cmp(&other.sequence));
+        sort::by(&mut lanes, |one, other| one.sequence.cmp(&other.sequence));
         lanes.dedup_by(|later, earlier| later.sequence == earlier.sequence);
         Self { lanes, evicted }
     }

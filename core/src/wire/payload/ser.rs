@@ -8,6 +8,7 @@ use serde::{Serialize, Serializer, ser};
 
 use super::human_readable::MARKER;
 use super::{MAX_PAYLOAD_DEPTH, MAX_PAYLOAD_ITEMS, PayloadError};
+use crate::collections::sort;
 use crate::wire::cbor::{Counter, Writer, major};
 
 pub(super) fn to_vec<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, PayloadError> {
@@ -369,7 +370,7 @@ impl Map<'_> {
         if sorted && entries.len() == *expected {
             return Ok(());
         }
-        entries.sort_by(|a, b| key(a).cmp(key(b)));
+        sort::by(entries, |a, b| key(a).cmp(key(b)));
         if !entries.is_sorted_by(|a, b| key(a) < key(b)) {
             return Err(PayloadError::DuplicateKey);
         }
