@@ -9,7 +9,7 @@
 //! | `ends` | Every fact is accepted and delivered in the time that the [`Workload`] allows. |
 //! | `lossless` | Facts arrive once and in order. Nobody reports a loss or a lasting refusal. |
 //! | `one connection` | No link ends, unless the run has such an outage. |
-//! | `effort` | The distributor works at most twice as long as one call for each member takes. |
+//! | `effort` | The distributor has at most two calls of work for each member, and one per rotation. |
 
 mod member;
 mod outage;
@@ -36,6 +36,7 @@ const FIRST_OF_CROWD: u64 = 3;
 const TICK: Duration = Duration::from_millis(500);
 /// How long a run continues after its work, so that a late timeout or a copy still shows.
 const AFTERMATH: Duration = Duration::from_secs(45);
+const ROTATION: Duration = Duration::from_secs(900);
 
 /// Runs one seed. Its acts are the bursts.
 pub(super) fn run(seed: u64, options: &Options) -> Outcomes {
@@ -82,9 +83,12 @@ impl Workload {
         let ended = world.ended_links().filter(|_| self.outage.is_none());
         check("one connection", ended);
         let needed = self.distributor_time();
+        // Members pull the next key in the last third of a period.
+        let rotations = (took + ROTATION / 3).as_secs() / ROTATION.as_secs();
+        let limit = needed * (2 + rotations as u32);
         check(
             "effort",
-            (spent > 2 * needed).then(|| format!("calls took {spent:?} instead of {needed:?}")),
+            (spent > limit).then(|| format!("calls took {spent:?} instead of {needed:?}")),
         );
 
         let mut lines = Vec::new();
@@ -130,7 +134,7 @@ impl World {
         site.add_mesh(1, |config| config.limits(limits.clone()));
         site.add_node(DISTRIBUTOR, &[0]);
         site.delegate(DISTRIBUTOR);
-        site.distribute(DISTRIBUTOR, |config| config);
+        site.distribute(DISTRIBUTOR, |config| config.rotation(ROTATION));
         site.slow_down(DISTRIBUTOR, work.call_time);
 
         let nodes = SERVER..FIRST_OF_CROWD + u64::from(work.crowd);

@@ -223,13 +223,15 @@ mod tests {
 
     #[test]
     fn a_crowd_of_light_publishers_pushes_out_no_member() {
-        let (mut usage, now) = (Usage::new(None), WallMs::new(DAY_MS));
+        let (mut usage, now) = (Usage::new(Some(1000)), WallMs::new(DAY_MS));
         for number in 0..2 * MAX_ACCOUNTS {
             let bytes = if number < MEMBERS { 1000 } else { 10 };
             usage.add(now, node(number), bytes, now);
             assert!(usage.publishers() <= MAX_ACCOUNTS);
         }
         assert!((0..MEMBERS).all(|number| usage.stored_today(now, &node(number)) == 1000));
+        assert!((0..MEMBERS).all(|number| usage.check(now, &node(number)).is_err()));
+        assert_eq!(usage.heaviest(1, |account| account.total)[0].1.total, 1000);
     }
 
     #[test]
