@@ -57,8 +57,30 @@ def export_terms() -> Iterator[bytes]:
         yield bytes([0, 100, 100, 0, 0, place, 1]) + b"b"
 
 
+def c_api() -> Iterator[bytes]:
+    publish, subscribe, read, save, poll, exchange = 0, 1, 2, 3, 4, 15
+    for reader in (subscribe, read):
+        calls = [reader, exchange, publish, publish, exchange, poll, poll, poll, save, read]
+        yield b"".join(bytes([call, 0, 255]) for call in calls)
+
+
+def stores() -> Iterator[bytes]:
+    for store in range(6):
+        yield bytes([store, 0, 0, 0, 0, 0])
+        for table in range(8):
+            yield bytes([store, table, 0, 0, 8, 8]) + b"\xff" * 8
+
+
+def command() -> Iterator[bytes]:
+    return edits(8)
+
+
 def files() -> Iterator[bytes]:
-    for kind in range(8):
+    return edits(15)
+
+
+def edits(kinds: int) -> Iterator[bytes]:
+    for kind in range(kinds):
         yield step(kind)
         yield step(kind) + "\ufeff".encode()
         for place in (3, 40, 150):
@@ -91,4 +113,7 @@ def upgrade() -> Iterator[bytes]:
             yield bytes([piece]) + REQUEST + lines + b"\r\nrest"
 
 
-TARGETS = (embedded, embedded_tls, endpoint, export_terms, files, packs, permissions, upgrade)
+TARGETS = (
+    c_api, command, embedded, embedded_tls, endpoint, export_terms, files, packs, permissions,
+    stores, upgrade,
+)

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 use libfuzzer_sys::fuzz_target;
 use sha2::{Digest, Sha256, Sha384};
 use tidings::crypto::PublicKey;
-use tidings::sim::{FAKE_PROFILE, START, fake_signer};
+use tidings::internal::fakes::{FAKE_PROFILE, START, fake_signer};
 use tidings::wire::cbor::Writer;
 use tidings::wire::object::PUBLICATION_LABEL;
 use tidings::wire::{

@@ -16,7 +16,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use tidings::sim::{entropy, fake_signer};
+use tidings::internal::fakes::{entropy, fake_signer};
 use tidings::{
     Batches, Client, ClientConfig, ClientLimits, Duration, Instant, Mode, Now, OnFull, Publish,
     Refusal, Seed, Sources, Start, Subscribe, WallMs,
@@ -84,7 +84,7 @@ fn client(setup: Options, limits: ClientLimits) -> Client {
         config = config.resend_for(RESEND_FOR);
     }
     let config = config.limits(limits).build().expect("limits of this file");
-    let now = Now::new(Instant::ORIGIN, tidings::sim::START);
+    let now = Now::new(Instant::ORIGIN, tidings::internal::fakes::START);
     Client::new(config, Seed::new([3; 32]), entropy(4), now)
 }
 

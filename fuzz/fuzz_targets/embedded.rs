@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use libfuzzer_sys::fuzz_target;
 use tidings::code::{OutcomeCode, PublishRefusal, SkipReason, SubscribeRefusal};
 use tidings::embedded::{Config, Event, Node, Sources, Storage, SubscriptionId, Ticket};
-use tidings::sim::{START, entropy, fake_signer};
+use tidings::internal::fakes::{START, entropy, fake_signer};
 use tidings::wire::{
     self, Frame, Position, Progress, Published, Refused, ResumeOutcome, Skipped, Subscribed, Via,
 };

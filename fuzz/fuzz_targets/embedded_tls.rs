@@ -12,7 +12,7 @@ use bytes::BytesMut;
 use libfuzzer_sys::fuzz_target;
 use tidings::crypto::SecretKey;
 use tidings::embedded::{Config, Node, Storage};
-use tidings::sim::{START, entropy};
+use tidings::internal::fakes::{START, entropy};
 use tidings::wire::Frame;
 use tidings::{Instant, Now};
 use tidings_fuzz::device::Station;

@@ -19,3 +19,11 @@ libfuzzer_sys::fuzz_target!(|data: &[u8]| match data {
     [options @ 0xf0..=0xff, steps @ ..] => sealed_group::run(*options, steps),
     _ => _ = script::run(data),
 });
+
+/// A station's TLS needs aws-lc, so all links are plain without the feature `drivers`.
+fn with_tls(setup: tidings::testbed::Setup) -> tidings::testbed::Setup {
+    cfg_select! {
+        feature = "drivers" => setup.tls(),
+        _ => setup,
+    }
+}

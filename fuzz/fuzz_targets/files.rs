@@ -3,12 +3,16 @@
 //! - an invitation, a position, a key and an epoch are read as a naive reader reads them;
 //! - a plain address stays on this host, and an address for TLS names its station;
 //! - an edited file of saved keys is refused, or still has its key and its checksum;
+//! - the same holds for a distributor's keys and secrets, and its removed nodes stay removed;
 //! - no error shows a secret.
 //!
 //! Input: the kind of text, and an edit of its genuine example: a place, the number of bytes to
 //! remove, and the bytes to insert. No host name is ever resolved.
 
 #![no_main]
+
+#[path = "files/distributor.rs"]
+mod distributor;
 
 use std::io::Write;
 use std::net::IpAddr;
@@ -22,6 +26,7 @@ use tidings_common::files::NodeConfig;
 use tidings_common::node::audit::{Audit, Options};
 use tidings_common::node::stored::{checkpoint_text, parse_checkpoint, parse_epoch, parse_key};
 use tidings_common::{StationAddress, WebSocketAddress};
+use tidings_fuzz::edit::Edit;
 use tidings_json::Invitation;
 
 const SECRET: &str = "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60";
@@ -32,30 +37,19 @@ fuzz_target!(|data: &[u8]| {
     let [kind, high, low, removed, inserted @ ..] = data else {
         return;
     };
-    let edit = |genuine: &str| {
-        let start = usize::from(u16::from_be_bytes([*high, *low])) % (genuine.len() + 1);
-        let (genuine, end) = (
-            genuine.as_bytes(),
-            genuine.len().min(start + usize::from(*removed)),
-        );
-        [&genuine[..start], inserted, &genuine[end..]].concat()
-    };
-    let text = |genuine: &str| String::from_utf8_lossy(&edit(genuine)).into_owned();
-    let is_accepted = match kind % 8 {
-        0 => invitation(&text(&genuine_invitation())),
-        1 => position(&edit(&checkpoint_text(
-            RealmId::of_name("demo"),
-            "demo/*",
-            &[0x80],
-        ))),
-        2 => key(&text(&format!("{KEY_HEAD}{SECRET}\n"))),
-        3 => epoch(&edit("1790000000000000\n")),
-        4 => tls_address(&text(&format!("{ID}@example.org:7400"))),
-        5 => websocket_address(&text(&format!("wss://{ID}@example.org/path"))),
+    let edit = Edit::new([*high, *low, *removed], inserted);
+    let is_accepted = match kind % 16 {
+        0 => invitation(&edit.text(&genuine_invitation())),
+        1 => position(&edit.bytes(checkpoint_text(RealmId::of_name("demo"), "demo/*", &[0x80]))),
+        2 => key(&edit.text(&format!("{KEY_HEAD}{SECRET}\n"))),
+        3 => epoch(&edit.bytes("1790000000000000\n")),
+        4 => tls_address(&edit.text(&format!("{ID}@example.org:7400"))),
+        5 => websocket_address(&edit.text(&format!("wss://{ID}@example.org/path"))),
         6 => plain_address(inserted),
-        _ => saved_keys(&edit(&genuine_saved_keys())),
+        7 => saved_keys(&edit.bytes(genuine_saved_keys())),
+        other => distributor::check(other - 8, edit),
     };
-    assert!(is_accepted || *removed > 0 || !inserted.is_empty());
+    assert!(is_accepted || !edit.is_empty());
 });
 
 fn hex(bytes: &[u8]) -> String {

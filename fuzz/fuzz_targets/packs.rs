@@ -102,7 +102,7 @@ fn entry(number: u64, [a, b, place, change]: [u8; 4]) -> Entry {
         one: false,
         other: b % 2 == 1,
         forged: false,
-        at: tidings::sim::START,
+        at: tidings::internal::fakes::START,
         seal: None,
     };
     let mut bytes = [vec![0; HEAD_BYTES], spec.sign().0].concat();

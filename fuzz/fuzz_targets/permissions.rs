@@ -7,7 +7,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use tidings::code::OutcomeCode;
-use tidings::sim::{START, entropy, fake_signer};
+use tidings::internal::fakes::{START, entropy, fake_signer};
 use tidings::wire::capability::{RECORDS, RULES};
 use tidings::wire::{Frame, Publish, Role, Route, Subscribe};
 use tidings::{

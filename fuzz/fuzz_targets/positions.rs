@@ -5,7 +5,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use tidings::embedded::{Config, Node, Sources, Storage};
-use tidings::sim::{START, entropy, fake_signer};
+use tidings::internal::fakes::{START, entropy, fake_signer};
 use tidings::wire::Positions;
 use tidings::{Instant, Now};
 use tidings_fuzz::draft::realm;

@@ -7,7 +7,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use tidings::crypto::{Profile, PublicKey, Signer};
-use tidings::sim::{FAKE_PROFILE, fake_signer};
+use tidings::internal::fakes::{FAKE_PROFILE, fake_signer};
 use tidings::wire::{Body, Draft, Publication};
 use tidings::{NodeId, RealmId, WallMs};
 use tidings_fuzz::{batch, cbor, publication as model};

@@ -15,8 +15,8 @@ use tidings::code::SealPolicy;
 use tidings::crypto::{
     AesSubkey, OpenError, PeriodKey, SEAL_TAG, SealContext, Subkey, SubkeyCache, SubkeySlot,
 };
+use tidings::internal::fakes::{FAKE_PROFILE, fake_signer};
 use tidings::keyring::{KeyPeriod, KeySelector, read_question, write_answer, write_question};
-use tidings::sim::{FAKE_PROFILE, fake_signer};
 use tidings::wire::{self, Body, Draft, Publication, Sealed};
 use tidings::{KeyPeriods, NodeId, RealmId, Seed, WallMs};
 use tidings_fuzz::cbor;

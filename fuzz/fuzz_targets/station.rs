@@ -16,7 +16,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use tidings::sim::{START, entropy, fake_signer};
+use tidings::internal::fakes::{START, entropy, fake_signer};
 use tidings::store::{Contents, MemoryStore, Retention};
 use tidings::{Duration, Instant, Now, Publish, Seed, Station, StationConfig, StationLimits};
 use tidings_fuzz::asks::Bounds;

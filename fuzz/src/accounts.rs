@@ -9,15 +9,15 @@
 //! that existed when it arrived. Otherwise a `skipped` frame must count it. On a backbone and in a
 //! kept realm, a `skipped` frame may stand for an unknown number.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use tidings::code::OutcomeCode;
-use tidings::sim::FAKE_PROFILE;
+use tidings::internal::fakes::FAKE_PROFILE;
 use tidings::topic;
 use tidings::wire::{Body, Frame, History, Publication, Route, SubscribePaced};
 use tidings::{Item, Mode, NodeId, Notice, Now, PublicationHash, SubscriptionStatus, WallMs};
 
-use crate::draft::Sent;
+use crate::draft::{Repeatable, Sent};
 use crate::expiry::Expiry;
 use crate::keys;
 use crate::peer::LINKS;
@@ -113,10 +113,10 @@ pub struct Books {
     pub peers: usize,
     /// The application's own publications: payload to group.
     pub made: BTreeMap<Vec<u8>, Option<usize>>,
-    pub forged: BTreeSet<Vec<u8>>,
+    pub forged: HashSet<Vec<u8>, Repeatable>,
     genuine: BTreeMap<PublicationHash, Sent>,
-    /// Keyed by the encoded object.
-    objects: BTreeMap<Vec<u8>, PublicationHash>,
+    /// Keyed by the encoded object. libFuzzer records each comparison of bytes, so a tree is slow.
+    objects: HashMap<Vec<u8>, PublicationHash, Repeatable>,
     /// Every publication accepted so far, by the exclusive reader that judges its copies.
     known: BTreeSet<(Option<usize>, PublicationHash)>,
     numbers: BTreeSet<Number>,

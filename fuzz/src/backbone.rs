@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use tidings::backbone::{Entry, Event};
-use tidings::sim::{ExternalLog, LogDriver};
+use tidings::internal::fakes::{ExternalLog, LogDriver};
 use tidings::wire::{Frame, Position, ResumeOutcome};
 use tidings::{Now, Station};
 

@@ -1,6 +1,6 @@
 //! The store of a station that keeps the realm, and a copy of all that it has committed.
 
-use tidings::sim::FAKE_PROFILE;
+use tidings::internal::fakes::FAKE_PROFILE;
 use tidings::store::{Entry, Event, MemoryStore, Request};
 use tidings::wire::Publication;
 use tidings::{Now, Station, WallMs};

@@ -1,13 +1,24 @@
 //! Builds publications from fuzz input.
 
-use std::sync::LazyLock;
+use std::collections::HashMap;
+use std::hash::{BuildHasherDefault, DefaultHasher};
+use std::sync::{LazyLock, Mutex};
 
 use tidings::crypto::{SealContext, Signer};
-use tidings::sim::{FAKE_PROFILE, fake_signer};
+use tidings::internal::fakes::{FAKE_PROFILE, fake_signer};
 use tidings::wire::{Body, Draft, SKEW_MS, Sealed};
 use tidings::{NodeId, PublicationHash, RealmId, WallMs};
 
 use crate::keys;
+
+/// Hashes without a random key, which would make the coverage of an input vary.
+pub type Repeatable = BuildHasherDefault<DefaultHasher>;
+
+/// An object, plus its ledger entry if it is authentic.
+type Signed = (Vec<u8>, Option<Sent>);
+
+/// The most publications that are kept for later inputs.
+const MAX_CACHED: usize = 50_000;
 
 /// A genuine publication.
 #[derive(Clone, Copy, Debug)]
@@ -52,7 +63,7 @@ impl Sent {
 pub type Name = (NodeId, String, u64, [u8; 8]);
 
 /// The description of an authentic or forged publication.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct PublicationSpec {
     /// The seed of the publisher's key; 1 and the following are the peers' own.
     pub key: u64,
@@ -70,7 +81,7 @@ pub struct PublicationSpec {
 }
 
 /// How a publication is sealed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Seal {
     /// One of [`keys::PREFIXES`].
     pub group: usize,
@@ -78,7 +89,7 @@ pub struct Seal {
     pub how: How,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum How {
     Scheme1,
     Scheme2,
@@ -131,11 +142,24 @@ pub fn node(key: u64) -> NodeId {
 }
 
 impl PublicationSpec {
-    /// Returns the object, plus its ledger entry if it is authentic.
-    pub fn sign(&self) -> (Vec<u8>, Option<Sent>) {
+    /// Signs the publication. Most are those of an earlier input, so they are cached.
+    pub fn sign(&self) -> Signed {
+        static CACHE: LazyLock<Mutex<HashMap<PublicationSpec, Signed, Repeatable>>> =
+            LazyLock::new(Mutex::default);
+        let mut cache = CACHE.lock().expect("a panic ends the process");
+        if cache.len() == MAX_CACHED {
+            cache.clear();
+        }
+        cache
+            .entry(*self)
+            .or_insert_with(|| self.sign_anew())
+            .clone()
+    }
+
+    fn sign_anew(&self) -> Signed {
         let signer = fake_signer(self.key);
         let epoch = (self.epoch > 0)
-            .then(|| tidings::sim::START.as_millis() * 1000 + self.epoch * 1_000_000);
+            .then(|| tidings::internal::fakes::START.as_millis() * 1000 + self.epoch * 1_000_000);
         let payload = u8::from(self.other);
         let plain = [payload];
         let mut draft = Draft {

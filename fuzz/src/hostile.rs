@@ -6,16 +6,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
+use std::hash::BuildHasher;
 
 use tidings::code::CloseReason;
+use tidings::internal::fakes::START;
 use tidings::pump::Machine;
-use tidings::sim::START;
 use tidings::wire::{
     Frame, FrameSplit, MAX_MAX_FRAME, NUMBER_LIMIT, Phase, Position, Role, next_frame,
 };
 use tidings::{
     Action, Answer, Binding, Client, Instant, Intake, Item, LinkEvent, LinkId, MemoryReport, Now,
-    PublicationHash, Question, Station, StationRef, SubscriptionId, Turn, WallMs,
+    Question, Station, StationRef, SubscriptionId, Turn, WallMs,
 };
 
 use crate::accounts::Books;
@@ -23,7 +24,7 @@ use crate::asks::{Asks, Bounds};
 use crate::backbone::Backbone;
 use crate::credit::Credits;
 use crate::cuts;
-use crate::draft::PublicationSpec;
+use crate::draft::{PublicationSpec, Repeatable};
 use crate::kept::Kept;
 use crate::mesh::{FEED_ID, PEERS, Peers};
 use crate::options::Options;
@@ -254,10 +255,13 @@ impl<'a> Harness<'a> {
         let bits = self.setup.capabilities(is_station, flips);
         let wire = PeerLink::new(id, self.connections, at, role, bits, dialled.is_some(), now);
         self.links[at] = Some(wire);
-        for _ in 0..6 {
+        for round in 0..6 {
             let mut bytes = Vec::new();
             if let Some(wire) = &mut self.links[at] {
                 while wire.peer.poll_transmit(&mut bytes) {}
+            }
+            if bytes.is_empty() && round > 0 {
+                break;
             }
             self.feed(at, &bytes);
             self.drain();
@@ -614,7 +618,7 @@ impl<'a> Harness<'a> {
                 let stream = streams.entry((connection, name)).or_default();
                 match frame {
                     Frame::Event(event) => {
-                        let hash = PublicationHash::of_tbs(event.publication);
+                        let hash = Repeatable::default().hash_one(event.publication);
                         writeln!(stream, "event {} {hash}", event.offset)
                     }
                     other => writeln!(stream, "{other:?}"),

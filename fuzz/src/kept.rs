@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use tidings::code::OutcomeCode;
-use tidings::sim::FAKE_PROFILE;
+use tidings::internal::fakes::FAKE_PROFILE;
 use tidings::wire::{
     Event, Frame, History, Position, Publication, ResumeOutcome, Route, Subscribe, Subscribed,
 };

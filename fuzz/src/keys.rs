@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use tidings::code::SealPolicy;
 use tidings::crypto::{AesSubkey, PeriodKey, Subkey};
+use tidings::internal::fakes::START;
 use tidings::keyring::{ACCEPT_MS, KeyPeriod, KeySelector};
-use tidings::sim::START;
 use tidings::{KeyPeriods, NodeId, WallMs};
 
 /// The prefixes of the groups.

@@ -12,6 +12,7 @@ pub mod cuts;
 pub mod device;
 pub mod disk;
 pub mod draft;
+pub mod edit;
 pub mod expiry;
 pub mod fields;
 pub mod history_steps;

@@ -1,6 +1,6 @@
 //! Decodes fuzz input into the frames of a node that grants credit and asks for history.
 
-use tidings::sim::START;
+use tidings::internal::fakes::START;
 use tidings::wire::{
     Credit, CreditLimits, Frame, History, NUMBER_LIMIT, Pace, Position, Publish, Route, Subscribe,
     SubscribePaced,

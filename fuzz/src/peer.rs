@@ -2,9 +2,9 @@
 
 use tidings::code::OutcomeCode;
 use tidings::crypto::Signer;
+use tidings::internal::fakes::{FAKE_PROFILE, fake_signer};
 use tidings::link::{HandshakeStep, Link, LinkSettings};
 use tidings::pump::{LinkIo, Machine};
-use tidings::sim::{FAKE_PROFILE, fake_signer};
 use tidings::wire::capability::MESH;
 use tidings::wire::{
     Event, Frame, FrameSplit, MAX_MAX_FRAME, Position, Published, Refused, ResumeOutcome, Role,

@@ -1,6 +1,6 @@
 //! A client or a station with one link, which delivers the publications that it accepts.
 
-use tidings::sim::{START, entropy, fake_signer};
+use tidings::internal::fakes::{START, entropy, fake_signer};
 use tidings::wire::capability::{BATCH, RUNS};
 use tidings::wire::{self, Event, Frame, Publish, Role, Route, Run, Via};
 use tidings::{

@@ -1,7 +1,7 @@
 //! Decodes fuzz input into peer frames and clock changes.
 
 use tidings::code::{CloseReason, OutcomeCode, PublishRefusal, SkipReason, SubscribeRefusal};
-use tidings::sim::START;
+use tidings::internal::fakes::START;
 use tidings::wire::{
     Event, Frame, Goodbye, Position, Progress, Publish, Published, Refused, ResumeOutcome, Route,
     Skipped, Subscribe, Subscribed, Via,

@@ -58,6 +58,9 @@ pub struct MemoryReport {
     pub lines: alloc::vec::Vec<MemoryLine>,
 }
 
+/// Room for the lines of most reports. The simulator and the fuzzers ask for one after each step.
+const USUAL_LINES: usize = 24;
+
 impl MemoryReport {
     /// The total of all lines, in bytes.
     pub fn bytes(&self) -> usize {
@@ -70,6 +73,9 @@ impl MemoryReport {
     }
 
     pub(crate) fn add(&mut self, name: &'static str, used: usize, capacity: usize, bytes: usize) {
+        if self.lines.is_empty() {
+            self.lines.reserve_exact(USUAL_LINES);
+        }
         self.lines.push(MemoryLine {
             name,
             used,

@@ -12,7 +12,7 @@ pub(crate) const PORT: u16 = 7400;
 /// One open station, which speaks TLS if it `is_secure`.
 pub(crate) fn open_bed(is_secure: bool) -> Testbed {
     Testbed::new(match is_secure {
-        true => Setup::open().tls(),
+        true => crate::with_tls(Setup::open()),
         false => Setup::open(),
     })
 }

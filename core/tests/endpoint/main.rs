@@ -9,3 +9,8 @@ mod idle;
 mod mobile;
 mod presence;
 mod script;
+
+/// For `driver`, which a fuzz target also compiles without TLS.
+fn with_tls(setup: tidings::testbed::Setup) -> tidings::testbed::Setup {
+    setup.tls()
+}

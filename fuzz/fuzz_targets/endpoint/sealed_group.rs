@@ -47,7 +47,11 @@ impl Run {
     fn new(options: u8) -> Self {
         let stations = if options & 2 == 0 { 1 } else { 2 };
         let setup = Setup::private("demo/acme").stations(stations);
-        let mut bed = Testbed::new(if options & 1 == 0 { setup } else { setup.tls() });
+        let mut bed = Testbed::new(if options & 1 == 0 {
+            setup
+        } else {
+            crate::with_tls(setup)
+        });
         let (writer, reader) = (bed.invite("writer"), bed.invite("reader"));
         let read = bed.with(reader, |node, now| node.read(now, TOPIC, Sources::Invited));
         read.expect("a member may read");
