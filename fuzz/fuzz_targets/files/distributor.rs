@@ -20,7 +20,7 @@ use crate::{ID, hex};
 
 const PERIODS: &[u8] = stored!("up-v1/data/periods.keys");
 const CLOCK_NOTES: &[u8] = stored!("secret-v1/periods.keys");
-const SECRETS: &[u8] = stored!("marker-v1/distributor.key.secret");
+const SECRETS: &[u8] = stored!("secret-v1/distributor.key.secret");
 const MARKER: &[u8] = stored!("marker-v1/distributor.key.derived");
 /// A record, and a grant on the last line.
 const SIGNED: &[u8] = stored!("records-v1/signed");
@@ -45,10 +45,10 @@ fn write(path: &Path, bytes: &[u8]) {
     file.persist(path).unwrap();
 }
 
-/// The longest word of a genuine file, which is its secret or its signed object in hex.
+/// The first longest word of a genuine file, which is its newest secret or its signed object in hex.
 fn digits(genuine: &[u8]) -> &str {
     let words = str::from_utf8(genuine).unwrap().split_whitespace();
-    words.max_by_key(|word| word.len()).unwrap()
+    words.rev().max_by_key(|word| word.len()).unwrap()
 }
 
 fn contains(file: &[u8], digits: &str) -> bool {

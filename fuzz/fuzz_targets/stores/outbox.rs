@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::LazyLock;
 
 use tidings::crypto::SecretKey;
-use tidings::testbed::Testbed;
+use tidings::testbed::{Setup, Testbed};
 use tidings::{Duration, Publish, RealmId};
 use tidings_common::endpoint::{Outbox, Step};
 use tidings_common::files::NodeConfig;
@@ -40,13 +40,19 @@ fn run(folder: &Path, is_delivered: bool) -> Option<u64> {
     // The outbox would otherwise write this reserve.
     let spare = File::create(folder.join("outbox.spare")).unwrap();
     spare.set_len(8 << 20).unwrap();
-    let mut bed = Testbed::open();
+    let mut bed = Testbed::new(Setup::open().keep("demo", Duration::from_secs(3600)));
     let host = bed.add_node();
     drop(bed.take_over(host));
-    bed.step_clock(host, i64::from(is_delivered) * 1_000);
+    // An outbox dates its last tally by the system's clock.
+    let ahead = tidings_common::Clock::start()
+        .now()
+        .wall
+        .since(bed.now(host).wall);
+    bed.step_clock(host, ahead);
+    bed.step_clock(bed.station(0), ahead);
     let mut config = NodeConfig::default().with_key(SecretKey::from_seed([1; 32]));
     config.stations = vec!["tcp://127.0.0.1:7400".to_owned()];
-    (config.outbox, config.epochs) = (Some(folder.into()), Some(folder.join("epochs")));
+    config.outbox = Some(folder.into());
     config.tally = Some(Duration::from_secs(60));
     let (mut node, mut files, mut outbox) = Outbox::open(config, bed.now(host)).ok()?;
     for topic in ["demo/a", "demo/a", "demo/b"] {
