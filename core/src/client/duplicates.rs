@@ -102,8 +102,13 @@ pub(super) struct Duplicates {
 
 impl Duplicates {
     pub(super) fn new(limits: &ClientLimits, rng: &mut Rng) -> Self {
+        // A small table holds few publishers, which rarely share one of fewer counters.
+        let shares = limits
+            .dedup_entries
+            .saturating_mul(16)
+            .clamp(SHARES / 4, SHARES);
         Self {
-            dedup: HeapDedup::with_capacity(limits.dedup_entries, SHARES, rng),
+            dedup: HeapDedup::with_capacity(limits.dedup_entries, shares, rng),
             sequences: Interner::new(limits.tagged_sequences(), rng),
             burst: VecDeque::new(),
             batched: 0,
@@ -231,7 +236,9 @@ impl Duplicates {
         if fact.delivery.is_batched {
             self.batcher = Some(fact.key.publisher);
         }
-        if is_fleet || self.batcher == Some(fact.key.publisher) {
+        // A smaller table is full before a burst is long enough to be evicted.
+        let tracks_bursts = self.dedup.capacity() >= BURST_ENTRIES;
+        if tracks_bursts && (is_fleet || self.batcher == Some(fact.key.publisher)) {
             self.batched = self.batched.wrapping_add(1);
             if self.burst.len() == BURST_ENTRIES && self.batched.is_multiple_of(PREFETCHED) {
                 for (_, old) in self.burst.range(..PREFETCHED) {

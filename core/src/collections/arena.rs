@@ -113,7 +113,8 @@ impl<H: Handle, T> Arena<H, T> {
         let handle = H::from_parts(index, generation);
         if self.slots.len() == self.slots.capacity() {
             // Grow in small steps, because an arena can hold most of a client's memory.
-            self.slots.reserve_exact((self.slots.len() / 32).max(4));
+            let len = self.slots.len();
+            self.slots.reserve_exact((len / 32).max(len.clamp(1, 4)));
         }
         self.slots.push(Slot {
             generation,
@@ -205,8 +206,7 @@ impl<H: Handle, T> Arena<H, T> {
         }
         self.free.retain(|index| (*index as usize) < slots);
         // Reuse the lowest slots first, so that the end can be freed.
-        self.free.sort_unstable();
-        self.free.reverse();
+        super::sort::unstable_by_key(&mut self.free, |index| core::cmp::Reverse(*index));
         self.slots.shrink_to(slots + self.spare);
         self.free.shrink_to(self.free.len() + self.spare);
     }

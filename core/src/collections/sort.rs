@@ -1,4 +1,4 @@
-//! Stable sorting for a client.
+//! Sorting for a client.
 //!
 //! The standard sort adds about three kilobytes of code for each call. Where the amount of code
 //! matters most, all calls therefore share one instance, which sorts indices.
@@ -19,6 +19,26 @@ pub(crate) fn by<T>(items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
         by_indices(items, compare);
     } else {
         items.sort_by(compare);
+    }
+}
+
+/// Like [`slice::sort_unstable_by_key`].
+#[inline]
+pub(crate) fn unstable_by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
+    if cfg!(for_size) {
+        by_key(items, key);
+    } else {
+        items.sort_unstable_by_key(key);
+    }
+}
+
+/// Like [`slice::select_nth_unstable_by_key`].
+#[inline]
+pub(crate) fn select_by_key<T, K: Ord>(items: &mut [T], index: usize, key: impl Fn(&T) -> K) {
+    if cfg!(for_size) {
+        by_key(items, key);
+    } else {
+        items.select_nth_unstable_by_key(index, key);
     }
 }
 

@@ -22,8 +22,10 @@ use crate::{NodeId, PublicationHash};
 /// The number of sweeps that an unused key survives.
 const MAX_IDLE_SWEEPS: u8 = 20;
 
-/// The size of the root cache. The publications of a batch arrive close together, so it is small.
-const ROOT_SLOTS: usize = 256;
+/// The bounds of the root cache, which has about two slots for each key. The publications of a
+/// batch arrive close together, so it is small.
+const MIN_ROOTS: usize = 16;
+const MAX_ROOTS: usize = 256;
 
 #[derive(Debug, Default)]
 struct KeySlot {
@@ -134,7 +136,11 @@ impl Verifier {
     /// Caches a batch signature that was verified.
     pub(crate) fn cache_root(&mut self, root: SignedRoot) {
         if self.roots.capacity() == 0 {
-            self.roots = RootCache::new(alloc::vec![RootSlot::EMPTY; ROOT_SLOTS]);
+            let slots = self
+                .capacity()
+                .saturating_mul(2)
+                .clamp(MIN_ROOTS, MAX_ROOTS);
+            self.roots = RootCache::new(alloc::vec![RootSlot::EMPTY; slots]);
         }
         self.roots.insert(root);
     }

@@ -18,6 +18,7 @@ use crate::api::request::{Sources, Subscribe};
 use crate::code::SourceRefusal;
 use crate::collections::TableKey;
 use crate::collections::btree::BTreeMap;
+use crate::collections::sort;
 use crate::inbound::verdicts::{LinkShare, LookupRateLimit};
 use crate::rules::patience::Patience;
 use crate::{LinkId, NodeId, Notice, RealmId, SubscriptionId};
@@ -113,7 +114,7 @@ impl Policies {
         let source = match &mut sources {
             Sources::Open => return,
             Sources::Nodes(nodes) => {
-                nodes.sort_unstable();
+                sort::unstable_by_key(nodes, |node| *node);
                 None
             }
             // No organisation has either of these names.

@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 
 use crate::NodeId;
 use crate::base::time::WallMs;
+use crate::collections::sort;
 use crate::inbound::epoch_guess::EpochGuess;
 use crate::wire::{DEFAULT_TTL_MS, SKEW_MS};
 
@@ -111,11 +112,12 @@ pub(super) fn choose<'a, T: PartialEq>(
     let mut is_chosen = alloc::vec![count >= ranks.len(); ranks.len()];
     if count < ranks.len() {
         let older = ranks.len() - ranks.len() / 4;
-        ranks.select_nth_unstable_by_key(older - 1, |(.., until, at)| (*until, *at));
+        sort::select_by_key(&mut ranks, older - 1, |(.., until, at)| (*until, *at));
         for (worth, ..) in &mut ranks[older..] {
             *worth = Worth::Recent;
         }
-        for (.., at) in ranks.select_nth_unstable(count).0 {
+        sort::select_by_key(&mut ranks, count, |rank| *rank);
+        for (.., at) in &ranks[..count] {
             is_chosen[*at] = true;
         }
     }

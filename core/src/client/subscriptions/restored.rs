@@ -13,6 +13,7 @@ use super::types::LaneKey;
 use crate::NodeId;
 use crate::base::time::WallMs;
 use crate::collections::bulk::Bulk;
+use crate::collections::sort;
 use crate::inbound::lane::RestingEpoch;
 use crate::wire::LanePosition;
 
@@ -58,7 +59,7 @@ impl Restored {
                 until,
             }),
         }));
-        slots.sort_unstable_by_key(|slot| (slot.key, slot.epoch));
+        sort::unstable_by_key(&mut slots, |slot| (slot.key, slot.epoch));
         Self {
             slots: Bulk(slots),
             vacant: 0,
