@@ -17,6 +17,16 @@ struct Account {
     has_ended: bool,
 }
 
+impl Account {
+    fn has_credit(&self) -> bool {
+        let is_limited = match self.pace {
+            Some(Pace::Replay) => !self.is_caught_up,
+            pace => pace.is_some(),
+        };
+        !is_limited || self.used.items < self.limits.items && self.used.bytes < self.limits.bytes
+    }
+}
+
 /// The subscriptions in one direction of every link.
 #[derive(Debug, Default)]
 struct Accounts([BTreeMap<u64, Account>; LINKS]);
@@ -108,15 +118,7 @@ impl Credits {
                 let Some(account) = accounts.get(&event.id) else {
                     return; // a peer's feed
                 };
-                let is_limited = match account.pace {
-                    Some(Pace::Replay) => !account.is_caught_up,
-                    pace => pace.is_some(),
-                };
-                let (used, limits) = (account.used, account.limits);
-                assert!(
-                    !is_limited || used.items < limits.items && used.bytes < limits.bytes,
-                    "an event without credit: {account:?}"
-                );
+                assert!(account.has_credit(), "an event without credit: {account:?}");
             }
             Frame::CaughtUp(id) => assert!(
                 accounts[id].pace.is_some() && !accounts[id].is_caught_up,
@@ -172,6 +174,13 @@ impl Credits {
         all.filter(|(_, (_, account))| account.pace.is_some() && !account.has_ended)
             .map(|(at, (id, _))| (at, *id))
             .collect()
+    }
+
+    /// Whether a live subscription of a peer has used up its credit. A station may then delay its
+    /// answers to publishers (WIRE.md section 9.10).
+    pub fn holds_publishers(&self) -> bool {
+        let mut accounts = self.granted.0.iter().flat_map(BTreeMap::values);
+        accounts.any(|it| it.is_caught_up && !it.has_ended && !it.has_credit())
     }
 
     /// Checks that unlimited credit has let every paced subscription catch up.

@@ -490,7 +490,8 @@ impl<'a> Harness<'a> {
             self.backbone.iter().any(|log| log.stall.is_some())
                 || awaits_store
                 || readers.iter().any(|reader| reader.appetite.is_some())
-                // Parked publications can fill the publish window.
+                // Delayed answers and parked publications can fill the publish window.
+|| self.credits.holds_publishers()
                 || memory.line("parked_bytes").is_some_and(|line| line.used > 0)
         };
         for wire in self.links.iter().flatten() {
