@@ -65,6 +65,9 @@ def c_api() -> Iterator[bytes]:
 
 
 def stores() -> Iterator[bytes]:
+    # A huge count of entries, of buckets, and of an outbox's runs.
+    for store, place in ((3, 84), (3, 116), (5, 32)):
+        yield bytes([store, 0, 0, 0, place, 8]) + b"\xff" * 8
     for store in range(6):
         yield bytes([store, 0, 0, 0, 0, 0])
         for table in range(8):

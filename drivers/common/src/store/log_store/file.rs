@@ -17,6 +17,9 @@ use crate::store::sqlite::locks::ExclusiveLock;
 use crate::store::sqlite::rows::{Rows, Write};
 use crate::{StateFile, StateFileLock};
 
+/// A torn copy may count this many more entries than it has bytes.
+const MAX_TORN_ENTRIES: u64 = 1 << 16;
+
 /// The format of a log that keeps no last values, while it may have a journal.
 pub(super) const OPEN_FORMAT: u32 = 3;
 /// Its format once it is closed.
@@ -100,6 +103,13 @@ pub(super) fn load(rows: &Rows, realm: RealmId) -> Result<(Meta, Bytes), Cause> 
         meta::load(rows)?.ok_or_else(|| Cause::Damaged("its metadata is invalid".into()))?;
     if meta.realm != realm {
         return Err(Cause::OtherOwner(meta.realm.to_string()));
+    }
+    // Readers search for each entry and each bucket that the metadata counts.
+    let bytes = u64::from(rows.pragma("PRAGMA page_count")?) * rows.page_bytes()?;
+    if (meta.last - meta.removed).max(meta.buckets) > bytes + MAX_TORN_ENTRIES {
+        return Err(Cause::Damaged(
+            "its metadata counts more than the file can hold".into(),
+        ));
     }
     Ok((meta, state))
 }

@@ -109,12 +109,12 @@ impl Totals {
     pub(super) fn decode(mut body: &[u8]) -> Option<Self> {
         Some(Self {
             node: NodeId::new(take_id(&mut body)?),
-            run: body.try_get_u64().ok()?,
+            run: take_count(&mut body)?,
             queues: body.try_get_u32().ok()?,
-            stored: body.try_get_u64().ok()?,
-            removed: body.try_get_u64().ok()?,
-            set_aside: body.try_get_u64().ok()?,
-            dropped: body.try_get_u64().ok()?,
+            stored: take_count(&mut body)?,
+            removed: take_count(&mut body)?,
+            set_aside: take_count(&mut body)?,
+            dropped: take_count(&mut body)?,
             tally_every: body.try_get_u64().unwrap_or(0),
             tally_due: WallMs::new(body.try_get_u64().unwrap_or(0)),
             books: body.try_get_u32().unwrap_or(0),
@@ -184,10 +184,10 @@ impl QueueRow {
         Some(Self {
             realm: RealmId::new(take_id(&mut body)?),
             topic: take_text(&mut body)?,
-            rows: body.try_get_u64().ok()?..body.try_get_u64().ok()?,
-            run: body.try_get_u64().ok()?,
+            rows: take_count(&mut body)?..take_count(&mut body)?,
+            run: take_count(&mut body)?,
             epoch: body.try_get_u64().ok()?,
-            seq: body.try_get_u64().ok()?,
+            seq: take_count(&mut body)?,
             silent_until: WallMs::new(body.try_get_u64().ok()?),
             cause: take_text(&mut body)?,
         })
@@ -276,6 +276,11 @@ pub(super) fn decode_note(mut body: &[u8]) -> Option<String> {
 
 pub(super) fn take_id(body: &mut &[u8]) -> Option<[u8; 32]> {
     body.split_off(..32)?.try_into().ok()
+}
+
+/// No real count comes near this limit, which rules out overflows.
+fn take_count(body: &mut &[u8]) -> Option<u64> {
+    body.try_get_u64().ok().filter(|count| *count < 1 << 62)
 }
 
 fn take_text(body: &mut &[u8]) -> Option<String> {

@@ -466,3 +466,15 @@ fn a_damaged_book_never_starts_the_chain_again() {
     let error = open(folder.path()).unwrap_err().to_string();
     assert!(error.contains("its header is invalid"), "{error}");
 }
+
+#[test]
+fn a_count_that_would_overflow_is_damage() {
+    let folder = folder();
+    let opened = open(folder.path()).unwrap();
+    let mut totals = opened.store.totals().unwrap();
+    totals.run = u64::MAX;
+    opened.store.rows.apply(&totals.row()).unwrap();
+    drop(opened);
+    let error = open(folder.path()).unwrap_err().to_string();
+    assert!(error.contains("its header is invalid"), "{error}");
+}

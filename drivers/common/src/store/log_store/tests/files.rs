@@ -137,3 +137,16 @@ fn an_entry_has_the_documented_layout() {
     ];
     assert_eq!(row, fields.concat());
 }
+
+#[test]
+fn metadata_that_counts_more_than_the_file_can_hold_is_refused() {
+    for (last, buckets) in [(1 << 32, 1), (0, 1 << 32)] {
+        let (folder, store) = new_store();
+        let mut meta = store.log.disk.meta;
+        (meta.last, meta.buckets) = (last, buckets);
+        store.rows.apply(&meta.row()).unwrap();
+        drop(store);
+        let error = try_open(folder.path()).unwrap_err().to_string();
+        assert!(error.contains("more than the file can hold"), "{error}");
+    }
+}
