@@ -31,7 +31,7 @@ use super::scripted::ScriptedStation;
 use super::{Habit, Options};
 use crate::code::CloseReason;
 use crate::crypto::Profile;
-pub(super) use crate::fakes::{START, entropy};
+pub(super) use crate::fakes::START;
 use crate::pump::Machine;
 use crate::{
     Action, Client, ClientConfig, Duration, Entropy, Instant, Item, LinkError, NodeId, Now,
