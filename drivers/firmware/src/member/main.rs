@@ -35,7 +35,7 @@ const REALM: &str = "demo";
 const GROUP: &str = "demo/acme";
 /// The only station.
 const STATION: StationRef = StationRef(0);
-const HEAP_BYTES: usize = 384 * 1024;
+const HEAP_BYTES: usize = 180 * 1024;
 
 #[cortex_m_rt::entry]
 fn main() -> ! {
