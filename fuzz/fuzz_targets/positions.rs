@@ -49,7 +49,10 @@ fn check_embedded(data: &[u8], decoded: Option<&Positions>) {
     let mut buffer = [0; 8192];
     if let Ok(length) = node.checkpoint(id, &mut buffer) {
         let saved = Positions::decode(&buffer[..length]).expect("its checkpoint is valid");
-        assert_eq!(saved.lanes(), given.lanes(), "a reboot changes the lanes");
+        // A lower epoch is one that a subscriber has assigned itself, and no node saves those.
+        let mut lanes = given.lanes().to_vec();
+        lanes.retain(|lane| lane.epoch >= 1 << 32);
+        assert_eq!(saved.lanes(), lanes, "a reboot changes the lanes");
     }
 }
 

@@ -9,7 +9,7 @@
 //! that existed when it arrived. Otherwise a `skipped` frame must count it. On a backbone and in a
 //! kept realm, a `skipped` frame may stand for an unknown number.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 
 use tidings::code::OutcomeCode;
 use tidings::internal::fakes::FAKE_PROFILE;
@@ -17,7 +17,7 @@ use tidings::topic;
 use tidings::wire::{Body, Frame, History, Publication, Route, SubscribePaced};
 use tidings::{Item, Mode, NodeId, Notice, Now, PublicationHash, SubscriptionStatus, WallMs};
 
-use crate::draft::{Repeatable, Sent};
+use crate::draft::{Lookup, Sent};
 use crate::expiry::Expiry;
 use crate::keys;
 use crate::peer::LINKS;
@@ -113,10 +113,10 @@ pub struct Books {
     pub peers: usize,
     /// The application's own publications: payload to group.
     pub made: BTreeMap<Vec<u8>, Option<usize>>,
-    pub forged: HashSet<Vec<u8>, Repeatable>,
+    pub forged: BTreeSet<Vec<u8>>,
     genuine: BTreeMap<PublicationHash, Sent>,
-    /// Keyed by the encoded object. libFuzzer records each comparison of bytes, so a tree is slow.
-    objects: HashMap<Vec<u8>, PublicationHash, Repeatable>,
+    /// Keyed by the encoded object.
+    objects: Lookup<Vec<u8>, PublicationHash>,
     /// Every publication accepted so far, by the exclusive reader that judges its copies.
     known: BTreeSet<(Option<usize>, PublicationHash)>,
     numbers: BTreeSet<Number>,

@@ -1,6 +1,5 @@
 //! Builds publications from fuzz input.
 
-use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, DefaultHasher};
 use std::sync::{LazyLock, Mutex};
 
@@ -13,6 +12,10 @@ use crate::keys;
 
 /// Hashes without a random key, which would make the coverage of an input vary.
 pub type Repeatable = BuildHasherDefault<DefaultHasher>;
+
+/// A map for lookups alone. libFuzzer records each comparison of bytes, so a tree is slow.
+#[expect(clippy::disallowed_types, reason = "nothing iterates over it")]
+pub type Lookup<K, V> = std::collections::HashMap<K, V, Repeatable>;
 
 /// An object, plus its ledger entry if it is authentic.
 type Signed = (Vec<u8>, Option<Sent>);
@@ -144,7 +147,7 @@ pub fn node(key: u64) -> NodeId {
 impl PublicationSpec {
     /// Signs the publication. Most are those of an earlier input, so they are cached.
     pub fn sign(&self) -> Signed {
-        static CACHE: LazyLock<Mutex<HashMap<PublicationSpec, Signed, Repeatable>>> =
+        static CACHE: LazyLock<Mutex<Lookup<PublicationSpec, Signed>>> =
             LazyLock::new(Mutex::default);
         let mut cache = CACHE.lock().expect("a panic ends the process");
         if cache.len() == MAX_CACHED {
@@ -152,11 +155,11 @@ impl PublicationSpec {
         }
         cache
             .entry(*self)
-            .or_insert_with(|| self.sign_anew())
+            .or_insert_with(|| self.sign_uncached())
             .clone()
     }
 
-    fn sign_anew(&self) -> Signed {
+    fn sign_uncached(&self) -> Signed {
         let signer = fake_signer(self.key);
         let epoch = (self.epoch > 0)
             .then(|| tidings::internal::fakes::START.as_millis() * 1000 + self.epoch * 1_000_000);

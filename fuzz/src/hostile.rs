@@ -377,6 +377,9 @@ impl<'a> Harness<'a> {
         self.answer_honestly();
         self.wall_ms += wall_step;
         self.books.expiry.was_set_back |= wall_step < 0;
+        if let Some(kept) = &mut self.kept {
+            kept.set_back_ms += wall_step.min(0).unsigned_abs();
+        }
         let until = self.mono_us + ms * 1000;
         let mut wakes = 0;
         loop {

@@ -39,6 +39,9 @@ struct Stream {
 #[derive(Debug)]
 pub struct Kept {
     pub disk: Disk,
+    /// The sum of the wall clock's steps back. Stored times never fall, so they may be that much
+    /// later than the times that they stand for.
+    pub set_back_ms: u64,
     /// The number of links that lead to peers.
     peers: usize,
     /// By link and request id.
@@ -50,6 +53,7 @@ impl Kept {
     pub fn new(disk: Disk, peers: usize) -> Self {
         Self {
             disk,
+            set_back_ms: 0,
             peers,
             streams: BTreeMap::new(),
             published: BTreeMap::new(),
@@ -121,7 +125,7 @@ impl Kept {
             Frame::Subscribed(answer) => {
                 let removed = self.disk.store.contents().extent.removed;
                 let stream = streams.get_mut(&(at, answer.id))?;
-                stream.start(answer, log, removed);
+                stream.start(answer, log, removed, self.set_back_ms);
             }
             Frame::Event(event) => streams.get_mut(&(at, event.id))?.event(event, log),
             Frame::Progress(progress) => {
@@ -168,7 +172,7 @@ impl Stream {
         self.is_peer || topic::matches(&self.filter, &stored.topic)
     }
 
-    fn start(&mut self, answer: &Subscribed, log: &[Stored], removed: u64) {
+    fn start(&mut self, answer: &Subscribed, log: &[Stored], removed: u64, set_back_ms: u64) {
         self.offset = match (answer.resume, self.resume) {
             (ResumeOutcome::Resumed { .. }, Some(position)) => position.offset,
             _ => answer.position.offset,
@@ -180,7 +184,7 @@ impl Stream {
                     |stored: &&Stored| (removed + 1..=self.offset).contains(&stored.number);
                 let mut passed = log.iter().filter(is_passed);
                 assert!(
-                    passed.all(|stored| stored.stored_at < since),
+                    passed.all(|stored| stored.stored_at.saturating_sub(set_back_ms) < since),
                     "the stream starts after `since`"
                 );
             }

@@ -45,7 +45,7 @@ fn write(path: &Path, bytes: &[u8]) {
     file.persist(path).unwrap();
 }
 
-/// The first longest word of a genuine file, which is its newest secret or its signed object in hex.
+/// The first longest word of a genuine file: its newest secret or its signed object in hex.
 fn digits(genuine: &[u8]) -> &str {
     let words = str::from_utf8(genuine).unwrap().split_whitespace();
     words.rev().max_by_key(|word| word.len()).unwrap()
