@@ -9,7 +9,7 @@
 //! | `ends` | Every fact is accepted and delivered in the time that the [`Workload`] allows. |
 //! | `lossless` | Facts arrive once and in order. Nobody reports a loss or a lasting refusal. |
 //! | `one connection` | No link ends, unless the run has such an outage. |
-//! | `effort` | The distributor has at most two calls of work for each member, and one per rotation. |
+//! | `effort` | Each member costs the distributor at most two calls, and one more per rotation. |
 
 mod member;
 mod outage;

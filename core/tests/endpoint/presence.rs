@@ -352,3 +352,19 @@ fn a_namesake_ends_a_subscription_to_an_own_topic() {
     bed.invite("pump");
     assert!(is_refused(&bed));
 }
+
+#[test]
+fn a_restored_station_shows_the_members_of_today() {
+    let mut scene = Scene::new(1);
+    let station = scene.bed.station(0);
+    let backup = scene.bed.backup(station);
+    scene.bed.revoke(scene.pump);
+    scene.bed.invite("valve");
+    scene.states(secs(15));
+    scene.bed.restore_backup(station, &backup);
+    scene.states(secs(60));
+    scene.view(|view| {
+        assert_eq!(view.status(), Status::Live);
+        assert!(view.get("pump").is_none() && view.get("valve").unwrap().is_online());
+    });
+}
