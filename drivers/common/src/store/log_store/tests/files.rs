@@ -145,8 +145,8 @@ fn metadata_that_counts_more_than_the_file_can_hold_is_refused() {
         let mut meta = store.log.disk.meta;
         (meta.last, meta.buckets) = (last, buckets);
         store.rows.apply(&meta.row()).unwrap();
-        drop(store);
-        let error = try_open(folder.path()).unwrap_err().to_string();
+        let image = crash_image(folder.path());
+        let error = try_open(image.path()).unwrap_err().to_string();
         assert!(error.contains("more than the file can hold"), "{error}");
     }
 }
