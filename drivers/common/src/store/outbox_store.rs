@@ -252,7 +252,7 @@ impl OutboxStore {
     /// never start again, and no later commit would fit.
     fn check_room(&self) -> Result<(), Cause> {
         self.rows.connection().cache_flush()?;
-        let bytes = u64::from(self.rows.pragma("PRAGMA page_count")?) * self.rows.page_bytes()?;
+        let bytes = self.rows.total_bytes()?;
         let growth = bytes.saturating_sub(self.rows.path().metadata()?.len());
         // The commit itself writes a few more pages.
         match self.folder.reserve().room() {

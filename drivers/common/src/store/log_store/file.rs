@@ -105,7 +105,7 @@ pub(super) fn load(rows: &Rows, realm: RealmId) -> Result<(Meta, Bytes), Cause> 
         return Err(Cause::OtherOwner(meta.realm.to_string()));
     }
     // Readers search for each entry and each bucket that the metadata counts.
-    let bytes = u64::from(rows.pragma("PRAGMA page_count")?) * rows.page_bytes()?;
+    let bytes = rows.total_bytes()?;
     if (meta.last - meta.removed).max(meta.buckets) > bytes + MAX_TORN_ENTRIES {
         return Err(Cause::Damaged(
             "its metadata counts more than the file can hold".into(),

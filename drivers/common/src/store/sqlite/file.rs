@@ -117,9 +117,7 @@ impl Layout {
         let path = rows.path();
         // The write-ahead log may have a newer header than the file.
         self.check_format(rows.pragma("PRAGMA user_version")?)?;
-        if u64::from(rows.pragma("PRAGMA page_count")?) * rows.page_bytes()?
-            > path.metadata()?.len() + wal_bytes(path)?
-        {
+        if rows.total_bytes()? > path.metadata()?.len() + wal_bytes(path)? {
             return Err(Cause::Damaged("it is cut short".into()));
         }
         let places = vec!["?"; self.tables.len()].join(", ");

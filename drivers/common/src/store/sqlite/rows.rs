@@ -270,6 +270,11 @@ impl Rows {
         Ok(())
     }
 
+    /// Returns the size of all pages, including free ones and those in the write-ahead log.
+    pub(crate) fn total_bytes(&self) -> rusqlite::Result<u64> {
+        Ok(u64::from(self.pragma("PRAGMA page_count")?) * self.page_bytes()?)
+    }
+
     /// Returns the size of the pages that hold data.
     pub(crate) fn used_bytes(&self) -> rusqlite::Result<u64> {
         let free = self.pragma("PRAGMA freelist_count")?;
