@@ -108,13 +108,7 @@ impl Entropy {
 
     /// The next 32 bytes; each draw is independent of those before it.
     pub fn draw(&mut self) -> [u8; 32] {
-        self.drawn = self.drawn.wrapping_add(1);
-        let out = Sha256::new()
-            .chain_update(self.pool)
-            .chain_update([1])
-            .chain_update(self.drawn.to_be_bytes())
-            .finalize()
-            .into();
+        let out = self.draw_for_nonce();
         // Ratchet the pool, so that a later memory dump does not reveal earlier output.
         self.pool = Sha256::new()
             .chain_update(self.pool)
@@ -122,6 +116,18 @@ impl Entropy {
             .finalize()
             .into();
         out
+    }
+
+    /// Like [`draw`](Self::draw), at half the cost, for bytes whose only use is to derive a public
+    /// nonce. A later memory dump may reveal them.
+    pub(crate) fn draw_for_nonce(&mut self) -> [u8; 32] {
+        self.drawn = self.drawn.wrapping_add(1);
+        Sha256::new()
+            .chain_update(self.pool)
+            .chain_update([1])
+            .chain_update(self.drawn.to_be_bytes())
+            .finalize()
+            .into()
     }
 }
 
@@ -134,5 +140,21 @@ impl Drop for Entropy {
 impl core::fmt::Debug for Entropy {
     fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
         f.write_str("Entropy")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_draw_of_either_kind_repeats_another() {
+        let mut entropy = Entropy::from_os([7; 32]);
+        let mut draws: [_; 12] = core::array::from_fn(|turn| match turn % 4 < 2 {
+            true => entropy.draw_for_nonce(),
+            false => entropy.draw(),
+        });
+        draws.sort_unstable();
+        assert!(draws.windows(2).all(|pair| pair[0] != pair[1]));
     }
 }

@@ -202,7 +202,7 @@ impl Publishing {
         let seal = key.map(|(key_id, subkey)| Seal {
             key_id,
             subkey,
-            entropy: cx.entropy.draw(),
+            entropy: cx.entropy.draw_for_nonce(),
         });
         let fits = len <= MAX_MEMBER_BYTES && self.loads.iter().all(|load| load.fits_batched(len));
         let object = if may_batch && fits {

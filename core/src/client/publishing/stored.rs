@@ -97,7 +97,7 @@ impl Signing {
         let seal = key.map(|(key_id, subkey)| Seal {
             key_id,
             subkey,
-            entropy: cx.entropy.draw(),
+            entropy: cx.entropy.draw_for_nonce(),
         });
         if cx.config.batches != Batches::Sign || len > MAX_MEMBER_BYTES {
             return sign_draft(&draft, seal.as_ref(), signer, len).or(Err(Refusal::Signer));
