@@ -19,7 +19,7 @@ mod verify;
 
 pub use keys::{KeyError, PublicKey, SecretKey, SignError, Signer};
 #[cfg(feature = "alloc")]
-pub(crate) use multi_hash::hash_all;
+pub(crate) use multi_hash::{hash_all, sha256_all};
 pub use profile::Profile;
 pub use seal::{OpenError, PeriodKey, SEAL_SCHEME, SEAL_TAG, Seal, SealContext, SealError, Subkey};
 #[cfg(feature = "aes-gcm")]

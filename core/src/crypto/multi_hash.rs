@@ -1,11 +1,13 @@
-//! Hashes consecutive publications together, which halves the cost with the `simd` feature.
+//! Hashes several publications or tree nodes together, which halves the cost with the `simd`
+//! feature.
 
 #[cfg(simd_hash)]
 mod simd;
 
+use super::sha256;
 use crate::PublicationHash;
 
-/// The number of messages in one group.
+/// The number of publications in one group.
 const WIDTH: usize = 4;
 
 type Group = heapless::Vec<PublicationHash, WIDTH>;
@@ -35,12 +37,9 @@ fn hash_group<'a>(first: &[u8], following: impl Iterator<Item = &'a [u8]>) -> Op
     let mut similar = following.take_while(is_similar);
     let (second, third, fourth) = (similar.next()?, similar.next()?, similar.next());
     let inputs = [first, second, third, fourth.unwrap_or_default()];
-    // With AVX-512, the same code needs one instruction per rotation instead of three. The
-    // benchmark turns that off, because many processors lack it.
-    let is_allowed = option_env!("TIDINGS_HASH_AVX2_ONLY").is_none();
-    let digests = match level.as_avx512().filter(|_| is_allowed) {
-        Some(avx512) => simd::digests(avx512, inputs),
-        None => simd::digests(avx2, inputs),
+    let digests = match avx512(level) {
+        Some(avx512) => simd::sha384(avx512, inputs),
+        None => simd::sha384(avx2, inputs),
     };
     let mut group = Group::from_array(digests.map(PublicationHash::new));
     group.truncate(WIDTH - usize::from(fourth.is_none()));
@@ -50,6 +49,57 @@ fn hash_group<'a>(first: &[u8], following: impl Iterator<Item = &'a [u8]>) -> Op
 #[cfg(not(simd_hash))]
 fn hash_group<'a>(_: &[u8], _: impl Iterator<Item = &'a [u8]>) -> Option<Group> {
     None
+}
+
+/// Calls `store` with the index and the [`sha256`] of each input.
+#[inline]
+pub(crate) fn sha256_all<const N: usize>(
+    inputs: impl Iterator<Item = (usize, [u8; N])>,
+    mut store: impl FnMut(usize, [u8; 32]),
+) {
+    // The SHA extensions make single hashes cheap.
+    #[cfg(simd_hash)]
+    if !std::is_x86_feature_detected!("sha") {
+        return sha256_in_groups(inputs, store);
+    }
+    inputs.for_each(|(index, input)| store(index, sha256(&input)));
+}
+
+#[cfg(simd_hash)]
+fn sha256_in_groups<const N: usize>(
+    mut inputs: impl Iterator<Item = (usize, [u8; N])>,
+    mut store: impl FnMut(usize, [u8; 32]),
+) {
+    let level = fearless_simd::Level::new();
+    let mut group = [(0, [0; N]); 8];
+    loop {
+        let mut len = 0;
+        for (place, input) in group.iter_mut().zip(&mut inputs) {
+            (*place, len) = (input, len + 1);
+        }
+        let (lanes, members) = (group.each_ref().map(|(_, it)| &it[..]), &group[..len]);
+        // A group costs more than two single hashes.
+        let digests = match (level.as_avx2().filter(|_| len > 2), avx512(level)) {
+            (Some(_), Some(avx512)) => Some(simd::sha256(avx512, lanes)),
+            (Some(avx2), None) => Some(simd::sha256(avx2, lanes)),
+            (None, _) => None,
+        };
+        for (lane, (index, input)) in members.iter().enumerate() {
+            let digest = digests.as_ref().map(|digests| digests[lane]);
+            store(*index, digest.unwrap_or_else(|| sha256(input)));
+        }
+        if len < group.len() {
+            return;
+        }
+    }
+}
+
+/// With AVX-512, the same code needs one instruction per rotation instead of three. The benchmark
+/// turns that off, because many processors lack it.
+#[cfg(simd_hash)]
+fn avx512(level: fearless_simd::Level) -> Option<impl fearless_simd::Simd> {
+    let is_allowed = option_env!("TIDINGS_HASH_AVX2_ONLY").is_none();
+    level.as_avx512().filter(|_| is_allowed)
 }
 
 #[cfg(test)]

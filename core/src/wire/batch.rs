@@ -82,7 +82,7 @@ impl<'a> BatchProof<'a> {
         mut parent: impl FnMut(usize, &Node, &Node) -> Node,
     ) -> Node {
         let steps = siblings(self.index.into(), self.count.into()).zip(self.path);
-        let mut node = leaf(hash);
+        let mut node = sha256(&leaf_input(hash));
         for (step, (sibling, other)) in steps.enumerate() {
             node = match sibling.is_left {
                 true => parent(step, other, &node),
@@ -247,17 +247,24 @@ pub(super) fn is_batch_size(count: usize) -> bool {
     (2..=MAX_BATCH).contains(&count)
 }
 
-fn leaf(hash: &PublicationHash) -> Node {
-    let mut input = [0; 49];
-    input[1..].copy_from_slice(hash.as_bytes());
-    sha256(&input)
+fn parent(left: &Node, right: &Node) -> Node {
+    sha256(&parent_input(left, right))
 }
 
-fn parent(left: &Node, right: &Node) -> Node {
+/// The bytes whose hash is a leaf.
+#[inline]
+fn leaf_input(hash: &PublicationHash) -> [u8; 49] {
+    let mut input = [0; 49];
+    input[1..].copy_from_slice(hash.as_bytes());
+    input
+}
+
+#[inline]
+fn parent_input(left: &Node, right: &Node) -> [u8; 65] {
     let mut input = [1; 65];
     input[1..33].copy_from_slice(left);
     input[33..].copy_from_slice(right);
-    sha256(&input)
+    input
 }
 
 /// Returns count ‖ root, which takes the place of `tbs` in the signed bytes.

@@ -221,15 +221,13 @@ impl Run {
 
     fn hash_members(&mut self) -> Option<()> {
         let tbs = |member: &Member| self.objects.get(member.tbs.clone()).unwrap_or_default();
-        for (member, hash) in self
-            .members
-            .iter()
-            .zip(hash_all(self.members.iter().map(tbs)))
-        {
-            self.tree.insert_leaf(member.index, &hash)?;
+        for hash in hash_all(self.members.iter().map(tbs)) {
             let root = Node::default();
             self.proofs.push(Proof { hash, root });
         }
+        let indices = self.members.iter().map(|member| member.index);
+        let hashes = self.proofs.iter().map(|proof| &proof.hash);
+        self.tree.insert_leaves(indices.zip(hashes))?;
         let root = self.tree.complete()?;
         for (member, proof) in self.members.iter().zip(&mut self.proofs) {
             let object = self.objects.get_mut(member.object.clone())?;

@@ -44,8 +44,10 @@ fn avx2_matches_sha2_where_avx512_is_preferred() {
         .flat_map(|avx2| (0..700).map(move |len| (*avx2, len)))
     {
         let inputs = [0, 1, 2, 3].map(|start| &noise[start..][..len + 20 * start]);
-        let digests = simd::digests(avx2, inputs).map(PublicationHash::new);
+        let digests = simd::sha384(avx2, inputs).map(PublicationHash::new);
         assert_eq!(digests, inputs.map(PublicationHash::of_tbs), "{len}");
+        let inputs = core::array::from_fn(|start| &noise[start..][..len + 9 * start]);
+        assert_eq!(simd::sha256(avx2, inputs), inputs.map(sha256), "{len}");
     }
 }
 
@@ -65,4 +67,18 @@ fn only_similar_lengths_form_groups() {
     .map(group);
     let has_avx2 = fearless_simd::Level::new().as_avx2().is_some();
     assert_eq!(groups, if has_avx2 { [4, 3, 1] } else { [1; 3] });
+}
+
+#[test]
+#[cfg(simd_hash)]
+fn full_and_partial_groups_of_nodes_match_single_hashes() {
+    let noise = noise(30 * 65);
+    for count in 0..=30 {
+        let nodes = (0..).step_by(3).zip(noise.as_chunks::<65>().0).take(count);
+        let inputs = nodes.clone().map(|(index, node)| (index, *node));
+        let mut stored = Vec::new();
+        sha256_in_groups(inputs, |index, digest| stored.push((index, digest)));
+        let expected = nodes.map(|(index, node)| (index, sha256(node)));
+        assert_eq!(stored, Vec::from_iter(expected));
+    }
 }

@@ -2,8 +2,9 @@
 
 use alloc::vec::Vec;
 
-use super::{MAX_PATH, Node, leaf, parent, path_len, siblings};
+use super::{MAX_PATH, Node, leaf_input, parent_input, path_len, siblings};
 use crate::PublicationHash;
+use crate::crypto::sha256_all;
 
 /// The caller covers every leaf exactly once, and then calls [`complete`](Self::complete).
 #[derive(Clone, Debug, Default)]
@@ -44,32 +45,53 @@ impl PartialTree {
         Some(index + leaves)
     }
 
-    #[inline]
-    pub(in crate::wire) fn insert_leaf(
+    /// Sets the leaves of publications, whose indices are below the count.
+    pub(in crate::wire) fn insert_leaves<'a>(
         &mut self,
-        index: usize,
-        hash: &PublicationHash,
+        leaves: impl Iterator<Item = (usize, &'a PublicationHash)>,
     ) -> Option<()> {
-        self.set(0, index, &leaf(hash))
+        let mut result = Some(());
+        sha256_all(
+            leaves.map(|(index, hash)| (index, leaf_input(hash))),
+            |index, leaf| result = result.and(self.set(0, index, &leaf)),
+        );
+        result
     }
 
     /// Computes the nodes above the inserted ones, and returns the root.
     pub(in crate::wire) fn complete(&mut self) -> Option<Node> {
-        const EVEN: u128 = u128::MAX / 3;
         for level in 0..self.count.next_power_of_two().ilog2() as usize {
-            let mut lefts = self.known.get(level)? & EVEN;
-            while lefts != 0 {
-                let index = (lefts.trailing_zeros() as usize) << level;
-                lefts &= lefts - 1;
-                let [left, right] = self.nodes.get(self.place(level, index)..)?.first_chunk()?;
-                let node = match index + (1 << level) < self.count {
-                    true => parent(left, right),
-                    false => *left,
-                };
-                self.set(level + 1, index, &node)?;
-            }
+            self.complete_above(level)?;
         }
         self.nodes.get(1).copied()
+    }
+
+    /// Computes the parents of the known nodes at `level`.
+    fn complete_above(&mut self, level: usize) -> Option<()> {
+        const EVEN: u128 = u128::MAX / 3;
+        let mut lefts = self.known.get(level)? & EVEN;
+        let (first, last) = (self.place(level, 0), (self.count - 1) >> level);
+        // A last node without a sibling moves up unchanged.
+        if lefts & 1 << last != 0 {
+            lefts ^= 1 << last;
+            let node = *self.nodes.get(first + last)?;
+            self.set(level + 1, last << level, &node)?;
+        }
+        let (above, children) = self.nodes.split_at_mut_checked(first)?;
+        let known = self.known.get_mut(level + 1)?;
+        let inputs = core::iter::from_fn(|| {
+            let at = lefts.trailing_zeros() as usize;
+            lefts &= lefts.checked_sub(1)?;
+            let [left, right] = children.get(at..)?.first_chunk()?;
+            Some((at / 2, parent_input(left, right)))
+        });
+        sha256_all(inputs, |at, parent| {
+            if let Some(node) = above.get_mut(first / 2 + at) {
+                *node = parent;
+                *known |= 1 << at;
+            }
+        });
+        Some(())
     }
 
     /// The path of a leaf in a complete tree.

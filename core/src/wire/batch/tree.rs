@@ -20,9 +20,7 @@ impl BatchTree {
     pub fn new(hashes: impl IntoIterator<Item = PublicationHash>) -> Option<Self> {
         let (hashes, mut nodes) = (Vec::from_iter(hashes), PartialTree::default());
         is_batch_size(hashes.len()).then(|| nodes.reset(hashes.len()))?;
-        for (index, hash) in hashes.iter().enumerate() {
-            nodes.insert_leaf(index, hash)?;
-        }
+        nodes.insert_leaves(hashes.iter().enumerate())?;
         let root = nodes.complete()?;
         Some(Self { nodes, root })
     }
