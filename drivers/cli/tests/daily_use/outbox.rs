@@ -203,7 +203,11 @@ fn facts_that_were_stored_in_1970_arrive_once_the_clock_is_right() {
 
 #[test]
 fn the_station_names_a_sensor_whose_clock_is_seven_minutes_off() {
-    let Some(realm) = Realm::start() else { return };
+    let Some(mut realm) = Realm::start() else {
+        return;
+    };
+    // `up` polls its folder, and shows only the id of a member that it has not found there yet.
+    realm.up = realm.up.awaits("admitted pump (");
     let _sensor = realm.publish_at("-7m", "demo/acme/pump", "node");
     let up = realm.up.awaits("about 7 min behind this station");
     up.logged("wrong_clock; node pump");

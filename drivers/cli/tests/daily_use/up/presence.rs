@@ -145,6 +145,7 @@ fn the_metrics_port_pages_the_members_and_top_reads_every_page() {
     let service = up(&site, "--metrics 127.0.0.1:0 --may-subscribe demo/a/*=own");
     let http = between(&service.err(), "http://", "/metrics");
     site.start("invite team pump").exits(0);
+    let _service = service.awaits("admitted pump (");
     let _refused = sub(&site, "pump", "").awaits("not_permitted");
     site.start("pub demo/a/pump --config pump/node.toml -m 1")
         .exits(0);
