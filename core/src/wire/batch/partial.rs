@@ -53,7 +53,7 @@ impl PartialTree {
         let mut result = Some(());
         sha256_all(
             leaves.map(|(index, hash)| (index, leaf_input(hash))),
-            |index, leaf| result = result.and(self.set(0, index, &leaf)),
+            |index, leaf| result = self.set(0, index, &leaf).and(result),
         );
         result
     }
