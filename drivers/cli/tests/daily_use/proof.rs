@@ -164,7 +164,10 @@ fn the_last_process_closes_the_chain_and_every_later_run_continues_it() {
         .exits(0)
         .logged("from the beginning until")
         .logged(", closed");
-    assert_eq!(all.out(), "one\ntwo\nthree\n");
+    // Topics have no order among each other, which shows if the keys rotate during the test.
+    let out = all.out();
+    let (of_b, of_a): (Vec<_>, Vec<_>) = out.lines().partition(|line| *line == "two");
+    assert_eq!((of_a, of_b), (vec!["one", "three"], vec!["two"]));
 }
 
 #[test]
