@@ -13,6 +13,8 @@ use crate::Result;
 
 /// How long a process may take to become ready.
 pub(crate) const STARTUP: Duration = Duration::from_secs(30);
+/// The unit of the times in `/proc/PID/stat`.
+const MICROS_PER_TICK: f64 = 10_000.0;
 
 /// A child that is killed when it is dropped.
 pub(crate) struct Process {
@@ -82,15 +84,31 @@ pub(crate) fn run_in(folder: &Path, command: &mut Command) -> Result<()> {
     }
 }
 
-/// The user and system time of these processes' threads, in microseconds.
+/// The user and system time of these processes, in microseconds.
+///
+/// The kernel offers two counts, and each can be too low. The larger is exact until a thread has
+/// ended, and within two ticks after that.
 pub(crate) fn cpu(processes: &[u32]) -> Result<f64> {
+    let of = |&id| Ok(cpu_of_live_threads(id)?.max(cpu_in_whole_ticks(id)?));
+    processes.iter().map(of).sum()
+}
+
+fn cpu_of_live_threads(id: u32) -> Result<f64> {
     let mut nanos = 0.0;
-    for id in processes {
-        for thread in fs::read_dir(format!("/proc/{id}/task"))? {
-            nanos += first_number(&fs::read_to_string(thread?.path().join("schedstat"))?)?;
+    for thread in fs::read_dir(format!("/proc/{id}/task"))? {
+        // The thread may have ended since it was listed.
+        if let Ok(times) = fs::read_to_string(thread?.path().join("schedstat")) {
+            nanos += first_number(&times)?;
         }
     }
     Ok(nanos / 1000.0)
+}
+
+fn cpu_in_whole_ticks(id: u32) -> Result<f64> {
+    let stat = fs::read_to_string(format!("/proc/{id}/stat"))?;
+    let (_, after_name) = stat.rsplit_once(") ").ok_or("a process has no name")?;
+    let user_and_system = after_name.split(' ').skip(11).take(2);
+    Ok(user_and_system.map(first_number).sum::<Result<f64>>()? * MICROS_PER_TICK)
 }
 
 /// The sum of these processes' peak resident memory, in MiB.
@@ -148,4 +166,20 @@ pub(crate) fn raise_file_limit() -> Result<()> {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     Ok(setrlimit(Resource::Nofile, limit)?)
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cpu_time_includes_the_threads_that_have_ended() {
+        let own = || cpu(&[std::process::id()]).unwrap();
+        let goal = own() + 20.0 * MICROS_PER_TICK;
+        let work = std::thread::spawn(move || while own() < goal {});
+        work.join().unwrap();
+        // The kernel lists a thread for a moment after it has been joined.
+        std::thread::sleep(Duration::from_millis(50));
+        assert!(own() >= goal - 2.0 * MICROS_PER_TICK);
+    }
 }

@@ -4,10 +4,7 @@ use std::time::Duration;
 use std::{fs, thread};
 
 use crate::Result;
-use crate::process::{Process, peak_memory};
-
-/// The unit of the times in `/proc/PID/stat`.
-const TICKS_PER_SECOND: f64 = 100.0;
+use crate::process::{Process, cpu, peak_memory};
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Cost {
@@ -62,21 +59,14 @@ impl Cost {
         sampler.join().expect("the sampler does not panic")
     }
 
-    /// Unlike `process::cpu`, this includes the threads that have ended.
     fn read(id: u32, peak_mib: f64) -> Result<Self> {
-        let stat = fs::read_to_string(format!("/proc/{id}/stat"))?;
-        let (_, after_name) = stat.rsplit_once(") ").ok_or("a process has no name")?;
-        let mut ticks = 0.0;
-        for user_or_system in after_name.split(' ').skip(11).take(2) {
-            ticks += user_or_system.parse::<f64>()?;
-        }
         let io = fs::read_to_string(format!("/proc/{id}/io"))?;
         let written = io
             .lines()
             .find_map(|line| line.strip_prefix("write_bytes: "));
         let written: f64 = written.ok_or("the kernel does not count writes")?.parse()?;
         Ok(Self {
-            cpu_seconds: ticks / TICKS_PER_SECOND,
+            cpu_seconds: cpu(&[id])? / 1e6,
             peak_mib,
             written_mb: written / 1e6,
         })
