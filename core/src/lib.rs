@@ -174,7 +174,7 @@
 //! | `tls-aws-lc` | TLS for nodes and stations, on AWS-LC; implies `aws-lc` and `fast` |
 //! | `testbed` | stations and a private realm in memory, on a clock that a test advances |
 //! | `fast` | precomputed tables for faster signing (30 KB) |
-//! | `simd` | hashing of several publications at once in optimised builds with AVX2; implies `std` |
+//! | `simd` | hashing several publications at once, in optimised builds with AVX2; implies `std` |
 //! | `aws-lc` | sealing with AWS-LC, about five times as fast; needs a C compiler; implies `std` |
 //! | `sim` | the simulator, which draws whole systems and their faults from a seed |
 //! | `aes-gcm` | decryption of payloads sealed with AES-256-GCM (scheme 1) |

@@ -252,11 +252,11 @@ impl<'a, const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
         let mut seal = None;
         if self.group.covers(realm, topic) {
             let key = self.group.keyring.sealing(now, &draft.publisher);
-            let ((key_id, subkey), entropy) = (key.map_err(Refusal::NoKey)?, self.entropy.draw());
+            let (key_id, subkey) = key.map_err(Refusal::NoKey)?;
             seal = Some(Seal {
                 key_id,
                 subkey,
-                entropy,
+                entropy: self.entropy.draw_for_nonce(),
             });
         }
         let object = &mut self.scratch[..limit];
