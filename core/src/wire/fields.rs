@@ -26,11 +26,12 @@ macro_rules! fields {
             let Some((key, value)) = entry else {
                 return Err(LinkError::BadField);
             };
+            // As a pattern, a key would compile to a branch for each of its bytes.
             match key {
-                b"version" | b"frame_type" => {
+                _ if key == b"version" || key == b"frame_type" => {
                     let _: Value<'_> = value;
                 }
-                $($key => match $read(value) {
+                $(_ if key == $key => match $read(value) {
                     Some(read) => $name = Some(read),
                     None => return Err(LinkError::BadField),
                 },)*

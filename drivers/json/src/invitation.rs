@@ -83,7 +83,13 @@ impl Invitation {
         };
         let texts = |all: &Value| list(all, |one| Some(one.to_owned()));
         let texts_if_any = |all: &Value| all.is_null().then(Vec::new).or_else(|| texts(all));
-        let shared = |name: &str| Some((name.to_owned(), json.get(name)?.clone()));
+        // `collect` would sort the fields first, and a page would have to download that code.
+        let mut shared = Map::new();
+        for name in SHARED_FIELDS {
+            if let Some(value) = json.get(name) {
+                shared.insert(name.to_owned(), value.clone());
+            }
+        }
         Ok(Self {
             stations: field(&json, "stations", texts)?,
             websocket: field(&json, "websocket", texts_if_any)?,
@@ -95,7 +101,7 @@ impl Invitation {
                 true => Some(None),
                 false => pass(text).map(Some),
             })?,
-            shared: SHARED_FIELDS.into_iter().filter_map(shared).collect(),
+            shared,
             seed: field(&json, "key", key)?,
         })
     }

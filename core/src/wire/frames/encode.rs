@@ -76,6 +76,13 @@ impl Frame<'_> {
 
     /// Appends the body. [`Frame::Unknown`] is written with only `version` and `frame_type`.
     pub fn encode<S: Sink + ?Sized>(&self, out: &mut S) {
+        // Otherwise each type of sink gets its own copy of the encoders of all frames.
+        #[cfg(for_size)]
+        let out: &mut dyn Sink = &mut &mut *out;
+        self.write_body(out);
+    }
+
+    fn write_body<S: Sink + ?Sized>(&self, out: &mut S) {
         let w = &mut Writer::new(out);
         match self {
             Self::Opener(frame) => {

@@ -3,11 +3,13 @@
 use std::collections::BTreeMap;
 
 /// The length of the pieces by which two strings are compared.
-const PIECE: usize = 6;
+const PIECE: usize = 5;
 /// A piece that occurs in this many strings says nothing about them.
-const COMMON: usize = 200;
-/// A string attracts others half as much after this many further bytes.
-const HALF_LIFE: u64 = 3000;
+const COMMON: usize = 2000;
+/// A string attracts others half as much after this many further bytes, which is gzip's window.
+const HALF_LIFE: u64 = 32_768;
+/// Added to each string's length, so that a few pieces do not put a short string first.
+const PADDING: u64 = 200;
 /// What one piece adds to a score, before it is shared among the strings that have it.
 const WEIGHT: u64 = 1 << 20;
 
@@ -19,8 +21,8 @@ pub fn order(strings: &[&[u8]]) -> Vec<usize> {
     let (owners, pieces) = shared_pieces(strings);
     let mut scores = vec![0; strings.len()];
     let (mut left, mut order) = (Vec::from_iter(0..strings.len()), Vec::new());
-    while let Some(best) =
-        (0..left.len()).max_by_key(|&at| scores[left[at]] / (strings[left[at]].len() as u64 + 20))
+    while let Some(best) = (0..left.len())
+        .max_by_key(|&at| scores[left[at]] / (strings[left[at]].len() as u64 + PADDING))
     {
         let next = left.swap_remove(best);
         order.push(next);
