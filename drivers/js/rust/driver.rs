@@ -9,7 +9,7 @@
 //! A publication's outcome is kept only while its `Pending` exists. If the node renews its
 //! invitations, a turn also tells the schedule of each refusal that a new one could end.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -54,7 +54,7 @@ pub(crate) struct State {
     /// Present if a function supplies the invitations.
     pub(crate) renewal: Option<Renewal>,
     /// The publications for which a `Pending` exists.
-    outcomes: HashMap<Ticket, Option<Outcome>>,
+    outcomes: BTreeMap<Ticket, Option<Outcome>>,
     is_closed: bool,
 }
 
@@ -76,7 +76,7 @@ impl Driver {
             storing: None,
             views: Vec::new(),
             renewal: None,
-            outcomes: HashMap::new(),
+            outcomes: BTreeMap::new(),
             is_closed: false,
         });
         Ok(Self(Arc::new(Shared {
