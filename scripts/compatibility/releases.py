@@ -61,7 +61,9 @@ FIFTH = Release("0.1.4", "97fef204")
 # This one added outbox format 2, positions of version 2, log formats 3 and 4, stream layout 2, the
 # backups of a backbone, and relays.
 SIXTH = Release("0.1.5", "7b137460")
-RELEASES = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH]
+# This one added presence, a station's saved quotas and terms, and the saves of an upload.
+SEVENTH = Release("0.1.6", "730b78ff")
+RELEASES = [FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH, SEVENTH]
 
 
 def build_commands(releases: list[Release]) -> None:
