@@ -11,7 +11,7 @@ fn main() {
     if matches!(var("OPT_LEVEL").as_deref(), Ok("2" | "3")) {
         println!("cargo::rustc-cfg=for_speed");
     }
-    // `collections/btree.rs` has the reasons.
+    // Here the amount of code matters most. `collections::{btree, sort}` depend on it.
     if var("CARGO_CFG_TARGET_FAMILY").is_ok_and(|families| families.contains("wasm"))
         || var("CARGO_CFG_TARGET_OS").as_deref() == Ok("none")
         || var("CARGO_CFG_FUZZING").is_ok()

@@ -25,11 +25,12 @@ mod topic;
 mod tracker;
 mod types;
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
+
+use crate::collections::btree::{BTreeMap, BTreeSet};
 
 pub use backend::{Backend, Capabilities, Entry, IN_MEMORY, Store};
 pub use error::{CreateError, CreateErrorKind, Error, RecvError, Refused};

@@ -1,6 +1,6 @@
 //! The settings of a distributor.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -10,6 +10,7 @@ use core::panic::{RefUnwindSafe, UnwindSafe};
 use super::pull::org_of;
 use super::secret::{DistributorSecret, rotation_ms};
 use crate::code::SealPolicy;
+use crate::collections::btree::BTreeMap;
 use crate::topic::is_under;
 use crate::{ConfigError, Duration, NodeId, RealmId, topic};
 

@@ -5,9 +5,9 @@
 //! host with the same key may have replaced it since. So each round forgets up to `REPEATS`
 //! confirmations in turn, and sends those records again. A station refuses any that is outdated.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use crate::collections::btree::BTreeMap;
 use crate::record::{Record, RecordKey};
 
 /// How many confirmed records a round sends again, to learn of changes from other hosts.

@@ -3,7 +3,6 @@
 //! These records keep their versions, so they override no tombstone and no guest's membership. If a
 //! station has one of those, that enters the list instead.
 
-use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -13,6 +12,7 @@ use super::{
     Issued, Issuer, Job, List, Refusal, Report, SentTerms, Step, Submitted, TermNotes, member,
 };
 use crate::WallMs;
+use crate::collections::btree::BTreeSet;
 use crate::record::{Record, Subject};
 
 /// The extension of one record, which is listed but not yet sent.

@@ -9,13 +9,13 @@
 //! old records even if no station answers. It is sent even if the list cannot be saved. For other
 //! orders, `Delivery` says when they are listed. The `Report` has the stations' answers.
 
-use alloc::collections::BTreeSet;
 use alloc::vec;
 use alloc::vec::Vec;
 
 use super::submission::in_effect;
 use super::term_change::TermChange;
 use super::{Issued, Issuer, Job, List, Refusal, SentTerms, Step, Submitted, TermNotes, versions};
+use crate::collections::btree::BTreeSet;
 use crate::record::{Record, RecordDraft, Statement, Subject};
 use crate::{Duration, WallMs};
 

@@ -10,7 +10,6 @@
 //! the next round tries again. A term is renewed for as long as it records a theft or reaches the
 //! *horizon*, which is the time before which the realm has no facts.
 
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -18,6 +17,7 @@ use super::confirmed::Confirmed;
 use super::schedule::{Margin, is_due, is_in_future};
 use super::terms::name_once;
 use super::{Issued, Issuer, Job, List, Listed, Refusal, SentTerms, Step, Submitted, member};
+use crate::collections::btree::BTreeMap;
 use crate::record::{Record, Statement, Subject, Term, TermDraft};
 use crate::{Duration, NodeId, WallMs};
 

@@ -23,7 +23,7 @@ use super::writers::{Prediction, Writers};
 use crate::api::delivery::ViewPart;
 use crate::api::request::NULL;
 use crate::code::DropReason;
-use crate::collections::btree::BTreeMap;
+use crate::collections::btree::LargeMap;
 use crate::wire::Via;
 use crate::{ClientLimits, Delivery, NodeId, WallMs};
 
@@ -126,7 +126,7 @@ impl Totals {
 
 #[derive(Debug)]
 pub(super) struct Values {
-    entries: BTreeMap<String, Entry>,
+    entries: LargeMap<String, Entry>,
     totals: Totals,
     doubtful: VecDeque<String>,
     /// When the last load began.
@@ -138,7 +138,7 @@ pub(super) struct Values {
 impl Values {
     pub(super) fn new(limits: &ClientLimits) -> Self {
         Self {
-            entries: BTreeMap::new(),
+            entries: LargeMap::new(),
             totals: Totals::default(),
             doubtful: VecDeque::new(),
             since: WallMs::new(0),

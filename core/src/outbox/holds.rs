@@ -13,12 +13,12 @@
 //! Holds are in memory. A queue's `silent_until` comes from the store instead, and forbids even a
 //! probe, in every process.
 
-use alloc::collections::BTreeMap;
 use core::ops::RangeBounds;
 
 use super::cause::Cause;
 use super::requests::{Queue, QueueId};
 use crate::code::PublishRefusal::{Expired, NotYetValid};
+use crate::collections::btree::BTreeMap;
 use crate::wire::{MAX_TTL_MS, SKEW_MS};
 use crate::{Duration, Instant, Now, soonest};
 

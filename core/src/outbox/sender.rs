@@ -17,7 +17,7 @@
 //! the cause from a `Commit`. If the disk fails, the sender takes its rows back from the client,
 //! pauses, and starts again from the store with a smaller window.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::mem::{replace, take};
 use core::task::Waker;
@@ -28,6 +28,7 @@ use super::pace::{Pace, ROW_BYTES, Size};
 use super::requests::{Answer, Commit, Load, Queue, QueueId, Request};
 use super::tallying::{Step, Tallying};
 use super::topic_window::TopicWindow;
+use crate::collections::btree::BTreeMap;
 use crate::{Client, Duration, Instant, Now, soonest};
 
 /// The most rows in memory. The client sends about half of them while the others are signed and

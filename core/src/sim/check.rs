@@ -13,7 +13,6 @@ mod unopened;
 mod unsubscribe_race;
 mod verdicts;
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -25,6 +24,7 @@ use super::run::{Run, StreamItem};
 use super::timing_bounds::ANSWER_TIMEOUT;
 use crate::Instant;
 use crate::api::notice::Notice;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 
 /// Identifies a sequence: the publisher's key, the topic and the epoch.
 pub(super) type Sequence = (u8, u8, u64);

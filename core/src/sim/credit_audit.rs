@@ -5,10 +5,10 @@
 //! receive and write. A grant counts from when the station receives it. With `Pace::Replay`, the
 //! limits end at `caught_up`.
 
-use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 
+use crate::collections::btree::BTreeMap;
 use crate::sim::frame_log::FrameSummary;
 use crate::sim::net::Observation;
 use crate::sim::sabotage::Saboteur;

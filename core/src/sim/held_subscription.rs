@@ -5,12 +5,12 @@
 //! the part of that list for which the station had the subscription, and notes what reached the
 //! client. The checkers derive from both what the subscriber should have got.
 
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 use core::ops::Range;
 
 use super::timing_bounds::TimeBounds;
 use crate::Instant;
+use crate::collections::btree::BTreeSet;
 
 /// One subscription at one station over one link.
 #[derive(Clone, Debug)]

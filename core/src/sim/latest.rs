@@ -19,7 +19,6 @@ mod check;
 mod draw;
 mod writes;
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -35,6 +34,7 @@ use super::lookups::Lookups;
 use super::world::scenario::{DiskOp, LogOp, Scenario};
 use super::world::stores::Stores;
 use super::{Fault, Net, Options, Outcomes, Tally};
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::latest::{Status, ViewId};
 use crate::{Delivery, Duration, Publish, Sources, Verification};
 

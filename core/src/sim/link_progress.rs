@@ -3,11 +3,11 @@
 //! A client waits a millisecond for each unanswered byte, and two round trips, but from 5 to 30 s.
 //! That wait starts again with each answer, and with each arrival once the link has advanced.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::frame_log::FrameSummary;
 use super::oracle::PublicationRecord;
+use crate::collections::btree::BTreeMap;
 use crate::{Duration, Instant};
 
 /// The shortest wait, and the interval at which a client reconsiders a longer one.

@@ -15,7 +15,7 @@ pub(super) use self::liar::Liar;
 pub(super) use self::processor::Processor;
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use alloc::collections::BinaryHeap;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
@@ -30,6 +30,7 @@ use super::sabotage::Saboteur;
 use super::scripted::ScriptedStation;
 use super::{Habit, Options};
 use crate::code::CloseReason;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::crypto::Profile;
 pub(super) use crate::fakes::START;
 use crate::pump::Machine;

@@ -14,7 +14,6 @@
 //! - A *hold* is an upstream's subscription at one station over one link.
 //! - A *line* is the record of one connection.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::connection::{CLIENT, STATION};
@@ -24,6 +23,7 @@ use super::net::Observation;
 use super::plan::SubscriptionPlan;
 use super::timing_bounds::{TimeBounds, TransitBounds};
 use crate::code::{CloseReason, OutcomeCode, PublishRefusal, SubscribeRefusal};
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::wire::{Pace, ResumeOutcome};
 use crate::{Instant, LinkError, Now, OnFull, Outcome, SubscriptionId, Ticket, WallMs};
 

@@ -13,7 +13,6 @@
 
 mod draw;
 
-use alloc::collections::BTreeSet;
 use alloc::format;
 
 use super::findings::Findings;
@@ -22,6 +21,7 @@ use super::world::World;
 use super::world::history::{Entry, History};
 use super::world::scenario::{Op, OutboxOp, Scenario};
 use super::{Options, Outcomes, Tally};
+use crate::collections::btree::BTreeSet;
 
 const STEPS: u64 = 25;
 /// Longer than a row can wait for its signature to expire.
@@ -97,7 +97,8 @@ fn check(history: &History, found: &mut Findings) -> u64 {
                 _ => {}
             }
         }
-        if let Some(number) = owed.symmetric_difference(&delivered).next() {
+        let wrong = (owed.difference(&delivered)).chain(delivered.difference(&owed));
+        if let Some(number) = wrong.min() {
             found.add("ledger", || {
                 format!("reader {reader} is wrong about #{number}")
             });

@@ -6,7 +6,6 @@
 //! and waits until nothing more arrives, so that the checkers do not mistake a delay for a loss. A
 //! violation that is found on the way stops the loop.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
@@ -27,6 +26,7 @@ use super::report::Tally;
 use super::small_limits::SmallLimits;
 use super::trace::{Name, Trace};
 use crate::api::notice::Notice;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::{Delivery, Duration, Instant, LinkState, NodeId, OnFull, PublisherId, SubscriptionId};
 
 /// An item read from a stream.

@@ -1,7 +1,7 @@
 //! A station that misbehaves on command, for testing clients, drivers and applications.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::fmt;
 
@@ -9,6 +9,7 @@ use bytes::{Buf, BytesMut};
 
 use crate::code::{CloseReason, OutcomeCode, PublishRefusal, SubscribeRefusal};
 use crate::collections::arena::Arena;
+use crate::collections::btree::BTreeMap;
 use crate::pump::Machine;
 use crate::wire::{Frame, FrameSplit, Phase, Published, Records, Refused, capability, next_frame};
 use crate::{

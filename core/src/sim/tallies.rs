@@ -8,7 +8,6 @@
 //! | `overdue` | With honest stations, a publisher is overdue only if they lack a recent tally. |
 //! | `reach` | With honest stations, a reader of the whole history ends with a proof of it. |
 
-use alloc::collections::BTreeSet;
 use alloc::format;
 
 use super::findings::Findings;
@@ -17,6 +16,7 @@ use super::trace::describe_notice;
 use super::world::history::{Entry, History, Stream};
 use super::world::scenario::{Op, OutboxOp, Scenario, Wants};
 use super::{Options, Outcomes, Tally, outbox};
+use crate::collections::btree::BTreeSet;
 use crate::tally::Proof;
 use crate::wire::SKEW_MS;
 use crate::{Instant, Notice, WallMs};

@@ -20,7 +20,6 @@ mod readers;
 pub(super) mod scenario;
 pub(super) mod stores;
 
-use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
 
@@ -38,6 +37,7 @@ use super::keys::Keys;
 use super::net::{Kind, Liar, Net, Observation};
 use super::{Fault, Options, Outcomes, Tally};
 use crate::code::HandshakeRefusal;
+use crate::collections::btree::BTreeSet;
 use crate::{
     ClientConfig, Duration, Instant, LinkError, LinkState, Now, Station, StationConfig, soonest,
 };

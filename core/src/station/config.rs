@@ -4,7 +4,6 @@
 //! `ValidStationConfig` that a station needs, so the parts can rely on the ranges checked here.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -16,6 +15,7 @@ use super::records::{AccessRules, Admission, RecordsConfig};
 use super::types::MIN_PEER_FRAME;
 use crate::api::error::ConfigError;
 use crate::api::limits::{MOST, MOST_BYTES, MUST_MOST, MUST_MOST_BYTES, StationLimits};
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::crypto::Signer;
 use crate::crypto::SignerBox;
 use crate::diagnostic::FrameReport;

@@ -10,12 +10,11 @@
 //! remembered as *missed*, so that a singly signed copy is delivered instead of being dropped as a
 //! duplicate.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-
 use super::types::{FilterKey, LINGER};
 use crate::api::limits::StationLimits;
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Instant, WallMs};
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::topic::filter_trie::FilterTrie;
 use crate::wire::{Freshness, Publication};
 use crate::{PublicationHash, RealmId};

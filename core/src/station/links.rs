@@ -12,7 +12,7 @@
 
 mod read_budget;
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
@@ -30,6 +30,7 @@ use crate::code::{
     CloseReason, DiagnosticCode, HandshakeRefusal, OutcomeCode, PublishRefusal, SubscribeRefusal,
 };
 use crate::collections::arena::Handle;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::crypto::Signer;
 use crate::link::connection::{
     Connection, Connections, Ending, LinkAction, NextFrame, PendingOutput,

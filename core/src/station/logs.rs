@@ -22,7 +22,6 @@ mod piece;
 mod rings;
 mod usage;
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 pub(super) use self::effect::Effect;
@@ -41,6 +40,7 @@ use crate::backbone::Request;
 use crate::base::rng::Entropy;
 use crate::base::settled_clock::EXPIRY_HELD;
 use crate::base::time::{Duration, Instant, Now, soonest};
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::store::KeptRealm;
 use crate::store::KeptValues;
 use crate::{NodeId, RealmId, WallMs};

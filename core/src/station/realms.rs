@@ -17,7 +17,7 @@
 mod subscribers;
 mod topics;
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -36,6 +36,7 @@ use crate::base::rng::Entropy;
 use crate::base::time::Instant;
 use crate::code::SubscribeRefusal;
 use crate::collections::arena::ArenaMap;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::topic::{self, filter_trie::FilterTrie};
 use crate::wire::{Position, Subscribe};
 use crate::{NodeId, RealmId, RunId};

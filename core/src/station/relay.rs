@@ -8,13 +8,14 @@
 //! The relay has no timer, so the driver must also report when no station has answered. At
 //! `MAX_UNANSWERED` publications or beyond `max_bytes`, the links of further publishers pause.
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 
 use bytes::Bytes;
 
 use super::types::{FilterKey, Origin};
 use crate::RealmId;
 use crate::backbone::Request;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::wire::Publication;
 
 /// The most anycast publications without an answer.

@@ -3,9 +3,8 @@
 //! The station uses this for lingering filters and for the subscriptions of a crowded filter, among
 //! others. `Shares` only counts and sorts. Its owner enforces the limit.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-
 use crate::NodeId;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 
 /// Items of type `K`, each charged to one node.
 #[derive(Debug)]

@@ -16,7 +16,7 @@ use super::types::CursorId;
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Duration, Instant};
 use crate::collections::arena::Arena;
-use crate::collections::btree::BTreeSet;
+use crate::collections::btree::{BTreeSet, LargeSet};
 use crate::link::PROBE_EVERY;
 use crate::link::connection::Connection;
 use crate::rules::credit::Credit;
@@ -35,7 +35,7 @@ pub(super) struct Subscriptions {
     cursors: Arena<CursorId, Cursor>,
     progress: Deadlines<CursorId>,
     /// The link and the request id of each cursor, by its node. Peers are left out.
-    by_node: BTreeSet<(NodeId, Option<(LinkId, u64)>)>,
+    by_node: LargeSet<(NodeId, Option<(LinkId, u64)>)>,
 }
 
 impl Subscriptions {

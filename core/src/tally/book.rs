@@ -10,7 +10,6 @@
 //! left the outbox unsent. If their numbers are unknown, it names a fact or a tally that does not
 //! exist, which readers then report as missing.
 
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem::replace;
@@ -18,6 +17,7 @@ use core::mem::replace;
 use super::codec::{read_all, read_flag, read_id, read_time, write_id};
 use super::{Id, Range, Tally};
 use crate::WallMs;
+use crate::collections::btree::BTreeMap;
 use crate::inbound::epoch_guess::FIRST_REAL_EPOCH;
 use crate::wire::SKEW_MS;
 use crate::wire::cbor::{Reader, Writer};
@@ -71,7 +71,8 @@ impl Book {
     /// Records facts that have left the outbox, for any reason.
     pub fn add(&mut self, range: Range) {
         let (bytes, key) = (range.bytes(), (range.topic, range.epoch, range.first));
-        match self.ranges.range_mut(..=&key).next_back() {
+        let before = self.ranges.range_mut(..=&key).next_back();
+        match before {
             Some(((topic, epoch, _), last))
                 if (topic, *epoch) == (&key.0, key.1) && key.2 <= *last + 1 =>
             {

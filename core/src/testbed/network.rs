@@ -4,7 +4,6 @@
 //! test has touched it. Turns take no time. When no turn is due, the time can jump to the next one.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
 use core::net::Ipv4Addr;
@@ -15,6 +14,7 @@ use super::node::NodeDriver;
 use super::setup::Setup;
 use super::station::{Backup, Disk, Process, Security, StationDriver};
 use super::wires::Wires;
+use crate::collections::btree::BTreeSet;
 use crate::crypto::SecretKey;
 use crate::endpoint::{Address, Settings, Step};
 use crate::{
@@ -159,7 +159,7 @@ impl Network {
                 .clone()
                 .trust(realm, key)
                 .admit(realm, Admission::Members)
-                .admit_by_default(Admission::Nodes(BTreeSet::new()))
+                .admit_by_default(Admission::Nodes([].into()))
                 .sealed(realm, group)
                 .sealed(realm, &format!("{group}/**"));
             config = config.rules(rules);

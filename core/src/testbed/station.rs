@@ -6,7 +6,6 @@
 mod disk;
 mod transport;
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use bytes::BytesMut;
@@ -18,6 +17,7 @@ use self::transport::Transport;
 use super::host::Host;
 use super::wires::{Socket, Wires};
 use crate::code::CloseReason;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::endpoint::Step;
 use crate::pump::LinkIo;
 use crate::{Action, Instant, LinkEvent, LinkId, NodeId, Now, Ready, Station, StationRef, Turn};

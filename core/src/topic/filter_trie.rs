@@ -7,14 +7,14 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::str::Split;
 
-use crate::collections::btree::BTreeMap;
+use crate::collections::btree::LargeMap;
 use crate::topic;
 
 /// A filter prefix that ends at a segment boundary.
 #[derive(Debug)]
 struct Node<T> {
     /// Children by segment. `*` and `**` are ordinary keys, because topics never contain them.
-    next: BTreeMap<String, Self>,
+    next: LargeMap<String, Self>,
     /// The value of the filter that ends here.
     value: Option<T>,
 }
@@ -22,7 +22,7 @@ struct Node<T> {
 impl<T> Default for Node<T> {
     fn default() -> Self {
         Self {
-            next: BTreeMap::new(),
+            next: LargeMap::new(),
             value: None,
         }
     }

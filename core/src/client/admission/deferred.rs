@@ -238,7 +238,7 @@ impl DeferredFacts {
     pub(super) fn memory(&self) -> usize {
         let queues = self.queues.values().map(|queue| {
             let readers: usize = queue.waiters.iter().map(|w| w.readers.capacity()).sum();
-            // The nodes of a `BTreeMap` are at least half full.
+            // The leaves of a `BTreeMap` are at least half full.
             2 * size_of::<(Wait, Queue)>()
                 + readers * size_of::<SubscriptionId>()
                 + queue.waiters.capacity() * size_of::<Waiter>()

@@ -180,7 +180,7 @@ impl Holds {
     }
 
     pub(super) fn memory(&self) -> usize {
-        // The nodes of a `BTreeMap` are at least half full.
+        // The leaves of a `BTreeMap` are at least half full.
         2 * self.holds.len() * (size_of::<Hold>() + 2 * size_of::<(Instant, HoldKey)>())
     }
 }

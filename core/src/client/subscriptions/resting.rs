@@ -16,7 +16,7 @@ use super::eviction::{self, Candidate, Evicted};
 use super::restored::Restored;
 use super::topics::Topics;
 use super::types::{LaneKey, TopicId};
-use crate::collections::btree::BTreeMap;
+use crate::collections::btree::{BTreeMap, LargeMap};
 use crate::inbound::lane::RestingEpoch;
 use crate::{NodeId, SubscriptionId};
 
@@ -45,7 +45,7 @@ impl Entry {
 
 #[derive(Debug)]
 pub(super) struct Resting {
-    entries: BTreeMap<Key, Entry>,
+    entries: LargeMap<Key, Entry>,
     /// The number of entries that count against the limit.
     len: usize,
     limit: usize,
@@ -57,7 +57,7 @@ pub(super) struct Resting {
 impl Resting {
     pub(super) fn new(limit: usize) -> Self {
         Self {
-            entries: BTreeMap::new(),
+            entries: LargeMap::new(),
             len: 0,
             limit,
             evicted: BTreeMap::new(),

@@ -1,20 +1,25 @@
 //! A B-tree of two levels, which needs little code for each type of key and value.
 //!
 //! A lookup is two binary searches. A change moves the entries of one leaf. It moves the list of
-//! leaves only when a leaf splits or becomes empty, which is cheap at the sizes of a client's
-//! tables.
+//! leaves only when a leaf splits or becomes empty, which is cheap up to 100,000 entries or so.
+//! Like a node of the standard tree, a leaf holds at most about twice the memory of its entries.
 
 use alloc::vec::Vec;
 use core::borrow::Borrow;
 use core::cmp::Ordering;
 use core::ops::{Bound, Index, RangeBounds};
-use core::{fmt, iter, mem, slice};
+use core::{fmt, iter, mem};
+
+use super::iter::{IntoIter, Iter, IterMut, Keys, Values};
 
 /// The most entries of a leaf.
 pub(super) const MAX_LEAF: usize = 64;
 
+/// A map of up to this many entries keeps its memory, so that it does not allocate for each change.
+const SMALL: usize = 4;
+
 /// The index of a leaf, and an index in that leaf or at its end.
-type Place = (usize, usize);
+pub(super) type Place = (usize, usize);
 
 /// Each method behaves like its namesake in [`alloc::collections::BTreeMap`].
 #[derive(Clone)]
@@ -26,6 +31,13 @@ pub(crate) struct BTreeMap<K, V> {
 }
 
 impl<K, V> BTreeMap<K, V> {
+    /// Large entries get shorter leaves, because a change moves half a leaf.
+    const LEAF: usize = match size_of::<(K, V)>() {
+        0..=64 => MAX_LEAF,
+        65..=128 => MAX_LEAF / 2,
+        _ => MAX_LEAF / 4,
+    };
+
     pub(crate) const fn new() -> Self {
         Self {
             leaves: Vec::new(),
@@ -46,37 +58,41 @@ impl<K, V> BTreeMap<K, V> {
     }
 
     pub(crate) fn iter(&self) -> Iter<'_, K, V> {
-        Iter {
-            leaves: &self.leaves,
-            from: (0, 0),
-            to: (self.leaves.len(), 0),
-        }
+        Iter::new(&self.leaves, (0, 0), (self.leaves.len(), 0))
     }
 
     pub(crate) fn iter_mut(&mut self) -> IterMut<'_, K, V> {
-        IterMut {
-            leaves: self.leaves.iter_mut(),
-            leaf: [].iter_mut(),
-        }
+        IterMut::new(&mut self.leaves)
     }
 
     pub(crate) fn keys(&self) -> Keys<'_, K, V> {
-        Keys {
-            entries: self.iter(),
-            len: self.len,
-        }
+        Keys::new(self.iter(), self.len)
     }
 
     pub(crate) fn values(&self) -> Values<'_, K, V> {
-        Values(self.iter())
+        Values::new(self.iter())
     }
 
     pub(crate) fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
         self.iter_mut().map(|(_, value)| value)
     }
 
+    pub(crate) fn into_keys(self) -> impl Iterator<Item = K> {
+        self.into_iter().map(|(key, _)| key)
+    }
+
     pub(crate) fn into_values(self) -> impl Iterator<Item = V> {
         self.into_iter().map(|(_, value)| value)
+    }
+
+    pub(crate) fn first_key_value(&self) -> Option<(&K, &V)> {
+        let (key, value) = self.leaves.first()?.first()?;
+        Some((key, value))
+    }
+
+    pub(crate) fn last_key_value(&self) -> Option<(&K, &V)> {
+        let (key, value) = self.leaves.last()?.last()?;
+        Some((key, value))
     }
 
     pub(crate) fn first_entry(&mut self) -> Option<OccupiedEntry<'_, K, V>> {
@@ -84,18 +100,39 @@ impl<K, V> BTreeMap<K, V> {
         (self.len > 0).then_some(OccupiedEntry { map: self, place })
     }
 
+    pub(crate) fn last_entry(&mut self) -> Option<OccupiedEntry<'_, K, V>> {
+        let at = self.leaves.last()?.len().checked_sub(1)?;
+        let place = (self.leaves.len() - 1, at);
+        Some(OccupiedEntry { map: self, place })
+    }
+
     pub(crate) fn pop_first(&mut self) -> Option<(K, V)> {
         (self.len > 0).then(|| self.remove_at((0, 0)))
     }
 
     pub(crate) fn retain(&mut self, mut keep: impl FnMut(&K, &mut V) -> bool) {
-        let mut place = (0, 0);
-        while let Some((key, value)) = self.seek(&mut place) {
-            match keep(key, value) {
-                true => place.1 += 1,
-                false => drop(self.remove_at(place)),
+        // The leaves before `kept` have entries left, and the empty ones collect behind them.
+        let mut kept = 0;
+        for leaf in 0..self.leaves.len() {
+            let entries = &mut self.leaves[leaf];
+            let mut len = 0;
+            for at in 0..entries.len() {
+                let (key, value) = &mut entries[at];
+                if keep(key, value) {
+                    entries.swap(len, at);
+                    len += 1;
+                }
             }
+            self.len -= entries.len() - len;
+            entries.truncate(len);
+            if self.len > SMALL {
+                trim(entries);
+            }
+            self.leaves.swap(kept, leaf);
+            kept += usize::from(len > 0);
         }
+        self.leaves.truncate(kept.max(1));
+        trim(&mut self.leaves);
     }
 
     /// Returns the entry at `place`. From the end of a leaf, `place` first moves to the next one.
@@ -111,14 +148,17 @@ impl<K, V> BTreeMap<K, V> {
     }
 
     fn insert_at(&mut self, (mut leaf, mut at): Place, key: K, value: V) -> &mut V {
-        const HALF: usize = MAX_LEAF / 2;
+        let is_last = leaf + 1 == self.leaves.len();
         match self.leaves.get_mut(leaf) {
             None => self.leaves.insert(leaf, Vec::new()),
-            Some(full) if full.len() == MAX_LEAF => {
-                let upper = full.split_off(HALF);
+            Some(full) if full.len() == Self::LEAF => {
+                // Ascending keys leave full leaves behind.
+                let appends = is_last && at == Self::LEAF;
+                let split = if appends { at } else { Self::LEAF / 2 };
+                let upper = full.split_off(split);
                 self.leaves.insert(leaf + 1, upper);
-                if at > HALF {
-                    (leaf, at) = (leaf + 1, at - HALF);
+                if appends || at > split {
+                    (leaf, at) = (leaf + 1, at - split);
                 }
             }
             Some(_) => {}
@@ -131,15 +171,21 @@ impl<K, V> BTreeMap<K, V> {
     fn remove_at(&mut self, (leaf, at): Place) -> (K, V) {
         let entries = &mut self.leaves[leaf];
         let entry = entries.remove(at);
-        // Leaves never merge, so each returns the memory that it no longer needs.
-        if entries.capacity() > 4 * (entries.len() + 1) {
-            entries.shrink_to(2 * entries.len());
-        }
         self.len -= 1;
         if entries.is_empty() && self.len > 0 {
             self.leaves.remove(leaf);
+            trim(&mut self.leaves);
+        } else if self.len > SMALL {
+            trim(entries);
         }
         entry
+    }
+}
+
+/// Returns the memory that a list no longer needs, because leaves never merge.
+fn trim<T>(list: &mut Vec<T>) {
+    if list.capacity() > 2 * list.len() {
+        list.shrink_to(list.len() + list.len() / 4);
     }
 }
 
@@ -202,16 +248,21 @@ impl<K: Ord, V> BTreeMap<K, V> {
     }
 
     pub(crate) fn range(&self, keys: impl RangeBounds<K>) -> Iter<'_, K, V> {
-        let to = match keys.end_bound() {
-            Bound::Included(key) => self.after(key),
-            Bound::Excluded(key) => self.before(key),
-            Bound::Unbounded => (self.leaves.len(), 0),
-        };
-        Iter {
-            leaves: &self.leaves,
-            from: self.start(&keys),
-            to,
-        }
+        Iter::new(&self.leaves, self.start(&keys), self.end(&keys))
+    }
+
+    pub(crate) fn range_mut(
+        &mut self,
+        keys: impl RangeBounds<K>,
+    ) -> impl DoubleEndedIterator<Item = (&K, &mut V)> {
+        let (from, to) = (self.start(&keys), self.end(&keys));
+        let leaves = self.leaves.iter_mut().enumerate();
+        let entries = (leaves.take(to.0 + 1).skip(from.0)).flat_map(move |(leaf, entries)| {
+            let start = if leaf == from.0 { from.1 } else { 0 };
+            let end = if leaf == to.0 { to.1 } else { entries.len() };
+            &mut entries[start.min(end)..end]
+        });
+        entries.map(|(key, value)| (&*key, value))
     }
 
     pub(crate) fn extract_if(
@@ -236,6 +287,14 @@ impl<K: Ord, V> BTreeMap<K, V> {
             Bound::Included(key) => self.before(key),
             Bound::Excluded(key) => self.after(key),
             Bound::Unbounded => (0, 0),
+        }
+    }
+
+    fn end(&self, keys: &impl RangeBounds<K>) -> Place {
+        match keys.end_bound() {
+            Bound::Included(key) => self.after(key),
+            Bound::Excluded(key) => self.before(key),
+            Bound::Unbounded => (self.leaves.len(), 0),
         }
     }
 
@@ -288,6 +347,14 @@ impl<K: fmt::Debug, V: fmt::Debug> fmt::Debug for BTreeMap<K, V> {
     }
 }
 
+impl<K: PartialEq, V: PartialEq> PartialEq for BTreeMap<K, V> {
+    fn eq(&self, other: &Self) -> bool {
+        self.len == other.len && self.iter().eq(other)
+    }
+}
+
+impl<K: Eq, V: Eq> Eq for BTreeMap<K, V> {}
+
 impl<K: Ord, V> Index<&K> for BTreeMap<K, V> {
     type Output = V;
 
@@ -317,7 +384,7 @@ impl<K, V> IntoIterator for BTreeMap<K, V> {
     type IntoIter = IntoIter<K, V>;
 
     fn into_iter(self) -> IntoIter<K, V> {
-        IntoIter(self)
+        IntoIter::new(self.leaves)
     }
 }
 
@@ -396,103 +463,10 @@ impl<K, V> OccupiedEntry<'_, K, V> {
     }
 
     pub(crate) fn remove(self) -> V {
-        self.map.remove_at(self.place).1
-    }
-}
-
-pub(crate) struct Iter<'a, K, V> {
-    leaves: &'a [Vec<(K, V)>],
-    from: Place,
-    to: Place,
-}
-
-impl<K, V> Clone for Iter<'_, K, V> {
-    fn clone(&self) -> Self {
-        Self { ..*self }
-    }
-}
-
-impl<'a, K, V> Iterator for Iter<'a, K, V> {
-    type Item = (&'a K, &'a V);
-
-    fn next(&mut self) -> Option<Self::Item> {
-        while self.from < self.to {
-            if let Some((key, value)) = self.leaves[self.from.0].get(self.from.1) {
-                self.from.1 += 1;
-                return Some((key, value));
-            }
-            self.from = (self.from.0 + 1, 0);
-        }
-        None
-    }
-}
-
-pub(crate) struct Keys<'a, K, V> {
-    entries: Iter<'a, K, V>,
-    len: usize,
-}
-
-impl<K, V> Clone for Keys<'_, K, V> {
-    fn clone(&self) -> Self {
-        let entries = self.entries.clone();
-        Self { entries, ..*self }
-    }
-}
-
-impl<'a, K, V> Iterator for Keys<'a, K, V> {
-    type Item = &'a K;
-
-    fn next(&mut self) -> Option<&'a K> {
-        let (key, _) = self.entries.next()?;
-        self.len -= 1;
-        Some(key)
+        self.remove_entry().1
     }
 
-    fn size_hint(&self) -> (usize, Option<usize>) {
-        (self.len, Some(self.len))
-    }
-}
-
-impl<K, V> ExactSizeIterator for Keys<'_, K, V> {}
-
-pub(crate) struct Values<'a, K, V>(Iter<'a, K, V>);
-
-impl<K, V> Clone for Values<'_, K, V> {
-    fn clone(&self) -> Self {
-        Self(self.0.clone())
-    }
-}
-
-impl<'a, K, V> Iterator for Values<'a, K, V> {
-    type Item = &'a V;
-
-    fn next(&mut self) -> Option<&'a V> {
-        self.0.next().map(|(_, value)| value)
-    }
-}
-
-pub(crate) struct IterMut<'a, K, V> {
-    leaves: slice::IterMut<'a, Vec<(K, V)>>,
-    leaf: slice::IterMut<'a, (K, V)>,
-}
-
-impl<'a, K, V> Iterator for IterMut<'a, K, V> {
-    type Item = (&'a K, &'a mut V);
-
-    fn next(&mut self) -> Option<Self::Item> {
-        if self.leaf.len() == 0 {
-            self.leaf = self.leaves.next()?.iter_mut();
-        }
-        self.leaf.next().map(|(key, value)| (&*key, value))
-    }
-}
-
-pub(crate) struct IntoIter<K, V>(BTreeMap<K, V>);
-
-impl<K, V> Iterator for IntoIter<K, V> {
-    type Item = (K, V);
-
-    fn next(&mut self) -> Option<(K, V)> {
-        self.0.pop_first()
+    pub(crate) fn remove_entry(self) -> (K, V) {
+        self.map.remove_at(self.place)
     }
 }

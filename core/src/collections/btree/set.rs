@@ -1,13 +1,15 @@
 //! The set that goes with the small map.
 
+use core::borrow::Borrow;
 use core::fmt;
 use core::iter::Map;
 use core::ops::RangeBounds;
 
-use super::map::{BTreeMap, IntoIter, Keys};
+use super::iter::{IntoIter, Keys, Range};
+use super::map::BTreeMap;
 
 /// Each method behaves like its namesake in [`alloc::collections::BTreeSet`].
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub(crate) struct BTreeSet<K>(BTreeMap<K, ()>);
 
 impl<K> BTreeSet<K> {
@@ -28,7 +30,11 @@ impl<K> BTreeSet<K> {
     }
 
     pub(crate) fn first(&self) -> Option<&K> {
-        self.iter().next()
+        self.0.first_key_value().map(|(key, ())| key)
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.0.clear();
     }
 
     pub(crate) fn pop_first(&mut self) -> Option<K> {
@@ -41,7 +47,10 @@ impl<K> BTreeSet<K> {
 }
 
 impl<K: Ord> BTreeSet<K> {
-    pub(crate) fn contains(&self, key: &K) -> bool {
+    pub(crate) fn contains<Q: Ord + ?Sized>(&self, key: &Q) -> bool
+    where
+        K: Borrow<Q>,
+    {
         self.0.contains_key(key)
     }
 
@@ -53,12 +62,25 @@ impl<K: Ord> BTreeSet<K> {
         self.0.remove(key).is_some()
     }
 
-    pub(crate) fn range(&self, keys: impl RangeBounds<K>) -> impl Iterator<Item = &K> {
-        self.0.range(keys).map(|(key, ())| key)
+    pub(crate) fn append(&mut self, other: &mut Self) {
+        self.extend(core::mem::take(other));
+    }
+
+    pub(crate) fn range(&self, keys: impl RangeBounds<K>) -> Range<'_, K> {
+        Range::new(self.0.range(keys))
+    }
+
+    pub(crate) fn extract_if(
+        &mut self,
+        keys: impl RangeBounds<K>,
+        mut select: impl FnMut(&K) -> bool,
+    ) -> impl Iterator<Item = K> {
+        let entries = self.0.extract_if(keys, move |key, ()| select(key));
+        entries.map(|(key, ())| key)
     }
 
     pub(crate) fn difference<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = &'a K> {
-        self.iter().filter(|key| !other.contains(key))
+        self.iter().filter(|key| !other.contains(*key))
     }
 }
 
@@ -79,6 +101,12 @@ impl<K: Ord> Extend<K> for BTreeSet<K> {
         for key in keys {
             self.insert(key);
         }
+    }
+}
+
+impl<'a, K: Ord + Copy> Extend<&'a K> for BTreeSet<K> {
+    fn extend<I: IntoIterator<Item = &'a K>>(&mut self, keys: I) {
+        self.extend(keys.into_iter().copied());
     }
 }
 

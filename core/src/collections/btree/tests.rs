@@ -23,10 +23,12 @@ enum Change {
     RemoveEntry(u16),
     PopFirst(usize),
     RemoveFirstEntry,
+    RemoveLastEntry,
     /// Keeps the keys that this number does not divide.
     Retain(u16),
     /// Extracts at most so many of the keys that the number divides.
     Extract(Bounds, u16, usize),
+    Raise(Bounds),
     RaiseAll,
     Clear,
 }
@@ -46,6 +48,8 @@ fn change() -> impl Strategy<Value = Change> {
         4 => (0..KEYS).prop_map(Change::RemoveEntry),
         2 => (0..2 * MAX_LEAF).prop_map(Change::PopFirst),
         2 => Just(Change::RemoveFirstEntry),
+        2 => Just(Change::RemoveLastEntry),
+        2 => bounds().prop_map(Change::Raise),
         2 => (1..5_u16).prop_map(Change::Retain),
         4 => (bounds(), 1..4_u16, 0..KEYS as usize)
             .prop_map(|(keys, divisor, most)| Change::Extract(keys, divisor, most)),
@@ -83,6 +87,13 @@ fn apply(change: Change, map: &mut BTreeMap<u16, u32>, model: &mut model::BTreeM
         Change::RemoveFirstEntry => same!(map, model, |it| {
             (it.first_entry()).map(|first| (*first.key(), *first.get(), first.remove()))
         }),
+        Change::RemoveLastEntry => same!(map, model, |it| {
+            it.last_entry().map(|last| last.remove_entry())
+        }),
+        Change::Raise(keys) => same!(map, model, |it| {
+            it.range_mut(keys).for_each(|(_, value)| *value += 1);
+            it.range_mut(keys).next_back().map(|(key, _)| *key)
+        }),
         Change::Retain(divisor) => same!(map, model, |it| {
             let mut asked = Vec::new();
             it.retain(|key, _| {
@@ -118,8 +129,17 @@ proptest! {
             assert!(map.iter().eq(model.iter()));
             assert!(map.keys().eq(model.keys()) && map.values().eq(model.values()));
             assert!(map.range(keys).eq(model.range(keys)));
+            assert!(map.range(keys).rev().eq(model.range(keys).rev()));
+            assert!(map.keys().rev().eq(model.keys().rev()));
+            assert_eq!(map.first_key_value(), model.first_key_value());
+            assert_eq!(map.last_key_value(), model.last_key_value());
         }
         assert!(map.clone().into_iter().eq(model.clone()));
+        // The copy has other leaves.
+        let mut copy = BTreeMap::from_iter(model.clone());
+        assert_eq!(*map, copy);
+        *copy.entry(0).or_default() += 1;
+        assert_ne!(*map, copy);
     }
 
     #[test]
@@ -130,7 +150,7 @@ proptest! {
     ) {
         let set = &mut BTreeSet::from_iter(first.clone());
         let model = &mut model::BTreeSet::from_iter(first);
-        let other = BTreeSet::from_iter(second.clone());
+        let mut other = BTreeSet::from_iter(second.clone());
         assert!(set.difference(&other).eq(model.difference(&second.iter().copied().collect())));
         assert!(set.range(keys).eq(model.range(keys)));
         for key in second {
@@ -141,15 +161,41 @@ proptest! {
             });
         }
         same!(set, model, |it| (it.pop_first(), it.first().copied(), it.len()));
+        same!(set, model, |it| Vec::from_iter(it.extract_if(keys, |key| key % 2 == 0)));
+        model.extend(&other);
+        set.append(&mut other);
+        assert!(other.is_empty());
         assert!(set.clone().into_iter().eq(model.clone()));
     }
 }
 
+/// The bytes that a map holds.
+fn heap<K, V>(map: &BTreeMap<K, V>) -> usize {
+    let entries: usize = map.leaves.iter().map(Vec::capacity).sum();
+    entries * size_of::<(K, V)>() + map.leaves.capacity() * size_of::<Vec<(K, V)>>()
+}
+
+#[test]
+fn ascending_keys_fill_their_leaves() {
+    let map = BTreeMap::from_iter((0..10_000_u64).map(|key| (key, key)));
+    assert!(heap(&map) <= map.len() * 17);
+}
+
+/// The machines report the memory of a map as twice that of its entries.
 #[test]
 fn a_thinned_map_returns_its_memory() {
-    let mut map = BTreeMap::from_iter((0..10_000).map(|key| (key, ())));
-    assert!(map.leaves.iter().all(|leaf| leaf.len() <= MAX_LEAF));
-    map.retain(|key, ()| key % 100 == 0);
-    let room: usize = map.leaves.iter().map(Vec::capacity).sum();
-    assert!(map.leaves.len() == 100 && room <= 8 * map.len());
+    type Map = BTreeMap<u64, [u64; 7]>;
+    let ways: [fn(&mut Map, u64); 2] = [
+        |map, step| map.retain(|key, _| key % step == 0),
+        |map, step| (0..10_000).for_each(|key| _ = (key % step != 0).then(|| map.remove(&key))),
+    ];
+    for thin in ways {
+        for step in [2, 3, 5, 10, 30, 64, 100, 1000] {
+            let mut map = Map::from_iter((0..10_000).map(|key| (key, [0; 7])));
+            thin(&mut map, step);
+            assert_eq!(map.len() as u64, 10_000_u64.div_ceil(step));
+            let (held, needed) = (heap(&map), map.len() * 64);
+            assert!(held <= 3 * needed, "{held} for {needed} bytes, step {step}");
+        }
+    }
 }

@@ -4,12 +4,12 @@
 //! damaged, it is out of date by the reader's clock, or it is dated long before the reader's
 //! interruption. `docs/history.md` states all three.
 
-use alloc::collections::BTreeSet;
 use alloc::format;
 
 use super::AGE;
 use crate::api::notice::Notice;
 use crate::code::{DropReason, GapReason};
+use crate::collections::btree::BTreeSet;
 use crate::sim::findings::Findings;
 use crate::sim::trace::describe_notice;
 use crate::sim::world::history::{Entry, History, Publication, Stream};

@@ -1,11 +1,12 @@
 //! An application that publishes and reads as the drivers' waiting calls do.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use super::{Burst, DEVICE};
+use crate::collections::btree::BTreeMap;
 use crate::sim::{Deployment, Tally};
 use crate::wire::MAX_TTL_MS;
 use crate::wire::cbor::Writer;

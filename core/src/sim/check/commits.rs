@@ -1,7 +1,6 @@
 //! Checks restarts from a commit. Committed facts must not repeat, later facts must not be lost,
 //! and epochs must not be reused.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
 
@@ -9,6 +8,7 @@ use super::{Findings, Index, Sequence, StreamSummary, describe};
 use crate::Instant;
 use crate::api::notice::Notice;
 use crate::code::GapReason;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::sim::commit::Commit;
 use crate::sim::run::{Run, StreamItem};
 use crate::sim::timing_bounds::TimeBounds;

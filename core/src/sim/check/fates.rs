@@ -2,13 +2,13 @@
 //!
 //! Drops are reported as counts, so each count is compared with the publications that can be in it.
 
-use alloc::collections::BTreeMap;
 use alloc::format;
 
 use super::{Findings, StreamSummary};
 use crate::Instant;
 use crate::api::notice::Notice;
 use crate::code::DropReason;
+use crate::collections::btree::BTreeMap;
 use crate::sim::Habit;
 use crate::sim::run::Run;
 

@@ -10,7 +10,6 @@
 //! `check_stations` checks the stations' side for each *hold*, which is one subscription at one
 //! station over one link. A publication's *number* is its index in the oracle.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
 
@@ -19,6 +18,7 @@ use super::gap_windows::MESH_TIMEOUT;
 use super::{ANSWER_TIMEOUT, Findings, Index, Sequence, StreamSummary, describe};
 use crate::api::notice::Notice;
 use crate::code::GapReason;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::inbound::drop_report::LONGEST;
 use crate::inbound::lane::Mode;
 use crate::keyring::PULL_PATIENCE;

@@ -1,13 +1,13 @@
 //! Checks that each notice and each late flag has a cause. `gap_windows` covers interruptions and
 //! gaps.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
 
 use super::{Findings, Index, Sequence, StreamSummary, describe};
 use crate::api::notice::Notice;
 use crate::code::DropReason;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::inbound::lane::Mode;
 use crate::sim::plan::Op;
 use crate::sim::run::{Run, StreamItem};

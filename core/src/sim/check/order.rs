@@ -1,10 +1,10 @@
 //! Checks that streams deliver only requested facts, at most once, and in order unless marked late.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 
 use super::{Findings, Sequence, StreamSummary, describe};
 use crate::api::notice::Notice;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::inbound::lane::Mode;
 use crate::sim::run::{End, Run, StreamItem};
 

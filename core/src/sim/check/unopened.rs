@@ -1,10 +1,10 @@
 //! Checks that each sealed fact that was not opened is reported once, with a true reason.
 
-use alloc::collections::BTreeMap;
 use alloc::format;
 
 use super::{Findings, Sequence, StreamSummary};
 use crate::code::UnopenedReason;
+use crate::collections::btree::BTreeMap;
 use crate::sim::group_keys::GroupKeys;
 use crate::sim::plan::Op;
 use crate::sim::run::Run;

@@ -1,11 +1,11 @@
 //! A model of a station's records, against which an issuer runs for years without a network.
 
-use alloc::collections::BTreeMap;
 use alloc::vec;
 use alloc::vec::Vec;
 
 use crate::WallMs;
 use crate::code::RecordRefusal;
+use crate::collections::btree::BTreeMap;
 use crate::issuer::memory::MemoryList;
 use crate::issuer::{Answers, Job, Step};
 use crate::record::{Record, RecordError, RecordKey};

@@ -1,6 +1,5 @@
 //! Compares each view with what its stations send to a new subscription, and with the writes.
 
-use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -8,6 +7,7 @@ use alloc::vec::Vec;
 use super::draw::{Payload, VIEWERS, WRITERS};
 use super::writes::Writes;
 use super::{FILTER, Site, Viewer};
+use crate::collections::btree::BTreeMap;
 use crate::latest::{Change, Status};
 use crate::sim::generate::ms;
 use crate::sim::keys::Keys;

@@ -4,11 +4,11 @@
 //! it had ended a second before the other began, and if the writers' clocks agree on that order. A
 //! write has *ended* once it is settled and no partition can still hold a copy of it.
 
-use alloc::collections::BTreeSet;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::draw::Payload;
+use crate::collections::btree::BTreeSet;
 use crate::{Duration, Instant, Outcome, Ticket, WallMs};
 
 /// Longer than a fact needs to reach every linked station.

@@ -4,12 +4,12 @@
 
 mod excuses;
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
 
 use crate::api::notice::Notice;
 use crate::code::DropReason;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::sim::findings::Findings;
 use crate::sim::trace::describe_notice;
 use crate::sim::world::history::{Entry, History, Publication, Stored};

@@ -1,11 +1,11 @@
 //! The rules of a membership run. All times are in milliseconds since its start.
 
-use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
 use core::ops::Range;
 
 use super::{ROTATION_MS, SEALED, STRANGER};
+use crate::collections::btree::BTreeMap;
 use crate::sim::findings::Findings;
 use crate::sim::hash::Hash;
 use crate::sim::{Broken, Tally};

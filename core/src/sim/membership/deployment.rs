@@ -1,9 +1,9 @@
 //! A realm with its operator on a simulated network, shared by the simulator, tests and benchmarks.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use crate::collections::btree::BTreeMap;
 use crate::crypto::{SecretKey, Signer};
 use crate::distributor::DistributorConfig;
 use crate::grant::{Capability, Grant, MAX_LIFE_MS};

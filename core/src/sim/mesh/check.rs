@@ -12,12 +12,12 @@
 //! - `hop`: a station forwards only what its own nodes submitted, once per link.
 //! - `liveness`: after the faults, all links return and new publications arrive.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::vec::Vec;
 
 use super::disruptions::Disruptions;
 use crate::code::GapReason;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::sim::START;
 use crate::sim::findings::Findings;
 use crate::sim::world::history::{Entry, History, Publication, Stream};

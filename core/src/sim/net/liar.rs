@@ -1,8 +1,8 @@
 //! Stations that withhold, delay, reorder and repeat the events of some readers.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use crate::collections::btree::BTreeMap;
 use crate::sim::frame_log::frames;
 use crate::sim::generate::{Draw, rng};
 use crate::wire::{Event, Frame, FrameSplit, Run, begin_frame, end_frame, next_frame};

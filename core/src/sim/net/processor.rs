@@ -3,11 +3,11 @@
 //! While the host works on one message, the later frames of all its links stay unread. Its timers
 //! still run.
 
-use alloc::collections::BTreeSet;
 use core::cmp::Reverse;
 
 use super::{EventKind, Net};
 use crate::call::Message;
+use crate::collections::btree::BTreeSet;
 use crate::crypto::Profile;
 use crate::wire::{Body, Frame, FrameSplit, Phase, Publication, next_frame};
 use crate::{Duration, Instant};

@@ -16,13 +16,13 @@
 
 mod scope;
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 
 use self::scope::{Scope, Sequence, sequence_of};
 use crate::api::notice::{Notice, SequenceId};
 use crate::code::DropReason;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::sim::findings::Findings;
 use crate::sim::trace::describe_notice;
 use crate::sim::world::history::{Entry, History};

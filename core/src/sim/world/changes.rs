@@ -1,10 +1,9 @@
 //! Changes to the hosts that outlast a restart: retired stations and restored publishers.
 
-use alloc::collections::BTreeMap;
-
 use super::World;
 use super::scenario::{Leaving, Op};
 use crate::WallMs;
+use crate::collections::btree::BTreeMap;
 use crate::sim::generate::rng;
 
 /// The greatest age of a snapshot, in milliseconds. Stations accept a clock that is so far behind.

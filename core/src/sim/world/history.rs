@@ -1,6 +1,5 @@
 //! The record of a run: what was done, published, stored and read.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::backbone::Rollback;
@@ -8,6 +7,7 @@ use super::disk;
 use super::scenario::{Op, ReaderPlan, Scenario};
 use super::stores::Change;
 use crate::code::OutcomeCode;
+use crate::collections::btree::BTreeMap;
 use crate::crypto::Profile;
 use crate::fakes::ExternalLog;
 use crate::sim::frame_log::{Fact, FrameSummary, fact_of, number_of};

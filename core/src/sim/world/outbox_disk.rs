@@ -1,10 +1,11 @@
 //! An outbox's folder in memory. A power cut loses any tail of the changes since the last sync.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::WallMs;
+use crate::collections::btree::BTreeMap;
 use crate::outbox::{Commit, Load, Queue, QueueId, Row};
 use crate::sim::keys::Keys;
 use crate::tally::{Book, Id, Occasion, Range, Tally};

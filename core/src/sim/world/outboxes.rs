@@ -3,7 +3,6 @@
 //! Each request of a sender and each sync is one *step*, which takes time. The power can fail
 //! before any of them.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::task::Waker;
 
@@ -14,6 +13,7 @@ use super::history::Publication;
 use super::outbox_disk::{OutboxDisk, Tallying};
 use super::scenario::{OutboxOp, Scenario};
 use crate::collections::arena::Handle;
+use crate::collections::btree::BTreeMap;
 use crate::outbox::{self, Answer, Request, Row, Sender};
 use crate::sim::Fault;
 use crate::sim::frame_log::payload_of;

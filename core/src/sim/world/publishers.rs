@@ -1,11 +1,11 @@
 //! Starts processes and publishes, as the applications on the nodes and their drivers do.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::World;
 use super::history::Publication;
 use super::scenario::SignAgain;
+use crate::collections::btree::BTreeMap;
 use crate::sim::frame_log::payload_of;
 use crate::sim::keys::Keys;
 use crate::{Duration, Publish};

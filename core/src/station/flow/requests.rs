@@ -13,12 +13,12 @@
 //! `REPORTED_BACKLOG`.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 
 use super::patience::{REPLY_MARGIN, REPORTED_BACKLOG};
 use crate::api::limits::MemoryReport;
 use crate::base::time::{Duration, Instant};
 use crate::call::MAX_TIMEOUT;
+use crate::collections::btree::BTreeMap;
 use crate::wire::{Publication, Via};
 use crate::{LinkId, NodeId};
 

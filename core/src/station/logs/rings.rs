@@ -18,7 +18,7 @@ mod frames;
 mod reader;
 mod topic_log;
 
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use self::buffers::EntryBuffers;
@@ -30,6 +30,7 @@ use crate::api::limits::StationLimits;
 use crate::base::time::{Instant, Now, WallMs};
 use crate::code::SkipReason;
 use crate::collections::arena::{Arena, ArenaMap};
+use crate::collections::btree::LargeSet;
 use crate::ring::HeapRing;
 use crate::station::shares::Shares;
 use crate::station::types::{CursorId, RingWarning, TopicId};
@@ -66,9 +67,9 @@ pub(in crate::station) struct Rings {
     shares: Shares<(Instant, TopicId)>,
     /// The logs that are not empty, by their size in bytes. Only the byte budget needs that order,
     /// so it is kept from when the budget is reached until half of it is free.
-    by_size: Option<BTreeSet<(usize, TopicId)>>,
+    by_size: Option<LargeSet<(usize, TopicId)>>,
     /// The logs that are empty.
-    empty: BTreeSet<TopicId>,
+    empty: LargeSet<TopicId>,
     bytes: usize,
     readers: ArenaMap<CursorId, Reader>,
     frames: FrameCache,
@@ -404,7 +405,7 @@ impl Rings {
     /// The bytes that the logs allocate, without the publications.
     pub(in crate::station) fn memory(&self) -> usize {
         let logs: usize = self.logs.iter().map(|(_, log)| log.memory()).sum();
-        let sorted = self.by_size.as_ref().map_or(0, BTreeSet::len) + self.empty.len();
+        let sorted = self.by_size.as_ref().map_or(0, LargeSet::len) + self.empty.len();
         logs + self.logs.memory() + sorted * 40 + self.shares.memory()
     }
 

@@ -10,10 +10,11 @@
 //! retains nothing for such a claim. The announcer therefore remembers when the exposure began, so
 //! that the station can report that time as a *hole*, which subscribers see as a gap.
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use crate::base::time::{Duration, Instant, Now, soonest};
+use crate::collections::btree::{BTreeMap, BTreeSet, LargeMap};
 use crate::station::types::MIN_PEER_FRAME;
 use crate::station::types::{ClaimOptions, Demand, FilterKey};
 use crate::topic;
@@ -52,7 +53,7 @@ struct Session {
 
 #[derive(Debug, Default)]
 pub(super) struct Announcer {
-    claims: BTreeMap<FilterKey, Claim>,
+    claims: LargeMap<FilterKey, Claim>,
     /// The start of each exposure, and the same sorted by time.
     exposed: BTreeMap<FilterKey, Now>,
     by_age: BTreeSet<(Instant, FilterKey)>,

@@ -8,8 +8,7 @@
 //! unconfirmed, so the station holds `subscribed` back. The barrier has no timer, because
 //! `PendingAnswers` limits the subscriber's wait.
 
-use alloc::collections::BTreeSet;
-
+use crate::collections::btree::BTreeSet;
 use crate::station::types::FilterKey;
 
 #[derive(Debug, Default)]

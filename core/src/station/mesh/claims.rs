@@ -11,7 +11,7 @@
 use alloc::vec::Vec;
 
 use crate::RealmId;
-use crate::collections::btree::BTreeMap;
+use crate::collections::btree::{BTreeMap, LargeMap};
 use crate::station::types::{ClaimOptions, Demand};
 use crate::topic::filter_trie::FilterTrie;
 use crate::wire::{Interest, InterestAck, InterestEntries, InterestEntry, Publication};
@@ -36,7 +36,7 @@ pub(super) enum Update {
 
 #[derive(Debug, Default)]
 pub(super) struct Claims {
-    topics: BTreeMap<[u8; 16], Claim>,
+    topics: LargeMap<[u8; 16], Claim>,
     filters: BTreeMap<RealmId, FilterTrie<Claim>>,
     len: usize,
     version: u64,

@@ -4,10 +4,10 @@
 //! reads, and those that may close when a filter ends.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::ops::Bound::{Included, Unbounded};
 
+use crate::collections::btree::{BTreeSet, LargeMap};
 use crate::collections::name_map::NameMap;
 use crate::station::types::TopicId;
 use crate::topic;
@@ -17,7 +17,7 @@ pub(super) struct Topics {
     /// Serves the lookup for each publication.
     hashed: NameMap<TopicId>,
     /// Lets a device subscribe to its own subtree without a scan of the whole fleet's topics.
-    sorted: BTreeMap<Box<str>, TopicId>,
+    sorted: LargeMap<Box<str>, TopicId>,
 }
 
 impl Topics {

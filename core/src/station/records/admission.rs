@@ -6,12 +6,12 @@
 //! due at once. `pop_due` removes the entry, and `Access` inserts it again if the records still
 //! endorse the node. Otherwise the station reviews that node's subscriptions.
 
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use crate::base::deadlines::Deadlines;
 use crate::base::time::{Instant, Now, WallMs};
+use crate::collections::btree::BTreeMap;
 use crate::record::Subject;
 use crate::{NodeId, RealmId};
 

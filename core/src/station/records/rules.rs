@@ -3,13 +3,13 @@
 //! The rules are plain data, which `access.rs` applies to each request. Peers compare digests, so
 //! that the operator can see whether all stations have the same rules.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
 use sha2::{Digest, Sha256};
 
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::{ConfigError, KeyId, NodeId, RealmId, call, topic};
 
 const DIGEST_LABEL: &str = "TIDINGS-RULES-V1\0";
@@ -22,7 +22,7 @@ pub enum Admission {
     #[default]
     Open,
     /// Only these nodes. An empty set closes the realm.
-    Nodes(BTreeSet<NodeId>),
+    Nodes(alloc::collections::BTreeSet<NodeId>),
     /// Only nodes that the realm key currently endorses.
     Members,
     /// Only the current delegates of the organisation with this name.

@@ -8,11 +8,10 @@
 //! `RETRY_INTERVAL_MS`, unless it has been replaced by then. Other refusals are final on that link.
 //! The operator learns of a refusal unless the record was merely superseded or expired.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-
 use crate::LinkId;
 use crate::base::time::Instant;
 use crate::code::RecordRefusal;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::record::Record;
 
 /// The maximum number of unanswered records per peer.
@@ -91,7 +90,9 @@ impl Sharing {
     ) -> Option<RecordRefusal> {
         use RecordRefusal::{Expired, NotStored, NotYetValid, StoreFull, Superseded, Unavailable};
         let cursor = self.cursors.get_mut(&link)?;
-        cursor.unanswered.take(&serial)?;
+        if !cursor.unanswered.remove(&serial) {
+            return None;
+        }
         if let Some(StoreFull | NotStored | Unavailable | NotYetValid) = refusal {
             cursor.refused.insert(serial);
             let at = now.saturating_add_millis(RETRY_INTERVAL_MS);

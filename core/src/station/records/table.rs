@@ -10,8 +10,6 @@
 //! lower `Priority` reaches that point sooner, so strangers always leave some room for the trusted
 //! realms.
 
-use alloc::collections::{BTreeMap, BTreeSet};
-
 use sha2::{Digest, Sha256};
 
 use crate::api::limits::MemoryReport;
@@ -19,6 +17,7 @@ use crate::base::deadlines::Deadlines;
 use crate::base::settled_clock::SettledClock;
 use crate::base::time::{Instant, Now, WallMs};
 use crate::code::RecordRefusal;
+use crate::collections::btree::{BTreeSet, LargeMap};
 use crate::record::{
     self, Inviter, MAX_PER_KEY, MAX_RECORD, Record, RecordKey, RecordSlot, Statement, Subject, Term,
 };
@@ -73,9 +72,9 @@ pub(super) enum Expiry {
 /// Each inserted record gets the next *serial* number, starting at 1.
 #[derive(Debug)]
 pub(super) struct Table {
-    entries: BTreeMap<u64, Entry>,
-    slots: BTreeMap<RecordSlot, u64>,
-    fingerprints: BTreeMap<Fingerprint, u64>,
+    entries: LargeMap<u64, Entry>,
+    slots: LargeMap<RecordSlot, u64>,
+    fingerprints: LargeMap<Fingerprint, u64>,
     /// The directories and the delegations of distributors.
     appointments: BTreeSet<Appointment>,
     /// The serial of each term that has a name, by `name_key`.
@@ -94,9 +93,9 @@ pub(super) struct Table {
 impl Table {
     pub(super) fn new(now: Now, max_bytes: usize) -> Self {
         Self {
-            entries: BTreeMap::new(),
-            slots: BTreeMap::new(),
-            fingerprints: BTreeMap::new(),
+            entries: LargeMap::new(),
+            slots: LargeMap::new(),
+            fingerprints: LargeMap::new(),
             appointments: BTreeSet::new(),
             names: BTreeSet::new(),
             reserved: BTreeSet::new(),

@@ -2,12 +2,12 @@
 //!
 //! All clocks are right. Times without a type are milliseconds since the start of the world.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use super::NOTICE_DELAY;
 use crate::api::notice::{Notice, SequenceId};
 use crate::code::DropReason;
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::sim::clock::START;
 use crate::sim::frame_log::Fact;
 use crate::sim::world::history::{Entry, History, Publication, ReaderRun, Stored, Stream};

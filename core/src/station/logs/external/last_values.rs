@@ -10,7 +10,6 @@
 //! In both cases `may_lack` returns `true` for the filters that may be affected, and their
 //! subscribers get a gap after the remaining values.
 
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Bound::{Excluded, Included, Unbounded};
@@ -19,6 +18,7 @@ use super::cache::Place;
 use super::entry::{Item, ParsedEntry};
 use super::fingerprint;
 use crate::base::time::{Duration, WallMs};
+use crate::collections::btree::LargeMap;
 use crate::store::{DatedRank, Rank};
 use crate::topic;
 
@@ -99,7 +99,7 @@ impl Dropped {
 
 #[derive(Debug)]
 pub(super) struct LastValues {
-    table: BTreeMap<Arc<str>, LastValue>,
+    table: LargeMap<Arc<str>, LastValue>,
     age: Duration,
     budget: usize,
     bytes: usize,
@@ -113,7 +113,7 @@ pub(super) struct LastValues {
 impl LastValues {
     pub(super) fn new(age: Duration, budget: usize) -> Self {
         Self {
-            table: BTreeMap::new(),
+            table: LargeMap::new(),
             age,
             budget,
             bytes: 0,

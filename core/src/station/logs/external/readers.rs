@@ -12,7 +12,6 @@
 //! resume fails, the outcome is `expired`, which the subscriber reports as a gap. A cursor with
 //! credit (a *paced* one) then gets what the log still has, and any other starts at `live`.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -22,6 +21,7 @@ use super::resume::{Replay, Resume, Verdict};
 use super::search::{Answered, Finding, Search};
 use crate::RunId;
 use crate::base::time::{Instant, WallMs};
+use crate::collections::btree::{BTreeMap, BTreeSet, LargeMap};
 use crate::station::cursor::Cursor;
 use crate::station::logs::effect::Effect;
 use crate::station::logs::output::Output;
@@ -76,7 +76,7 @@ pub(super) struct Readers {
     run_id: RunId,
     /// No resume may start before the entry with this number.
     floor: u64,
-    table: BTreeMap<CursorId, Subscription>,
+    table: LargeMap<CursorId, Subscription>,
     syncing: BTreeSet<(u64, CursorId)>,
     /// The entry for which each blocked subscription waits.
     blocked: BTreeMap<CursorId, u64>,
@@ -89,7 +89,7 @@ impl Readers {
         Self {
             run_id,
             floor: 0,
-            table: BTreeMap::new(),
+            table: LargeMap::new(),
             syncing: BTreeSet::new(),
             blocked: BTreeMap::new(),
             last_read: None,

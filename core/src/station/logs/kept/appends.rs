@@ -9,7 +9,6 @@
 //! from the store's last entry. There is no limit here: `KeptLog` makes publishers wait when
 //! `open_bytes` is too high. `format.rs` explains holes and horizons.
 
-use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -17,6 +16,7 @@ use bytes::Bytes;
 
 use super::format::Encoder;
 use super::tail::weight;
+use crate::collections::btree::BTreeMap;
 use crate::station::types::{Arrival, Origin};
 use crate::store::{Entry, Rank};
 use crate::wire::Publication;

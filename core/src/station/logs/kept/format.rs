@@ -43,12 +43,12 @@
 //! The next station that keeps the realm replaces note 5 by a hole whose peer is zero. A hole whose
 //! peer is all ones stands for entries that this log has lost, and that a peer had read.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use super::timeline::{Fold, Times};
+use crate::collections::btree::BTreeMap;
 use crate::station::types::Arrival;
 use crate::store::Retention;
 use crate::wire::{NUMBER_LIMIT, Position, Publication, Via};

@@ -10,7 +10,6 @@
 //! `MAX_FAILING`, the station interrupts the subscription, so that its subscriber resumes it.
 //! Neither case loses an entry.
 
-use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::ops::Bound::{Excluded, Unbounded};
 
@@ -19,6 +18,7 @@ use super::sources::Watch;
 use super::start::Start;
 use crate::WallMs;
 use crate::base::time::{Duration, Instant};
+use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::station::cursor::Cursor;
 use crate::station::logs::effect::Effect;
 use crate::station::logs::interface::Written;

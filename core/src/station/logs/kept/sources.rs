@@ -18,7 +18,6 @@ mod listing;
 mod rounds;
 mod watch;
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 pub(in crate::station) use self::frames::FrameResult;
@@ -26,6 +25,7 @@ use self::rounds::{ALL, Rounds};
 pub(super) use self::watch::Watch;
 use super::format::{Source, Standing, Way};
 use crate::base::time::{Duration, Instant, Now, soonest};
+use crate::collections::btree::BTreeMap;
 use crate::station::cursor::Cursor;
 use crate::station::logs::effect::Effect;
 use crate::station::types::Hole;

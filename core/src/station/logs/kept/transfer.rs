@@ -8,13 +8,13 @@
 //! readers of the new log get a gap there. The new log also records up to which time the old one
 //! had removed entries.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use bytes::Bytes;
 
 use super::appends::Appends;
 use super::format::{Content, Kind, LOST, Notes, State};
+use crate::collections::btree::BTreeMap;
 use crate::crypto::Profile;
 use crate::station::logs::piece::Piece;
 use crate::station::types::Arrival;
@@ -151,7 +151,10 @@ impl LogWriter {
     fn push_hole(&mut self, until: WallMs) {
         // If later entries stand before the hole, nothing shows when it began.
         let from = Some(self.appends.last_at()).filter(|last| *last <= until);
-        self.close(until, BTreeMap::from([(LOST, from.unwrap_or_default())]));
+        self.close(
+            until,
+            BTreeMap::from_iter([(LOST, from.unwrap_or_default())]),
+        );
     }
 
     fn close(&mut self, time: WallMs, holes: BTreeMap<NodeId, WallMs>) {

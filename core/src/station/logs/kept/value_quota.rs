@@ -17,7 +17,7 @@ use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use crate::collections::btree::BTreeMap;
+use crate::collections::btree::LargeMap;
 use crate::store::KeptValues;
 use crate::store::kept_values::{is_kept, kept_size};
 use crate::wire::Publication;
@@ -56,7 +56,7 @@ pub(super) struct ValueQuota {
     filters: Vec<Arc<str>>,
     /// The size limit of the whole log.
     log_bytes: u64,
-    topics: BTreeMap<Arc<str>, Room>,
+    topics: LargeMap<Arc<str>, Room>,
     /// The bytes of all topics.
     bytes: u64,
     waiting: VecDeque<Waiting>,
