@@ -55,6 +55,7 @@ mod reader;
 
 #[cfg(feature = "files")]
 mod latest;
+#[cfg(feature = "files")]
 mod presence;
 
 mod deprecated;
@@ -75,6 +76,7 @@ pub use deprecated::*;
 pub use latest::Latest;
 pub use node::{Node, Pending};
 pub use poll_driver::PollDriver;
+#[cfg(feature = "files")]
 pub use presence::Presence;
 #[cfg(feature = "files")]
 pub use reader::Reader;

@@ -51,6 +51,7 @@ mod reader;
 
 #[cfg(feature = "files")]
 mod latest;
+#[cfg(feature = "files")]
 mod presence;
 
 mod blocking;
@@ -84,6 +85,7 @@ pub use deprecated::*;
 #[cfg(feature = "files")]
 pub use latest::Latest;
 pub use node::{Node, NodeBuilder};
+#[cfg(feature = "files")]
 pub use presence::Presence;
 pub use publish::{PUBLISH_TIMEOUT, Pending};
 pub use publisher::Publisher;
