@@ -35,7 +35,7 @@ pub use crate::deprecated::Subkey1;
 /// Terminates the label in signed data.
 pub(crate) const SEPARATOR: &[u8] = &[0];
 
-/// Returns the SHA-256 of a short message that is not secret.
+/// Returns the SHA-256 of a short message. Like `sha2`, it does not wipe the stack that it uses.
 #[inline]
 pub(crate) fn sha256(message: &[u8]) -> [u8; 32] {
     // Without the SHA extensions, `sha2` runs portable code, which takes 1.6 times as long.

@@ -4,7 +4,9 @@
 //! run ids. It is not `Clone`, and its `Debug` output hides its state.
 
 use sha2::{Digest, Sha256};
-use zeroize::Zeroize;
+use zeroize::{Zeroize, Zeroizing};
+
+use crate::crypto::sha256;
 
 /// The seed for non-cryptographic randomness. Keep it from peers, because it also keys hash tables.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,6 +108,15 @@ impl Entropy {
             .into();
     }
 
+    /// Like [`top_up`](Self::top_up), without a hash, for bytes from the operating system. They are
+    /// uniform and independent of the pool, so their sum with it is uniform too.
+    #[cfg(feature = "alloc")]
+    pub(crate) fn add_uniform(&mut self, bytes: &[u8; 32]) {
+        for (own, fresh) in self.pool.iter_mut().zip(bytes) {
+            *own ^= fresh;
+        }
+    }
+
     /// The next 32 bytes; each draw is independent of those before it.
     pub fn draw(&mut self) -> [u8; 32] {
         let out = self.draw_for_nonce();
@@ -122,12 +133,10 @@ impl Entropy {
     /// nonce. A later memory dump may reveal them.
     pub(crate) fn draw_for_nonce(&mut self) -> [u8; 32] {
         self.drawn = self.drawn.wrapping_add(1);
-        Sha256::new()
-            .chain_update(self.pool)
-            .chain_update([1])
-            .chain_update(self.drawn.to_be_bytes())
-            .finalize()
-            .into()
+        let mut input = Zeroizing::new([1; 32 + 1 + 8]);
+        input[..32].copy_from_slice(&self.pool);
+        input[33..].copy_from_slice(&self.drawn.to_be_bytes());
+        sha256(&*input)
     }
 }
 
@@ -146,6 +155,22 @@ impl core::fmt::Debug for Entropy {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn clones_draw_apart_after_any_difference_in_their_uniform_bytes() {
+        let draw = |pool, fresh: &[u8; 32]| {
+            let mut entropy = Entropy::from_os(pool);
+            entropy.add_uniform(fresh);
+            entropy.draw_for_nonce()
+        };
+        let first = draw([7; 32], &[0; 32]);
+        for at in 0..32 {
+            let fresh = core::array::from_fn(|index| u8::from(index == at));
+            assert_ne!(draw([7; 32], &fresh), first);
+        }
+        // A generator that has failed leaves the pool as secret as it was.
+        assert_ne!(draw([8; 32], &[0; 32]), first);
+    }
 
     #[test]
     fn no_draw_of_either_kind_repeats_another() {

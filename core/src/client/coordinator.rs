@@ -428,6 +428,10 @@ impl Client {
         self.entropy.top_up(bytes);
     }
 
+    pub(crate) fn entropy_mut(&mut self) -> &mut Entropy {
+        &mut self.entropy
+    }
+
     /// Returns the next action for the driver.
     pub fn poll_action(&mut self) -> Option<Action> {
         self.actions.pop_front()

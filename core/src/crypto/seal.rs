@@ -9,14 +9,14 @@ use chacha20poly1305::aead::AeadInOut;
 use chacha20poly1305::aead::consts::{U12, U16};
 use chacha20poly1305::{ChaCha20Poly1305, KeyInit};
 use hkdf::Hkdf;
-use sha2::{Digest, Sha256, Sha384};
+use sha2::Sha384;
 use zeroize::Zeroize;
 
-use super::SignError;
 #[cfg(feature = "aws-lc")]
 use super::aws_lc as cipher;
 #[cfg(not(feature = "aws-lc"))]
 use super::portable as cipher;
+use super::{SignError, sha256};
 use crate::topic::MAX_TOPIC_BYTES;
 use crate::wire::cbor::{Sink, SliceSink, Writer};
 use crate::{NodeId, RealmId, WallMs};
@@ -146,12 +146,11 @@ impl SealContext<'_> {
     ///
     /// The numbers keep nonces distinct if a restored snapshot repeats the entropy.
     fn nonce(&self, entropy: &[u8; 32]) -> [u8; 12] {
-        let hash = Sha256::new()
-            .chain_update(entropy)
-            .chain_update(self.epoch_number().to_be_bytes())
-            .chain_update(self.seq.to_be_bytes())
-            .chain_update(self.published_at.as_millis().to_be_bytes())
-            .finalize();
+        let numbers = [self.epoch_number(), self.seq, self.published_at.as_millis()];
+        let mut input = [0; 32 + 3 * 8];
+        input[..32].copy_from_slice(entropy);
+        input[32..].copy_from_slice(numbers.map(u64::to_be_bytes).as_flattened());
+        let hash = sha256(&input);
         core::array::from_fn(|at| hash[at])
     }
 }

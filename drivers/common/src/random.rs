@@ -23,19 +23,9 @@ pub fn generate_seeds() -> Result<(Seed, Entropy), StartError> {
 }
 
 /// Passes fresh random bytes to `mix`.
-pub(crate) fn top_up(mix: impl FnOnce(&[u8])) {
-    top_up_with::<32>(mix);
-}
-
-/// Like [`top_up`], with enough bytes for a publication's nonce and id, but not for a key. They fit
-/// into one SHA-256 block with the pool, which halves the cost of mixing them in.
-pub(crate) fn top_up_for_publication(mix: impl FnOnce(&[u8])) {
-    top_up_with::<20>(mix);
-}
-
-fn top_up_with<const N: usize>(mix: impl FnOnce(&[u8])) {
-    match random::<N>() {
-        Ok(bytes) => mix(&*bytes),
+pub(crate) fn top_up(mix: impl FnOnce(&[u8; 32])) {
+    match random() {
+        Ok(bytes) => mix(&bytes),
         // The pool was seeded at start, so it stays safe unless the process was also cloned.
         Err(error) => tracing::error!(target: "tidings", "{error}"),
     }
@@ -50,12 +40,12 @@ pub(crate) fn number() -> u64 {
 #[cfg(feature = "files")]
 pub(crate) fn fresh_bytes() -> Option<[u8; 32]> {
     let mut fresh = None;
-    top_up(|bytes| fresh = bytes.try_into().ok());
+    top_up(|bytes| fresh = Some(*bytes));
     fresh
 }
 
-fn random<const N: usize>() -> Result<Zeroizing<[u8; N]>, StartError> {
-    let mut bytes = Zeroizing::new([0; N]);
+fn random() -> Result<Zeroizing<[u8; 32]>, StartError> {
+    let mut bytes = Zeroizing::new([0; 32]);
     getrandom::fill(&mut *bytes).map_err(|_| StartError::NoRandomness)?;
     Ok(bytes)
 }

@@ -18,8 +18,7 @@ use tidings::{
 };
 
 pub use crate::files::epoch::EpochFailure;
-use crate::random::top_up_for_publication;
-use crate::{ClientRef, EpochFile, IncomingCall, NodeError, WaitError, timeouts};
+use crate::{ClientRef, EpochFile, Hosted, IncomingCall, NodeError, WaitError, timeouts};
 
 /// The number of items that a subscriber reads between retries of paused links. A link that has
 /// paused for a full queue may continue once the subscriber has made room.
@@ -212,7 +211,7 @@ pub fn publish(
         client.epochs_kept(upto);
     }
     if client.draws_entropy(&request) {
-        top_up_for_publication(|bytes| client.top_up_entropy(bytes));
+        client.refresh_entropy();
     }
     client.publish(now, request)
 }
