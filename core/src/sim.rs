@@ -59,6 +59,8 @@ mod world;
 use alloc::vec::Vec;
 
 #[doc(hidden)]
+#[doc(hidden)]
+pub use self::capacity::Outage;
 pub use self::capacity::{Burst, Workload};
 #[doc(hidden)]
 pub use self::membership::Deployment;

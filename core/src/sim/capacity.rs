@@ -20,6 +20,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use self::member::Member;
+pub use self::outage::Outage;
 use self::outage::Weather;
 pub use self::workload::{Burst, Workload};
 use super::hash::Hash;

@@ -1,7 +1,7 @@
 //! If the capacity suffices for the work, the work ends.
 
 use tidings::Duration;
-use tidings::sim::{Burst, Options, Workload, run};
+use tidings::sim::{Burst, Options, Outage, Workload, run};
 
 /// The longest payload that fits a frame of 1 MiB, rounded down.
 const LARGEST: u64 = 1_047_000;
@@ -139,4 +139,39 @@ fn a_slow_distributor_serves_a_whole_crowd() {
 #[ignore = "it simulates 1,000 hosts"]
 fn a_slow_distributor_serves_a_thousand_members() {
     ends(&crowd(1000, 53));
+}
+
+fn photos(bits_per_second: u32, outage: Outage) -> [Workload; 2] {
+    let mut work = link(bits_per_second, 600);
+    work.send_buffer = 64 << 10;
+    work.outage = Some(outage);
+    let (mut up, mut down) = (work.clone(), work);
+    up.from_device = vec![Burst::photo(250_000)];
+    down.to_device = vec![Burst::photo(250_000)];
+    [up, down]
+}
+
+#[test]
+fn a_photo_crosses_a_link_that_stalls_behind_a_queue() {
+    let outage = Outage::Stalls(Duration::from_secs(60));
+    photos(16_000, outage).iter().for_each(ends);
+}
+
+#[test]
+fn a_photo_crosses_a_link_that_works_for_a_third_of_each_minute() {
+    let (up, down) = (Duration::from_secs(20), Duration::from_secs(40));
+    let outage = Outage::Flaps { up, down };
+    photos(50_000, outage).iter().for_each(ends);
+}
+
+#[test]
+fn a_device_that_probes_rarely_delivers_after_its_link_has_vanished() {
+    for is_sealed in [false, true] {
+        let mut work = Workload::default();
+        work.from_device = vec![Burst::readings(3)];
+        work.is_sealed = is_sealed;
+        work.outage = Some(Outage::Vanishes(Duration::ZERO));
+        work.probe_every = Duration::from_secs(600);
+        ends(&work);
+    }
 }

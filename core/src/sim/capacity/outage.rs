@@ -11,12 +11,19 @@ const BETWEEN_STALLS: Duration = Duration::from_secs(60);
 /// A NAT never tells a host that it has forgotten a connection.
 const NEVER: Duration = Duration::from_secs(24 * 3600);
 
+/// A fault of the device's link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Outage {
+#[non_exhaustive]
+pub enum Outage {
     /// A NAT forgets the connection once, this long after the work has begun.
     Vanishes(Duration),
     /// The network works for `up`, and then carries nothing for `down`, again and again.
-    Flaps { up: Duration, down: Duration },
+    Flaps {
+        /// How long the network works.
+        up: Duration,
+        /// How long it then carries nothing.
+        down: Duration,
+    },
     /// Whenever the link is busy, a lost segment makes it wait this long behind a queue.
     Stalls(Duration),
 }
@@ -101,64 +108,5 @@ impl Weather {
             }
         };
         self.change_at = Some(now.saturating_add(lasts));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use alloc::vec;
-
-    use super::*;
-    use crate::sim::{Burst, Options, Workload};
-
-    #[track_caller]
-    fn ends(work: &Workload) {
-        let options = Options {
-            trace: true,
-            ..Options::default()
-        };
-        let run = work.run(0, &options);
-        assert!(run.broken.is_empty(), "{:?}: {:?}", run.lines, run.broken);
-    }
-
-    fn photos(bits_per_second: u32, outage: Outage) -> [Workload; 2] {
-        let work = Workload {
-            bits_per_second,
-            send_buffer: 64 << 10,
-            round_trip: Duration::from_millis(600),
-            outage: Some(outage),
-            ..Workload::default()
-        };
-        let (mut up, mut down) = (work.clone(), work);
-        up.from_device = vec![Burst::photo(250_000)];
-        down.to_device = vec![Burst::photo(250_000)];
-        [up, down]
-    }
-
-    #[test]
-    fn a_photo_crosses_a_link_that_stalls_behind_a_queue() {
-        let outage = Outage::Stalls(Duration::from_secs(60));
-        photos(16_000, outage).iter().for_each(ends);
-    }
-
-    #[test]
-    fn a_photo_crosses_a_link_that_works_for_a_third_of_each_minute() {
-        let (up, down) = (Duration::from_secs(20), Duration::from_secs(40));
-        photos(50_000, Outage::Flaps { up, down })
-            .iter()
-            .for_each(ends);
-    }
-
-    #[test]
-    fn a_device_that_probes_rarely_delivers_after_its_link_has_vanished() {
-        for is_sealed in [false, true] {
-            ends(&Workload {
-                from_device: vec![Burst::readings(3)],
-                is_sealed,
-                outage: Some(Outage::Vanishes(Duration::ZERO)),
-                probe_every: Duration::from_secs(600),
-                ..Workload::default()
-            });
-        }
     }
 }

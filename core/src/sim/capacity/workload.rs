@@ -68,9 +68,11 @@ pub struct Workload {
     /// The time that the distributor needs for each call.
     pub call_time: Duration,
     /// What strikes the device's link.
-    pub(super) outage: Option<Outage>,
+    #[doc(hidden)]
+    pub outage: Option<Outage>,
     /// The device's probe interval.
-    pub(super) probe_every: Duration,
+    #[doc(hidden)]
+    pub probe_every: Duration,
 }
 
 impl Default for Workload {
