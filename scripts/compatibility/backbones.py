@@ -1,6 +1,7 @@
 """Passes idle streams, uploaded streams and the backups of a backbone between versions."""
 
 import json
+import secrets
 import time
 from collections.abc import Iterator
 from functools import partial
@@ -8,7 +9,7 @@ from pathlib import Path
 
 from formats import expect_format, expect_layout
 from history import ALL, EXPORT, KEEP, UP, member
-from releases import CURRENT, FIFTH, SIXTH, Release
+from releases import CURRENT, FIFTH, SEVENTH, SIXTH, Release
 from scene import EXIT_REFUSED, LINES, Check, Failure, Scene, shifted_clock
 from terms import start_up
 
@@ -26,6 +27,8 @@ def checks(release: Release) -> Iterator[Check]:
         for name, one, other in release.directions:
             yield f"a {name} stream of layout 2", partial(check_upload, one, other)
             yield f"a {name} host on a backbone, and its backup", partial(check_backup, one, other)
+    if release.is_at_least(SEVENTH):
+        yield "the save of a released upload", partial(check_save, old)
 
 
 def check_idle_stream(released: Path) -> None:
@@ -80,6 +83,28 @@ def check_upload(writer: Path, reader: Path) -> None:
             scene.start(reader, f"{sub} --since start").expect(stdout=ALL + appended)
             scene.start(reader, f"{sub} --since 1h").expect(stdout=appended)
         expect_layout(scene, "nats", 2)
+
+
+def check_save(released: Path) -> None:
+    """The release fails after it has deleted the stream, so only its save has the later line."""
+    with Scene() as scene:
+        lines = "".join(f"{secrets.token_urlsafe(24_000)}\n" for _ in range(50))
+        scene.write("large", lines)
+        local, backbone = scene.station(released, KEEP), scene.backbone()
+        scene.start(released, f"pub demo/lines large {local.flag}").expect()
+        local.stop()
+        later = scene.station(released, f"{backbone} --keep demo")
+        scene.run(released, f"pub demo/lines -m later {later.flag}")
+        later.stop()
+        scene.start(released, f"data upload data {backbone} --keep-bytes 1MiB").output(code=2)
+        if not any(scene.folder.glob("data/saved-for-upload/*/[0-9]*")):
+            raise Failure("the released upload has left no save")
+
+        scene.run(CURRENT, f"data upload data {backbone} --keep-bytes 8MiB")
+        at = scene.station(CURRENT, f"{backbone} --keep demo").flag
+        # A gap stands between the log and the save.
+        reader = scene.start(released, f"sub demo/lines --from open {EXPORT} {at}")
+        reader.expect(code=1, stdout=f"{lines}later\n")
 
 
 def check_backup(writer: Path, reader: Path) -> None:

@@ -1,13 +1,14 @@
 """Checks kept realms, signed exports and the folders of `up`, for the releases that have them."""
 
 import secrets
+import time
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
 from formats import expect_format, query
-from releases import CURRENT, FIFTH, FOURTH, SIXTH, Release
-from scene import EXIT_REFUSED, LINES, Check, Failure, Process, Scene
+from releases import CURRENT, FIFTH, FOURTH, SEVENTH, SIXTH, Release
+from scene import EXIT_REFUSED, LINES, Check, Failure, Process, Scene, shifted_clock
 
 KEEP = "--data data --keep demo"
 SMALL = f"{KEEP} --keep-bytes 1MiB"
@@ -36,6 +37,9 @@ def file_checks(release: Release) -> Iterator[Check]:
     if release.is_at_least(SIXTH):
         for name, one, other in release.directions:
             yield f"kept values in a {name} log of format 4", partial(check_kept_values, one, other)
+    if release.is_at_least(SEVENTH):
+        for name, one, other in release.directions:
+            yield f"the saved quotas of a {name} log", partial(check_quotas, one, other)
     yield "a signed export", partial(check_export, old)
     if release.is_at_least(FIFTH):
         # Only a finite time gives a new folder random keys. `derived_keys.py` covers the default.
@@ -177,6 +181,24 @@ def check_full_log(writer: Path, reader: Path) -> None:
         station.wait_for("log_full")
         sub = scene.start(reader, f"sub demo/lines --from open {EXPORT} {station.flag}")
         sub.expect(stdout=ALL)
+
+
+def check_quotas(writer: Path, reader: Path) -> None:
+    """Only the saved counts tell the other version what a publisher's evicted entries have used."""
+    with Scene() as scene:
+        # A quota ends at midnight UTC, so these clocks stand within the first hour after noon.
+        noon = shifted_clock(f"{12 - time.gmtime().tm_hour:+}h")
+        flags, heavy = f"{SMALL} --keep-quota 2MB", scene.keygen(writer, "heavy")
+        station = scene.station(writer, flags, under=noon)
+        write_flood(scene)
+        for arguments in ("flood --key heavy", "-m light"):
+            scene.start(writer, f"pub demo/a {arguments} {station.flag}", under=noon).expect()
+        station.kill()
+
+        station = scene.station(reader, flags, under=noon)
+        scene.start(writer, f"pub demo/a -m more --key heavy {station.flag}", under=noon)
+        station.wait_for(f"quota_used; node {heavy}")
+        scene.start(writer, f"pub demo/a -m light {station.flag}", under=noon).expect()
 
 
 def write_flood(scene: Scene) -> None:

@@ -2,6 +2,7 @@
 
 import json
 import re
+import time
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -9,7 +10,7 @@ from pathlib import Path
 from formats import expect_format
 from history import ALL, EXPORT, UP, member
 from positions import expect_key
-from releases import CURRENT, FIFTH, SIXTH, Release
+from releases import CURRENT, FIFTH, SEVENTH, SIXTH, Release
 from scene import LINES, Check, Failure, Scene
 from terms import start_up, wait_until
 
@@ -25,6 +26,8 @@ def checks(release: Release) -> Iterator[Check]:
         backlog = partial(check_backlog, creator, version, one, other)
         yield f"outbox format {version} of a killed {name} publisher", backlog
         yield f"{name} tallies, exports and saved keys", partial(check_audit, old, one, other)
+        if release.is_at_least(SEVENTH):
+            yield f"the terms in {name} saved keys", partial(check_saved_terms, one, other)
     if release == FIFTH:
         yield "it refuses an outbox of format 2", partial(check_refusal, old)
 
@@ -84,6 +87,30 @@ def check_audit(released: Path, writer: Path, reader: Path) -> None:
         for damaged in (shortened, export.replace("refunded", "retained")):
             scene.write("export", damaged)
             scene.start(reader, verify).output(code=1)
+
+
+def check_saved_terms(writer: Path, reader: Path) -> None:
+    """Only its saved term shows that a former member's chain may end before the demanded time."""
+    with Scene() as scene:
+        up = start_up(scene, writer, f"{UP} --keep demo=forever --keep-full refuse")
+        invite(scene, writer)
+        scene.run(writer, f"pub {member('pump')} -m paid --tally 15m")
+        scene.run(writer, "invite team --revoke pump")
+        demand = f"--complete={int(time.time() * 1000)}"
+        scene.run(writer, "invite team next")
+        scene.run(writer, f"pub {member('next')} -m more --outbox next/outbox --tally 15m")
+        sub = f"sub demo/acme/** {DESK} {EXPORT} --complete --json --signed"
+        scene.write("export", scene.run(writer, sub))
+        scene.run(writer, f"verify export {DESK} {demand} --save-keys saved.keys")
+        up.stop()
+
+        trust = re.findall("demo=[0-9a-f]+", scene.read("desk/node.toml"))[0]
+        verify = f"verify export --trust {trust} --keys saved.keys --from invited {demand}"
+        scene.run(reader, verify)
+        scene.write("saved.keys", re.sub("#term .*\n", "", scene.read("saved.keys")))
+        without = scene.start(reader, verify)
+        without.output(code=1)
+        without.wait_for("ends_early")
 
 
 def check_refusal(released: Path) -> None:
