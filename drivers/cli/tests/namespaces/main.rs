@@ -5,8 +5,8 @@
 //! ledger must balance. A second test, in `mesh`, partitions a mesh of stations. Those in
 //! `untrusted` run a private realm through a station that has none of its keys.
 //!
-//! The test needs Linux, root and iproute2, and is skipped otherwise. `TIDINGS_NAMESPACES=later`
-//! leaves it to a stage of its own.
+//! The test needs Linux, root and iproute2, and is skipped otherwise. It is slow, so it runs only
+//! with `--ignored` or `--include-ignored`.
 
 #[path = "../../src/commands/subscribe/audit.rs"]
 #[allow(dead_code, reason = "a part of the command, of which a part is used")]
@@ -104,13 +104,14 @@ fn as_a_test(args: &[String]) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     balance::bites();
-    if std::env::var("TIDINGS_NAMESPACES").is_ok_and(|wish| wish == "later") {
-        println!("namespaces: nothing done, they have a stage of their own");
-        return ExitCode::SUCCESS;
-    }
+    let runs = (args.iter()).any(|arg| arg == "--ignored" || arg == "--include-ignored");
     let filters: Vec<_> = args.iter().filter(|arg| !arg.starts_with('-')).collect();
     for (name, parties, test) in TESTS {
         if !filters.is_empty() && !filters.iter().any(|filter| name.contains(*filter)) {
+            continue;
+        }
+        if !runs {
+            println!("test {name} ... ignored, the stage `namespaces` runs it");
             continue;
         }
         match Net::make(parties) {
