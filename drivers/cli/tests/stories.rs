@@ -7,7 +7,8 @@
 //! | Variable | Meaning |
 //! |---|---|
 //! | `TIDINGS_STORY_SEED` | The first seed. By default it comes from the clock. |
-//! | `TIDINGS_STORY_SECONDS` | For how long further stories begin. Default: only the first. |
+//! | `TIDINGS_STORY_COUNT` | The least number of stories. Default: 1. |
+//! | `TIDINGS_STORY_SECONDS` | For how long further stories begin. Default: 0. |
 //! | `TIDINGS_STORY_THREADS` | How many stories run at a time. Default: 4. |
 //! | `TIDINGS_STORY_SHRINK` | How often a failed story may be played again. Default: 20. |
 //! | `TIDINGS_STORY_RELEASE` | The command of a release, on which some stories then begin |
@@ -28,7 +29,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use self::draw::Step::{self, *};
-use self::draw::{Aftermath, Layout, Story};
+use self::draw::{Aftermath, Layout, Mishap, Story};
 use self::shell::Shell;
 use self::world::World;
 use crate::common::raw_publisher::wall;
@@ -90,7 +91,11 @@ const fn set(writer: usize, station: usize) -> Step {
 }
 
 const fn lose_nats(aftermath: Aftermath) -> Step {
-    LoseNats { age: 0, aftermath }
+    LoseNats {
+        age: 0,
+        aftermath,
+        mishap: Mishap::Nothing,
+    }
 }
 
 #[test]
@@ -164,7 +169,7 @@ fn drawn_stories_hold() {
     let tell_next = || {
         loop {
             let seed = next.fetch_add(1, Ordering::Relaxed);
-            if seed > first && Instant::now() >= end {
+            if seed - first >= setting("TIDINGS_STORY_COUNT", 1) && Instant::now() >= end {
                 return;
             }
             let (story, began) = (draw::story(seed), Instant::now());

@@ -2,18 +2,24 @@
 //!
 //! | Check | What it requires once all hosts run |
 //! |---|---|
-//! | `facts` | Each accepted reading arrives once, or a notice covers it. |
+//! | `facts` | Each accepted reading arrives once, or a notice covers it, from any start. |
+//! | `resume` | A reader that had read beyond a restored backup gets a gap. |
+//! | `alarm` | Without a restore, a new replay has no gap. |
 //! | `view` | The live view equals a fresh one, and has the last write or has reported a loss. |
-//! | `keys` | Only members on `invite --list` get one, and none whose revocation a host has. |
+//! | `keys` | Members get one if `invite --list` has them, and none whose revocation a host has. |
 //! | `audit` | An honest export passes, and a shortened one fails. |
+//! | `limits` | The stream keeps its history for as long as the operator has asked. |
+//! | `upload` | The backup of another realm with the same name is refused. |
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use serde_json::Value;
 use tidings_common::formats::times::utc;
 
 use super::Outcome;
 use super::draw::{Layout, SENSORS, TOPICS};
+use super::model::{Output, Reader};
 use super::shell::{Shell, eventually};
 use super::world::World;
 use crate::daily_use::site::Process;
@@ -89,19 +95,53 @@ pub(super) fn all(world: &mut World<'_>) -> Outcome {
     let signed_after = world.shell.now();
     for sensor in 0..SENSORS {
         // A report ends with a tally, which is then current.
-        world.report(sensor, "")?;
+        world.report(sensor, None)?;
         world.drain(sensor)?;
     }
     world.read_on()?;
-    world
-        .model
-        .check_readings("the resuming reader", &world.read)?;
-    let flags = "--config auditor/node.toml --since start";
-    let replay = read_to_end(world.shell, "readings", flags, |_| {})?;
-    let missing = world.model.check_readings("a new replay", &replay)?;
+    let resuming = Reader {
+        name: "the resuming reader",
+        began_at: world.first_read_at.unwrap_or_default(),
+        since: None,
+    };
+    world.model.check_readings(resuming, &world.read)?;
+    // Any gap in a replay of the whole log covers every reading, but this one needs its own.
+    if let Some(last_lost) = check_replay(world, None)?.last() {
+        check_replay(world, Some(*last_lost))?;
+    }
     check_view(world)?;
     check_keys(world)?;
-    check_audit(world, signed_after, missing > 0)
+    check_audit(world, signed_after)
+}
+
+/// Reads from a time, or from the log's start. Returns the times of the missing readings.
+pub(super) fn check_replay(world: &World<'_>, since: Option<u64>) -> Outcome<Vec<u64>> {
+    let start = since.map_or_else(|| "start".to_owned(), utc);
+    let reader = Reader {
+        name: &format!("a new replay since {start}"),
+        began_at: world.shell.now(),
+        since,
+    };
+    let flags = format!("--config auditor/node.toml --since {start}");
+    let replay = read_to_end(world.shell, "readings", &flags, |_| {})?;
+    let gaps = Output::parse(&replay).gaps();
+    if since.is_none() && !world.model.has_gone_back && !gaps.is_empty() {
+        return Err(format!("alarm: {} has the gaps {gaps:?}", reader.name));
+    }
+    world.model.check_readings(reader, &replay)
+}
+
+/// Compares the age in the stream's file with the days that the operator has asked for.
+pub(super) fn check_age(shell: &Shell, days: u64) -> Outcome {
+    eventually(|| {
+        let config = shell.must("cat nats/jetstream/*/streams/*_log_*/meta.inf")?;
+        let config: Value = config.parse().map_err(|_| "step: NATS writes its file")?;
+        let age = Duration::from_nanos(config["max_age"].as_u64().unwrap());
+        match age >= Duration::from_hours(24 * days) {
+            true => Ok(()),
+            false => Err(format!("limits: the age is {age:?}, and not {days} days")),
+        }
+    })
 }
 
 /// Repeats a `sub` until it has caught up, and returns the output of that run. `each` gets all.
@@ -171,9 +211,13 @@ fn check_keys(world: &World<'_>) -> Outcome {
     folders.extend((world.hosts.layout == Layout::JetStream).then_some("b"));
     for guest in &world.model.guests {
         let name = &guest.name;
+        let is_member = !guest.was_revoked && !guest.invited_at.is_empty();
         let ask = format!("tidings sub demo/acme/none --config {name}/node.toml --from invited");
         eventually(|| {
             match shell.run(&format!("{ask} --since start --until-now")) {
+                run if run.code == 4 && is_member => {
+                    return Err(format!("keys: the member {name} gets none:\n{}", run.err));
+                }
                 run if run.code == 4 => return Ok(()),
                 run if run.code > 1 => {
                     return Err(format!("step: {name} gets no answer:\n{}", run.err));
@@ -200,26 +244,31 @@ fn check_keys(world: &World<'_>) -> Outcome {
     Ok(())
 }
 
-fn check_audit(world: &World<'_>, signed_after: u64, lacks_readings: bool) -> Outcome {
+fn check_audit(world: &World<'_>, signed_after: u64) -> Outcome {
     let (shell, config) = (world.shell, "--config auditor/node.toml --from invited");
     let flags = "--since start --until-now --complete --json --signed";
     let export = format!("tidings sub 'demo/acme/readings/*' {config} {flags} >export.jsonl");
+    let auditor = Reader {
+        name: "the export",
+        began_at: shell.now(),
+        since: None,
+    };
     shell.expect(&export, &[0, 1])?;
     let mut demand = format!("--complete={}", utc(signed_after));
     demand.extend((0..SENSORS).map(|sensor| format!(" --require $(cat sensor{sensor}.id)")));
     let verify = |file| shell.run(&format!("tidings verify {file} {config} {demand}"));
 
-    let honest = verify("export.jsonl");
-    match (honest.code, lacks_readings, world.model.has_gone_back) {
+    let (honest, text) = (verify("export.jsonl"), shell.read("export.jsonl"));
+    let lacks_readings = !world.model.check_readings(auditor, &text)?.is_empty();
+    match (honest.code, lacks_readings, world.model.may_lack_tallies()) {
         (0, false, _) | (1, true, _) | (1, false, true) => {}
         (code, ..) => {
             let (out, err) = (honest.out, honest.err);
             return Err(format!(
-                "audit: verify exits with {code}, and the replay lacks readings: {lacks_readings}\n{out}{err}"
+                "audit: verify exits with {code}, and the export lacks readings: {lacks_readings}\n{out}{err}"
             ));
         }
     }
-    let text = shell.read("export.jsonl");
     let lines = text
         .lines()
         .zip(1..)

@@ -10,6 +10,9 @@ use super::draw::Layout;
 use super::shell::Shell;
 use crate::daily_use::site::Process;
 
+/// The age of the realm when a story begins.
+pub(super) const FIRST_DAYS: u64 = 365;
+
 pub(super) struct Hosts<'a> {
     shell: &'a Shell,
     pub(super) layout: Layout,
@@ -30,7 +33,7 @@ impl<'a> Hosts<'a> {
             ports: std::array::from_fn(|_| reserve_port()),
         };
         let flags = format!(
-            "--group demo/acme --keep demo=365d --listen tls://{}",
+            "--group demo/acme --keep demo={FIRST_DAYS}d --listen tls://{}",
             hosts.socket(0)
         );
         let first = shell.start("team", &format!("tidings up team {flags}"), "is ready")?;
@@ -87,6 +90,22 @@ impl<'a> Hosts<'a> {
             ),
         };
         self.running[host] = Some(self.shell.start(name, &line, ready)?);
+        Ok(())
+    }
+
+    /// Restarts the first host with this age.
+    pub(super) fn keep(&mut self, age: &str) -> Outcome {
+        self.stop(0);
+        let line = format!("tidings up team --keep demo={age}");
+        self.running[0] = Some(self.shell.start("team", &line, "is ready")?);
+        Ok(())
+    }
+
+    /// Leaves the folder `trial`, whose realm has the same name, other keys and a short age.
+    pub(super) fn run_trial(&self) -> Outcome {
+        let flags = format!("--keep demo=20s --listen tls://{}", self.socket(2));
+        let line = format!("tidings up trial --group demo/acme {flags}");
+        (self.shell).stop("trial", self.shell.start("trial", &line, "is ready")?);
         Ok(())
     }
 

@@ -134,6 +134,25 @@ impl Shell {
         Ok(process)
     }
 
+    /// Starts a command, and returns at once. The transcript calls its id `$name`.
+    pub(super) fn spawn(&self, name: &str, line: &str) -> Process {
+        let line = self.resolve(line);
+        self.note(format!("{line} & {name}=$!"));
+        self.site.shell(&line)
+    }
+
+    /// Waits for such a command, which must succeed.
+    pub(super) fn join(&self, name: &str, mut process: Process) -> Outcome {
+        self.note(format!("wait ${name}"));
+        match process.running.wait(2 * TIMEOUT) {
+            0 => Ok(()),
+            code => Err(format!(
+                "step: {name} exits with {code}:\n{}",
+                process.err()
+            )),
+        }
+    }
+
     pub(super) fn stop(&self, name: &str, mut process: Process) {
         self.note(format!("kill ${name}; wait ${name}"));
         process.running.signal("-TERM");

@@ -1,29 +1,25 @@
 //! Plays the steps of a story as the manual describes them, and tells the model of each.
 
+mod restores;
+
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use tidings_faults::relay::{Line, Relay};
 
+use self::restores::Backup;
 use super::Outcome;
 use super::checks::{self, View};
-use super::draw::{Aftermath, Layout, SENSORS, Step, Story, TOPICS, WRITERS};
-use super::hosts::Hosts;
-use super::model::{CLEAN_REPLAY, Contents, Guest, Model, NATS, OWN_PART};
+use super::draw::{Layout, SENSORS, Step, Story, TOPICS, WRITERS};
+use super::hosts::{FIRST_DAYS, Hosts};
+use super::model::{Guest, Model, NATS};
 use super::shell::{Shell, eventually};
 
 /// Members lapse after 20 days without a renewal.
 const MAX_DAYS: u64 = 15;
+const READINGS_PER_REPORT: usize = 3;
 /// Two writes that are this far apart are not concurrent.
 const WRITE_PAUSE: Duration = Duration::from_millis(1200);
-
-#[derive(Clone)]
-struct Backup {
-    folder: String,
-    host: usize,
-    layout: Layout,
-    contents: Contents,
-    is_complete: bool,
-}
 
 pub(super) struct World<'a> {
     pub(super) shell: &'a Shell,
@@ -32,17 +28,24 @@ pub(super) struct World<'a> {
     pub(super) view: View,
     /// Everything that the resuming reader has printed.
     pub(super) read: String,
+    pub(super) first_read_at: Option<u64>,
     members: Vec<String>,
     backups: Vec<Backup>,
     /// The number of folders that the story has made for backups.
     copies: usize,
     days: u64,
+    /// The age in the first host's settings, and the least age of the stream, in days.
+    saved_age: u64,
+    stream_age: u64,
 }
 
 impl<'a> World<'a> {
     pub(super) fn play(shell: &'a Shell, story: &Story) -> Outcome {
         shell.use_release(story.begins_on_release);
         let mut world = Self::new(shell)?;
+        if story.layout == Layout::JetStream {
+            world.hosts.run_trial()?;
+        }
         let mut steps = story.steps.iter().chain([&Step::Check]);
         let outcome = steps.try_for_each(|step| {
             shell.note(format!("\n# {step:?}"));
@@ -72,10 +75,13 @@ impl<'a> World<'a> {
             hosts,
             model: Model::default(),
             read: String::new(),
+            first_read_at: None,
             members,
             backups: Vec::new(),
             copies: 0,
             days: 0,
+            saved_age: FIRST_DAYS,
+            stream_age: FIRST_DAYS,
         };
         (0..TOPICS).try_for_each(|topic| world.write(0, topic, 0, false))?;
         Ok(world)
@@ -86,14 +92,21 @@ impl<'a> World<'a> {
         if matches!(
             step,
             Step::Restore { .. } | Step::LoseNats { .. } | Step::Stop { .. }
-        ) || matches!(step, Step::Upgrade | Step::BackUpWithoutNats)
-        {
+        ) || matches!(
+            step,
+            Step::Upgrade | Step::BackUpWithoutNats | Step::UploadWrongBackup
+        ) {
             self.upgrade()?;
         }
         let has_nats = self.hosts.layout == Layout::JetStream;
         match step {
-            Step::Report(sensor) => self.report(sensor, ""),
+            Step::Report(sensor) => self.report(sensor, None),
+            Step::ReportAt { sensor, station } => {
+                let host = self.serving_host(station);
+                self.report(sensor, Some((host, self.hosts.socket(host))))
+            }
             Step::ReportOverSlowLink(sensor) => self.report_over_slow_link(sensor),
+            Step::Burst => self.burst(),
             Step::Write {
                 writer,
                 topic,
@@ -101,6 +114,15 @@ impl<'a> World<'a> {
                 clears,
             } => self.write(writer, topic, station, clears),
             Step::Read => self.read_on(),
+            Step::ReadSince(back) => {
+                self.hosts.start_all()?;
+                for sensor in self.model.waiting_sensors() {
+                    self.drain(sensor)?;
+                }
+                checks::check_replay(self, self.model.time_of(back)).map(drop)
+            }
+            Step::KeepLonger => self.keep_longer(),
+            Step::Expire if has_nats => self.expire(),
             Step::Invite => self.invite(),
             Step::Revoke(guest) if guest < self.model.guests.len() => self.revoke(guest),
             Step::Rekey => self.rekey(),
@@ -112,7 +134,12 @@ impl<'a> World<'a> {
                 self.hosts.start_nats()
             }
             Step::Restore { host, age } => self.restore(host, age),
-            Step::LoseNats { age, aftermath } if has_nats => self.lose_nats(age, aftermath),
+            Step::LoseNats {
+                age,
+                aftermath,
+                mishap,
+            } if has_nats => self.lose_nats(age, aftermath, mishap),
+            Step::UploadWrongBackup if has_nats => self.upload_wrong_backup(),
             Step::Stop { host, days } => self.stop(host, days),
             Step::Start(host) => {
                 self.hosts.start(host)?;
@@ -134,9 +161,16 @@ impl<'a> World<'a> {
         Ok(())
     }
 
-    pub(super) fn report(&mut self, sensor: usize, flags: &str) -> Outcome {
+    /// `only_at` has a host, and the socket at which the sensor reaches it.
+    pub(super) fn report(
+        &mut self,
+        sensor: usize,
+        only_at: Option<(usize, SocketAddr)>,
+    ) -> Outcome {
+        let station = |(host, socket)| format!("--station {}", self.hosts.address(host, socket));
+        let flags = only_at.map(station).unwrap_or_default();
         let (shell, config) = (self.shell, format!("--config sensor{sensor}/node.toml"));
-        let lines = [(); 3].map(|()| self.model.add_reading(sensor, shell.now()));
+        let lines = [(); READINGS_PER_REPORT].map(|()| self.model.add_reading(sensor, shell.now()));
         let (lines, topic) = (lines.join(" "), format!("demo/acme/readings/{sensor}"));
         shell.must(&format!(
             "printf '%s\\n' {lines} | tidings pub {topic} {config} {flags}"
@@ -144,6 +178,9 @@ impl<'a> World<'a> {
         let status = shell.must(&format!("tidings outbox status {config}"))?;
         if status.contains("waiting: 0 facts") {
             self.model.handle_drained(sensor, shell.now());
+            if let Some((host, _)) = only_at {
+                self.model.handle_accepted(host, READINGS_PER_REPORT);
+            }
         }
         Ok(())
     }
@@ -155,10 +192,20 @@ impl<'a> World<'a> {
         (self.shell).note(format!(
             "# Forward {near} to {far}, at 200 kbit/s and 400 ms."
         ));
-        self.report(
-            sensor,
-            &format!("--station {}", self.hosts.address(host, near)),
-        )
+        self.report(sensor, Some((host, near)))
+    }
+
+    fn burst(&mut self) -> Outcome {
+        self.hosts.start_needed()?;
+        let line = "seq 50 | tidings pub demo/acme/log --config writer0/node.toml --wait 100s";
+        eventually(|| self.shell.must(line)).map(drop)
+    }
+
+    /// This host if it runs and serves members, or else the first that serves them.
+    fn serving_host(&self, wanted: usize) -> usize {
+        let serving = self.hosts.serving();
+        let is_usable = serving.contains(&wanted) && self.hosts.is_running(wanted);
+        if is_usable { wanted } else { serving.start }
     }
 
     /// Waits until a sensor's outbox is empty.
@@ -171,11 +218,9 @@ impl<'a> World<'a> {
 
     fn write(&mut self, writer: usize, topic: usize, station: usize, clears: bool) -> Outcome {
         self.hosts.start_needed()?;
-        let serving = self.hosts.serving();
-        let is_usable = serving.contains(&station) && self.hosts.is_running(station);
-        let host = if is_usable { station } else { serving.start };
+        let host = self.serving_host(station);
         let at = self.hosts.address(host, self.hosts.socket(host));
-        let value = self.model.add_write(topic, clears);
+        let value = self.model.add_write(topic, host, clears);
         let content = match &value {
             Some(text) => format!("-m {text}"),
             None => "--clear".to_owned(),
@@ -195,9 +240,29 @@ impl<'a> World<'a> {
         self.hosts.start_all()?;
         let flags = "--config reader/node.toml --since start --resume reader/position";
         let mut output = String::new();
+        self.first_read_at.get_or_insert_with(|| self.shell.now());
         let outcome = checks::read_to_end(self.shell, "readings", flags, |part| output += part);
+        outcome?;
+        self.model.check_resume(&self.read, &output)?;
         self.read += &output;
-        outcome.map(drop)
+        Ok(())
+    }
+
+    fn keep_longer(&mut self) -> Outcome {
+        self.saved_age = self.saved_age.max(self.stream_age) + 100;
+        self.stream_age = self.saved_age;
+        self.hosts.keep(&format!("{}d", self.saved_age))
+    }
+
+    fn expire(&mut self) -> Outcome {
+        self.hosts.keep("1s")?;
+        self.shell.must("sleep 2")?;
+        self.model.expire(self.shell.now());
+        self.hosts.stop(0);
+        self.hosts.start(0)?;
+        self.stream_age = self.saved_age;
+        // The settings have expired too.
+        (0..TOPICS).try_for_each(|topic| self.write(0, topic, 0, false))
     }
 
     fn invite(&mut self) -> Outcome {
@@ -212,6 +277,11 @@ impl<'a> World<'a> {
         self.model.guests.push(Guest {
             id: self.shell.id(&name, &format!("{name}/node.key"))?,
             name: name.clone(),
+            invited_at: match self.hosts.layout {
+                Layout::JetStream => [0, NATS].into(),
+                _ => [0].into(),
+            },
+            was_revoked: false,
             revoked_at: [].into(),
         });
         self.members.push(name);
@@ -223,6 +293,7 @@ impl<'a> World<'a> {
         let guest = &mut self.model.guests[guest];
         let line = format!("tidings invite team --revoke $(cat {}.id)", guest.name);
         eventually(|| self.shell.must(&line))?;
+        guest.was_revoked = true;
         guest.revoked_at.insert(0);
         guest.revoked_at.extend(match self.hosts.layout {
             Layout::Relay => Some(1),
@@ -248,107 +319,6 @@ impl<'a> World<'a> {
     fn grow(&mut self, layout: Layout) -> Outcome {
         self.hosts.grow(layout, &self.members)?;
         self.view.restart(self.shell)
-    }
-
-    fn back_up(&mut self, host: usize, is_complete: bool) -> Outcome {
-        let (layout, folder) = (self.hosts.layout, self.new_folder());
-        let name = layout.hosts()[host];
-        (self.shell).must(&format!("tidings data backup {name} {folder}"))?;
-        let holders = match layout == Layout::JetStream && is_complete {
-            true => vec![host, NATS],
-            false => vec![host],
-        };
-        // A station of a mesh may still be copying from its peers.
-        let has_log = is_complete && layout != Layout::Mesh;
-        self.backups.push(Backup {
-            folder,
-            host,
-            layout,
-            contents: self.model.contents(&holders, has_log),
-            is_complete,
-        });
-        Ok(())
-    }
-
-    fn new_folder(&mut self) -> String {
-        self.copies += 1;
-        format!("backup{}", self.copies)
-    }
-
-    /// The backups on which a host can start, newest first.
-    fn backups_of(&self, host: usize) -> Vec<Backup> {
-        let fits = |it: &&Backup| it.host == host && it.layout == self.hosts.layout;
-        self.backups.iter().rev().filter(fits).cloned().collect()
-    }
-
-    fn restore(&mut self, host: usize, age: usize) -> Outcome {
-        let backups = self.backups_of(host);
-        let Some(backup) = backups.get(age).or_else(|| backups.last()) else {
-            return Ok(());
-        };
-        self.replace_folder(backup)?;
-        match (self.hosts.layout, host) {
-            (Layout::OneHost, _) | (Layout::Relay, 1) => {
-                self.model.restore_log(&backup.contents, Some(CLEAN_REPLAY));
-            }
-            (Layout::Mesh, _) => self.model.restore_log(&backup.contents, Some(OWN_PART)),
-            (Layout::Relay | Layout::JetStream, _) => {}
-        }
-        self.hosts.start(host)
-    }
-
-    fn replace_folder(&mut self, backup: &Backup) -> Outcome {
-        let (name, folder) = (backup.layout.hosts()[backup.host], &backup.folder);
-        self.hosts.stop(backup.host);
-        (self.shell).must(&format!("rm -r {name} && cp -a {folder} {name}"))?;
-        // On JetStream, the backup's records count only if they are uploaded.
-        let contents = match backup.layout {
-            Layout::JetStream if backup.host > 0 => &Contents::default(),
-            _ => &backup.contents,
-        };
-        self.model.restore_revocations(backup.host, contents);
-        Ok(())
-    }
-
-    fn lose_nats(&mut self, age: usize, aftermath: Aftermath) -> Outcome {
-        let backups = Vec::from_iter(self.backups.iter().rev().cloned());
-        let Some(backup) = backups.get(age).or_else(|| backups.last()) else {
-            return Ok(());
-        };
-        match aftermath {
-            Aftermath::Running => self.hosts.start_all()?,
-            _ => self.hosts.stop_all(),
-        }
-        self.hosts.stop_nats();
-        self.shell.must("rm -r nats")?;
-        self.hosts.start_nats()?;
-        self.model.restore_log(&backup.contents, None);
-        self.model.restore_revocations(NATS, &backup.contents);
-        if aftermath == Aftermath::Running {
-            self.report(0, "")?;
-            self.drain(0)?;
-        }
-        let (copy, backbone) = (self.new_folder(), self.hosts.backbone());
-        let line = format!("tidings data upload {copy} {backbone}");
-        (self.shell).must(&format!("cp -a {} {copy}", backup.folder))?;
-        if backup.is_complete || self.shell.run(&line).code != 0 {
-            let flag = if backup.is_complete {
-                ""
-            } else {
-                "--incomplete"
-            };
-            self.shell.must(&format!("{line} {flag}"))?;
-        }
-        for host in self
-            .hosts
-            .all()
-            .filter(|_| aftermath == Aftermath::Replaced)
-        {
-            if let Some(oldest) = self.backups_of(host).last() {
-                self.replace_folder(oldest)?;
-            }
-        }
-        self.hosts.start_all()
     }
 
     fn stop(&mut self, host: usize, days: u64) -> Outcome {
