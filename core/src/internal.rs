@@ -13,7 +13,9 @@ pub use crate::station::driver_calls::is_slow_responder;
 
 /// What the NATS driver and `tidings data` need, beyond [`crate::backbone`].
 pub mod backbone {
-    pub use crate::station::driver_calls::{finish_start, handle_log_state, start_without_records};
+    pub use crate::station::driver_calls::{
+        allow_batch_signatures, finish_start, handle_log_state, start_without_records,
+    };
     pub use crate::station::{LogReader, LogState, LogWriter, Piece, StreamReader, StreamWriter};
 }
 

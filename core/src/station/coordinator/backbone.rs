@@ -12,7 +12,8 @@ use super::publish::Admitted;
 use super::submission::Submission;
 use crate::backbone::{Event, Request};
 use crate::base::time::Now;
-use crate::code::{ObjectFault, PublishRefusal};
+use crate::code::{CloseReason, ObjectFault, PublishRefusal};
+use crate::link::connection::Ending;
 use crate::station::flow::Wait;
 use crate::station::logs::{Decoder, DurableLog, Effect, LogState};
 use crate::station::types::{Origin, Rejection};
@@ -51,6 +52,16 @@ impl Station {
         let now = self.advance_clock(now);
         if let Some(log) = self.logs.external(&realm) {
             log.handle_state(now.mono, state);
+        }
+    }
+
+    pub(crate) fn allow_batch_signatures(&mut self, now: Now) {
+        let now = self.advance_clock(now);
+        if !core::mem::replace(&mut self.config.batch_signatures, true) {
+            (self.links.connections).add_capability(self.config.capabilities());
+            for link in self.links.ids() {
+                self.end_link(now, link, Ending::Local(CloseReason::Draining));
+            }
         }
     }
 

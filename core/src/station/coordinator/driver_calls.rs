@@ -25,6 +25,14 @@ pub fn handle_log_state(station: &mut Station, now: Now, realm: RealmId, state: 
     station.handle_log_state(now, realm, state);
 }
 
+/// Turns batch signatures on for a running station, because a log on its backbone now has them.
+/// Call this before the station gets an entry of that log.
+///
+/// A link agrees on its capabilities only in its handshake, so the station closes all links.
+pub fn allow_batch_signatures(station: &mut Station, now: Now) {
+    station.allow_batch_signatures(now);
+}
+
 /// The filters whose last values a station keeps in a realm.
 pub fn kept_filters(station: &Station, realm: RealmId) -> Vec<Arc<str>> {
     station.kept_filters(realm).to_vec()

@@ -236,6 +236,9 @@ impl ExternalLog {
     /// A state that ends with the head shows that the log responds, so the heartbeat can wait.
     pub(in crate::station) fn handle_state(&mut self, now: Instant, state: LogState) {
         self.state = Some(state);
+        if let Some(scan) = &mut self.scan {
+            scan.follow_age(state.retention.age, &mut self.cache);
+        }
         let is_idle = self.appends.bytes() == 0 && self.is_writable();
         let is_current = self.follower == Follower::Running
             && self

@@ -127,6 +127,10 @@ impl Cache {
         *self = Self::new(self.budget);
     }
 
+    pub(super) fn clear_summary(&mut self) {
+        self.summary = Summary::new(self.budget);
+    }
+
     /// The place after the last publication.
     pub(super) fn end(&self) -> Option<Place> {
         let head = self.tail.entries.back()?;

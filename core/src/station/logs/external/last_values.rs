@@ -100,7 +100,7 @@ impl Dropped {
 #[derive(Debug)]
 pub(super) struct LastValues {
     table: LargeMap<Arc<str>, LastValue>,
-    age: Duration,
+    pub(super) age: Duration,
     budget: usize,
     bytes: usize,
     /// The stored time up to which the station could not read some entries.

@@ -36,6 +36,16 @@ impl Scan {
         self.next = 1;
     }
 
+    /// Starts again if the log now keeps its entries for longer, because the scan may have dropped
+    /// values that the log still has.
+    pub(super) fn follow_age(&mut self, age: Duration, cache: &mut Cache) {
+        if age > self.last_values.age {
+            self.last_values.age = age;
+            self.restart();
+            cache.clear_summary();
+        }
+    }
+
     /// The number from which to read, unless the scan has reached the end of the log.
     pub(super) fn next_read(&self, cache: &Cache) -> Option<u64> {
         // A driver can continue its previous read from that read's last entry.
