@@ -14,10 +14,11 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::api::{Api, retry};
+use crate::batches::{self, Batches};
 use crate::bookmark::{self, Past};
 use crate::connection::{Connection, parse_server};
 use crate::demand::Demand;
-use crate::layout::{Age, Description, Layout, MAX_AGE};
+use crate::layout::{Age, Layout, MAX_AGE};
 use crate::link::Link;
 use crate::login::Login;
 use crate::loss::LossWatch;
@@ -119,7 +120,7 @@ impl Backbone {
     ///
     /// This is much faster, but the station then refuses subscribers that cannot verify batches.
     /// The setting is stored with each realm's stream, and all its stations must agree with it.
-    /// An uploaded history with batch signatures turns it on.
+    /// An uploaded history with batch signatures turns it on, even for a running station.
     pub fn batch_signatures(mut self, allow: bool) -> Self {
         self.batch_signatures = allow;
         self
@@ -255,17 +256,18 @@ impl Backbone {
         past: &mut Past,
         station: StationServerBuilder,
     ) -> Result<StationServer, BackboneError> {
-        let (api, mut layout) = self.connect().await?;
+        let (api, layout) = self.connect().await?;
         let link = Arc::clone(&api.link);
         // The streams of further realms must be created with the same setting. If JetStream is not
         // ready for this question, the conflict below repeats it.
-        layout.batch_signatures |=
-            self.realms.len() > 1 && self.has_uploaded_batches(&api, &layout).await;
+        if self.realms.len() > 1 && self.needs_batches(&api, &layout, past).await {
+            layout.batches.turn_on();
+        }
         let opened = match self.open_logs(&api, &layout, past).await {
             Err(BackboneError::Incompatible { .. })
-                if !layout.batch_signatures && self.has_uploaded_batches(&api, &layout).await =>
+                if !layout.batches.is_on() && self.needs_batches(&api, &layout, past).await =>
             {
-                layout.batch_signatures = true;
+                layout.batches.turn_on();
                 self.open_logs(&api, &layout, past).await?
             }
             opened => opened?,
@@ -294,7 +296,7 @@ impl Backbone {
                 config.keep_on_backbone(*realm, *age)
             })
             .backbone(&layout.name, self.realms, max_entry)
-            .batch_signatures(layout.batch_signatures)
+            .batch_signatures(layout.batches.is_on())
             .store_records(true)
             .stored_records(past.take_records())
         });
@@ -369,14 +371,11 @@ impl Backbone {
         Ok(logs)
     }
 
-    /// Whether an uploaded history has batch signatures. A single station allows them by default,
-    /// so its operator has never had to ask for them.
-    async fn has_uploaded_batches(&self, api: &Api, layout: &Layout) -> bool {
+    /// Whether the stream of any realm makes the station turn batch signatures on.
+    async fn needs_batches(&self, api: &Api, layout: &Layout, past: &Past) -> bool {
         for &realm in &self.realms {
             if let Ok(Some(info)) = setup::get(api, &layout.log(realm, None)).await
-                && let Some(found) = Description::of(&info.config)
-                && found.upload.is_some()
-                && found.batch_signatures
+                && batches::are_demanded(&info.config, past.realms.contains_key(&realm))
             {
                 return true;
             }
@@ -389,7 +388,7 @@ impl Backbone {
         let layout = Layout {
             name: self.name.clone(),
             replicas: self.replicas,
-            batch_signatures: self.batch_signatures,
+            batches: Batches::new(self.batch_signatures),
             keep_bytes: (self.keep_bytes).map(|bytes| bytes.try_into().unwrap_or(i64::MAX)),
             only_grows: self.only_grows,
             refuses_when_full: self.refuses_when_full,

@@ -3,10 +3,11 @@
 use tidings_tokio::{StationServer, StationServerBuilder};
 
 pub use crate::bookmark::{Bookmark, Lack, LocalLog, Past, RealmPast, restore_name};
+pub use crate::claim::Claim;
 pub use crate::download::{Download, LogDownload};
-pub use crate::later::Closed;
+pub use crate::survey::{Settings, Target};
 pub use crate::transfer::{Streams, TransferError};
-pub use crate::upload::{Target, Upload};
+pub use crate::upload::{Size, Upload};
 use crate::{Backbone, BackboneError};
 
 /// Like [`Backbone::keep_bytes`], but an existing stream with more room keeps its own.

@@ -54,9 +54,9 @@
 //! entries to it. A hole becomes a marker. If the uploaded log had removed entries, the stream
 //! begins with the number 2.
 //!
-//! During the upload, the description is `tidings layout 2, unfinished upload`, and the subject is
-//! `tidings.NAME.upload.RANDOM`. The uploaded messages keep that subject. The empty stream that an
-//! upload replaces gets such a subject too, just before its deletion.
+//! During the upload, the description begins with `tidings layout 2, unfinished upload`, and the
+//! subject is `tidings.NAME.upload.RANDOM`. The uploaded messages keep that subject. The stream
+//! that an upload replaces gets such a subject too, and that description just before its deletion.
 //!
 //! # Subjects without a stream
 //!
@@ -84,16 +84,16 @@ use bytes::Bytes;
 use tidings::backbone::Entry;
 use tidings::{RealmId, WallMs, topic};
 
+use crate::batches::Batches;
 use crate::size;
 
 /// The start of a new stream's description. Any change to the stored data needs a new number.
 const VERSION: &str = "tidings layout 1";
 const UPLOAD_VERSION: &str = "tidings layout 2, upload ";
-pub(crate) const UNFINISHED: &str = "tidings layout 2, unfinished upload";
 const UPLOADED: &[u8; 8] = b"UPLOADED";
 /// The bytes that an uploaded message adds to its entry.
 pub(crate) const DATE_BYTES: usize = 16;
-const BATCH_SUFFIX: &str = ", batch signatures";
+pub(crate) const BATCH_SUFFIX: &str = ", batch signatures";
 /// The longest life of a publication, including the tolerated clock skew.
 const LOG_AGE: Duration = Duration::from_mins(65);
 /// A longer age counts as this one, because JetStream has 63 bits for its nanoseconds.
@@ -107,7 +107,7 @@ pub(crate) struct Layout {
     pub(crate) name: String,
     /// The replicas that the settings name.
     pub(crate) replicas: Option<usize>,
-    pub(crate) batch_signatures: bool,
+    pub(crate) batches: Batches,
     pub(crate) keep_bytes: Option<i64>,
     /// Whether a log with more room than `keep_bytes` keeps it.
     pub(crate) only_grows: bool,
@@ -209,6 +209,7 @@ impl Age {
 /// A stream as this station would create it.
 #[derive(Debug)]
 pub(crate) struct Wanted {
+    /// Without a description, the stream gets the usual one.
     pub(crate) config: Config,
     /// The age that an existing stream must get too.
     pub(crate) age: Option<Age>,
@@ -219,12 +220,7 @@ pub(crate) struct Wanted {
 impl Layout {
     /// `age` is the one that the settings name.
     pub(crate) fn log(&self, realm: RealmId, age: Option<Age>) -> Wanted {
-        let description = Description {
-            upload: None,
-            batch_signatures: self.batch_signatures,
-        };
         let mut log = self.stream(&format!("log.{realm}"), age.map_or(LOG_AGE, Age::least));
-        log.config.description = Some(description.to_string());
         log.age = age;
         log.config.max_bytes = self.keep_bytes.unwrap_or_default();
         log.holds_records = false;
@@ -250,7 +246,6 @@ impl Layout {
         let config = Config {
             name: subject.replace('.', "_"),
             subjects: vec![subject],
-            description: Some(VERSION.into()),
             max_age,
             ..Config::default()
         };
@@ -302,6 +297,18 @@ impl Wanted {
         self.config.subjects[0].clone()
     }
 
+    pub(crate) fn layout(&self) -> &Layout {
+        &self.layout
+    }
+
+    /// This can change, because a running station may turn batch signatures on.
+    fn usual_description(&self) -> Description {
+        Description {
+            upload: None,
+            batch_signatures: self.is_log() && self.layout.batches.is_on(),
+        }
+    }
+
     pub(crate) fn is_log(&self) -> bool {
         !self.holds_records
     }
@@ -309,8 +316,10 @@ impl Wanted {
     /// `is_clustered` says whether the server names a cluster. A lone leaf node does so too.
     pub(crate) fn to_create(&self, is_clustered: bool) -> Config {
         let default_replicas = if is_clustered { 3 } else { 1 };
+        let description = self.config.description.clone();
         Config {
             num_replicas: self.layout.replicas.unwrap_or(default_replicas),
+            description: description.or_else(|| Some(self.usual_description().to_string())),
             ..self.config.clone()
         }
     }
@@ -367,8 +376,9 @@ impl Wanted {
 
     /// Why an existing stream cannot serve. Operators may change its replicas, and a log's limits.
     pub(crate) fn conflict(&self, found: &Config) -> Option<String> {
-        let [expected, description] =
-            [&self.config, found].map(|config| config.description.as_deref().unwrap_or_default());
+        let usual = self.usual_description();
+        let expected = usual.to_string();
+        let description = found.description.as_deref().unwrap_or_default();
         if self.layout.is_closed(found) {
             return Some(
                 "has an unfinished upload; wait for it, or run tidings data upload again".into(),
@@ -376,7 +386,7 @@ impl Wanted {
         }
         let known = Description::of(found).filter(|known| self.is_log() || known.upload.is_none());
         let has_batches = known.map(|known| known.batch_signatures);
-        if has_batches != Some(self.is_log() && self.layout.batch_signatures) {
+        if has_batches != Some(usual.batch_signatures) {
             return Some(match has_batches {
                 Some(false) => "has batch signatures off; turn them off for this station".into(),
                 Some(true) => "has batch signatures on; turn them on for this station".into(),
@@ -384,7 +394,7 @@ impl Wanted {
                     "is marked {description:?}, not {expected:?}; upgrade this station, or choose another backbone name"
                 ),
                 _ => format!(
-                    "was not created by a station; delete it, or set its description to {expected:?}"
+                    "was not created by a station; set its description to {expected:?}, or choose another backbone name"
                 ),
             });
         }
@@ -394,7 +404,7 @@ impl Wanted {
             || found.sealed
         {
             return Some(
-                "was changed; restore its subject, retention policy and acknowledgements, or delete it"
+                "was changed; restore its subject, retention policy and acknowledgements, or choose another backbone name"
                     .into(),
             );
         }

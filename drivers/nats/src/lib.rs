@@ -22,7 +22,9 @@ mod anycast;
 mod api;
 mod audit;
 mod backbone;
+mod batches;
 mod bookmark;
+mod claim;
 mod connection;
 mod consumer;
 mod demand;
@@ -32,7 +34,6 @@ mod fault;
 mod health;
 #[doc(hidden)]
 pub mod internal;
-mod later;
 mod layout;
 mod link;
 mod login;
@@ -47,8 +48,10 @@ mod setup;
 mod size;
 mod state;
 mod stream;
+mod survey;
 mod terms;
 mod transfer;
+mod unfinished;
 mod upload;
 mod watch;
 

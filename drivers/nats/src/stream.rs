@@ -14,7 +14,7 @@ use tidings::internal::backbone::StreamWriter;
 use tidings::{RunId, WallMs};
 use tokio::time::{Instant, sleep};
 
-use crate::api::{Api, REQUEST_TIMEOUT};
+use crate::api::{Api, REQUEST_TIMEOUT, retry};
 use crate::consumer::Consumer;
 use crate::fault::{Attempt, Fault, Kind};
 use crate::health::Source;
@@ -216,6 +216,11 @@ impl Stream {
         let info = setup::get(&self.api, &self.wanted).await?;
         self.was_found.fetch_or(info.is_some(), Relaxed);
         Ok(info)
+    }
+
+    /// Replaces some fields of the configuration. This waits out an election.
+    pub(crate) async fn update(&self, changes: &[(&str, Value)]) -> Attempt<Info> {
+        retry(|| setup::update(&self.api, &self.name, changes)).await
     }
 
     /// A deleted stream is created again.

@@ -1,169 +1,50 @@
-//! Writes a history into a new stream, which takes the place of an empty one.
+//! Writes a history into the new stream of a claim, and the records into theirs.
 //!
 //! An upload can be killed at any step. Until its last request, the stream has a subject and a
 //! description that no station accepts, and the next upload replaces such a stream.
 
-use std::time::Duration;
-
-use async_nats::jetstream::stream::{DiscardPolicy, Info};
+use async_nats::jetstream::stream::Info;
 use bytes::Bytes;
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 use tidings::backbone::Entry;
-use tidings::internal::backbone::{Piece, StreamReader, StreamWriter};
+use tidings::internal::backbone::{Piece, StreamWriter};
 use tidings::record::Record;
-use tidings::store::Retention;
-use tidings::{RealmId, WallMs};
-use tokio::time::sleep;
+use tidings::{RealmId, RunId, WallMs};
 
 use crate::api::{Api, retry};
-use crate::bookmark::{Bookmark, Lack};
-use crate::download::Download;
+use crate::claim::taken_over;
 use crate::fault::{Attempt, Fault, Kind};
-use crate::layout::{self, Description, MAX_AGE, UNFINISHED};
+use crate::layout::{self, DATE_BYTES, Description, MAX_AGE};
 use crate::records::stream_of;
-use crate::stream::{DELETION_PAUSE, Stream};
+use crate::setup;
+use crate::stream::Stream;
+use crate::survey::Settings;
 use crate::transfer::{Streams, TransferError, inspect};
-use crate::{setup, state};
 
 /// The most messages that wait for their acknowledgement.
 const WINDOW: usize = 512;
-/// How long an append that was under way may take to show in a stream that has been closed.
-const SETTLE: Duration = Duration::from_secs(1);
+/// What a stream in files counts for each message, besides its subject and its payload.
+const STORED_OVERHEAD: usize = 30;
+/// Room for the markers and the heartbeat that an upload adds to its logs.
+const SPARE_BYTES: u64 = 4096;
 const TOO_SMALL: &str = "the history does not fit, and it needs more room in NATS than in a log; \
     raise --keep-bytes, or give JetStream more storage";
 
-/// What an upload finds in the place of its stream.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Target {
-    /// No stream, an unfinished upload, or only heartbeats and markers.
-    Empty,
-    /// The stream that directly followed the folder's log. It has never had a publication.
-    Unused,
-    /// A finished upload of the same log.
-    Uploaded,
-}
-
 impl Streams {
-    /// Checks that the log with this `name` can be uploaded. `bookmark` is that of its folder.
-    ///
-    /// # Errors
-    /// The stream has other publications, or is unavailable.
-    pub async fn target(
-        &self,
-        realm: RealmId,
-        name: &str,
-        bookmark: Option<&Bookmark>,
-    ) -> Result<Target, TransferError> {
-        let stream = self.log(realm);
-        let target = async {
-            let Some(info) = inspect(&stream).await? else {
-                return Ok(Target::Empty);
-            };
-            if !is_finished(&info) {
-                return self.check_save(realm, &info).map(|()| Target::Empty);
-            }
-            if !is_blank(&stream, &info).await? {
-                let is_same = Bookmark::at_end_of(&info).began_with(name);
-                self.reopen(&stream, &info).await?;
-                return is_same.then_some(Target::Uploaded).ok_or_else(occupied);
-            }
-            let follows_log =
-                |own: &Bookmark| own.lacks == Some(Lack::LocalLog) && own.is_in(&info);
-            let is_whole = info.state.messages == info.state.last_sequence;
-            Ok(match bookmark.is_some_and(follows_log) && is_whole {
-                true => Target::Unused,
-                false => Target::Empty,
-            })
-        };
-        target.await.map_err(TransferError::at(&stream))
-    }
-
-    /// Replaces the empty stream of a realm with one that only the returned upload can use.
-    ///
-    /// # Errors
-    /// As for [`target`](Self::target), or JetStream refuses a stream of that size.
-    pub async fn upload(&self, realm: RealmId, limits: Retention) -> Result<Upload, TransferError> {
-        let stream = self.log(realm);
-        let upload = async {
-            let subject = self
-                .layout
-                .upload_subject(&self.api.link.client.new_inbox());
-            self.remove_empty(realm, &stream).await?;
-            let mut wanted = self.layout.log(realm, None);
-            let config = &mut wanted.config;
-            (config.subjects, config.description) =
-                (vec![subject.clone()], Some(self.unfinished(realm)));
-            // Nothing may leave the stream before the upload has ended.
-            (config.max_age, config.discard) = (Duration::ZERO, DiscardPolicy::New);
-            config.max_bytes = match limits.bytes {
-                state::UNLIMITED.. => 0,
-                bytes => bytes.cast_signed(),
-            };
-            let created = retry(|| setup::get_or_create(&self.api, &wanted)).await;
-            let info = created.map_err(|fault| match fault.kind {
-                Kind::Full => no_room(limits.bytes),
-                _ => fault,
-            })?;
-            check_subject(&info, &subject)?;
-            Ok(Upload {
-                api: self.api.clone(),
-                writer: stream.writer(&info),
-                stream: stream.clone(),
-                subject,
-                limits,
-                stored: 0,
-            })
-        };
-        upload.await.map_err(TransferError::at(&stream))
-    }
-
-    async fn remove_empty(&self, realm: RealmId, stream: &Stream) -> Attempt<()> {
-        let Some(info) = inspect(stream).await? else {
-            return Ok(());
-        };
-        self.check_save(realm, &info)?;
-        if is_finished(&info) {
-            // A running station must not append between the last look and the deletion.
-            let info = self.close_stream(stream).await?;
-            if !is_blank(stream, &info).await? {
-                self.reopen(stream, &info).await?;
-                return Err(occupied());
-            }
+    /// Begins to measure a history for the stream of a realm.
+    pub fn size(&self, realm: RealmId) -> Size {
+        let link = &self.api.link;
+        let subject = self.layout.upload_subject(&link.client.new_inbox());
+        let max_message = link.payload.get();
+        Size {
+            stream: self.log(realm),
+            writer: StreamWriter::new(RunId::new([0; 8]), max_message.saturating_sub(DATE_BYTES)),
+            max_message,
+            overhead: STORED_OVERHEAD + subject.len(),
+            longest: 0,
+            bytes: SPARE_BYTES,
         }
-        let subject = format!("STREAM.DELETE.{}", stream.name());
-        let deleted = self.api.request::<Value>(subject, &json!({})).await;
-        // A large stream may take longer than its request.
-        if deleted.is_err() {
-            sleep(DELETION_PAUSE).await;
-        }
-        match inspect(stream).await? {
-            Some(_) => deleted.map(drop),
-            None => Ok(()),
-        }
-    }
-
-    /// Takes a stream's subject away from the stations, and returns the stream's final state.
-    pub(crate) async fn close_stream(&self, stream: &Stream) -> Attempt<Info> {
-        let inbox = self.api.link.client.new_inbox();
-        (self.set_subject(stream, self.layout.upload_subject(&inbox))).await?;
-        sleep(SETTLE).await;
-        inspect(stream).await?.ok_or_else(taken_over)
-    }
-
-    /// Gives a stream back to the stations, if this upload or a killed one has closed it.
-    pub(crate) async fn reopen(&self, stream: &Stream, info: &Info) -> Attempt<()> {
-        match self.layout.is_closed(&info.config) {
-            true => self.set_subject(stream, stream.wanted().subject()).await,
-            false => Ok(()),
-        }
-    }
-
-    async fn set_subject(&self, stream: &Stream, subject: String) -> Attempt<()> {
-        let changes = [("subjects", json!([subject]))];
-        let updated = retry(|| setup::update(&self.api, stream.name(), &changes)).await;
-        updated.map(drop)
     }
 
     /// Appends records to their streams. Stations merge them with what is there, so this can
@@ -197,6 +78,57 @@ impl Streams {
     }
 }
 
+/// The room that a history needs in a stream.
+#[derive(Debug)]
+pub struct Size {
+    stream: Stream,
+    writer: StreamWriter,
+    /// The longest message that NATS takes.
+    max_message: usize,
+    /// What the stream counts for each message besides its payload.
+    overhead: usize,
+    longest: usize,
+    bytes: u64,
+}
+
+impl Size {
+    /// Counts the next pieces.
+    pub fn add(&mut self, pieces: &[Piece]) {
+        for entry in self.writer.write(pieces) {
+            let length = DATE_BYTES + entry.bytes.len();
+            self.longest = self.longest.max(length);
+            self.bytes += (self.overhead + length) as u64;
+        }
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Whether the history has batch signatures, so that its stations must allow them.
+    pub fn has_batches(&self) -> bool {
+        self.writer.has_batches()
+    }
+
+    /// Checks that the history fits a stream whose size is `limit`.
+    ///
+    /// # Errors
+    /// The history or one of its messages is too long.
+    pub fn check(&self, limit: u64) -> Result<(), TransferError> {
+        let why = if self.longest > self.max_message {
+            format!("a message has {} bytes; raise max_payload", self.longest)
+        } else if self.bytes > limit {
+            let mib = self.bytes.div_ceil(1 << 20);
+            format!(
+                "the history needs more room in NATS than in a log; raise --keep-bytes to at least {mib}MiB"
+            )
+        } else {
+            return Ok(());
+        };
+        Err(TransferError::at(&self.stream)(Fault::lasting(why)))
+    }
+}
+
 /// A stream that is being filled.
 #[derive(Debug)]
 pub struct Upload {
@@ -205,11 +137,28 @@ pub struct Upload {
     /// Only this upload knows it, so nobody else's message gets between its own.
     subject: String,
     writer: StreamWriter,
-    limits: Retention,
+    settings: Settings,
     stored: u64,
 }
 
 impl Upload {
+    pub(crate) fn new(
+        api: &Api,
+        stream: &Stream,
+        info: &Info,
+        subject: String,
+        settings: Settings,
+    ) -> Self {
+        Self {
+            api: api.clone(),
+            stream: stream.clone(),
+            subject,
+            writer: stream.writer(info),
+            settings,
+            stored: 0,
+        }
+    }
+
     /// Appends the next pieces, and waits until NATS has stored them.
     ///
     /// # Errors
@@ -237,12 +186,7 @@ impl Upload {
         Ok(())
     }
 
-    /// Whether the history has batch signatures, so that its stations must allow them.
-    pub fn has_batches(&self) -> bool {
-        self.writer.has_batches()
-    }
-
-    /// Applies the limits, and opens the stream to the stations as the upload of the log `name`.
+    /// Applies the settings, and opens the stream to the stations as the upload of the log `name`.
     ///
     /// # Errors
     /// The stream is unavailable, or does not have all that was written.
@@ -263,71 +207,39 @@ impl Upload {
     async fn open(&mut self, now: WallMs, description: &Description) -> Attempt<()> {
         let heartbeat = self.writer.heartbeat(now);
         self.send(&heartbeat).await?;
-        let (api, name) = (&self.api, self.stream.name());
-        let info = inspect(&self.stream).await?.ok_or_else(taken_over)?;
-        check_subject(&info, &self.subject)?;
+        let info = self.inspect().await?;
         if info.state.messages != self.stored {
             return Err(Fault::lasting(TOO_SMALL));
         }
         if self.writer.is_cut() {
-            let below_second = json!({"seq": 2});
-            retry(|| api.request::<Value>(format!("STREAM.PURGE.{name}"), &below_second)).await?;
+            retry(|| self.delete_first()).await?;
         }
-        let discard = layout::discard(self.limits.refuses_when_full);
+        let limits = self.settings.limits;
         let mut changes = vec![
             ("subjects", json!([self.stream.wanted().subject()])),
             ("description", json!(description.to_string())),
-            ("discard", json!(discard)),
+            ("discard", json!(layout::discard(limits.refuses_when_full))),
         ];
-        changes.extend(setup::age_fields(
-            &info.config,
-            self.limits.age.min(MAX_AGE),
-        ));
-        retry(|| setup::update(api, name, &changes)).await.map(drop)
+        changes.extend(setup::age_fields(&info.config, limits.age.min(MAX_AGE)));
+        self.stream.update(&changes).await.map(drop)
     }
-}
 
-fn is_finished(info: &Info) -> bool {
-    let description = info.config.description.as_deref();
-    !description.is_some_and(|text| text.starts_with(UNFINISHED))
-}
-
-/// Whether a stream has only heartbeats and markers.
-pub(crate) async fn is_blank(stream: &Stream, info: &Info) -> Attempt<bool> {
-    if Description::of(&info.config).is_none() {
-        return Err(Fault::lasting(
-            "it has an unknown layout; upgrade, or choose another backbone name",
-        ));
-    }
-    let mut download = Download::begin(stream.clone(), info).await?;
-    while let Some(entry) = download.next_entry().await? {
-        if !StreamReader::is_blank(&entry) {
-            download.close().await;
-            return Ok(false);
+    /// This is no purge, because a cluster of NATS 2.9.10 can repeat a partial purge as a full one
+    /// when it restarts.
+    async fn delete_first(&self) -> Attempt<()> {
+        // The answer to an earlier attempt may have been lost.
+        if self.inspect().await?.state.first_sequence > 1 {
+            return Ok(());
         }
+        let subject = format!("STREAM.MSG.DELETE.{}", self.stream.name());
+        let first = json!({"seq": 1, "no_erase": true});
+        self.api.request::<Value>(subject, &first).await.map(drop)
     }
-    Ok(true)
-}
 
-fn check_subject(info: &Info, subject: &str) -> Attempt<()> {
-    (info.config.subjects == [subject])
-        .then_some(())
-        .ok_or_else(taken_over)
-}
-
-fn occupied() -> Fault {
-    Fault::lasting(
-        "it has publications, and did not begin after this log's end; choose another backbone name, or back the stream up and delete it",
-    )
-}
-
-fn no_room(bytes: u64) -> Fault {
-    let mib = bytes >> 20;
-    Fault::lasting(format_args!(
-        "JetStream cannot reserve its size limit of {mib} MiB; pass a smaller --keep-bytes, or give JetStream more storage"
-    ))
-}
-
-pub(crate) fn taken_over() -> Fault {
-    Fault::lasting("a station or another upload has replaced it; stop that, and try again")
+    /// Fails unless the stream is still this upload's.
+    async fn inspect(&self) -> Attempt<Info> {
+        let is_own = |info: &Info| info.config.subjects == [self.subject.as_str()];
+        let info = inspect(&self.stream).await?;
+        info.filter(is_own).ok_or_else(taken_over)
+    }
 }

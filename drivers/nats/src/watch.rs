@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use crate::layout::Description;
 use crate::loss::LossWatch;
 use crate::stream::Stream;
-use crate::{size, state};
+use crate::{batches, size, state};
 
 /// A station appends a heartbeat after 4 s without an entry or a state.
 const INTERVAL: Duration = Duration::from_millis(2500);
@@ -39,16 +39,18 @@ impl Watcher {
         }
     }
 
-    /// This never returns. With `loss`, it also watches for the loss of the stream.
+    /// This never returns. A host of `up` passes `loss`, and also watches for a lost stream.
     pub(crate) async fn run(mut self, mut loss: Option<LossWatch>) {
         loop {
             sleep(INTERVAL).await;
-            if let Ok(Some(info)) = self.stream.find().await
-                && state::is_reliable(&info)
-                && self.stream.wanted().conflict(&info.config).is_none()
-            {
+            let found = self.stream.find().await.ok().flatten();
+            let Some(info) = found.filter(state::is_reliable) else {
+                continue;
+            };
+            batches::align(&self.station, &self.stream, &info.config, loss.is_some()).await;
+            if self.stream.wanted().conflict(&info.config).is_none() {
                 if let Some(loss) = &mut loss {
-                    loss.check(&self.stream, &info);
+                    loss.check(&self.stream, &info).await;
                 }
                 self.report(info).await;
             }

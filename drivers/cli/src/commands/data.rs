@@ -7,6 +7,8 @@ pub(crate) mod lacks;
 #[cfg(not(feature = "backbone"))]
 mod no_backbone;
 mod progress;
+#[cfg(feature = "backbone")]
+mod replacement;
 mod report;
 #[cfg(feature = "backbone")]
 mod saves;
@@ -72,7 +74,7 @@ pub(crate) enum DataCommand {
 
 #[derive(Clone, Copy, Debug, Args)]
 pub(crate) struct UploadFlags {
-    /// The size limit of each stream [default: that of its log]
+    /// The size limit of each stream [default: the larger of its log's and its own]
     #[arg(long, value_name = "SIZE", value_parser = parse::size)]
     keep_bytes: Option<u64>,
     /// Upload a realm with --keep-last, although a backbone has no values beyond its log

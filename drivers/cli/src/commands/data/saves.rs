@@ -1,39 +1,58 @@
 //! The publications that an upload has saved from the stream which it replaces.
 //!
 //! Each *save* is an ordinary log in `saved-for-upload/STREAM/NAME/`. That folder is in the backup,
-//! or in the working folder if the backup is read-only. A save appears whole, and stays until an
-//! upload with its publications has ended. An upload that was killed may leave several, because the
-//! stations can create another stream before it is repeated.
+//! or in the working folder if the backup is read-only. `NAME` has the time of the stream's first
+//! entry and the number of its last. A save appears whole. An upload that was killed may leave
+//! several, because the stations can create another stream before it is repeated.
+//!
+//! Once the stream has them, the saves move to `uploaded-saves`, where no upload looks. They are
+//! the only copy outside NATS until the next backup, so only the operator removes them.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
-use tidings::RealmId;
 use tidings::internal::backbone::Piece;
+use tidings::{RealmId, WallMs};
 use tidings_common::LogStore;
-use tidings_nats::internal::{Closed, LogDownload};
+use tidings_nats::internal::LogDownload;
 
 use super::download::{self, Stop};
 use crate::terminal::format::count;
 use crate::terminal::stderr::log;
 
-const FOLDER: &str = "saved-for-upload";
+const PENDING: &str = "saved-for-upload";
+const UPLOADED: &str = "uploaded-saves";
+
+/// An open save.
+pub(super) struct Save {
+    pub(super) store: LogStore,
+    /// Publications up to this time may be missing before the save.
+    pub(super) begins_at: WallMs,
+    /// Whether this run has closed the saved stream, and so knows that nothing followed it.
+    pub(super) is_closed: bool,
+}
 
 pub(super) struct Saves {
     realm: RealmId,
     /// Where a new save goes.
-    home: PathBuf,
+    pending: PathBuf,
+    /// Where the saves go after the upload.
+    uploaded: PathBuf,
     /// The folder of each save by its name, which orders them by age.
     found: BTreeMap<String, PathBuf>,
+    /// When the stream began that this run has closed.
+    closed: Option<WallMs>,
+    /// The save that this run has written.
+    written: Option<PathBuf>,
 }
 
 impl Saves {
     /// Finds the saves of a stream. `base` is a folder in which the upload can write.
     pub(super) fn find(base: &Path, stream: &str, realm: RealmId) -> Result<Self, Stop> {
-        let (home, mut found) = (base.join(FOLDER).join(stream), BTreeMap::new());
-        if home.try_exists()? {
-            for entry in fs::read_dir(&home)? {
+        let (pending, mut found) = (base.join(PENDING).join(stream), BTreeMap::new());
+        if pending.try_exists()? {
+            for entry in fs::read_dir(&pending)? {
                 let entry = entry?;
                 let name = entry.file_name().to_string_lossy().into_owned();
                 // The names of drafts begin with a dot.
@@ -42,7 +61,14 @@ impl Saves {
                 }
             }
         }
-        Ok(Self { realm, home, found })
+        Ok(Self {
+            realm,
+            pending,
+            uploaded: base.join(UPLOADED).join(stream),
+            found,
+            closed: None,
+            written: None,
+        })
     }
 
     /// Oldest first.
@@ -50,26 +76,44 @@ impl Saves {
         self.found.keys().map(String::as_str)
     }
 
-    pub(super) fn open(&self) -> Result<Vec<LogStore>, Stop> {
-        let open = |folder: &PathBuf| LogStore::open(folder, self.realm).map_err(Stop::local);
-        self.found.values().map(open).collect()
+    /// Oldest first.
+    pub(super) fn open(&self) -> Result<Vec<Save>, Stop> {
+        self.names().map(|name| self.open_one(name)).collect()
     }
 
-    /// Saves a closed stream, and syncs it.
+    fn open_one(&self, name: &str) -> Result<Save, Stop> {
+        let store = LogStore::open(&self.found[name], self.realm).map_err(Stop::local)?;
+        let began = name
+            .split('-')
+            .next()
+            .and_then(|millis| millis.parse().ok());
+        let began = WallMs::new(began.unwrap_or(0));
+        Ok(Save {
+            // If the saved stream was an upload, its first publications are older than itself.
+            begins_at: began.max(store.contents().extent.oldest_at.unwrap_or(began)),
+            // An earlier save of the same stream is a part of this run's.
+            is_closed: self.closed == Some(began),
+            store,
+        })
+    }
+
+    /// Saves a closed stream that `began` at this time and ends with the number `last`, and syncs
+    /// it. Returns the save and its name, unless an earlier run has written it already.
     pub(super) async fn add(
         &mut self,
-        closed: &Closed,
+        (began, last): (WallMs, u64),
         mut stream: LogDownload,
-    ) -> Result<(), Stop> {
-        let (name, began) = (closed.save_name(), closed.began());
+    ) -> Result<Option<(String, Save)>, Stop> {
+        let name = format!("{:016}-{last:016}", began.as_millis());
+        self.closed = Some(began);
         if self.found.contains_key(&name) {
-            return Ok(());
+            return Ok(None);
         }
-        fs::create_dir_all(&self.home)?;
-        let draft = tempfile::tempdir_in(&self.home)?;
+        fs::create_dir_all(&self.pending)?;
+        let draft = tempfile::tempdir_in(&self.pending)?;
         // The stations have marked what came before this stream, and the upload marks that itself.
         let is_wanted = |piece: &Piece| !matches!(piece, Piece::Hole(until) if *until <= began);
-        let folder = self.home.join(&name);
+        let folder = self.pending.join(&name);
         let counts = download::write_log(&mut stream, self.realm, draft.path(), is_wanted).await?;
         download::sync_folder(draft.path())?;
         fs::rename(draft.path(), &folder)?;
@@ -78,26 +122,52 @@ impl Saves {
             download::sync_folder(parent)?;
         }
         log(format_args!(
-            "saved the stream's {} later publications in {}, until the upload has ended",
+            "saved the stream's {} later publications in {}",
             count(counts.publications),
             folder.display()
         ));
-        self.found.insert(name, folder);
-        Ok(())
+        self.written = Some(folder.clone());
+        self.found.insert(name.clone(), folder);
+        let save = self.open_one(&name)?;
+        Ok(Some((name, save)))
     }
 
-    /// Removes the saves once the stream has them. Leftovers do no harm, so this ignores failures.
-    pub(super) fn remove(&self) {
-        if !self.found.is_empty() {
-            fs::remove_dir_all(&self.home).ok();
-            self.home.parent().map(fs::remove_dir);
+    /// Removes the save of this run, whose stream the stations have got back. A leftover does no
+    /// harm, so this ignores failures.
+    pub(super) fn discard_written(&self) {
+        if let Some(folder) = &self.written {
+            fs::remove_dir_all(folder).ok();
+            fs::remove_dir(&self.pending).ok();
+            self.pending.parent().map(fs::remove_dir);
         }
     }
 
-    pub(super) fn warn_of_unused(&self) {
-        log(format_args!(
-            "warning: the stream lacks the publications in {}, because another upload has replaced it. to get them, delete the stream and repeat this upload",
-            self.home.display()
-        ));
+    /// Moves the saves aside once the stream has them, and tells the operator when they may go.
+    pub(super) fn set_aside(&self) {
+        if !self.found.is_empty() {
+            let folder = match self.move_all() {
+                Ok(()) => &self.uploaded,
+                Err(_) => &self.pending,
+            };
+            log(format_args!(
+                "{} keeps the publications that the backup lacks. remove it after your next backup",
+                folder.display()
+            ));
+        }
+    }
+
+    /// The newest save moves last, because a repeated upload knows the finished stream by its name.
+    fn move_all(&self) -> io::Result<()> {
+        fs::create_dir_all(&self.uploaded)?;
+        for (name, folder) in &self.found {
+            let kept = self.uploaded.join(name);
+            if !kept.try_exists()? {
+                fs::rename(folder, kept)?;
+            }
+        }
+        download::sync_folder(&self.uploaded)?;
+        fs::remove_dir_all(&self.pending).ok();
+        self.pending.parent().map(fs::remove_dir);
+        Ok(())
     }
 }

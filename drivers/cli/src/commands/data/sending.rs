@@ -10,30 +10,43 @@ use tidings::internal::backbone::{LogReader, Piece};
 use tidings::store::{Event, Request};
 use tidings::wire::Publication;
 use tidings_common::LogStore;
-use tidings_nats::internal::Upload;
+use tidings_nats::internal::{Size, Upload};
 
 use super::progress::show_progress;
+use super::saves::Save;
 use super::upload::{Fallible, INTERRUPTED, now};
 use crate::terminal::stderr::log;
 
+/// Counts a log towards the `size` of its stream.
+pub(super) fn measure(store: &mut LogStore, size: &mut Size) -> Fallible<()> {
+    let mut pages = Pages::new(store, "checking")?;
+    while let Some(pieces) = pages.next()? {
+        size.add(&pieces);
+    }
+    Ok(())
+}
+
 /// Returns the number of publications. With `is_restore`, or with saves, readers get a gap after
-/// the log, because the lost stream may have had more.
+/// the log, because the lost stream may have had more. For the same reason, they get one after each
+/// save of an earlier run.
 pub(super) async fn send(
     store: &mut LogStore,
-    saves: &mut [LogStore],
+    saves: &mut [Save],
     is_restore: bool,
     upload: &mut Upload,
 ) -> Fallible<u64> {
     // A publisher may have sent again what the log has, and two saves may overlap.
     let mut unsent = BTreeSet::new();
     for save in &mut *saves {
-        let mut pages = Pages::new(save)?;
+        let mut pages = Pages::new(&mut save.store, "checking")?;
         while let Some(pieces) = pages.next()? {
             unsent.extend(pieces.iter().filter_map(hash));
         }
     }
+    let starts = Vec::from_iter(saves.iter().map(|save| save.begins_at));
+    let hole_before = |save: usize| Piece::Hole(starts.get(save).copied().unwrap_or_else(now));
 
-    let (mut pages, mut total) = (Pages::new(store)?, 0);
+    let (mut pages, mut total) = (Pages::new(store, "uploading")?, 0);
     upload.write(pages.reader.first_piece().as_slice()).await?;
     while let Some(pieces) = pages.next()? {
         if !unsent.is_empty() {
@@ -46,21 +59,23 @@ pub(super) async fn send(
     if pages.is_damaged {
         log("warning: the log is damaged, so readers get gaps. data check lists them");
     }
-    let first_saved = saves.iter().find_map(|it| it.contents().extent.oldest_at);
-    let end = match first_saved.or_else(|| is_restore.then(now)) {
-        Some(until) => Some(Piece::Hole(until)),
-        None => pages.reader.last_piece(now()),
+    let end = match is_restore || !saves.is_empty() {
+        true => Some(hole_before(0)),
+        false => pages.reader.last_piece(now()),
     };
     upload.write(end.as_slice()).await?;
 
-    for save in saves {
-        let mut pages = Pages::new(save)?;
+    for (index, save) in saves.iter_mut().enumerate() {
+        let mut pages = Pages::new(&mut save.store, "uploading")?;
         while let Some(mut pieces) = pages.next()? {
             pieces.retain(|piece| hash(piece).is_none_or(|hash| unsent.remove(&hash)));
             total += write(upload, &pieces).await?;
         }
-        let damage = pages.reader.last_piece(now());
-        upload.write(damage.as_slice()).await?;
+        let end = match save.is_closed {
+            true => pages.reader.last_piece(now()),
+            false => Some(hole_before(index + 1)),
+        };
+        upload.write(end.as_slice()).await?;
     }
     Ok(total)
 }
@@ -78,10 +93,6 @@ fn hash(piece: &Piece) -> Option<PublicationHash> {
     Some(Publication::parse(object, Profile::ED25519).ok()?.hash())
 }
 
-pub(super) fn reader(store: &LogStore) -> Fallible<LogReader> {
-    Ok(LogReader::new(&store.contents()).ok_or("a newer release has written it. upgrade")?)
-}
-
 type Progress = Box<dyn FnMut(&Path, f64) -> ControlFlow<()>>;
 
 /// Reads a whole log, one page at a time, and shows its progress.
@@ -93,11 +104,12 @@ struct Pages<'a> {
 }
 
 impl<'a> Pages<'a> {
-    fn new(store: &'a mut LogStore) -> Fallible<Self> {
+    fn new(store: &'a mut LogStore, verb: &'static str) -> Fallible<Self> {
+        let reader = LogReader::new(&store.contents());
         Ok(Self {
-            reader: reader(store)?,
+            reader: reader.ok_or("a newer release has written it. upgrade")?,
             store,
-            progress: Box::new(show_progress("uploading")),
+            progress: Box::new(show_progress(verb)),
             is_damaged: false,
         })
     }

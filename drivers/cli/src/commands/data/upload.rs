@@ -1,37 +1,38 @@
 //! `tidings data upload`: writes a stopped folder's logs and records to a backbone.
 //!
 //! A *backbone* keeps a realm's history in NATS streams. This command moves a station there, or
-//! restores those streams from a backup. It checks every stream before it changes one, and skips a
-//! log that is uploaded already. It then sends the logs and the membership records, and only
-//! afterwards marks the logs as finished, so that no station serves one without the revocations.
+//! restores those streams from a backup. It skips a log that is uploaded already. It checks and
+//! prepares the `Replacement` of every stream, and sends the membership records, before it deletes
+//! any stream. A refusal up to then leaves the realms working.
 //!
 //! Readers get a gap where the log is damaged. A restored log also ends with one, because the lost
 //! stream may have had later publications. If the stations have begun another stream since, its
 //! publications are saved first, and follow that gap.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use tidings::record::Record;
 use tidings::store::Retention;
-use tidings::{RealmId, WallMs};
+use tidings::{KeyId, RealmId, WallMs};
 use tidings_common::data;
 use tidings_common::internal::logs::{realms_in, values_beyond_log};
 use tidings_common::internal::{INCOMPLETE_BACKUP_FILE, RECORDS_FILE};
 use tidings_common::{LogStore, RecordStore, StateFile, StateFileError, StateFileLock};
 use tidings_nats::Backbone;
-use tidings_nats::internal::{Streams, Target, Upload, restore_name};
+use tidings_nats::internal::{Settings, Streams, Upload};
 
 use super::progress::show_progress;
-use super::saves::Saves;
+use super::replacement::{Replacement, Wishes};
 use super::source::BackboneArgs;
-use super::{UploadFlags, lacks, sending};
+use super::{UploadFlags, lacks};
 use crate::commands::membership::{Issuer, Terms};
 use crate::commands::up::folder::Folder;
 use crate::commands::up::station_file;
 use crate::settings::config::Config;
 use crate::settings::station::StationPart;
-use crate::startup::backbone::past::{Bookmarks, upload_name};
+use crate::startup::backbone::past::Bookmarks;
 use crate::startup::logs::how_long;
 use crate::terminal::exit::{Exit, Failure};
 use crate::terminal::format::{self, count, program};
@@ -41,29 +42,6 @@ use crate::terminal::stderr::log;
 pub(super) const INTERRUPTED: &str = "it was interrupted. run it again";
 
 pub(super) type Fallible<T> = Result<T, Box<dyn Error>>;
-
-/// A log that is to be uploaded.
-struct Source {
-    store: LogStore,
-    /// `None` for a stream with later publications.
-    target: Option<Target>,
-    saves: Saves,
-    /// Whether the realm has been on a backbone since the log's end, so that more may be lost.
-    is_restore: bool,
-}
-
-impl Source {
-    fn upload_name(&self) -> String {
-        let (log, save) = (
-            upload_name(&self.store.contents()),
-            self.saves.names().next_back(),
-        );
-        match self.is_restore || save.is_some() {
-            true => restore_name(&log, save),
-            false => log,
-        }
-    }
-}
 
 /// Runs `tidings data upload`.
 pub(crate) async fn run(
@@ -114,82 +92,63 @@ async fn upload(
     if stores.is_empty() {
         log("warning: the folder has no log of a kept realm, so only its records are uploaded");
     }
-    let realms = stores
-        .iter()
-        .map(LogStore::realm)
-        .chain(records.iter().map(Record::realm));
+    let signers = signers(&stores, &records, settings);
+    let realms = signers.keys().copied();
     let mut backbone = realms.fold(settings.backbone.build()?, Backbone::realm);
-    let size = flags.keep_bytes;
-    if let Some(bytes) = size.or_else(|| settings.keep.bytes()) {
+    if let Some(bytes) = flags.keep_bytes.or_else(|| settings.keep.bytes()) {
         backbone = backbone.keep_bytes(bytes);
     }
     let mut streams = Streams::connect(&backbone).await?;
 
     // Nothing changes before every stream has been checked.
-    let (mut sources, base) = (Vec::new(), is_writable.then(|| folder.path()));
+    streams.check_signers(signers).await?;
+    let (mut plans, base) = (Vec::new(), is_writable.then(|| folder.path()));
     for store in stores {
         let (realm, base) = (store.realm(), base.unwrap_or_else(|| Path::new(".")));
-        let saves = Saves::find(base, &streams.log_name(realm), realm)?;
-        saves.names().for_each(|name| streams.add_save(realm, name));
-        sending::reader(&store)?;
-        let (name, bookmark) = (upload_name(&store.contents()), bookmarks.get(realm));
-        let target = match streams.has_later(realm, end_of(&store)).await? {
-            true => None,
-            false => Some(streams.target(realm, &name, bookmark).await?),
-        };
-        let source = Source {
-            store,
-            target,
-            saves,
-            is_restore: bookmark.is_some() && target != Some(Target::Unused),
-        };
-        match target {
-            Some(Target::Uploaded) => skip(&streams, &source, settings).await?,
-            _ => sources.push(source),
+        let wishes = wishes(realm, settings, flags.keep_bytes);
+        match Replacement::plan(&mut streams, store, base, bookmarks.get(realm), wishes).await? {
+            Some(plan) => plans.push(plan),
+            None => log(format_args!(
+                "realm {} is uploaded already",
+                label(realm, settings)
+            )),
         }
     }
     let mut uploads = Vec::new();
-    for source in &mut sources {
-        if source.target.is_none() {
-            save_later(&mut streams, source).await?;
+    if let Err(failure) = begin(&mut streams, &mut plans, &records, &mut uploads).await {
+        for plan in &plans[uploads.len()..] {
+            plan.abandon(&streams).await;
         }
-        let limits = limits(&source.store, settings, size);
-        uploads.push(streams.upload(source.store.realm(), limits).await?);
+        return Err(failure);
     }
     let mut totals = Vec::new();
-    for (source, upload) in sources.iter_mut().zip(&mut uploads) {
-        let (store, mut saves) = (&mut source.store, source.saves.open()?);
-        totals.push(sending::send(store, &mut saves, source.is_restore, upload).await?);
+    for (plan, upload) in plans.iter_mut().zip(&mut uploads) {
+        totals.push(plan.send(upload).await?);
     }
-    // No station serves a log before the revocations are there.
-    streams.upload_records(&records).await?;
 
-    let has_batches = uploads.iter().any(Upload::has_batches);
-    let is_set = settings.backbone.batch_signatures;
-    for ((source, upload), total) in sources.iter().zip(uploads).zip(totals) {
-        let (store, name) = (&source.store, source.upload_name());
-        upload.finish(now(), &name, has_batches || is_set).await?;
-        source.saves.remove();
+    let has_batches = plans.iter().any(|plan| plan.settings().batch_signatures);
+    for ((plan, upload), total) in plans.iter().zip(uploads).zip(totals) {
+        plan.finish(upload, has_batches).await?;
         // The folder's host would otherwise take the end of that unused stream for a loss.
-        if source.target == Some(Target::Unused)
+        if plan.was_unused()
             && is_writable
-            && let Some(bookmark) = streams.bookmark(store.realm()).await?
+            && let Some(bookmark) = streams.bookmark(plan.realm()).await?
         {
-            bookmarks.insert(store.realm(), bookmark);
+            bookmarks.insert(plan.realm(), bookmark);
             bookmarks.save(folder.path()).map_err(|it| it.to_string())?;
         }
         log(format_args!(
             "uploaded {} publications of realm {}, which NATS keeps {}",
             count(total),
-            label(store.realm(), settings),
-            how_long(limits(store, settings, size).age),
+            label(plan.realm(), settings),
+            how_long(plan.settings().limits.age),
         ));
     }
     log(format_args!(
         "uploaded {} records",
         count(records.len() as u64)
     ));
-    if has_batches && !is_set {
+    if has_batches && !settings.backbone.batch_signatures {
         log(
             "warning: the history has batch signatures, so the backbone refuses subscribers that cannot verify them, such as the embedded node by default",
         );
@@ -197,37 +156,47 @@ async fn upload(
     Ok(())
 }
 
-/// Passes over a log that is uploaded already. An upload that was killed may have left its saves.
-async fn skip(streams: &Streams, source: &Source, settings: &StationPart) -> Fallible<()> {
-    let realm = source.store.realm();
-    let name = label(realm, settings);
-    log(format_args!("realm {name} is uploaded already"));
-    if source.saves.names().next().is_some() {
-        let upload = streams.bookmark(realm).await?.and_then(|it| it.upload);
-        match upload == Some(source.upload_name()) {
-            true => source.saves.remove(),
-            false => source.saves.warn_of_unused(),
-        }
+/// Replaces the streams once all are prepared, and adds their `uploads` in the same order.
+async fn begin(
+    streams: &mut Streams,
+    plans: &mut [Replacement],
+    records: &[Record],
+    uploads: &mut Vec<Upload>,
+) -> Fallible<()> {
+    for plan in &mut *plans {
+        plan.prepare(streams).await?;
+    }
+    // No station serves a log before the revocations are there.
+    streams.upload_records(records).await?;
+    for plan in plans {
+        uploads.push(plan.begin(streams).await?);
     }
     Ok(())
 }
 
-/// Saves the publications that the stream has had since the backup, so that it can be replaced.
-async fn save_later(streams: &mut Streams, source: &mut Source) -> Fallible<()> {
-    let (realm, end) = (source.store.realm(), end_of(&source.store));
-    let (closed, download) = streams.close(realm, end).await?;
-    if let Err(failure) = source.saves.add(&closed, download).await {
-        // If this fails too, the next upload finds the stream closed.
-        streams.give_back(closed).await.ok();
-        return Err(failure.into());
+/// The keys that have signed the folder's records, for each of its realms. The settings may be
+/// those of the running stations, so their key counts only for a realm without records.
+fn signers(
+    stores: &[LogStore],
+    records: &[Record],
+    settings: &StationPart,
+) -> BTreeMap<RealmId, BTreeSet<KeyId>> {
+    let mut signers = BTreeMap::<_, BTreeSet<_>>::new();
+    for record in records {
+        signers
+            .entry(record.realm())
+            .or_default()
+            .insert(record.signer());
     }
-    Ok(streams.give_up(closed).await?)
-}
-
-/// When a log's last entry was stored.
-fn end_of(store: &LogStore) -> WallMs {
-    let contents = store.contents();
-    contents.wall_time(contents.extent.last_at)
+    for realm in stores.iter().map(LogStore::realm) {
+        let trusted = settings
+            .admission
+            .trust
+            .iter()
+            .filter(|(of, _)| *of == realm);
+        (signers.entry(realm)).or_insert_with(|| trusted.map(|(_, key)| *key).collect());
+    }
+    signers
 }
 
 /// On a backbone, `up` holds none of the folder's stores.
@@ -349,17 +318,17 @@ fn label(realm: RealmId, settings: &StationPart) -> String {
     }
 }
 
-/// The limits that the log remembers. The saved settings can only widen them.
-fn limits(store: &LogStore, settings: &StationPart, size: Option<u64>) -> Retention {
-    let (keep, mut limits) = (
-        &settings.keep,
-        store.contents().retention().unwrap_or_default(),
-    );
-    let age = kept_name(store.realm(), settings).and_then(|name| keep.realms()[name]);
-    limits.age = limits.age.max(age.unwrap_or_default());
-    limits.bytes = size.unwrap_or_else(|| limits.bytes.max(keep.bytes().unwrap_or(0)));
-    limits.refuses_when_full |= keep.refuses_when_full() == Some(true);
-    limits
+fn wishes(realm: RealmId, station: &StationPart, size: Option<u64>) -> Wishes {
+    let (keep, mut limits) = (&station.keep, Retention::default());
+    let age = kept_name(realm, station).and_then(|name| keep.realms()[name]);
+    limits.age = age.unwrap_or_default();
+    limits.bytes = keep.bytes().unwrap_or(0);
+    limits.refuses_when_full = keep.refuses_when_full() == Some(true);
+    let settings = Settings {
+        limits,
+        batch_signatures: station.backbone.batch_signatures,
+    };
+    Wishes { settings, size }
 }
 
 pub(super) fn now() -> WallMs {

@@ -2,8 +2,11 @@
 //!
 //! `TIDINGS_HOST_FAULTS=6` kills each host in turn, and then freezes each.
 
+mod limits;
 mod moves;
+mod refusals;
 mod restores;
+mod saves;
 mod story;
 mod uploads;
 

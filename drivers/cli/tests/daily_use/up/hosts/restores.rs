@@ -93,8 +93,13 @@ fn a_running_host_reports_a_lost_stream_and_the_restore_keeps_what_came_since() 
     assert_eq!(read.out(), numbers(100, 120));
 
     let restore = site.start("data upload copy").exits(0);
-    restore.logged("20 later pub").logged("uploaded 120 pub");
+    restore
+        .logged("20 later pub")
+        .logged("uploaded 120 pub")
+        .logged("remove it after your next backup");
     assert!(!site.folder.join("copy/saved-for-upload").exists());
+    let kept = site.start("data check copy/uploaded-saves").exits(0).out();
+    assert!(kept.contains("entries: 20"), "{kept}");
     wait_until(|| request(&http, "GET /healthz").0 == 200);
     publish(site, "alice", "-m 120 --wait 100s").exits(0);
     let read = replay(site, "--since start").exits(1).logged("gap");

@@ -1,16 +1,16 @@
-//! Uploads that are refused, repeated or killed.
+//! Uploads that are repeated or killed.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use tidings::Seed;
 
-use crate::backbone::nats::{LONG_RECORDS, Nats, log_stream};
+use crate::backbone::nats::Nats;
 use crate::common::{Station, numbers, setting, wait_until};
 use crate::daily_use::site::{Process, Site};
 
 /// Returns a site whose folder `data` has a log with these lines.
-fn stopped_station(lines: &str, flags: &[&str]) -> Site {
+pub(super) fn stopped_station(lines: &str, flags: &[&str]) -> Site {
     let mut site = Site::new();
     let data = format!("--data={}", site.folder.join("data").display());
     site.station = Station::start(&[&[&data, "--keep=demo=7d"], flags].concat());
@@ -19,63 +19,27 @@ fn stopped_station(lines: &str, flags: &[&str]) -> Site {
     site
 }
 
-fn upload(site: &Site, nats: &Nats, flags: &str) -> Process {
+pub(super) fn upload(site: &Site, nats: &Nats, flags: &str) -> Process {
     site.start(&format!(
         "data upload data --backbone {} {flags}",
         nats.url()
     ))
 }
 
-fn replay(site: &Site, address: &str, since: &str) -> Process {
+pub(super) fn replay(site: &Site, address: &str, since: &str) -> Process {
     site.start(&format!(
         "sub demo/a --from open --since {since} --until-now --station {address}"
     ))
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn an_upload_into_an_older_stream_with_publications_changes_nothing() {
-    let Some(nats) = Nats::start("") else { return };
-    let older = nats.station(&["--keep=demo=1d"]);
-    let mut site = stopped_station("old\n", &[]);
-    site.station = older;
-    site.publish("", "new\n").exits(0);
-    site.station = Station::start(&[]);
-    let (jetstream, mut seen) = (nats.jetstream().await, Vec::new());
-    for _ in 0..2 {
-        for name in [&log_stream(), LONG_RECORDS] {
-            let info = jetstream
-                .get_stream(name)
-                .await
-                .unwrap()
-                .cached_info()
-                .clone();
-            seen.push((
-                info.created,
-                info.config,
-                info.state.last_sequence,
-                info.state.bytes,
-            ));
-        }
-        upload(&site, &nats, "")
-            .exits(2)
-            .logged("it has publications");
-    }
-    assert_eq!(seen[..2], seen[2..]);
-}
-
 #[test]
-fn a_history_that_does_not_fit_is_not_served_and_its_removed_start_stays_a_gap() {
+fn a_history_that_does_not_fit_is_refused_and_its_removed_start_stays_a_gap() {
     let Some(nats) = Nats::start("") else { return };
     let lines = String::from_iter((0..100).map(|number| format!("{number:030000}\n")));
     let site = stopped_station(&lines, &["--keep-bytes=2MiB"]);
     upload(&site, &nats, "--keep-bytes 1MiB")
         .exits(2)
         .logged("raise --keep-bytes");
-    let start = format!(
-        "station --keep demo --listen tcp://127.0.0.1:0 --backbone {}",
-        nats.url()
-    );
-    site.start(&start).exits(2).logged("unfinished upload");
     // A backup has no records if NATS went away after its log.
     site.shell("rm data/records.redb").exits(0);
     upload(&site, &nats, "--keep-bytes 8MiB")
@@ -94,6 +58,28 @@ fn a_history_that_does_not_fit_is_not_served_and_its_removed_start_stays_a_gap()
             .map(|at| replay(&site, &at.address, since).exits(code).out());
         assert!(uploaded == local && lines.ends_with(&local) && local.len() > 1 << 20);
     }
+}
+
+#[test]
+fn a_cut_log_survives_a_crash_of_the_whole_cluster() {
+    let Some(mut cluster) = Nats::cluster() else {
+        return;
+    };
+    let lines = String::from_iter((0..50).map(|number| format!("{number:030000}\n")));
+    let site = stopped_station(&lines, &["--keep-bytes=1MiB"]);
+    upload(&site, &cluster[0], "--keep-bytes 8MiB").exits(0);
+    let read = |cluster: &[Nats]| {
+        let station = cluster[0].station(&["--keep=demo"]);
+        replay(&site, &station.address, "1h")
+            .exits(1)
+            .logged("gap")
+            .out()
+    };
+    let before = read(&cluster);
+    assert!(lines.ends_with(&before) && (1..lines.len()).contains(&before.len()));
+    cluster.iter_mut().for_each(Nats::kill);
+    cluster.iter_mut().for_each(|server| server.restart(|_| ()));
+    assert_eq!(read(&cluster).len(), before.len());
 }
 
 #[test]
@@ -126,14 +112,6 @@ fn an_upload_that_is_killed_at_random_moments_is_never_served_in_part() {
 }
 
 #[test]
-fn an_upload_names_the_flag_if_jetstream_cannot_reserve_its_size() {
-    let Some(nats) = Nats::start("") else { return };
-    let site = stopped_station("old\n", &[]);
-    let refused = upload(&site, &nats, "--keep-bytes 1000TiB").exits(2);
-    refused.logged("a smaller --keep-bytes");
-}
-
-#[test]
 #[ignore = "uploads a log twenty times"]
 fn an_upload_that_keeps_later_publications_loses_none_if_it_is_killed() {
     let Some(nats) = Nats::start("") else { return };
@@ -161,25 +139,6 @@ fn an_upload_that_keeps_later_publications_loses_none_if_it_is_killed() {
     }
     println!("{saves_left} of 10 kills left a save");
     assert!(saves_left > 0, "no upload was killed midway");
-}
-
-#[test]
-fn only_the_upload_with_the_save_replaces_its_unfinished_stream() {
-    let Some(nats) = Nats::start("") else { return };
-    let old = String::from_iter((0..50).map(|number| format!("{number:030000}\n")));
-    let mut site = stopped_station(&old, &[]);
-    site.shell("cp -r data other").exits(0);
-    site.station = nats.station(&["--keep=demo"]);
-    site.publish("", "new\n").exits(0);
-    site.station = Station::start(&[]);
-    let too_small = upload(&site, &nats, "--keep-bytes 1MiB").exits(2);
-    too_small.logged("raise --keep-bytes");
-    let other = format!("data upload other --backbone {}", nats.url());
-    site.start(&other).exits(2).logged("repeat that upload");
-    upload(&site, &nats, "--keep-bytes 8MiB").exits(0);
-    let station = nats.station(&["--keep=demo"]);
-    let read = replay(&site, &station.address, "start").exits(1);
-    assert!(read.logged("gaps 1,").out() == old + "new\n");
 }
 
 /// The history that a new station serves, unless it refuses the stream.

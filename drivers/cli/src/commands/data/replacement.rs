@@ -1,0 +1,196 @@
+//! The replacement of one realm's stream by a log and its saves.
+//!
+//! `plan` only reads. `prepare` closes the stream, saves it and reserves the room, all of which
+//! `abandon` undoes. Only `begin` deletes the stream.
+
+use std::path::Path;
+
+use tidings::store::Retention;
+use tidings::{RealmId, WallMs};
+use tidings_common::LogStore;
+use tidings_nats::internal::{
+    Bookmark, Claim, Settings, Size, Streams, Target, Upload, restore_name,
+};
+
+use super::saves::Saves;
+use super::sending;
+use super::upload::{Fallible, now};
+use crate::startup::backbone::past::upload_name;
+use crate::terminal::stderr::log;
+
+/// What the operator has asked of the new stream.
+#[derive(Clone, Copy)]
+pub(super) struct Wishes {
+    /// The least that the station's settings demand.
+    pub(super) settings: Settings,
+    /// `--keep-bytes`, which alone can make the stream keep less.
+    pub(super) size: Option<u64>,
+}
+
+pub(super) struct Replacement {
+    store: LogStore,
+    saves: Saves,
+    target: Target,
+    /// Whether the realm has been on a backbone since the log's end, so that more may be lost.
+    is_restore: bool,
+    /// The widest limits so far of the wishes, the log, the saves and the stream.
+    settings: Settings,
+    exact_size: Option<u64>,
+    size: Size,
+    claim: Option<Claim>,
+}
+
+impl Replacement {
+    /// Checks that the log can be uploaded. Returns `None` if the stream has it and its saves.
+    /// `base` is the folder for saves, and `bookmark` that of the log's folder.
+    pub(super) async fn plan(
+        streams: &mut Streams,
+        store: LogStore,
+        base: &Path,
+        bookmark: Option<&Bookmark>,
+        wishes: Wishes,
+    ) -> Fallible<Option<Self>> {
+        let realm = store.realm();
+        let saves = Saves::find(base, &streams.log_name(realm), realm)?;
+        saves.names().for_each(|name| streams.add_save(realm, name));
+        let (name, end) = name_and_end(&store);
+        let target = streams.target(realm, (&name, end), bookmark).await?;
+        let mut plan = Self {
+            store,
+            saves,
+            target,
+            is_restore: bookmark.is_some() && target != Target::Unused,
+            settings: wishes.settings,
+            exact_size: wishes.size,
+            size: streams.size(realm),
+            claim: None,
+        };
+        if target == Target::Uploaded && plan.has_uploaded_saves(streams).await? {
+            // An upload that was killed may have left the stream closed, or its saves in place.
+            streams.reopen(realm).await?;
+            plan.saves.set_aside();
+            return Ok(None);
+        }
+        plan.widen(plan.store.contents().retention().unwrap_or_default());
+        sending::measure(&mut plan.store, &mut plan.size)?;
+        for save in plan.saves.open()? {
+            plan.add_save(save.store)?;
+        }
+        plan.fit(streams.settings(realm).await?)?;
+        Ok(Some(plan))
+    }
+
+    /// Whether the stream has all saves. It lacks them if another copy of the log was uploaded.
+    async fn has_uploaded_saves(&self, streams: &Streams) -> Fallible<bool> {
+        let upload = streams
+            .bookmark(self.realm())
+            .await?
+            .and_then(|it| it.upload);
+        Ok(self.saves.names().next().is_none() || upload == Some(self.upload_name()))
+    }
+
+    fn add_save(&mut self, mut store: LogStore) -> Fallible<()> {
+        if let Some(limits) = store.contents().retention() {
+            self.widen(limits);
+        }
+        sending::measure(&mut store, &mut self.size)
+    }
+
+    /// Keeps the settings of the `stream`, and checks that the history fits the resulting size.
+    fn fit(&mut self, stream: Option<Settings>) -> Fallible<()> {
+        if let Some(stream) = stream {
+            self.widen(stream.limits);
+            self.settings.batch_signatures |= stream.batch_signatures;
+        }
+        self.settings.batch_signatures |= self.size.has_batches();
+        Ok(self.size.check(self.settings.limits.bytes)?)
+    }
+
+    fn widen(&mut self, other: Retention) {
+        let limits = &mut self.settings.limits;
+        limits.age = limits.age.max(other.age);
+        limits.bytes = (self.exact_size).unwrap_or_else(|| limits.bytes.max(other.bytes));
+        limits.refuses_when_full |= other.refuses_when_full;
+    }
+
+    /// Closes the stream, saves its publications, and reserves the room for the whole history.
+    pub(super) async fn prepare(&mut self, streams: &mut Streams) -> Fallible<()> {
+        let (realm, (name, end)) = (self.realm(), name_and_end(&self.store));
+        let claim = self.claim.insert(streams.close(realm, (&name, end)).await?);
+        let (settings, unsaved) = (claim.settings(), claim.unsaved());
+        if let Some(unsaved) = unsaved {
+            let download = streams.download_log(realm).await?;
+            if let Some((name, save)) = self.saves.add(unsaved, download).await? {
+                streams.add_save(realm, &name);
+                self.add_save(save.store)?;
+            }
+        }
+        self.fit(settings)?;
+        Ok(streams
+            .reserve(self.claim(), self.settings, &self.size)
+            .await?)
+    }
+
+    fn claim(&self) -> &Claim {
+        self.claim.as_ref().expect("`prepare` has made the claim")
+    }
+
+    /// Gives the stream back to the stations. Do not call this after `begin` has succeeded.
+    pub(super) async fn abandon(&self, streams: &Streams) {
+        let Some(claim) = &self.claim else { return };
+        match streams.give_back(claim).await {
+            Ok(true) => self.saves.discard_written(),
+            Ok(false) => {}
+            Err(error) => log(format_args!(
+                "warning: the stations cannot use the realm until an upload has ended, because it stays closed: {error}"
+            )),
+        }
+    }
+
+    /// Deletes the stream, and creates the new one.
+    pub(super) async fn begin(&self, streams: &Streams) -> Fallible<Upload> {
+        Ok(streams.replace(self.claim(), self.settings).await?)
+    }
+
+    /// Returns the number of publications.
+    pub(super) async fn send(&mut self, upload: &mut Upload) -> Fallible<u64> {
+        let mut saves = self.saves.open()?;
+        sending::send(&mut self.store, &mut saves, self.is_restore, upload).await
+    }
+
+    /// Opens the new stream to the stations. All realms need the same `batch_signatures`.
+    pub(super) async fn finish(&self, upload: Upload, batch_signatures: bool) -> Fallible<()> {
+        (upload.finish(now(), &self.upload_name(), batch_signatures)).await?;
+        self.saves.set_aside();
+        Ok(())
+    }
+
+    fn upload_name(&self) -> String {
+        let log = upload_name(&self.store.contents());
+        let save = self.saves.names().next_back();
+        match self.is_restore || save.is_some() {
+            true => restore_name(&log, save),
+            false => log,
+        }
+    }
+
+    pub(super) fn realm(&self) -> RealmId {
+        self.store.realm()
+    }
+
+    pub(super) fn settings(&self) -> Settings {
+        self.settings
+    }
+
+    /// Whether the replaced stream directly followed the log, and never had a publication.
+    pub(super) fn was_unused(&self) -> bool {
+        self.target == Target::Unused
+    }
+}
+
+/// The name of a log's upload, and when its last entry was stored.
+fn name_and_end(store: &LogStore) -> (String, WallMs) {
+    let contents = store.contents();
+    let end = contents.wall_time(contents.extent.last_at);
+    (upload_name(&contents), end)
+}

@@ -1,0 +1,111 @@
+//! An upload that is refused leaves the streams as they were, and the realm working.
+
+use async_nats::jetstream::stream::Config;
+
+use super::Hosts;
+use super::moves::replay;
+use super::uploads::{self, stopped_station, upload};
+use crate::backbone::nats::{Nats, log_stream};
+use crate::daily_use::site::Site;
+use crate::daily_use::up::{publish, realm};
+
+/// When the realm's stream was created, its configuration, and the number of its first entry.
+async fn stream(nats: &Nats) -> (i128, Config, u64) {
+    let stream = nats.jetstream().await.get_stream(log_stream()).await;
+    let info = stream.unwrap().cached_info().clone();
+    let created = info.created.unix_timestamp_nanos();
+    (created, info.config, info.state.first_sequence)
+}
+
+/// Checks that the site's station still has the line `new`, and accepts another.
+fn assert_works(site: &Site) {
+    site.publish("--wait 100s", "newer\n").exits(0);
+    let read = uploads::replay(site, &site.station.address, "start");
+    assert!(read.exits(0).out().ends_with("new\nnewer\n"));
+    assert!(!site.folder.join("data/saved-for-upload").exists());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_backup_of_a_trial_with_other_keys_is_refused() {
+    let Some(nats) = Nats::start("") else { return };
+    let (site, trial) = realm(&[]);
+    trial.stops("-TERM", 0);
+    site.shell("mv team trial").exits(0);
+    let hosts = Hosts::start(site, &[nats.url()]);
+    hosts.invite("team alice");
+    let site = &hosts.site;
+    publish(site, "alice", "-m before").exits(0);
+    let before = stream(&nats).await;
+    let line = format!("data upload trial --backbone {}", nats.url());
+    site.start(&line).exits(2).logged("another key");
+    assert_eq!(stream(&nats).await, before);
+    publish(site, "alice", "-m after").exits(0);
+    assert_eq!(
+        replay(site, "--since start").exits(0).out(),
+        "before\nafter\n"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_upload_into_an_older_stream_with_publications_is_refused() {
+    let Some(nats) = Nats::start("") else { return };
+    let older = nats.station(&["--keep=demo=1d"]);
+    let mut site = stopped_station("old\n", &[]);
+    site.station = older;
+    site.publish("", "new\n").exits(0);
+    let before = stream(&nats).await;
+    // A killed upload has left the stream closed.
+    let closed = vec!["tidings.default.upload.random".to_owned()];
+    (nats.edit(&log_stream(), |config| config.subjects = closed)).await;
+    upload(&site, &nats, "")
+        .exits(2)
+        .logged("it has publications");
+    assert_eq!(stream(&nats).await, before);
+    assert_works(&site);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_upload_without_room_gives_the_stream_back() {
+    let Some(nats) = Nats::start_plain("jetstream { store_dir: store, max_file_store: 2MB }")
+    else {
+        return;
+    };
+    // The log fits into 1 MiB, but not together with the stream's publications.
+    let long = |count| format!("{}\n", "x".repeat(100_000)).repeat(count);
+    let mut site = stopped_station(&long(9), &[]);
+    upload(&site, &nats, "")
+        .exits(2)
+        .logged("a smaller --keep-bytes");
+    site.station = nats.station(&["--keep=demo"]);
+    site.publish("", long(13) + "new\n").exits(0);
+    let before = stream(&nats).await;
+    for (flags, advice) in [
+        ("--keep-bytes 1MiB", "raise --keep-bytes to at least 3MiB"),
+        ("--keep-bytes 8MiB", "a smaller --keep-bytes"),
+        ("", "no room for a history of 3 MiB"),
+    ] {
+        upload(&site, &nats, flags).exits(2).logged(advice);
+        assert_eq!(stream(&nats).await, before);
+    }
+    assert_works(&site);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_upload_deletes_nothing_while_a_replica_is_down() {
+    let Some(mut cluster) = Nats::cluster() else {
+        return;
+    };
+    let mut site = stopped_station("old\n", &[]);
+    site.station = cluster[0].station(&["--keep=demo"]);
+    site.publish("", "new\n").exits(0);
+    let before = stream(&cluster[0]).await;
+    upload(&site, &cluster[0], "--keep-bytes 1000TiB")
+        .exits(2)
+        .logged("a smaller --keep-bytes");
+    cluster[2].kill();
+    upload(&site, &cluster[0], "")
+        .exits(2)
+        .logged("only 2 of its 3 replicas");
+    assert_eq!(stream(&cluster[0]).await, before);
+    assert_works(&site);
+}

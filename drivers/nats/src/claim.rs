@@ -1,0 +1,270 @@
+//! Takes the stream of a realm away from the stations, and then replaces it or gives it back.
+//!
+//! An upload first *closes* the stream, so that nobody appends. If the stream has publications, the
+//! caller saves them on its own disk. The upload then *reserves* the room and the replicas for the
+//! new stream. Up to here, `give_back` undoes everything. Only `replace` deletes the stream, after
+//! it has written the name of the save into its description. From then on, only an upload that has
+//! the save may replace the stream.
+
+use std::time::Duration;
+
+use async_nats::jetstream::stream::{DiscardPolicy, Info};
+use serde_json::{Value, json};
+use tidings::{RealmId, WallMs};
+use tokio::time::sleep;
+
+use crate::api::retry;
+use crate::fault::{Attempt, Fault, Kind};
+use crate::stream::{DELETION_PAUSE, Stream};
+use crate::survey::{Settings, Target, inspect_replicas};
+use crate::transfer::{Streams, TransferError, inspect};
+use crate::unfinished::Unfinished;
+use crate::upload::{Size, Upload};
+use crate::{setup, state};
+
+/// How long an append that was under way may take to show in a stream that has been closed.
+const SETTLE: Duration = Duration::from_secs(1);
+
+/// An upload's hold on the stream of one realm.
+#[derive(Debug)]
+pub struct Claim {
+    realm: RealmId,
+    /// The stream's subject while this upload holds it. Nobody else knows it.
+    subject: String,
+    /// The stream after the last append. `None` if the realm had no stream.
+    closed: Option<Info>,
+    has_publications: bool,
+}
+
+impl Claim {
+    /// The settings of the closed stream.
+    pub fn settings(&self) -> Option<Settings> {
+        self.closed.as_ref().map(|info| Settings::of(&info.config))
+    }
+
+    /// If the stream needs a save, when NATS stored its first entry, and the number of its last.
+    pub fn unsaved(&self) -> Option<(WallMs, u64)> {
+        let info = self.closed.as_ref().filter(|_| self.has_publications)?;
+        let extent = state::extent(&info.state);
+        Some((extent.oldest_at.unwrap_or_default(), extent.last))
+    }
+
+    fn holds(&self, info: &Info) -> bool {
+        info.config.subjects == [self.subject.as_str()]
+    }
+}
+
+impl Streams {
+    /// Closes the stream of a realm, if it has one. `log` is as for [`target`](Self::target).
+    ///
+    /// # Errors
+    /// As for `target`. The stations then get the stream back, if NATS allows that.
+    pub async fn close(&self, realm: RealmId, log: (&str, WallMs)) -> Result<Claim, TransferError> {
+        let (stream, inbox) = (self.log(realm), self.api.link.client.new_inbox());
+        let mut claim = Claim {
+            realm,
+            subject: self.layout.upload_subject(&inbox),
+            closed: None,
+            has_publications: false,
+        };
+        let failed = TransferError::at(&stream);
+        claim.closed = inspect(&stream).await.map_err(&failed)?;
+        let close = async {
+            if claim.closed.is_some() {
+                stream
+                    .update(&[("subjects", json!([claim.subject]))])
+                    .await?;
+                sleep(SETTLE).await;
+                let info = inspect(&stream).await?.filter(|info| claim.holds(info));
+                let info = info.ok_or_else(taken_over)?;
+                let target = self.classify(realm, &info, log, None).await?;
+                claim.has_publications = matches!(target, Target::Later | Target::Uploaded);
+                claim.closed = Some(info);
+            }
+            Ok(())
+        };
+        if let Err(fault) = close.await {
+            self.give_back(&claim).await.ok();
+            return Err(failed(fault));
+        }
+        Ok(claim)
+    }
+
+    /// Makes sure that JetStream can create the new stream, and has room for a history of this
+    /// `size`. The closed stream takes the new size and replicas for that, and loses no entry.
+    ///
+    /// # Errors
+    /// JetStream lacks the room or a server, or is unavailable.
+    pub async fn reserve(
+        &self,
+        claim: &Claim,
+        settings: Settings,
+        size: &Size,
+    ) -> Result<(), TransferError> {
+        let (stream, limit) = (self.log(claim.realm), settings.limits.bytes);
+        let reserve = async {
+            let info = match &claim.closed {
+                Some(info) => info.clone(),
+                None => self.create(claim, settings).await?,
+            };
+            // JetStream reserves nothing for a stream without a limit, so a limit tests the room.
+            let is_limited = limit < state::UNLIMITED;
+            let room = if is_limited { limit } else { size.bytes() };
+            let room = room.max(info.state.bytes).cast_signed();
+            if room > info.config.max_bytes {
+                let resized = stream.update(&[("max_bytes", json!(room))]).await;
+                resized.map_err(|fault| no_room(fault, limit, size.bytes()))?;
+                if !is_limited {
+                    let own = [("max_bytes", json!(info.config.max_bytes))];
+                    stream.update(&own).await?;
+                }
+            }
+            if let Some(count) = self
+                .replicas(claim)
+                .filter(|it| *it > info.config.num_replicas)
+            {
+                stream.update(&[("num_replicas", json!(count))]).await?;
+            }
+            inspect_replicas(&stream).await.map(drop)
+        };
+        reserve.await.map_err(TransferError::at(&stream))
+    }
+
+    /// Leaves the realm as the claim found it, unless another upload has taken the stream. Returns
+    /// whether the stations can use that stream again. Do not call this after `replace` succeeded.
+    ///
+    /// # Errors
+    /// The stream is unavailable. The next upload then finds it closed.
+    pub async fn give_back(&self, claim: &Claim) -> Result<bool, TransferError> {
+        let stream = self.log(claim.realm);
+        let give_back = async {
+            let Some(now) = inspect(&stream).await?.filter(|info| claim.holds(info)) else {
+                return Ok(false);
+            };
+            let Some(Info { config, .. }) = &claim.closed else {
+                return self.delete(&stream).await.map(|()| false);
+            };
+            let mut changes = vec![
+                ("max_bytes", json!(config.max_bytes)),
+                ("num_replicas", json!(config.num_replicas)),
+            ];
+            let is_usable = Unfinished::of(&now.config).is_none();
+            if is_usable {
+                changes.push(("subjects", json!([stream.wanted().subject()])));
+            }
+            stream.update(&changes).await.map(|_| is_usable)
+        };
+        give_back.await.map_err(TransferError::at(&stream))
+    }
+
+    /// Opens a finished stream that a killed upload has left closed.
+    ///
+    /// # Errors
+    /// The stream is unavailable.
+    pub async fn reopen(&self, realm: RealmId) -> Result<(), TransferError> {
+        let stream = self.log(realm);
+        let reopen = async {
+            if let Some(Info { config, .. }) = inspect(&stream).await?
+                && self.layout.is_closed(&config)
+                && Unfinished::of(&config).is_none()
+            {
+                let subjects = [("subjects", json!([stream.wanted().subject()]))];
+                stream.update(&subjects).await?;
+            }
+            Ok(())
+        };
+        reopen.await.map_err(TransferError::at(&stream))
+    }
+
+    /// Replaces a reserved stream with one that only the returned upload can use. The caller must
+    /// have [added](Self::add_save) the save of its publications.
+    ///
+    /// # Errors
+    /// The stream is unavailable, or has changed since it was closed.
+    pub async fn replace(
+        &self,
+        claim: &Claim,
+        settings: Settings,
+    ) -> Result<Upload, TransferError> {
+        let stream = self.log(claim.realm);
+        let replace = async {
+            if let Some(closed) = &claim.closed {
+                let is_unchanged = |info: &Info| {
+                    claim.holds(info) && info.state.last_sequence == closed.state.last_sequence
+                };
+                (inspect(&stream).await?.filter(is_unchanged)).ok_or_else(taken_over)?;
+                let description = json!(self.unfinished(claim.realm, settings));
+                stream.update(&[("description", description)]).await?;
+                self.delete(&stream).await?;
+            }
+            let info = self.create(claim, settings).await?;
+            let subject = claim.subject.clone();
+            Ok(Upload::new(&self.api, &stream, &info, subject, settings))
+        };
+        replace.await.map_err(TransferError::at(&stream))
+    }
+
+    /// Creates the new stream, unless the claim has done so already.
+    async fn create(&self, claim: &Claim, settings: Settings) -> Attempt<Info> {
+        let mut layout = self.layout.clone();
+        layout.replicas = self.replicas(claim);
+        let (mut wanted, limit) = (layout.log(claim.realm, None), settings.limits.bytes);
+        let config = &mut wanted.config;
+        config.subjects = vec![claim.subject.clone()];
+        config.description = Some(self.unfinished(claim.realm, settings));
+        // Nothing may leave the stream before the upload has ended.
+        (config.max_age, config.discard) = (Duration::ZERO, DiscardPolicy::New);
+        config.max_bytes = match limit {
+            state::UNLIMITED.. => 0,
+            bytes => bytes.cast_signed(),
+        };
+        let created = retry(|| setup::get_or_create(&self.api, &wanted)).await;
+        let info = created.map_err(|fault| no_room(fault, limit, 0))?;
+        claim.holds(&info).then_some(info).ok_or_else(taken_over)
+    }
+
+    async fn delete(&self, stream: &Stream) -> Attempt<()> {
+        let subject = format!("STREAM.DELETE.{}", stream.name());
+        let deleted = self.api.request::<Value>(subject, &json!({})).await;
+        // A large stream may take longer than its request.
+        if deleted.is_err() {
+            sleep(DELETION_PAUSE).await;
+        }
+        match inspect(stream).await? {
+            Some(_) => deleted.map(drop),
+            None => Ok(()),
+        }
+    }
+
+    /// The replicas of the closed stream, unless the settings name more.
+    fn replicas(&self, claim: &Claim) -> Option<usize> {
+        let found = claim.closed.as_ref().map(|info| info.config.num_replicas);
+        found.max(self.layout.replicas)
+    }
+
+    fn unfinished(&self, realm: RealmId, settings: Settings) -> String {
+        let newest = self.saves.iter().rfind(|(of, _)| *of == realm);
+        let save = newest.map(|(_, name)| name.clone());
+        Unfinished { settings, save }.to_string()
+    }
+}
+
+/// Names the next step if JetStream has refused a stream's `limit`, or the `needed` bytes of a
+/// stream without one.
+fn no_room(fault: Fault, limit: u64, needed: u64) -> Fault {
+    match (fault.kind, limit) {
+        (Kind::Full, state::UNLIMITED..) => Fault::lasting(format_args!(
+            "JetStream has no room for a history of {} MiB; give it more storage",
+            needed.div_ceil(1 << 20)
+        )),
+        (Kind::Full, _) => Fault::lasting(format_args!(
+            "JetStream cannot reserve its size limit of {} MiB; pass a smaller --keep-bytes, or give JetStream more storage",
+            limit >> 20
+        )),
+        _ => fault,
+    }
+}
+
+pub(crate) fn taken_over() -> Fault {
+    Fault::lasting("a station or another upload has replaced it; stop that, and try again")
+}

@@ -1,0 +1,96 @@
+//! The description of a stream whose upload has not ended. No station accepts it.
+//!
+//! ```text
+//! tidings layout 2, unfinished upload[, N ms][, refuse][, batch signatures][ with the save NAME]
+//! ```
+//!
+//! Such a stream has no age and refuses entries at its size, so that nothing leaves it early. The
+//! description therefore carries the final settings over to the upload that follows a killed one.
+//! Releases up to 0.1.6 wrote only the save.
+
+use std::fmt;
+use std::time::Duration;
+
+use async_nats::jetstream::stream::Config;
+
+use crate::layout::{BATCH_SUFFIX, MAX_AGE};
+use crate::state;
+use crate::survey::Settings;
+
+const START: &str = "tidings layout 2, unfinished upload";
+const REFUSE: &str = ", refuse";
+const WITH_SAVE: &str = " with the save ";
+
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Unfinished {
+    pub(crate) settings: Settings,
+    /// The newest save of the upload. Only an upload that has it may replace the stream.
+    pub(crate) save: Option<String>,
+}
+
+impl Unfinished {
+    pub(crate) fn of(config: &Config) -> Option<Self> {
+        let text = config.description.as_deref()?.strip_prefix(START)?;
+        let (text, save) = match text.split_once(WITH_SAVE) {
+            Some((text, save)) => (text, Some(save.to_owned())),
+            None => (text, None),
+        };
+        let millis = |part: &str| part.strip_suffix(" ms")?.parse().ok();
+        let mut limits = state::retention(config);
+        limits.age = Duration::from_millis(text.split(", ").find_map(millis).unwrap_or(0));
+        limits.refuses_when_full = text.contains(REFUSE);
+        let settings = Settings {
+            limits,
+            batch_signatures: text.contains(BATCH_SUFFIX),
+        };
+        Some(Self { settings, save })
+    }
+}
+
+impl fmt::Display for Unfinished {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let limits = self.settings.limits;
+        write!(f, "{START}, {} ms", limits.age.min(MAX_AGE).as_millis())?;
+        if limits.refuses_when_full {
+            f.write_str(REFUSE)?;
+        }
+        if self.settings.batch_signatures {
+            f.write_str(BATCH_SUFFIX)?;
+        }
+        match &self.save {
+            Some(save) => write!(f, "{WITH_SAVE}{save}"),
+            None => Ok(()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(description: &str) -> Unfinished {
+        let config = Config {
+            description: Some(description.into()),
+            ..Config::default()
+        };
+        Unfinished::of(&config).unwrap()
+    }
+
+    #[test]
+    fn the_settings_of_a_killed_upload_survive_in_its_description() {
+        let text = "tidings layout 2, unfinished upload, 7000 ms, refuse, batch signatures with the save 1-2";
+        let found = parse(text);
+        let limits = found.settings.limits;
+        assert_eq!(limits.age, Duration::from_secs(7));
+        assert!(limits.refuses_when_full && found.settings.batch_signatures);
+        assert_eq!(found.to_string(), text);
+    }
+
+    #[test]
+    fn a_description_without_settings_widens_no_age_and_still_names_its_save() {
+        let found = parse("tidings layout 2, unfinished upload with the save 1-2");
+        let limits = found.settings.limits;
+        assert!(limits.age.is_zero() && !limits.refuses_when_full);
+        assert_eq!(found.save.as_deref(), Some("1-2"));
+    }
+}
