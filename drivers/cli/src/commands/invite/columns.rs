@@ -9,6 +9,37 @@ use crate::values::parse;
 
 /// What a column of names may be called besides `name`.
 const MEMBER_WORDS: [&str; 4] = ["device", "host", "hostname", "member"];
+/// What an inventory calls its labels. They serve as names if no column has a better title.
+const LABEL_WORDS: [&str; 8] = [
+    "deveui",
+    "devicename",
+    "identifier",
+    "imei",
+    "macaddress",
+    "serial",
+    "sn",
+    "username",
+];
+/// These are likely names of members too, so alone on a line they need a capital to be a title.
+const KIND_WORDS: [&str; 11] = [
+    "asset", "client", "computer", "email", "label", "login", "machine", "node", "sensor", "unit",
+    "user",
+];
+/// What may follow any such word, as in `Serial no.` or `Asset tag`.
+const LABEL_ENDINGS: [&str; 8] = ["", "s", "address", "id", "no", "nr", "number", "tag"];
+/// Words in the title of a column of ids, and in that of other values that look like ids.
+const ID_WORDS: [&str; 9] = [
+    "id",
+    "ids",
+    "identity",
+    "key",
+    "keys",
+    "node",
+    "nodeid",
+    "pubkey",
+    "publickey",
+];
+const HASH_WORDS: [&str; 5] = ["checksum", "digest", "hash", "sha", "sha256"];
 const ID_TITLES: [&str; 3] = ["node id", "nodeid", "id"];
 const SEPARATORS: [char; 4] = ['\t', ';', ',', '|'];
 
@@ -18,11 +49,21 @@ pub(super) type Mistake = (usize, String);
 /// The fields of one row, and the number of the line on which it begins.
 type Row = (usize, Vec<String>);
 
-/// Whether a column of this line has a title for names, such as `Hostname` or `device_name`.
+/// Whether a column of this line has a title for names, such as `Serial` or `device_name`.
 pub(super) fn has_name_title(line: &str) -> bool {
     let is_table = line.trim_matches(SEPARATORS).contains(SEPARATORS);
-    let mut titles = line.split(SEPARATORS).map(plain);
-    titles.any(|title| is_member_word(&title) || is_table && name_rank(&title).is_some())
+    let may_be_kind = is_table || line.contains(char::is_uppercase);
+    line.split(SEPARATORS).map(plain).any(|title| {
+        is_member_word(&title)
+            || is_label(&title, &LABEL_WORDS)
+            || may_be_kind && is_label(&title, &KIND_WORDS)
+            || is_table && name_rank(&title).is_some()
+    })
+}
+
+/// Whether a line is a title such as `Serial`, which nobody would give to a member.
+pub(super) fn is_label_title(line: &str) -> bool {
+    line.contains(char::is_uppercase) && is_label(&plain(line), &LABEL_WORDS)
 }
 
 /// Reduces the rows below a header to lines of the form `NAME ID`, each with its number. `text`
@@ -37,8 +78,9 @@ pub(super) fn select(text: &str, first: usize) -> Result<Option<Vec<(String, usi
         return Ok(None);
     };
     let titles = Vec::from_iter(titles.iter().map(|title| plain(title)));
-    let name = name_column(&titles).map_err(|why| (first, why.to_owned()))?;
-    let id = id_column(&titles, name, rows);
+    let with_ids = Vec::from_iter((0..titles.len()).filter(|column| has_id(rows, *column)));
+    let name = name_column(&titles, &with_ids).map_err(|why| (first, why.to_owned()))?;
+    let id = id_column(&titles, name, &with_ids).map_err(|why| (first, why))?;
     let line = |(number, fields): &Row| {
         let field = |column: usize| fields.get(column).map_or("", |field| field.trim());
         let has_surplus = (titles.len()..fields.len()).any(|column| !field(column).is_empty());
@@ -68,6 +110,12 @@ fn is_member_word(word: &str) -> bool {
     MEMBER_WORDS.contains(&word.strip_suffix('s').unwrap_or(word))
 }
 
+fn is_label(title: &str, words: &[&str]) -> bool {
+    let title = title.replace(' ', "");
+    let mut endings = words.iter().filter_map(|word| title.strip_prefix(word));
+    endings.any(|ending| LABEL_ENDINGS.contains(&ending))
+}
+
 /// How sure it is that a column has the members' names. Lower is surer.
 fn name_rank(title: &str) -> Option<u8> {
     let title = title.strip_suffix('s').unwrap_or(title);
@@ -80,11 +128,18 @@ fn name_rank(title: &str) -> Option<u8> {
     }
 }
 
-/// Without a title for names, they are in the first column that has no ids.
-fn name_column(titles: &[String]) -> Result<usize, &'static str> {
+/// Without a title for names, they are in the first column of labels, or else in the first that has
+/// no ids.
+fn name_column(titles: &[String], with_ids: &[usize]) -> Result<usize, &'static str> {
     let ranks = Vec::from_iter(titles.iter().map(|title| name_rank(title)));
     let Some(best) = ranks.iter().flatten().min() else {
-        let first = titles.iter().position(|it| !ID_TITLES.contains(&&**it));
+        let may_have_names =
+            |it: &usize| !ID_TITLES.contains(&&*titles[*it]) && !with_ids.contains(it);
+        let mut columns = (0..titles.len()).filter(may_have_names);
+        let has_labels = |it: &usize| {
+            is_label(&titles[*it], &LABEL_WORDS) || is_label(&titles[*it], &KIND_WORDS)
+        };
+        let first = columns.clone().find(has_labels).or_else(|| columns.next());
         return first.ok_or("it has no column for names. call one Name");
     };
     let mut columns = (0..).zip(&ranks).filter(|(_, rank)| **rank == Some(*best));
@@ -94,19 +149,41 @@ fn name_column(titles: &[String]) -> Result<usize, &'static str> {
     }
 }
 
+fn has_id(rows: &[Row], column: usize) -> bool {
+    let mut fields = rows.iter().filter_map(|(_, fields)| fields.get(column));
+    fields.any(|field| parse::node(field.trim().trim_matches(['\'', '“', '”'])).is_ok())
+}
+
 /// A column such as `Asset ID` may hold other numbers, so it counts only if it has a node's id.
-fn id_column(titles: &[String], name: usize, rows: &[Row]) -> Option<usize> {
-    let exact = |wanted: &str| titles.iter().position(|title| title == wanted);
-    let may_have_ids = |column: &usize| {
-        let mut words = titles[*column].split(' ');
-        titles.len() == 2 || words.any(|word| ["id", "ids", "key", "node"].contains(&word))
-    };
-    let has_id = |column: &usize| {
-        let mut fields = rows.iter().filter_map(|(_, fields)| fields.get(*column));
-        fields.any(|field| parse::node(field.trim().trim_matches(['\'', '“', '”'])).is_ok())
-    };
-    let others = (0..titles.len()).filter(|column| *column != name);
-    (others.filter(may_have_ids).find(has_id)).or_else(|| ID_TITLES.into_iter().find_map(exact))
+/// A hash looks like an id, so the title must confirm the content. If it does not, ignoring the
+/// column would give its members new keys.
+fn id_column(titles: &[String], name: usize, with_ids: &[usize]) -> Result<Option<usize>, String> {
+    let has_word =
+        |column: usize, words: &[&str]| titles[column].split(' ').any(|it| words.contains(&it));
+    let others = || with_ids.iter().copied().filter(|column| *column != name);
+    let is_confirmed = |column: &usize| titles.len() == 2 || has_word(*column, &ID_WORDS);
+    let mut confirmed = Vec::from_iter(others().filter(is_confirmed));
+    let is_exact = |column: &usize| ID_TITLES.contains(&&*titles[*column]);
+    if confirmed.iter().any(is_exact) {
+        confirmed.retain(is_exact);
+    }
+    match (
+        &confirmed[..],
+        others().find(|column| !has_word(*column, &HASH_WORDS)),
+    ) {
+        ([only], _) => Ok(Some(*only)),
+        ([_, _, ..], _) => {
+            Err("two columns may hold the members' ids. call only that one ID".into())
+        }
+        ([], Some(column)) => Err(format!(
+            "column {} may hold the members' ids. if so, call it ID, and otherwise remove it",
+            column + 1
+        )),
+        ([], None) => {
+            let exact = |wanted: &str| titles.iter().position(|title| title == wanted);
+            Ok(ID_TITLES.into_iter().find_map(exact))
+        }
+    }
 }
 
 /// Splits CSV whose lines end with `\n`.

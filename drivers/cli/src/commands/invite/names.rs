@@ -225,6 +225,7 @@ fn find_header(text: &str) -> Option<usize> {
         let may_be_header = index == 0 || !is_member;
         let is_header = has("name")
             || has("names")
+            || columns::is_label_title(line)
             || may_be_header && (has("id") || columns::has_name_title(line));
         if is_header {
             header = Some(number);
@@ -296,6 +297,14 @@ mod tests {
             "Our devices of 2027,,\n,,\nRoom,Node ID,Name\n\"Hall, \"\"north\"\"\n2\",,ann\n,%,zoë",
             "Asset ID;device_name;Owner name;Key\n7;ann;Bo Li;\n8;zoë;;%\n",
             "ID Name\nann\n% zoë",
+            "Serial\nann\nzoë %",
+            "Fleet\nSerial\nann\nzoë %",
+            "serial_no\nann\nzoë %",
+            "S/N\nann\nzoë %",
+            "Sensor\nann\nzoë %",
+            "Room,Serial number,Pubkey\nHall,ann,\nAttic,zoë,%",
+            "Node,Asset tag\n,ann\n%,zoë",
+            "Name,Firmware SHA-256,Public key\nann,%,\nzoë,%,%",
             "Name\tRoom\tID\nann\tHall\t\n#N/A\t\t\n\tAttic\t\nzoë\t\t%",
         ] {
             let members = parse_table(&with_id(text)).unwrap().members;
@@ -311,7 +320,13 @@ mod tests {
         let table = parse_table(text).unwrap();
         assert_eq!((table.titles, table.header), (vec![1], Some(3)));
         assert_eq!((table.nameless, table.members[1].number), (vec![6, 8], 9));
-        for text in ["ann\nbob\nname", "host-1\ndevice\nhost", "ann\nid\nbob"] {
+        for text in [
+            "sensor\nann\nbob",
+            "Mac\nAnn\nSN-1",
+            "ann\nbob\nname",
+            "host-1\ndevice\nhost",
+            "ann\nid\nbob",
+        ] {
             assert_eq!(parse_table(text).unwrap().members.len(), 3, "{text}");
         }
     }
@@ -328,6 +343,8 @@ mod tests {
             ("Name,ID\nann\nName,ID\nbob", "no id of 64"),
             ("Name,Note\nann\nbob,\"open\ncy,\ndi,", "not closed"),
             ("\n\nFirst name,Last name\nAnn,Li", "two columns may"),
+            ("\n\nName,Room,Code\nann,Hall,%", "column 3 may hold"),
+            ("\n\nName,Old key,New key\nann,%,%", "two columns may"),
             ("ann\n\nann %", "line 1 gives this name"),
             ("ann %\n\nbob %", "line 1 has the same id"),
         ] {
