@@ -418,6 +418,11 @@ impl Endpoint {
         }
     }
 
+    #[cfg(feature = "testbed")]
+    pub(crate) fn has_waiting_submissions(&self) -> bool {
+        self.sending.has_waiting()
+    }
+
     fn start_link(
         &mut self,
         now: Now,

@@ -19,6 +19,13 @@ pub mod backbone {
     pub use crate::station::{LogReader, LogState, LogWriter, Piece, StreamReader, StreamWriter};
 }
 
+/// The checker of the promise, for tests and fuzz targets that do not use `Testbed::check`.
+#[cfg(feature = "testbed")]
+pub mod checker {
+    pub use crate::checker::*;
+    pub use crate::testbed::checks::violations;
+}
+
 /// The parts of an endpoint for C, JavaScript and the settings of a target.
 pub mod endpoint {
     pub use crate::endpoint::plumbing::Plumbing;

@@ -217,6 +217,8 @@ pub mod backbone;
 mod base;
 #[cfg(feature = "alloc")]
 pub mod call;
+#[cfg(feature = "testbed")]
+mod checker;
 #[cfg(feature = "alloc")]
 mod client;
 pub mod code;

@@ -5,6 +5,31 @@
 //! so are the services of a private realm: the *issuer*, which admits members and renews their
 //! records, and the *distributor*, which gives them the group's keys.
 //!
+//! Run your application under [random faults](Testbed::start_faults), and let the bed
+//! [check](Testbed::check) that nothing was lost, repeated or reordered without a notice:
+//!
+//! ```
+//! use tidings::testbed::Testbed;
+//! use tidings::{Duration, Sources};
+//!
+//! let mut bed = Testbed::private("demo/acme");
+//! let (pump, desk) = (bed.invite("pump"), bed.invite("desk"));
+//! bed.with(desk, |node, now| node.read(now, "demo/acme/**", Sources::Invited))?;
+//!
+//! bed.start_faults(1); // Try many seeds.
+//! for litres in 0..20 {
+//!     bed.with(pump, |node, now| node.submit(now, "demo/acme/litres", &litres))?;
+//!     bed.run_for(Duration::from_secs(5));
+//! }
+//! bed.stop_faults();
+//! bed.run_until(Duration::from_secs(600), |bed| bed.is_settled());
+//! bed.check()?;
+//! # Ok::<(), Box<dyn core::error::Error>>(())
+//! ```
+//!
+//! The same works for a [driver of your own](Testbed::take_over). You can also cause each fault
+//! yourself, and look at the result:
+//!
 //! ```
 //! use tidings::testbed::Testbed;
 //! use tidings::{Duration, Sources};
@@ -45,8 +70,8 @@
 //! tidings.opt-level = 1
 //! ```
 //!
-//! The example above then takes under a second, instead of about 13 s on a slow core. The last line
-//! makes the first build several minutes longer, and saves only about a second in such a test.
+//! The second example then takes under a second, instead of about 13 s on a slow core. The last
+//! line makes the first build several minutes longer, and saves only about a second in such a test.
 //!
 //! # Time
 //!
@@ -110,30 +135,58 @@
 //!
 //! To test a driver loop of your own, start at [`take_over`](Testbed::take_over).
 //!
+//! # What is checked
+//!
+//! [`check`](Testbed::check) applies these rules to every reader and view, with the exceptions that
+//! the manual's page "Guarantees" lists:
+//!
+//! 1. A fact is one that its publisher sent, and that the reader wants.
+//! 2. It arrives once. After a restart, only what the stored position does not cover may repeat.
+//! 3. Facts that are not late ascend, and a late one has been overtaken.
+//! 4. A notice covers each hole before the next fact.
+//! 5. No fact enters a reader's queue after its explicit time to live plus five minutes.
+//! 6. Each accepted fact has arrived, or a notice covers its number, its time or its count.
+//! 7. A view shows the last write, and removes a value only for a reason that the manual names.
+//! 8. Each notice of loss has a cause.
+//!
+//! The bed does not check calls, presence, tallies or which of two concurrent writes a view shows.
+//! Nor does it notice the loss of an anycast, or of a fact that a station publishes itself. A
+//! reader that starts without a position is a new one, and is not owed what an earlier one missed.
+//!
+//! For the check, the bed keeps a few hundred bytes for each fact and reader, but no payloads.
+//!
 //! # Panics
 //!
 //! The bed is for tests, so a wrong call panics with a message. Examples are a station where a node
 //! is needed, a call of a stopped node, and an invitation on a bed without a private realm.
 
+pub(crate) mod checks;
 mod clock;
 mod host;
 mod network;
 mod node;
 mod operator;
+mod random;
 mod realm;
 mod setup;
 mod station;
+mod watch;
 mod wires;
 
+use alloc::format;
 use alloc::vec::Vec;
 
+pub use self::checks::CheckError;
 pub use self::host::{Host, Links};
 use self::network::Network;
+use self::random::RandomFaults;
 use self::realm::{Realm, RealmKeys};
 pub use self::setup::Setup;
 pub use self::station::Backup;
+use self::watch::Outage;
 use self::wires::Change;
 pub use self::wires::Socket;
+use crate::checker::Fault;
 use crate::endpoint::{Error, Settings, Step, Submission};
 use crate::{
     Accepted, Delivery, Duration, Endpoint, Entropy, Group, Instant, Item, NodeId, Notice, Now,
@@ -147,6 +200,7 @@ const NO_REALM: &str = "this bed has no private realm; start it with `Testbed::p
 pub struct Testbed {
     network: Network,
     realm: Option<Realm>,
+    faults: Option<RandomFaults>,
 }
 
 /// Starting a bed, and adding nodes.
@@ -173,7 +227,11 @@ impl Testbed {
         let keys = (setup.group.as_deref()).map(|group| RealmKeys::new(group, &mut entropy));
         let mut network = Network::new(setup, keys.as_ref().map(RealmKeys::trust), entropy);
         let realm = keys.map(|keys| Realm::start(keys, &mut network));
-        let mut bed = Self { network, realm };
+        let mut bed = Self {
+            network,
+            realm,
+            faults: None,
+        };
         bed.run_until(Duration::from_secs(60), |bed| {
             (bed.realm.as_ref()).is_none_or(|realm| realm.is_ready(&bed.network))
         });
@@ -189,15 +247,19 @@ impl Testbed {
     pub fn invite(&mut self, name: &str) -> Host {
         let realm = self.realm.as_mut().expect(NO_REALM);
         let member = realm.invite(&mut self.network, name);
-        self.restart(member);
+        self.start_node(member, |settings| settings);
+        self.settle();
         member
     }
 
     /// Starts a node with a new key and no invitation. In a private realm it is a stranger, whom
     /// the stations refuse.
     pub fn add_node(&mut self) -> Host {
-        let node = self.network.add_node(None);
-        self.restart(node);
+        let services = if self.realm.is_some() { 2 } else { 0 };
+        let name = format!("node {}", self.network.nodes().len() - services);
+        let node = self.network.add_node(&name, None);
+        self.start_node(node, |settings| settings);
+        self.settle();
         node
     }
 
@@ -212,6 +274,7 @@ impl Testbed {
     pub fn revoke(&mut self, member: Host) {
         let realm = self.realm.as_mut().expect(NO_REALM);
         realm.revoke(&mut self.network, member);
+        self.add_fault(Fault::Revocation(self.id(member)), member, "is revoked");
         self.settle();
     }
 
@@ -291,6 +354,7 @@ impl Testbed {
     ) -> bool {
         let end = self.network.time().saturating_add(limit);
         loop {
+            self.cause_random_faults();
             self.settle();
             let recorded = self.network.recorded_steps();
             if is_done(self) {
@@ -305,7 +369,11 @@ impl Testbed {
             let has_acted = self.network.recorded_steps() > recorded;
             let again = has_acted.then(|| time.saturating_add_millis(1));
             let round = self.realm.as_ref().map(Realm::next_round);
-            let next = again.into_iter().chain(round).fold(end, Instant::min);
+            let fault = self.faults.as_ref().map(RandomFaults::deadline);
+            let next = [again, round, fault]
+                .into_iter()
+                .flatten()
+                .fold(end, Instant::min);
             self.network.advance(next);
         }
     }
@@ -405,6 +473,15 @@ impl Testbed {
     }
 
     fn change(&mut self, links: Links, change: Change) {
+        match change {
+            Change::Cut => self.begin_link_outage(Outage::Links(links), links, None),
+            Change::Delay(delay) => {
+                self.begin_link_outage(Outage::Links(links), links, Some(delay))
+            }
+            Change::Restore => {
+                self.end_outages(&|it| matches!(it, Outage::Links(it) if links.covers(it)))
+            }
+        }
         self.network.wires.change(links, change);
         self.settle();
     }
@@ -414,6 +491,7 @@ impl Testbed {
     ///
     /// For an orderly end, call [`Endpoint::finish`] or [`Station::drain`] first.
     pub fn stop(&mut self, host: Host) {
+        self.begin_outage(Outage::Stopped(host), host, "is stopped");
         self.network.stop(host);
         self.settle();
     }
@@ -422,6 +500,7 @@ impl Testbed {
     /// The node has no readers then, so start those again, and pass them their
     /// [`position`](Self::position).
     pub fn restart(&mut self, host: Host) {
+        self.add_restart(Fault::Outage, host, "restarts");
         match self.network.is_station(host) {
             true => self.network.start_station(host, None),
             false => self.start_node(host, |settings| settings),
@@ -435,6 +514,7 @@ impl Testbed {
     /// The node cannot start with these settings.
     #[track_caller]
     pub fn restart_with(&mut self, node: Host, change: impl FnOnce(Settings) -> Settings) {
+        self.add_restart(Fault::Outage, node, "restarts");
         self.start_node(node, change);
         self.settle();
     }
@@ -458,6 +538,11 @@ impl Testbed {
     /// The issuer then sends it the current records again.
     #[track_caller]
     pub fn restore_backup(&mut self, station: Host, backup: &Backup) {
+        self.add_restart(
+            Fault::Restore(backup.1),
+            station,
+            "is restored from a backup",
+        );
         self.network.start_station(station, Some(backup));
         self.settle();
     }
@@ -465,19 +550,28 @@ impl Testbed {
     /// Moves a host's wall clock forwards, or backwards if `millis` is negative. The clock keeps
     /// that error, also across restarts. The monotonic clock does not move.
     pub fn step_clock(&mut self, host: Host, millis: i64) {
+        let from = self.now(host).wall;
         self.network.step_clock(host, millis);
+        let jump = Fault::Clock {
+            host: self.id(host),
+            from,
+            to: self.now(host).wall,
+        };
+        self.add_fault(jump, host, &format!("moves its clock by {millis} ms"));
         self.settle();
     }
 
     /// Freezes a host until you [`wake`](Self::wake) it, as when a laptop's lid is closed. Its
     /// connections stay open but silent. Its monotonic clock stops, while its wall clock runs on.
     pub fn suspend(&mut self, host: Host) {
+        self.begin_outage(Outage::Suspended(host), host, "is suspended");
         self.network.suspend(host);
         self.settle();
     }
 
     /// Ends a [`suspend`](Self::suspend).
     pub fn wake(&mut self, host: Host) {
+        self.end_outages(&|it| it == Outage::Suspended(host));
         self.network.wake(host);
         self.settle();
     }
@@ -489,24 +583,28 @@ impl Testbed {
     /// in your own loop. Call it again for the settings of each further run.
     ///
     /// Your driver then uses the bed's sockets and the node's clocks, so cuts, delays and steps of
-    /// the clock still apply. It keeps the node's steps and stored values itself.
+    /// the clock still apply. It keeps the node's steps and stored values itself. For
+    /// [`check`](Self::check), it also calls [`take_journal`](Self::take_journal) and
+    /// [`consume`](Self::consume).
     ///
     /// ```
     /// use tidings::endpoint::Step;
     /// use tidings::testbed::Testbed;
-    /// use tidings::{Endpoint, Entropy};
+    /// use tidings::{Endpoint, Entropy, Sources};
     ///
     /// let mut bed = Testbed::private("demo/acme");
-    /// let pump = bed.invite("pump");
-    /// let settings = bed.take_over(pump);
-    /// let mut node = Endpoint::new(settings, None, bed.now(pump), Entropy::from_os([1; 32]))?;
-    /// node.submit(bed.now(pump), "demo/acme/pressure", &7)?;
+    /// let (pump, desk) = (bed.invite("pump"), bed.invite("desk"));
+    /// // Each run of a node needs other entropy.
+    /// let (settings, entropy) = (bed.take_over(desk), Entropy::from_os([1; 32]));
+    /// let mut node = Endpoint::new(settings, None, bed.now(desk), entropy)?;
+    /// node.read(bed.now(desk), "demo/acme/**", Sources::Invited)?;
     ///
-    /// let mut socket = None;
-    /// let result = loop {
-    ///     let now = bed.now(pump);
+    /// bed.start_faults(1);
+    /// let (start, mut socket, mut sent) = (bed.now(desk).mono, None, 0);
+    /// loop {
+    ///     let now = bed.now(desk);
     ///     match node.poll(now) {
-    ///         Step::Dial(station, _host, port) => match bed.connect(pump, port) {
+    ///         Step::Dial(station, _host, port) => match bed.connect(desk, port) {
     ///             Ok(new) => {
     ///                 socket = Some(new);
     ///                 node.connected(now, station)?;
@@ -517,27 +615,41 @@ impl Testbed {
     ///             let count = bed.write_socket(socket.unwrap(), bytes);
     ///             node.wrote(now, station, count);
     ///         }
-    ///         Step::Close(_) => bed.close_socket(socket.take().unwrap()),
+    ///         Step::Close(_) => socket.take().into_iter().for_each(|it| bed.close_socket(it)),
+    ///         // Your application goes here.
+    ///         Step::Item(reader, item) => bed.consume(desk, reader, &item),
     ///         Step::Wait(wait) => {
-    ///             bed.wait(pump, wait.deadline);
-    ///             if let [station] = *wait.may_read {
+    ///             let (deadline, readable) = (wait.deadline, wait.may_read.first().copied());
+    ///             bed.take_journal(desk, &mut node);
+    ///             let seconds = now.mono.saturating_since(start).as_secs();
+    ///             if bed.is_settled() || seconds > 600 {
+    ///                 break;
+    ///             } else if seconds > 60 {
+    ///                 bed.stop_faults();
+    ///             } else if sent < seconds {
+    ///                 bed.with(pump, |node, now| node.submit(now, "demo/acme/litres", &sent))?;
+    ///                 sent += 1;
+    ///             }
+    ///             bed.wait(desk, deadline);
+    ///             if let Some(station) = readable {
     ///                 match bed.read_socket(socket.unwrap()) {
-    ///                     Some(bytes) => node.received(bed.now(pump), station, &bytes),
-    ///                     None => node.disconnected(bed.now(pump), station),
+    ///                     Some(bytes) => node.received(bed.now(desk), station, &bytes),
+    ///                     None => node.disconnected(bed.now(desk), station),
     ///                 }
     ///             }
     ///         }
-    ///         Step::Settled(_, result) => break result,
     ///         _ => {}
     ///     }
-    /// };
-    /// assert!(result.is_ok());
+    /// }
+    /// bed.check()?;
     /// # Ok::<(), Box<dyn core::error::Error>>(())
     /// ```
     #[track_caller]
     pub fn take_over(&mut self, node: Host) -> Settings {
         let settings = self.network.settings(node);
-        self.stop(node);
+        let settings = self.network.begin_run(node, settings);
+        self.end_outages(&|it| it == Outage::Stopped(node) || it == Outage::Suspended(node));
+        self.settle();
         // That news concerns the sockets of the stopped run.
         self.network.take_news(node);
         settings

@@ -2,9 +2,7 @@
 //!
 //! A sensor sends four years of weather to a desk through two stations, while the network fails in
 //! several ways. Everything runs in memory on `tidings::testbed`. The tour prints what the desk
-//! gets, and fails unless each day has arrived once and in order, or is named in a notice.
-
-mod compare;
+//! gets. The bed's checker fails it unless each day has arrived once and in order, or has a notice.
 
 use std::error::Error;
 
@@ -12,8 +10,6 @@ use tidings::code::ObjectFault;
 use tidings::endpoint::Step;
 use tidings::testbed::{Host, Setup, Testbed};
 use tidings::{Duration, Item, Notice, Sources, SubscriptionId};
-
-use crate::compare::compare;
 
 type Result<T = ()> = std::result::Result<T, Box<dyn Error>>;
 
@@ -27,8 +23,8 @@ const HISTORY: Duration = Duration::from_secs(120);
 
 fn main() -> Result {
     let tour = Tour::run()?;
-    let missing = compare(&tour.sent, &tour.got)?;
-    let (sent, arrived) = (tour.sent.len(), tour.sent.len() - missing);
+    let (sent, arrived) = (tour.sent, tour.arrived());
+    let missing = sent - arrived;
     println!("\nThe sensor sent {sent} days. {arrived} arrived once, in order and unchanged.");
     println!("The desk was told of the other {missing}. The source is in tour/src/main.rs.");
     Ok(())
@@ -39,7 +35,7 @@ struct Tour {
     sensor: Host,
     desk: Host,
     reader: SubscriptionId,
-    sent: Vec<&'static str>,
+    sent: usize,
     got: Vec<Item>,
 }
 
@@ -55,7 +51,7 @@ impl Tour {
             sensor,
             desk,
             reader,
-            sent: Vec::new(),
+            sent: 0,
             got: Vec::new(),
         };
         tour.a_fact_is_sealed()?;
@@ -64,6 +60,8 @@ impl Tour {
         tour.a_gap_is_reported()?;
         tour.a_source_is_refused()?;
         tour.the_reader_resumes()?;
+        tour.bed.run_until(600 * SECOND, |bed| bed.is_settled());
+        tour.bed.check()?;
         Ok(tour)
     }
 
@@ -141,14 +139,14 @@ impl Tour {
 
     /// Submits the next days, in bursts that fit into the sensor's queue.
     fn send(&mut self, count: usize) -> Result {
-        let days = Vec::from_iter(WEATHER.lines().skip(1 + self.sent.len()).take(count));
+        let days = Vec::from_iter(WEATHER.lines().skip(1 + self.sent).take(count));
         for burst in days.chunks(256) {
             self.bed.with(self.sensor, |node, now| {
                 let mut days = burst.iter();
                 days.try_for_each(|day| node.submit(now, TOPIC, day).map(drop))
             })?;
         }
-        self.sent.extend(days);
+        self.sent += days.len();
         Ok(())
     }
 
@@ -184,6 +182,12 @@ impl Tour {
             }
         }
         items
+    }
+
+    /// How many facts the desk has got so far.
+    fn arrived(&self) -> usize {
+        let is_fact = |item: &&Item| matches!(item, Item::Fact(_));
+        self.got.iter().filter(is_fact).count()
     }
 
     /// How many copies of facts the desk has dropped so far.

@@ -88,6 +88,9 @@ pub struct ClientConfig {
     held_per_key: Option<u32>,
     lookups_per_window: Option<u32>,
     pub(crate) frames: FrameObserver,
+    /// The run under which the client keeps a journal, if it keeps one.
+    #[cfg(feature = "testbed")]
+    pub(crate) journal: Option<crate::checker::Run>,
 }
 
 impl ClientConfig {
@@ -114,6 +117,8 @@ impl ClientConfig {
             held_per_key: None,
             lookups_per_window: None,
             frames: FrameObserver::default(),
+            #[cfg(feature = "testbed")]
+            journal: None,
         }
     }
 

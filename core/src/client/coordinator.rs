@@ -12,7 +12,7 @@
 //! This file holds the methods for publishing, subscribing and driving. `receive` is the path of an
 //! incoming publication, and `dispatch` routes frames and timers. `credit` paces the stations by
 //! the readers, `reading` serves the drivers' `read` and `submit`, and `stored` serves the outbox.
-//! `network` serves a driver whose network, clock or membership changes.
+//! `network` serves a driver whose network, clock or membership changes, and `journal` a test.
 //! `calls`, `distribution`, `presence`, `pulls`, `records`, `subscriptions` and `views` connect the
 //! part of that name.
 
@@ -21,6 +21,8 @@ mod credit;
 mod dispatch;
 mod distribution;
 mod host;
+#[cfg(feature = "testbed")]
+mod journal;
 mod network;
 mod passes;
 mod presence;
@@ -60,6 +62,8 @@ use crate::api::request::{Group, Publish, Subscribe};
 use crate::base::id::Asked;
 use crate::base::rng::{Entropy, Seed};
 use crate::base::time::{Instant, Now};
+#[cfg(feature = "testbed")]
+use crate::checker::Journal;
 use crate::client::subscriptions::Subscriptions;
 use crate::code::{CloseReason, DiagnosticCode, EndReason};
 use crate::inbound::verdicts::LookupId;
@@ -109,6 +113,8 @@ pub struct Client {
     calls: Calls,
     distribution: Distribution<distribution::Perform>,
     reports: Reports,
+    #[cfg(feature = "testbed")]
+    journal: Journal,
 }
 
 impl Client {
@@ -137,6 +143,8 @@ impl Client {
             calls: Calls::default(),
             distribution: Distribution::default(),
             reports: Reports::default(),
+            #[cfg(feature = "testbed")]
+            journal: Journal::new(config.journal),
             config,
             id,
             now,
@@ -187,10 +195,15 @@ impl Client {
         if let Err(reason) = self.check_subscribe(&request) {
             return Err(Refused { reason, request });
         }
+        #[cfg(feature = "testbed")]
+        let copy = self.copy_for_journal(&request);
         if let Some(saved) = &mut request.resume {
             saved.read_at(now.wall);
         }
-        Ok(self.add_subscription(request))
+        let id = self.add_subscription(request);
+        #[cfg(feature = "testbed")]
+        self.note_subscribed(id, copy);
+        Ok(id)
     }
 
     fn add_subscription(&mut self, mut request: Subscribe) -> SubscriptionId {
@@ -264,6 +277,8 @@ impl Client {
         let item = self.with_subscriptions(|all, host| all.poll_item(host, subscription));
         self.handle_taken(subscription, item.is_none());
         let item = item?;
+        #[cfg(feature = "testbed")]
+        self.note_item(subscription, &item);
         if self.subscriptions.get(subscription).is_none() {
             self.upstream.forget(subscription);
             self.admission.forget(subscription);
@@ -298,7 +313,7 @@ impl Client {
         subscription: SubscriptionId,
         delivery: &Delivery,
     ) -> Result<Vec<u8>, Misuse> {
-        self.with_subscriptions(|all, host| all.commit(host, subscription, Some(delivery)))
+        self.commit_after(subscription, Some(delivery))
     }
 
     /// Like [`commit`](Self::commit), but needs no fact, so it also works before the first one.
@@ -306,7 +321,18 @@ impl Client {
     /// # Errors
     /// The same as for `commit`.
     pub fn checkpoint(&mut self, subscription: SubscriptionId) -> Result<Vec<u8>, Misuse> {
-        self.with_subscriptions(|all, host| all.commit(host, subscription, None))
+        self.commit_after(subscription, None)
+    }
+
+    fn commit_after(
+        &mut self,
+        id: SubscriptionId,
+        last: Option<&Delivery>,
+    ) -> Result<Vec<u8>, Misuse> {
+        let position = self.with_subscriptions(|all, host| all.commit(host, id, last))?;
+        #[cfg(feature = "testbed")]
+        self.note_commit(id, &position);
+        Ok(position)
     }
 
     /// Numbers and signs a publication, and sends the same bytes on `replication_factor` links.
@@ -434,6 +460,8 @@ impl Client {
 
     /// Returns the next action for the driver.
     pub fn poll_action(&mut self) -> Option<Action> {
+        #[cfg(feature = "testbed")]
+        self.note_next_action();
         self.actions.pop_front()
     }
 

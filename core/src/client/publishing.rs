@@ -55,6 +55,8 @@ pub(super) struct SendContext<'a> {
     pub(super) entropy: &'a mut Entropy,
     pub(super) links: &'a mut dyn PublishSink,
     pub(super) actions: &'a mut Actions,
+    #[cfg(feature = "testbed")]
+    pub(super) journal: &'a mut crate::checker::Journal,
 }
 
 impl SendContext<'_> {

@@ -155,6 +155,14 @@ impl Values {
         self.entries.values().filter_map(Entry::read)
     }
 
+    /// Like `iter`, but the values do not count as shown.
+    #[cfg(feature = "testbed")]
+    pub(super) fn peek(&self) -> impl Iterator<Item = &Delivery> {
+        self.entries
+            .values()
+            .filter_map(|entry| entry.value.as_ref())
+    }
+
     /// The offset up to which a topic's facts are outdated. `None` if the topic has no entry.
     pub(super) fn offset_of(&self, topic: &str) -> Option<u64> {
         Some(self.entries.get(topic)?.offset)

@@ -583,6 +583,17 @@ impl View {
         has_new_status.then_some(Change::Status(self.status))
     }
 
+    /// The values and the losses that wait, for a checker that must not affect later changes.
+    #[cfg(feature = "testbed")]
+    pub(crate) fn peek(
+        &self,
+    ) -> (
+        impl Iterator<Item = &Delivery>,
+        impl Iterator<Item = &Notice>,
+    ) {
+        (self.values.peek(), self.losses.iter().map(|loss| &**loss))
+    }
+
     pub(crate) fn memory(&self) -> usize {
         size_of::<Self>() + self.values.memory() + self.refusals.memory()
     }

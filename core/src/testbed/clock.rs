@@ -5,6 +5,11 @@ use crate::{Duration, Instant, Now, WallMs};
 /// The true date at the bed's start.
 const START: WallMs = WallMs::new(1_790_000_000_000);
 
+/// What a correct wall clock shows at the bed's time.
+pub(super) fn true_date(time: Instant) -> WallMs {
+    START.saturating_add(time.as_micros() / 1000)
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Clock {
     /// How far the wall clock is ahead of the true date, in milliseconds.
@@ -18,7 +23,7 @@ impl Clock {
     pub(super) fn now(&self, time: Instant) -> Now {
         let running = self.suspended_at.unwrap_or(time);
         let awake = running.saturating_since(Instant::ORIGIN) - self.slept;
-        let date = START.saturating_add(time.as_micros() / 1000).as_millis();
+        let date = true_date(time).as_millis();
         Now::new(
             Instant::ORIGIN.saturating_add(awake),
             WallMs::new(date.saturating_add_signed(self.error)),

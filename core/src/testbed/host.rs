@@ -30,6 +30,15 @@ impl Links {
         let leads = |from, to| self.0 == from && self.1.is_none_or(|other| other == to);
         leads(a, b) || leads(b, a)
     }
+
+    /// Whether these links include all of `other`.
+    pub(super) fn covers(self, other: Self) -> bool {
+        other.1.map_or(self == other, |b| self.contains(other.0, b))
+    }
+
+    pub(super) fn hosts(self) -> (Host, Option<Host>) {
+        (self.0, self.1)
+    }
 }
 
 impl From<Host> for Links {

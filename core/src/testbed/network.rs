@@ -8,12 +8,14 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::net::Ipv4Addr;
 
-use super::clock::Clock;
+use super::clock::{Clock, true_date};
 use super::host::Host;
 use super::node::NodeDriver;
 use super::setup::Setup;
 use super::station::{Backup, Disk, Process, Security, StationDriver};
+use super::watch::Watch;
 use super::wires::Wires;
+use crate::checker::{World, keep_journal};
 use crate::collections::btree::BTreeSet;
 use crate::crypto::SecretKey;
 use crate::endpoint::{Address, Settings, Step};
@@ -28,6 +30,7 @@ const NO_STATION: &str = "this host is a node; pass one from `Testbed::station`"
 #[derive(Debug)]
 pub(super) struct Network {
     pub(super) wires: Wires,
+    pub(super) watch: Watch,
     setup: Setup,
     /// The private realm and its key.
     trust: Option<(RealmId, KeyId)>,
@@ -63,6 +66,7 @@ impl Network {
     pub(super) fn new(setup: Setup, trust: Option<(RealmId, KeyId)>, entropy: Entropy) -> Self {
         let mut network = Self {
             wires: Wires::default(),
+            watch: Watch::new(World::new(true_date(Instant::ORIGIN))),
             setup,
             trust,
             entropy,
@@ -73,7 +77,13 @@ impl Network {
         for index in 0..network.setup.stations {
             let (disk, process) = (Disk::new(&network.setup.kept, index as u8), None);
             let driver = StationDriver { disk, process };
-            network.add(None, Driver::Station(Box::new(driver)));
+            let station = network.add(None, Driver::Station(Box::new(driver)));
+            network.set_name(station, &format!("station {index}"));
+            let id = network.id(station);
+            network.watch.checker.world.add_station(id);
+        }
+        for (realm, retention) in &network.setup.kept {
+            network.watch.checker.world.keep(*realm, retention.age);
         }
         for station in network.stations() {
             network.start_station(station, None);
@@ -82,8 +92,15 @@ impl Network {
     }
 
     /// Adds a stopped node. Without a `seed`, it gets a new key.
-    pub(super) fn add_node(&mut self, seed: Option<[u8; 32]>) -> Host {
-        self.add(seed, Driver::Node(Box::default()))
+    pub(super) fn add_node(&mut self, name: &str, seed: Option<[u8; 32]>) -> Host {
+        let node = self.add(seed, Driver::Node(Box::default()));
+        self.set_name(node, name);
+        node
+    }
+
+    fn set_name(&mut self, host: Host, name: &str) {
+        let id = self.id(host);
+        self.watch.checker.world.set_name(id, name);
     }
 
     fn add(&mut self, seed: Option<[u8; 32]>, driver: Driver) -> Host {
@@ -119,15 +136,22 @@ impl Network {
 
     #[track_caller]
     pub(super) fn start_node(&mut self, node: Host, settings: Settings) {
-        self.stop(node);
+        let settings = self.begin_run(node, settings);
         let (now, entropy) = (self.now(node), Entropy::from_os(self.entropy.draw()));
         self.node_mut(node).start(settings, now, entropy);
         self.touch(node);
     }
 
+    /// Stops a node, and makes the endpoint with these settings keep a journal of the next run.
+    pub(super) fn begin_run(&mut self, node: Host, settings: Settings) -> Settings {
+        self.stop(node);
+        let run = self.watch.start_run(node, self.id(node));
+        settings.configure(|config| keep_journal(config, run))
+    }
+
     #[track_caller]
     pub(super) fn start_station(&mut self, host: Host, backup: Option<&Backup>) {
-        if let Some(Backup(disk)) = backup {
+        if let Some(Backup(disk, _)) = backup {
             self.station_mut(host).disk = disk.clone();
         }
         self.stop(host);
@@ -177,11 +201,12 @@ impl Network {
         }
         machine.clock.wake(self.wires.time);
         self.wires.close_all(host);
+        self.watch.stop_run(host);
     }
 
     #[track_caller]
     pub(super) fn backup(&self, station: Host) -> Backup {
-        Backup(self.station(station).disk.clone())
+        Backup(self.station(station).disk.clone(), true_date(self.time()))
     }
 }
 
@@ -248,6 +273,16 @@ impl Network {
             Driver::Node(node) => node.turn(host, now, wires, &mut machine.steps),
             Driver::Station(station) => station.turn(now, wires, &mut machine.steps),
         };
+        if let Driver::Node(node) = &mut machine.driver
+            && let Some(endpoint) = &mut node.endpoint
+        {
+            self.watch.read_journal(wires.time, endpoint);
+            for step in &machine.steps[before..] {
+                if let Step::Item(reader, item) = step {
+                    self.watch.consume(host, (wires.time, now), *reader, item);
+                }
+            }
+        }
         self.recorded_steps += machine.steps.len() - before;
         let next_turn = deadline.map(|at| machine.clock.true_time(at));
         self.schedule(host, next_turn);
@@ -286,6 +321,13 @@ impl Network {
         (&mut process.expect(STOPPED).station, now)
     }
 
+    /// Returns false unless the bed has given the endpoint its settings for this node.
+    pub(super) fn read_handed_journal(&mut self, node: Host, endpoint: &mut Endpoint) -> bool {
+        let (machine, time) = (&self.machines[node.0], self.time());
+        endpoint.client().id() == machine.id
+            && (self.watch).read_handed_journal((node, &machine.clock), time, endpoint)
+    }
+
     pub(super) fn id(&self, host: Host) -> NodeId {
         self.machines[host.0].id
     }
@@ -314,6 +356,15 @@ impl Network {
 
     pub(super) fn stations(&self) -> impl ExactSizeIterator<Item = Host> + use<> {
         (0..self.setup.stations).map(Host)
+    }
+
+    pub(super) fn nodes(&self) -> impl ExactSizeIterator<Item = Host> + use<> {
+        (self.setup.stations..self.machines.len()).map(Host)
+    }
+
+    /// Whether a station is neither stopped nor suspended.
+    pub(super) fn is_serving(&self, station: Host) -> bool {
+        self.station(station).process.is_some() && !self.machines[station.0].clock.is_suspended()
     }
 
     pub(super) fn is_station(&self, host: Host) -> bool {

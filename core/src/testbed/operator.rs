@@ -18,11 +18,11 @@ use crate::{Client, Duration, LinkState, LinkStatus, Now, WallMs};
 const PROBE_EVERY: Duration = Duration::from_secs(15 * 60);
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Operator(Host);
+pub(super) struct Operator(pub(super) Host);
 
 impl Operator {
     pub(super) fn start(network: &mut Network, realm_seed: [u8; 32]) -> Self {
-        let operator = Self(network.add_node(Some(realm_seed)));
+        let operator = Self(network.add_node("the issuer", Some(realm_seed)));
         network.wires.nearby = Some(operator.0);
         network.node_mut(operator.0).has_only_timers = true;
         operator.restart(network);

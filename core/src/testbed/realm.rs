@@ -111,7 +111,7 @@ impl Realm {
         let mut realm = Self {
             operator: Operator::start(network, keys.realm_seed),
             keys,
-            distributor: network.add_node(None),
+            distributor: network.add_node("the distributor", None),
             renewals: Default::default(),
             revoked: BTreeSet::new(),
         };
@@ -141,10 +141,15 @@ impl Realm {
         status.is_some_and(|status| status.ready.is_ok())
     }
 
+    /// Whether a node is the issuer's or the distributor's.
+    pub(super) fn is_service(&self, node: Host) -> bool {
+        node == self.operator.0 || node == self.distributor
+    }
+
     /// Admits a new node, which the caller then starts.
     #[track_caller]
     pub(super) fn invite(&mut self, network: &mut Network, name: &str) -> Host {
-        let member = network.add_node(None);
+        let member = network.add_node(name, None);
         let node = network.id(member);
         let mut order = Order {
             statements: vec![Statement::Member { node }],
@@ -153,6 +158,8 @@ impl Realm {
         };
         order.notes.names.insert(node, name.into());
         self.carry_out(network, order);
+        let date = self.operator.now(network);
+        (network.watch.checker.world).invite(date, self.keys.realm, node);
         let group = self.grant(network, member, Duration::from_millis(MAX_LIFE_MS));
         network.node_mut(member).group = Some(group);
         member

@@ -38,10 +38,12 @@ pub(super) struct Wires {
     pub(super) time: Instant,
     /// The stations that accept connections.
     pub(super) listeners: BTreeSet<Host>,
-    /// A host whose links are never delayed.
+    /// A host whose links are never delayed, and have no random faults.
     pub(super) nearby: Option<Host>,
     /// The test's changes in order. A later one overrides an earlier one.
     changes: Vec<(Links, Change)>,
+    /// The random faults in progress, by their numbers. Each is a delay, or else a cut.
+    random: Vec<(u64, Links, Option<Duration>)>,
     ends: BTreeMap<Socket, End>,
     opened: u64,
     news: BTreeSet<(Instant, Socket)>,
@@ -158,6 +160,18 @@ impl Wires {
         self.apply(links, Self::delay_between);
     }
 
+    pub(super) fn begin_random(&mut self, number: u64, links: Links, delay: Option<Duration>) {
+        self.random.push((number, links, delay));
+        self.apply(links, Self::delay_between);
+    }
+
+    pub(super) fn end_random(&mut self, has_ended: &dyn Fn(u64) -> bool) {
+        while let Some(index) = self.random.iter().position(|it| has_ended(it.0)) {
+            let (_, links, _) = self.random.remove(index);
+            self.apply(links, Self::delay_between);
+        }
+    }
+
     /// Ends the present connections of these links, but allows new ones.
     pub(super) fn reset(&mut self, links: Links) {
         self.apply(links, |_, _, _| None);
@@ -194,6 +208,13 @@ impl Wires {
                 Change::Delay(new) => delay = new,
                 Change::Restore => (is_cut, delay) = (false, Duration::ZERO),
             }
+        }
+        for (_, _, more) in self
+            .random
+            .iter()
+            .filter(|it| !is_nearby && it.1.contains(a, b))
+        {
+            delay = delay.saturating_add((*more)?);
         }
         (!is_cut).then_some(delay)
     }

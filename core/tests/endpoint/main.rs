@@ -3,11 +3,14 @@
 mod application;
 mod bed;
 mod beyond_facts;
+mod checker;
 mod driver;
 mod driving;
 mod idle;
 mod mobile;
+mod own_loop;
 mod presence;
+mod random_faults;
 mod script;
 
 /// For `driver`, which a fuzz target also compiles without TLS.

@@ -13,6 +13,8 @@ use super::host::ClientHost;
 use crate::api::action::{Intake, Outcome};
 use crate::api::error::LinkError;
 use crate::base::time::{Duration, Instant, Now, soonest};
+#[cfg(feature = "testbed")]
+use crate::checker::Entry;
 use crate::client::groups::{Groups, KeyUpdate};
 use crate::client::publishing::{Publishing, SendContext};
 use crate::client::signature_checks::CheckResult;
@@ -69,9 +71,13 @@ impl Client {
             reports: &mut self.reports,
             actions: &mut self.actions,
             is_within_event: self.is_within_event,
+            #[cfg(feature = "testbed")]
+            journal: &mut self.journal,
         };
         let result = call(&mut self.subscriptions, &mut host);
         while let Some(ended) = self.subscriptions.poll_ended() {
+            #[cfg(feature = "testbed")]
+            self.note(|| Some(Entry::Ended(ended)));
             self.detach(ended);
         }
         result
@@ -97,6 +103,8 @@ impl Client {
             entropy: &mut self.entropy,
             links: &mut self.links,
             actions: &mut self.actions,
+            #[cfg(feature = "testbed")]
+            journal: &mut self.journal,
         };
         (&mut self.publishing, &mut self.groups, cx)
     }
@@ -408,6 +416,8 @@ impl Client {
             UpstreamEvent::Accepted(offset) => {
                 for id in readers {
                     self.subscriptions.handle_accepted(self.now, id, offset);
+                    #[cfg(feature = "testbed")]
+                    self.note(|| Some(Entry::Accepted(id)));
                 }
             }
             UpstreamEvent::Refused {

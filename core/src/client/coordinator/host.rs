@@ -10,6 +10,8 @@ use core::ops::Range;
 use crate::api::action::{Action, Ready};
 use crate::api::delivery::{Delivery, PolicyCheck};
 use crate::base::time::{Now, WallMs};
+#[cfg(feature = "testbed")]
+use crate::checker::{Entry, Fact, Journal};
 use crate::client::admission::Admission;
 use crate::client::groups::{Groups, LocalCause, Readiness};
 use crate::client::reports::Reports;
@@ -33,6 +35,8 @@ pub(super) struct ClientHost<'a> {
     pub(super) actions: &'a mut Actions,
     /// Whether a station's position covers an event that has not reached the lanes yet.
     pub(super) is_within_event: bool,
+    #[cfg(feature = "testbed")]
+    pub(super) journal: &'a mut Journal,
 }
 
 impl ClientHost<'_> {
@@ -64,7 +68,16 @@ impl Host for ClientHost<'_> {
         }
     }
 
+    #[cfg(feature = "testbed")]
+    fn note_queued(&mut self, id: SubscriptionId, fact: &Delivery) {
+        self.journal.write(self.now, || {
+            fact.has_ttl.then(|| Entry::Queued(id, Fact::of(fact)))
+        });
+    }
+
     fn count_drop(&mut self, reason: DropReason) {
+        #[cfg(feature = "testbed")]
+        self.journal.write(self.now, || Some(Entry::Dropped));
         self.report(DiagnosticCode::FactsDropped, reason.text());
     }
 

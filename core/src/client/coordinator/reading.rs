@@ -6,18 +6,26 @@ use alloc::vec::Vec;
 use core::task::Poll;
 
 use super::Client;
+#[cfg(feature = "testbed")]
+use crate::checker::Entry;
 use crate::{Misuse, NotAccepted, Publish, SubscriptionId};
 
 impl Client {
     /// Commits the items that a reader has taken, without encoding its positions.
     #[inline]
     pub(crate) fn mark_committed(&mut self, id: SubscriptionId) -> Result<(), Misuse> {
-        self.subscriptions.mark_committed(id)
+        self.subscriptions.mark_committed(id)?;
+        #[cfg(feature = "testbed")]
+        self.note(|| Some(Entry::Committed(id)));
+        Ok(())
     }
 
     /// Encodes the positions of the last `mark_committed`.
     pub(crate) fn committed(&mut self, id: SubscriptionId) -> Result<Vec<u8>, Misuse> {
-        self.with_subscriptions(|all, host| all.committed(host, id))
+        let position = self.with_subscriptions(|all, host| all.committed(host, id))?;
+        #[cfg(feature = "testbed")]
+        self.note(|| Some(Entry::Position(id, position.clone())));
+        Ok(position)
     }
 
     /// Whether a stream has no item left but `Ended`.

@@ -10,6 +10,8 @@ use core::mem;
 
 use super::Client;
 use super::credit::MAX_WINDOW;
+#[cfg(feature = "testbed")]
+use crate::checker::Entry;
 use crate::code::{EndReason, UnopenedReason};
 use crate::latest::{Change, Reading, Refused, Surroundings, View, ViewId};
 use crate::{
@@ -40,6 +42,8 @@ impl Client {
         self.check_subscribe(&request)?;
         self.views.opened += 1;
         let id = ViewId(self.views.opened);
+        #[cfg(feature = "testbed")]
+        self.note(|| Some(Entry::ViewOpened(id, request.clone().into())));
         let view = View::new(id, request, &self.config.limits);
         self.views.open.push(view);
         self.update_views();
@@ -54,7 +58,10 @@ impl Client {
     /// Returns the next change of a view. [`Ready::View`] announces that there are some.
     pub fn poll_change(&mut self, id: ViewId) -> Option<Change> {
         let view = self.views.open.iter_mut().find(|view| view.id == id)?;
-        view.poll_change()
+        let change = view.poll_change()?;
+        #[cfg(feature = "testbed")]
+        self.note(|| Some(Entry::ViewChanged(id, change.clone())));
+        Some(change)
     }
 
     /// Ends a view and frees its values, unless it is already closed.

@@ -80,7 +80,10 @@ impl Publishing {
         if request.is_submitted {
             unsettled.audience = Audience::Flush(self.submissions.add());
         }
-        Ok(self.send(cx, unsettled, departure))
+        let ticket = self.send(cx, unsettled, departure);
+        #[cfg(feature = "testbed")]
+        self.note_published(cx, Some(ticket), request, number);
+        Ok(ticket)
     }
 
     /// Fails if the chosen links have no room. Otherwise it says when the publication can leave.
@@ -170,9 +173,29 @@ impl Publishing {
             unsettled.audience = Audience::Nobody;
             let departure = self.departure(cx, number.epoch);
             self.send(cx, unsettled, departure);
+            #[cfg(feature = "testbed")]
+            self.note_published(cx, None, request, number);
         } else {
             self.announcements_dropped += 1;
         }
+    }
+
+    #[cfg(feature = "testbed")]
+    fn note_published(
+        &self,
+        cx: &mut SendContext<'_>,
+        ticket: Option<Ticket>,
+        request: &Publish,
+        number: SequenceNumber,
+    ) {
+        use crate::checker::{Entry, Fact};
+        let (now, place) = (cx.now, (self.node, number.epoch, number.seq));
+        cx.journal.write(now, || {
+            Some(Entry::Published(
+                ticket,
+                Fact::requested(now, request, place),
+            ))
+        });
     }
 
     /// Encodes a publication if it fits the chosen links, and marks its number as used. It is

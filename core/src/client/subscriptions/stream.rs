@@ -158,6 +158,8 @@ impl Stream {
         // This is `None` for an item that does not count as a delivered fact.
         let late = match &item {
             Item::Fact(delivery) => {
+                #[cfg(feature = "testbed")]
+                cx.host.note_queued(self.id, delivery);
                 (!delivery.is_conflicting() && !delivery.is_tally()).then(|| delivery.late())
             }
             Item::Notice(notice) => {

@@ -23,6 +23,10 @@ pub(crate) trait Host {
     /// A stream that was empty has an item to read.
     fn wake_reader(&mut self, id: SubscriptionId);
 
+    /// A fact enters the queue of a reader.
+    #[cfg(feature = "testbed")]
+    fn note_queued(&mut self, id: SubscriptionId, fact: &Delivery);
+
     /// A fact was dropped for one subscription.
     fn count_drop(&mut self, reason: DropReason);
 

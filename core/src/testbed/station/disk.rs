@@ -3,12 +3,16 @@
 use crate::collections::btree::BTreeMap;
 use crate::record::{Record, RecordSlot};
 use crate::store::{MemoryStore, Retention};
-use crate::{Now, RealmId, Station, StationConfig};
+use crate::{Now, RealmId, Station, StationConfig, WallMs};
 
 /// A copy of a station's records and history, from
 /// [`Testbed::backup`](crate::testbed::Testbed::backup).
 #[derive(Clone, Debug)]
-pub struct Backup(pub(in crate::testbed) Disk);
+pub struct Backup(
+    pub(in crate::testbed) Disk,
+    /// The true time of the copy.
+    pub(in crate::testbed) WallMs,
+);
 
 #[derive(Clone, Debug)]
 pub(in crate::testbed) struct Disk {

@@ -1,0 +1,284 @@
+//! Checks the promise of `docs/guarantees.md` against a record of what has happened.
+//!
+//! The test bed, the random runs, the exhaustive search and the fuzz targets all use this checker.
+//! It shares no logic with the machines that it checks. Its inputs are the [journals](Journal) of
+//! clients, the items that applications consume, and the faults. It judges them only when asked, so
+//! a fact may be recorded before its publication.
+//!
+//! | Rules | Module | Need honest stations |
+//! |---|---|---|
+//! | 1 to 5: sent and wanted, once, in order, holes, time to live | `streams` | no |
+//! | 6: each fact that is owed arrives, or a notice covers it | `losses` | yes |
+//! | 7: views | `views` | yes |
+//! | 8: each notice of loss has a cause | `notices` | yes |
+//!
+//! Each excuse quotes the manual, and covers one fact or one window. Do not add an excuse unless
+//! the manual has it.
+
+mod facts;
+mod journal;
+mod losses;
+mod notices;
+mod readers;
+mod streams;
+mod views;
+mod world;
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+pub use self::facts::Fact;
+use self::facts::Facts;
+pub use self::journal::{Entry, Journal, Run, Seen, State, keep_journal, take_journal};
+use self::readers::Readers;
+use self::views::Views;
+pub use self::world::{Fault, FaultId, World};
+use crate::{Client, NodeId, Now, SubscriptionId, WallMs};
+
+/// The difference between clocks that the promise tolerates, in milliseconds.
+const SKEW_MS: u64 = 5 * 60 * 1000;
+
+/// Collects what has happened, and checks the promise against it.
+#[derive(Debug)]
+pub struct Checker {
+    /// The stations, members and faults.
+    pub world: World,
+    facts: Facts,
+    readers: Readers,
+    views: Views,
+    /// By `Run`.
+    runs: Vec<RunRecord>,
+    /// Counts the inputs, which orders those of one millisecond.
+    inputs: u64,
+}
+
+#[derive(Debug)]
+struct RunRecord {
+    node: NodeId,
+    is_stopped: bool,
+    /// The number of inputs when its journal was last read.
+    read_at: u64,
+    /// How many facts its readers have dropped, with or without a notice so far.
+    drops: u64,
+}
+
+/// When something has happened.
+#[derive(Clone, Copy, Debug)]
+struct Moment {
+    /// The true time.
+    date: WallMs,
+    /// The node's wall clock.
+    clock: WallMs,
+    /// The first and the last place among the checker's inputs that it may have had.
+    inputs: (u64, u64),
+}
+
+impl Moment {
+    /// False if the order is unknown.
+    fn precedes(self, other: Self) -> bool {
+        self.date < other.date || self.inputs.1 < other.inputs.0
+    }
+}
+
+/// One breach of a rule.
+#[derive(Clone, Debug)]
+pub struct Violation {
+    /// From 1 to 8.
+    pub rule: u8,
+    /// The node of the reader or view.
+    pub node: NodeId,
+    /// The true time of the breach. For something missing, it is the time from which it was due.
+    pub date: WallMs,
+    /// The fact concerned, if there is a single one.
+    pub fact: Option<Fact>,
+    /// Names the reader, and says what is wrong.
+    pub text: String,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let rule = match self.rule {
+            1 => "a fact is sent and wanted",
+            2 => "a fact arrives once",
+            3 => "facts are in order or marked late",
+            4 => "a notice covers each hole",
+            5 => "no fact outlives its time to live",
+            6 => "a fact arrives or a notice covers it",
+            7 => "a view has the last write",
+            _ => "a notice of loss has a cause",
+        };
+        write!(f, "rule {} ({rule}) is broken: {}", self.rule, self.text)
+    }
+}
+
+/// Recording.
+impl Checker {
+    /// Starts without any run.
+    pub fn new(world: World) -> Self {
+        Self {
+            world,
+            facts: Facts::default(),
+            readers: Readers::default(),
+            views: Views::default(),
+            runs: Vec::new(),
+            inputs: 0,
+        }
+    }
+
+    /// Begins a run of a node. Pass the result to [`keep_journal`].
+    pub fn start_run(&mut self, node: NodeId) -> Run {
+        self.runs.push(RunRecord {
+            node,
+            is_stopped: false,
+            read_at: self.inputs,
+            drops: 0,
+        });
+        Run(self.runs.len() - 1)
+    }
+
+    /// Ends a run, as a crash does. Its readers are owed nothing more, unless a later run resumes
+    /// them.
+    pub fn stop_run(&mut self, run: Run) {
+        self.runs[run.0].is_stopped = true;
+    }
+
+    /// Records entries that have just been written. `date_of` converts the node's time to the true
+    /// time.
+    pub fn read_journal(&mut self, journal: Journal, date_of: &dyn Fn(Now) -> WallMs) {
+        if let Some(run) = journal.run {
+            self.runs[run.0].read_at = self.inputs;
+        }
+        self.read_late_journal(journal, date_of);
+    }
+
+    /// Like [`read_journal`](Self::read_journal), for entries that may have been written at any
+    /// time since the last call for their run.
+    pub fn read_late_journal(&mut self, journal: Journal, date_of: &dyn Fn(Now) -> WallMs) {
+        let Some(run) = journal.run else { return };
+        self.inputs += 1;
+        let earlier = core::mem::replace(&mut self.runs[run.0].read_at, self.inputs);
+        for (now, entry) in journal.entries {
+            let at = Moment {
+                date: date_of(now),
+                clock: now.wall,
+                inputs: (earlier + 1, self.inputs),
+            };
+            self.read_entry(run, at, entry);
+        }
+    }
+
+    fn read_entry(&mut self, run: Run, at: Moment, entry: Entry) {
+        let (facts, readers) = (&mut self.facts, &mut self.readers);
+        match entry {
+            Entry::Published(ticket, fact) => facts.publish(at, fact, ticket.map(|it| (run, it))),
+            Entry::Settled(ticket, is_accepted) => facts.settle(at, (run, ticket), is_accepted),
+            Entry::Subscribed(id, request) => readers.subscribe(&self.runs, run, id, *request),
+            Entry::Accepted(id) => readers.update(run, id, |it| it.accept(at)),
+            Entry::Queued(id, fact) => {
+                readers.update(run, id, |it| it.queued.push((at, facts.add(fact))));
+            }
+            Entry::Dropped => self.runs[run.0].drops += 1,
+            Entry::Returned(id, item) => {
+                readers.update(run, id, |it| it.add_returned(at, facts.intern(item)));
+            }
+            Entry::Committed(id) => readers.update(run, id, |it| it.commit()),
+            Entry::Position(id, bytes) => readers.update(run, id, |it| it.add_position(bytes)),
+            Entry::Ended(id) => readers.update(run, id, |it| it.has_ended = true),
+            Entry::ViewOpened(id, request) => self.views.open(run, id, *request),
+            Entry::ViewChanged(id, change) => self.views.change(run, id, at, change, facts),
+        }
+    }
+
+    /// Records a publication whose publisher keeps no journal, at the true time `date`. Only an
+    /// accepted one is owed to readers.
+    pub fn publish(&mut self, date: WallMs, fact: Fact, is_accepted: bool) {
+        let at = self.next_moment(date, fact.date);
+        let id = self.facts.add(fact.clone());
+        self.facts.publish(at, fact, None);
+        if is_accepted {
+            self.facts.accept(at, id);
+        }
+    }
+
+    /// Records that a fact is unsealed, although its group may require sealing. Only a hostile
+    /// station passes such a fact on.
+    pub fn mark_unsealed(&mut self, fact: Fact) {
+        self.facts.mark_unsealed(fact);
+    }
+
+    /// Records that an application has consumed an item, at the true time `date` and at the time
+    /// `clock` of its node.
+    pub fn consume(
+        &mut self,
+        run: Run,
+        id: SubscriptionId,
+        item: Seen,
+        date: WallMs,
+        clock: WallMs,
+    ) {
+        let at = self.next_moment(date, clock);
+        let item = self.facts.intern(item);
+        self.readers.find_or_add(run, id).consumed.push((at, item));
+    }
+
+    fn next_moment(&mut self, date: WallMs, clock: WallMs) -> Moment {
+        self.inputs += 1;
+        Moment {
+            date,
+            clock,
+            inputs: (self.inputs, self.inputs),
+        }
+    }
+
+    /// Looks at the client of a run, whose journal must have been read.
+    pub fn inspect(&self, run: Run, client: &Client) -> State {
+        State::of(run, client, self.readers.open_ids(run))
+    }
+}
+
+/// Judging. Each list has the earliest violation first.
+impl Checker {
+    /// Checks rules 1 to 5, which hold at all times and whatever the stations do.
+    pub fn check_streams(&self) -> Vec<Violation> {
+        sorted(streams::check(self))
+    }
+
+    /// Checks rules 1 to 8 at the true time `date`, when all has settled. `states` has the runs
+    /// that go on.
+    pub fn check_settled(&self, date: WallMs, states: &[State]) -> Vec<Violation> {
+        let mut found = streams::check(self);
+        found.extend(notices::check(self));
+        found.extend(views::check_changes(self));
+        found.extend(self.missing(date, states));
+        sorted(found)
+    }
+
+    /// The violations of rules 6 and 7 that a later fact or notice could still end.
+    pub fn missing(&self, date: WallMs, states: &[State]) -> Vec<Violation> {
+        let mut found = losses::check(self, date);
+        found.extend(views::check_values(self, date, states));
+        sorted(found)
+    }
+
+    /// Whether any fact has reached an application or a view.
+    pub fn has_checked_a_fact(&self, states: &[State]) -> bool {
+        let has_value = |state: &State| state.views.iter().any(|view| !view.values.is_empty());
+        self.readers.has_consumed_a_fact()
+            || self.views.has_changes()
+            || states.iter().any(has_value)
+    }
+
+    /// Describes a fact for a message.
+    fn describe(&self, fact: &Fact) -> String {
+        let publisher = self.world.name(fact.of.publisher);
+        let (seq, topic, epoch) = (fact.seq, &fact.of.topic, fact.of.epoch);
+        format!("number {seq} of {publisher} on {topic:?} (epoch {epoch})")
+    }
+}
+
+fn sorted(mut found: Vec<Violation>) -> Vec<Violation> {
+    crate::collections::sort::by_key(&mut found, |it| it.date);
+    found
+}

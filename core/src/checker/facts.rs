@@ -1,0 +1,233 @@
+//! Every fact that was published or delivered, and what has become of its publication.
+
+use alloc::boxed::Box;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::ops::Index;
+
+use super::journal::{Run, Seen};
+use super::{Moment, SKEW_MS};
+use crate::collections::btree::BTreeMap;
+use crate::{Delivery, NodeId, Notice, Now, Publish, RealmId, SequenceId, Ticket, WallMs};
+
+const DEFAULT_TTL_MS: u64 = 10 * 60 * 1000;
+
+/// What a publisher has signed. Equal values are copies of one fact.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Fact {
+    /// The realm.
+    pub realm: RealmId,
+    /// The sequence. Its epoch is 0 if the fact has none.
+    pub of: SequenceId,
+    /// The number.
+    pub seq: u64,
+    /// The time of publication by the publisher's clock.
+    pub date: WallMs,
+    /// The explicit time to live.
+    pub ttl_ms: Option<u64>,
+    /// Whether it is for one subscriber.
+    pub is_anycast: bool,
+    /// The [`digest`](Self::digest) of the clear payload.
+    pub payload: u64,
+}
+
+impl Fact {
+    /// Describes a delivered fact.
+    pub fn of(delivery: &Delivery) -> Self {
+        let date = delivery.published_at();
+        let life = delivery.expires_at().since(date).unsigned_abs();
+        Self {
+            realm: delivery.realm(),
+            of: SequenceId {
+                publisher: delivery.publisher(),
+                topic: delivery.topic().into(),
+                epoch: delivery.epoch().unwrap_or(0),
+            },
+            seq: delivery.seq(),
+            date,
+            ttl_ms: delivery.has_ttl.then(|| life.saturating_sub(SKEW_MS)),
+            is_anycast: delivery.anycast(),
+            payload: Self::digest(delivery.payload()),
+        }
+    }
+
+    /// Describes what a publisher is to sign, given its id, the epoch and the number.
+    pub(crate) fn requested(
+        now: Now,
+        request: &Publish,
+        (publisher, epoch, seq): (NodeId, u64, u64),
+    ) -> Self {
+        Self {
+            realm: request.realm,
+            of: SequenceId {
+                publisher,
+                topic: request.topic.clone(),
+                epoch,
+            },
+            seq,
+            date: now.wall,
+            ttl_ms: request.ttl_left_ms(now).ok().flatten().map(u64::from),
+            is_anycast: request.one,
+            payload: Self::digest(&request.payload),
+        }
+    }
+
+    /// The FNV-1a hash of some bytes, which tells apart those that differ by accident.
+    pub fn digest(bytes: &[u8]) -> u64 {
+        let mut hash: u64 = 0xcbf2_9ce4_8422_2325;
+        for byte in bytes {
+            hash = (hash ^ u64::from(*byte)).wrapping_mul(0x100_0000_01b3);
+        }
+        hash
+    }
+
+    /// The last time at which a receiver accepts the fact as fresh.
+    pub fn expiry(&self) -> WallMs {
+        let ttl = self.ttl_ms.unwrap_or(DEFAULT_TTL_MS);
+        self.date.saturating_add(ttl + SKEW_MS)
+    }
+
+    /// Whether it has an explicit time to live, which has passed on a clock that shows `clock`.
+    pub(super) fn has_outlived_ttl(&self, clock: WallMs) -> bool {
+        self.ttl_ms.is_some() && self.expiry() < clock
+    }
+
+    pub(super) fn is_null(&self) -> bool {
+        self.payload == Self::digest(&[0xf6])
+    }
+
+    /// Whether it belongs to a sequence whose order a subscriber can know.
+    pub(super) fn is_numbered(&self) -> bool {
+        self.of.epoch > 0 && !self.is_anycast
+    }
+
+    pub(super) fn number(&self) -> Number {
+        number(&self.of, self.seq)
+    }
+}
+
+/// A publisher, a topic, an epoch and a sequence number.
+pub(super) type Number = (NodeId, String, u64, u64);
+
+pub(super) fn number(of: &SequenceId, seq: u64) -> Number {
+    (of.publisher, of.topic.clone(), of.epoch, seq)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct FactId(usize);
+
+/// An item whose fact is in `Facts`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Item {
+    Fact { id: FactId, is_late: bool },
+    Notice(Box<Notice>),
+}
+
+#[derive(Debug)]
+pub(super) struct Known {
+    pub(super) id: FactId,
+    pub(super) fact: Fact,
+    /// `None` if the fact was only delivered.
+    pub(super) published: Option<Moment>,
+    /// When its publisher has learned that a station accepted it.
+    pub(super) accepted: Option<Moment>,
+    /// Whether it is unsealed, although its group may require sealing.
+    pub(super) is_unsealed: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Facts {
+    /// By `FactId`.
+    all: Vec<Known>,
+    by_number: BTreeMap<Number, Vec<FactId>>,
+    unsettled: Vec<((Run, Ticket), FactId)>,
+}
+
+impl Facts {
+    /// Returns the same id for each copy of a fact.
+    pub(super) fn add(&mut self, fact: Fact) -> FactId {
+        let ids = self.by_number.entry(fact.number()).or_default();
+        if let Some(id) = ids.iter().find(|id| self.all[id.0].fact == fact) {
+            return *id;
+        }
+        let id = FactId(self.all.len());
+        ids.push(id);
+        self.all.push(Known {
+            id,
+            fact,
+            published: None,
+            accepted: None,
+            is_unsealed: false,
+        });
+        id
+    }
+
+    pub(super) fn intern(&mut self, item: Seen) -> Item {
+        match item {
+            Seen::Fact { fact, is_late } => {
+                let id = self.add(fact);
+                Item::Fact { id, is_late }
+            }
+            Seen::Notice(notice) => Item::Notice(notice),
+        }
+    }
+
+    pub(super) fn publish(&mut self, at: Moment, fact: Fact, ticket: Option<(Run, Ticket)>) {
+        let id = self.add(fact);
+        self.all[id.0].published.get_or_insert(at);
+        self.unsettled.extend(ticket.map(|ticket| (ticket, id)));
+    }
+
+    pub(super) fn settle(&mut self, at: Moment, ticket: (Run, Ticket), is_accepted: bool) {
+        if let Some(index) = self.unsettled.iter().rposition(|(it, _)| *it == ticket) {
+            let (_, id) = self.unsettled.remove(index);
+            if is_accepted {
+                self.accept(at, id);
+            }
+        }
+    }
+
+    pub(super) fn accept(&mut self, at: Moment, id: FactId) {
+        self.all[id.0].accepted.get_or_insert(at);
+    }
+
+    pub(super) fn mark_unsealed(&mut self, fact: Fact) {
+        let id = self.add(fact);
+        self.all[id.0].is_unsealed = true;
+    }
+
+    /// The facts that were published, each with the moment of that.
+    pub(super) fn published(&self) -> impl Iterator<Item = (Moment, &Known)> {
+        self.all.iter().filter_map(|it| Some((it.published?, it)))
+    }
+
+    /// The published facts of a sequence from `first` to `last`, in the order of their numbers.
+    pub(super) fn numbered(&self, of: &SequenceId, first: u64, last: u64) -> Vec<&Known> {
+        self.between(number(of, first), number(of, last))
+    }
+
+    /// The published facts of the same publisher and topic, from the epoch and number of `fact` on.
+    pub(super) fn onwards(&self, fact: &Fact) -> Vec<&Known> {
+        let end = (fact.of.publisher, fact.of.topic.clone(), u64::MAX, u64::MAX);
+        self.between(fact.number(), end)
+    }
+
+    fn between(&self, first: Number, last: Number) -> Vec<&Known> {
+        let mut found = Vec::new();
+        if first <= last {
+            for (_, ids) in self.by_number.range(first..=last) {
+                found.extend(ids.iter().map(|id| &self[*id]));
+            }
+        }
+        found.retain(|it| it.published.is_some() && !it.fact.is_anycast);
+        found
+    }
+}
+
+impl Index<FactId> for Facts {
+    type Output = Known;
+
+    fn index(&self, id: FactId) -> &Known {
+        &self.all[id.0]
+    }
+}

@@ -1,0 +1,334 @@
+//! Rules 1 to 5, which a reader's stream keeps at all times and whatever the stations do.
+//!
+//! A `Walk` follows one reader through the items that its application has consumed. If the reader
+//! resumes a position, the walk first learns the items that this position covers.
+
+use alloc::format;
+use alloc::vec::Vec;
+
+use super::facts::{Fact, FactId, Item, Known, Number, number};
+use super::readers::{Reader, named_numbers, unnamed_count};
+use super::{Checker, Moment, SKEW_MS, Violation, World};
+use crate::collections::btree::{BTreeMap, BTreeSet};
+use crate::{Mode, Notice, SequenceId, Subscribe, WallMs};
+
+pub(super) fn check(checker: &Checker) -> Vec<Violation> {
+    let mut found = Vec::new();
+    for reader in checker.readers.iter() {
+        match &reader.request {
+            Some(request) => found.extend(Walk::new(checker, reader, request).run()),
+            None => found.extend(reader.consumed.first().map(|(at, _)| {
+                let text = "has an item, although no journal shows such a reader";
+                reader.violation(checker, (1, *at), None, text)
+            })),
+        }
+    }
+    found
+}
+
+/// What a reader has had of one sequence.
+#[derive(Debug, Default)]
+struct Progress {
+    /// The number of the last fact that was not late.
+    last: Option<u64>,
+    /// The greatest number of any fact or notice.
+    passed: u64,
+    /// The ranges above `last` that a notice or a late fact accounts for.
+    covered: Vec<(u64, u64)>,
+    /// The greatest number that this run has reported as skipped.
+    skipped: u64,
+    /// Whether the reader has said that it may have forgotten the sequence.
+    is_forgotten: bool,
+}
+
+struct Walk<'a> {
+    checker: &'a Checker,
+    reader: &'a Reader,
+    request: &'a Subscribe,
+    arrived: BTreeSet<FactId>,
+    /// By the number 0 of each sequence.
+    sequences: BTreeMap<Number, Progress>,
+    /// How many facts the notices count without naming them, and how many holes have needed that.
+    unnamed: u64,
+    used: u64,
+    /// Whether the present item is one of an earlier run, which is checked with its own reader.
+    is_inherited: bool,
+    found: Vec<Violation>,
+}
+
+impl<'a> Walk<'a> {
+    fn new(checker: &'a Checker, reader: &'a Reader, request: &'a Subscribe) -> Self {
+        let run = &checker.runs[reader.run.0];
+        let counts = reader.notices().map(|(_, notice)| unnamed_count(notice));
+        // One `dropped` covers a burst, so it follows the next fact, and a crash can prevent it.
+        let pending = if run.is_stopped { run.drops } else { 0 };
+        Self {
+            checker,
+            reader,
+            request,
+            arrived: BTreeSet::new(),
+            sequences: BTreeMap::new(),
+            unnamed: counts.fold(0, u64::saturating_add).max(pending),
+            used: 0,
+            is_inherited: true,
+            found: Vec::new(),
+        }
+    }
+
+    fn run(mut self) -> Vec<Violation> {
+        for (ancestor, covered) in self.checker.readers.ancestors(self.reader) {
+            self.inherit(&ancestor.returned[..covered]);
+        }
+        self.is_inherited = false;
+        for (at, item) in &self.reader.consumed {
+            self.step(*at, item);
+        }
+        for (at, id) in &self.reader.queued {
+            self.check_ttl(*at, &self.checker.facts[*id].fact);
+        }
+        self.found
+    }
+
+    fn inherit(&mut self, items: &[(Moment, Item)]) {
+        // `Client::commit`: in `as_arrives`, the next run may repeat a fact that overtook another.
+        let mut may_repeat = self.request.mode == Mode::AsArrives;
+        for (at, item) in items {
+            if let Item::Notice(notice) = item {
+                self.unnamed = self.unnamed.saturating_add(unnamed_count(notice));
+                // "Facts that arrive twice": the position stays before a fact that the next run
+                // may get, except with `read`.
+                may_repeat |= !self.request.is_reading
+                    && matches!(**notice, Notice::Unopened { .. } | Notice::Dropped { .. });
+            }
+            self.step(*at, item);
+        }
+        if may_repeat {
+            self.arrived = BTreeSet::new();
+            for progress in self.sequences.values_mut() {
+                progress.last = None;
+            }
+        }
+    }
+
+    fn step(&mut self, at: Moment, item: &Item) {
+        match item {
+            Item::Fact { id, is_late } => self.check_fact(at, *id, *is_late),
+            Item::Notice(notice) => self.learn(notice),
+        }
+    }
+
+    fn learn(&mut self, notice: &Notice) {
+        let is_own = !self.is_inherited;
+        let Some(progress) = notice.numbering().map(|of| self.progress(of)) else {
+            return;
+        };
+        if let Some((_, first, last)) = named_numbers(notice) {
+            progress.covered.push((first, last));
+            progress.passed = progress.passed.max(last);
+        }
+        match notice {
+            Notice::Skipped { last, .. } if is_own => {
+                progress.skipped = progress.skipped.max(*last)
+            }
+            // "What a subscriber forgets": it continues from the number that has appeared.
+            Notice::Resynced { .. } => {
+                (progress.last, progress.skipped, progress.is_forgotten) = (None, 0, true);
+            }
+            _ => {}
+        }
+    }
+
+    fn progress(&mut self, of: &SequenceId) -> &mut Progress {
+        self.sequences.entry(number(of, 0)).or_default()
+    }
+
+    fn check_fact(&mut self, at: Moment, id: FactId, is_late: bool) {
+        let known = &self.checker.facts[id];
+        let fact = &known.fact;
+        if known.published.is_none() && !self.checker.world.is_station(fact.of.publisher) {
+            return self.report(1, at, fact, ", which no node has published in this form");
+        }
+        if !World::may_want(self.request, fact) {
+            return self.report(1, at, fact, ", which it has not asked for");
+        }
+        if !self.arrived.insert(id) {
+            // "Facts that arrive twice": the subscriber has forgotten the sequence, or its clock is
+            // set back to before the expiry of a publication that it has forgotten.
+            let latest = self.latest_clock(at);
+            let is_set_back = at.clock < latest && fact.expiry() < latest;
+            if !is_set_back && !self.progress(&fact.of).is_forgotten {
+                return self.report(2, at, fact, " a second time");
+            }
+            if !self.progress(&fact.of).is_forgotten {
+                return;
+            }
+        }
+        // "What the promise leaves out": anycast, and publications without an epoch.
+        if self.request.mode == Mode::Ordered && fact.is_numbered() {
+            match is_late {
+                true => self.check_late(at, fact),
+                false => self.check_next(at, fact),
+            }
+            let progress = self.progress(&fact.of);
+            progress.passed = progress.passed.max(fact.seq);
+        }
+    }
+
+    /// Rule 3 for a late fact, which needs a passed number or a greater epoch.
+    fn check_late(&mut self, at: Moment, fact: &Fact) {
+        let progress = self.progress(&fact.of);
+        progress.covered.push((fact.seq, fact.seq));
+        if fact.seq <= progress.passed {
+            return;
+        }
+        // The reader knows a greater epoch even while it holds that epoch's facts back. It has also
+        // passed the numbers of the facts that it has dropped or passed over.
+        let explains = |known: &&Known| {
+            known
+                .published
+                .is_some_and(|published| !at.precedes(published))
+                && (known.fact.of.epoch > fact.of.epoch
+                    || self.unnamed > 0
+                    || self.may_pass_over(at, known))
+        };
+        if !self.checker.facts.onwards(fact).iter().any(explains) {
+            self.report(
+                3,
+                at,
+                fact,
+                " marked late, although nothing later came before it",
+            );
+        }
+    }
+
+    /// Rules 3 and 4 for a fact that is not late.
+    fn check_next(&mut self, at: Moment, fact: &Fact) {
+        let &mut Progress { last, skipped, .. } = self.progress(&fact.of);
+        let passed = last.unwrap_or(0).max(skipped);
+        if fact.seq <= passed {
+            let text = format!(" after number {passed}, and it is not marked late");
+            return self.report(3, at, fact, &text);
+        }
+        if self.has_greater_epoch(fact) && !self.has_guessed_epochs(fact) {
+            self.report(
+                3,
+                at,
+                fact,
+                " after a greater epoch, and it is not marked late",
+            );
+        }
+        let last = last.or_else(|| self.expects_from_one(fact).then_some(0));
+        if let Some(last) = last.filter(|_| !self.request.sparse.contains(&fact.of.publisher)) {
+            self.check_hole(at, fact, last + 1);
+        }
+        let progress = self.progress(&fact.of);
+        progress.last = Some(fact.seq);
+        progress.covered.retain(|(_, last)| *last > fact.seq);
+    }
+
+    fn has_greater_epoch(&self, fact: &Fact) -> bool {
+        let end = (fact.of.publisher, fact.of.topic.clone(), u64::MAX, u64::MAX);
+        let mut greater = self.sequences.range(number(&fact.of, 1)..=end);
+        greater.any(|(_, progress)| progress.last.is_some())
+    }
+
+    /// "What the promise leaves out": the subscriber must guess when a publisher without epochs
+    /// restarts. Such a guess can displace the greatest epoch of the same publisher and topic.
+    fn has_guessed_epochs(&self, fact: &Fact) -> bool {
+        let without_epoch = SequenceId {
+            epoch: 0,
+            ..fact.of.clone()
+        };
+        !self
+            .checker
+            .facts
+            .numbered(&without_epoch, 0, u64::MAX)
+            .is_empty()
+    }
+
+    /// "The start of a run": the run began more than five minutes after the subscription's start.
+    fn expects_from_one(&mut self, fact: &Fact) -> bool {
+        let began = fact.date.min(WallMs::new(fact.of.epoch / 1000));
+        let start = self.reader.accepted.filter(|_| !self.is_inherited);
+        start.is_some_and(|start| start.clock.saturating_add(SKEW_MS) < began)
+            && !self.progress(&fact.of).is_forgotten
+    }
+
+    /// Rule 4 for the numbers from `first` to just before `fact`.
+    fn check_hole(&mut self, at: Moment, fact: &Fact, first: u64) {
+        let last = fact.seq - 1;
+        if first > last {
+            return;
+        }
+        let mut covered = self.progress(&fact.of).covered.clone();
+        for known in self.checker.facts.numbered(&fact.of, first, last) {
+            if self.may_pass_over(at, known) {
+                covered.push((known.fact.seq, known.fact.seq));
+            }
+        }
+        let Some((lowest, count)) = uncovered(covered, first, last) else {
+            return;
+        };
+        if self.used.saturating_add(count) <= self.unnamed {
+            self.used += count;
+            return;
+        }
+        let facts = &self.checker.facts;
+        let blame = self.reader.blame(self.checker, &|item| match item {
+            Item::Fact { id, .. } => facts[*id].fact.number() == number(&fact.of, lowest),
+            Item::Notice(notice) => named_numbers(notice).is_some_and(|(of, first, last)| {
+                *of == fact.of && (first..=last).contains(&lowest)
+            }),
+        });
+        let text = format!(", but neither number {lowest} nor a notice for it{blame}");
+        self.report(4, at, fact, &text);
+    }
+
+    /// "What the promise leaves out": the fact lacks its seal, its time to live has expired, or the
+    /// sources refuse it.
+    fn may_pass_over(&self, at: Moment, known: &Known) -> bool {
+        let fact = &known.fact;
+        known.is_unsealed
+            || fact.has_outlived_ttl(self.latest_clock(at))
+            || !self.checker.world.must_admit(self.request, fact, at.date)
+    }
+
+    /// Rule 5.
+    fn check_ttl(&mut self, at: Moment, fact: &Fact) {
+        if fact.has_outlived_ttl(at.clock) {
+            let excess = at.clock.since(fact.expiry());
+            let text = format!(" {excess} ms after its time to live plus five minutes");
+            self.report(5, at, fact, &text);
+        }
+    }
+
+    fn latest_clock(&self, at: Moment) -> WallMs {
+        let node = self.reader.node(self.checker);
+        self.checker.world.latest_clock(node, at.date, at.clock)
+    }
+
+    fn report(&mut self, rule: u8, at: Moment, fact: &Fact, text: &str) {
+        if !self.is_inherited {
+            let text = format!("got {}{text}", self.checker.describe(fact));
+            let violation = (self.reader).violation(self.checker, (rule, at), Some(fact), &text);
+            self.found.push(violation);
+        }
+    }
+}
+
+/// The lowest number from `first` to `last` that no range covers, and how many there are. Peers
+/// choose the numbers, so this never counts through them.
+fn uncovered(mut ranges: Vec<(u64, u64)>, first: u64, last: u64) -> Option<(u64, u64)> {
+    let end = last + 1;
+    ranges.push((end, end));
+    crate::collections::sort::by_key(&mut ranges, |range| range.0);
+    let (mut next, mut lowest, mut count) = (first, None, 0);
+    for (from, to) in ranges {
+        if next < from.min(end) {
+            lowest.get_or_insert(next);
+            count += from.min(end) - next;
+        }
+        next = next.max(to.saturating_add(1));
+    }
+    Some((lowest?, count))
+}

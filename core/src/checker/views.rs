@@ -1,0 +1,306 @@
+//! Rule 7: a settled view shows the last write, and removes a value only for a reason that "Current
+//! values" in `clients.md` names.
+//!
+//! The checker does not see a station's log. It accepts each write that the station may have stored
+//! last, so it cannot tell which of two concurrent writes is right.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::facts::{Fact, FactId, Facts, Known};
+use super::journal::{Run, State, ViewState};
+use super::notices::{may_lack_key, unopened_fact};
+use super::{Checker, Moment, SKEW_MS, Violation, World};
+use crate::code::DropReason;
+use crate::collections::btree::BTreeMap;
+use crate::latest::{Change, ViewId};
+use crate::{NodeId, Notice, Sources, Subscribe, WallMs};
+
+#[derive(Debug, Default)]
+pub(super) struct Views(Vec<View>);
+
+#[derive(Debug)]
+struct View {
+    run: Run,
+    id: ViewId,
+    request: Subscribe,
+    changes: Vec<(Moment, Taken)>,
+}
+
+/// A change that the application has taken.
+#[derive(Debug)]
+enum Taken {
+    Set(FactId),
+    Removed(String),
+    Loss(Box<Notice>),
+}
+
+impl Views {
+    pub(super) fn open(&mut self, run: Run, id: ViewId, request: Subscribe) {
+        self.0.push(View {
+            run,
+            id,
+            request,
+            changes: Vec::new(),
+        });
+    }
+
+    pub(super) fn change(
+        &mut self,
+        run: Run,
+        id: ViewId,
+        at: Moment,
+        change: Change,
+        facts: &mut Facts,
+    ) {
+        let taken = match change {
+            Change::Set(fact) => Taken::Set(facts.add(Fact::of(&fact))),
+            Change::Removed(topic) => Taken::Removed(topic),
+            Change::Loss(notice) => Taken::Loss(notice),
+            Change::Status(_) => return,
+        };
+        if let Some(view) = self.0.iter_mut().find(|it| (it.run, it.id) == (run, id)) {
+            view.changes.push((at, taken));
+        }
+    }
+
+    pub(super) fn has_changes(&self) -> bool {
+        self.0.iter().any(|view| !view.changes.is_empty())
+    }
+}
+
+/// Checks each change that an application has taken.
+pub(super) fn check_changes(checker: &Checker) -> Vec<Violation> {
+    let mut found = Vec::new();
+    for view in &checker.views.0 {
+        let mut judge = Judge::new(checker, view);
+        let mut shown: BTreeMap<&str, &Known> = BTreeMap::new();
+        for (at, change) in &view.changes {
+            (judge.date, judge.clock) = (at.date, at.clock);
+            match change {
+                Taken::Set(id) => {
+                    let known = &checker.facts[*id];
+                    found.extend(judge.check_origin(&known.fact));
+                    shown.insert(&known.fact.of.topic, known);
+                }
+                Taken::Removed(topic) => {
+                    found.extend(judge.check_removal(topic, shown.remove(&**topic)));
+                }
+                Taken::Loss(notice) => {
+                    found.extend(judge.check_loss(notice));
+                    judge.losses.push(notice);
+                }
+            }
+        }
+    }
+    found
+}
+
+/// Checks the values of the views that are live.
+pub(super) fn check_values(checker: &Checker, date: WallMs, states: &[State]) -> Vec<Violation> {
+    let mut found = Vec::new();
+    for view in &checker.views.0 {
+        let of_run = states.iter().filter(|it| it.run == view.run);
+        if let Some(state) = of_run.flat_map(|it| &it.views).find(|it| it.id == view.id) {
+            let mut judge = Judge::new(checker, view);
+            (judge.date, judge.clock) = (date, state.clock);
+            judge.check_state(view, state, &mut found);
+        }
+    }
+    found
+}
+
+/// Judges one view at one time.
+struct Judge<'a> {
+    checker: &'a Checker,
+    node: NodeId,
+    request: &'a Subscribe,
+    /// The publications on each topic of the filter, from any publisher.
+    writes: BTreeMap<&'a str, Vec<&'a Known>>,
+    losses: Vec<&'a Notice>,
+    date: WallMs,
+    clock: WallMs,
+}
+
+impl<'a> Judge<'a> {
+    fn new(checker: &'a Checker, view: &'a View) -> Self {
+        let request = &view.request;
+        let anybody = Subscribe::new(request.realm, &request.filter, Sources::Open);
+        let mut writes: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (_, known) in checker.facts.published() {
+            if World::may_want(&anybody, &known.fact) && !known.fact.is_anycast {
+                writes.entry(&*known.fact.of.topic).or_default().push(known);
+            }
+        }
+        Self {
+            checker,
+            node: checker.runs[view.run.0].node,
+            request,
+            writes,
+            losses: Vec::new(),
+            date: WallMs::new(0),
+            clock: WallMs::new(0),
+        }
+    }
+
+    fn writes(&self, topic: &str) -> &[&'a Known] {
+        self.writes.get(topic).map_or(&[], |writes| writes)
+    }
+
+    fn check_state(&mut self, view: &'a View, state: &'a ViewState, found: &mut Vec<Violation>) {
+        let world = &self.checker.world;
+        // "What the promise assumes": clocks agree within five minutes.
+        let is_clock_wrong = self.clock.since(self.date).unsigned_abs() > SKEW_MS;
+        if is_clock_wrong || world.revoked(self.node).is_some() {
+            return;
+        }
+        self.losses.extend(&state.losses);
+        for (_, change) in &view.changes {
+            if let Taken::Loss(notice) = change {
+                self.losses.push(notice);
+            }
+        }
+        found.extend(state.values.iter().filter_map(|it| self.check_origin(it)));
+        for (topic, writes) in &self.writes {
+            let value = state.values.iter().find(|it| it.of.topic == *topic);
+            found.extend(match value {
+                Some(value) => self.check_value(value, writes),
+                None => self.check_absence(topic, writes),
+            });
+        }
+    }
+
+    /// Rule 1.
+    fn check_origin(&self, fact: &Fact) -> Option<Violation> {
+        let is_sent = (self.writes(&fact.of.topic).iter()).any(|it| it.fact == *fact)
+            || self.checker.world.is_station(fact.of.publisher);
+        (!is_sent || !World::may_want(self.request, fact)).then(|| {
+            let value = self.checker.describe(fact);
+            let text = format!("has {value}, which is not published or not wanted");
+            self.violation(1, self.date, Some(fact), &text)
+        })
+    }
+
+    fn check_value(&self, value: &Fact, writes: &[&Known]) -> Option<Violation> {
+        let shown = writes.iter().find(|it| it.fact == *value)?;
+        let name = self.checker.describe(value);
+        if value.is_null() || value.has_outlived_ttl(self.clock.saturating_sub(SKEW_MS)) {
+            let text = format!("still has {name}, which is null or has expired");
+            return Some(self.violation(7, value.date, Some(value), &text));
+        }
+        let newer = writes.iter().find(|it| self.replaces(it, shown))?;
+        let text = format!(
+            "has {name} in place of {}",
+            self.checker.describe(&newer.fact)
+        );
+        Some(self.violation(7, newer.accepted?.date, Some(&newer.fact), &text))
+    }
+
+    fn check_absence(&self, topic: &str, writes: &[&Known]) -> Option<Violation> {
+        let may_be_last = |write: &Known| !writes.iter().rev().any(|it| self.replaces(it, write));
+        let may_be_uncopied = |write: &Known| !self.checker.world.is_everywhere(write, self.date);
+        let newest = writes.iter().rfind(|it| it.accepted.is_some())?;
+        let is_explained = self.has_reported(topic)
+            || (writes.iter())
+                .any(|it| (self.leaves_no_value(it) || may_be_uncopied(it)) && may_be_last(it));
+        let text = format!("lacks {}", self.checker.describe(&newest.fact));
+        (!is_explained).then_some(self.violation(
+            7,
+            newest.accepted?.date,
+            Some(&newest.fact),
+            &text,
+        ))
+    }
+
+    /// `shown` is unknown if the application has only read the value from the view.
+    fn check_removal(&self, topic: &str, shown: Option<&Known>) -> Option<Violation> {
+        let explains = |write: &&Known| {
+            write.published.is_some_and(|at| at.date <= self.date)
+                && self.leaves_no_value(write)
+                && shown.is_none_or(|shown| !self.replaces(shown, write))
+        };
+        let is_explained = self.has_reported(topic) || self.writes(topic).iter().any(explains);
+        let text = format!("has removed the value of {topic:?} without a reason");
+        (!is_explained).then(|| self.violation(7, self.date, shown.map(|it| &it.fact), &text))
+    }
+
+    /// Rule 8, as far as keys are concerned.
+    fn check_loss(&self, notice: &Notice) -> Option<Violation> {
+        let Notice::Unopened { reason, .. } = notice else {
+            return None;
+        };
+        let (reader, known) = (
+            (self.node, self.request),
+            unopened_fact(self.checker, notice),
+        );
+        (!may_lack_key(&self.checker.world, reader, known, *reason, self.date)).then(|| {
+            let fact = known.map(|it| &it.fact);
+            let text = format!("has reported a loss that nothing explains: {notice}");
+            self.violation(8, self.date, fact, &text)
+        })
+    }
+
+    /// A view reports a loss if it cannot decrypt a value, or if its values exceed a limit.
+    fn has_reported(&self, topic: &str) -> bool {
+        self.losses.iter().any(|notice| match notice {
+            Notice::Unopened { of, .. } => of.topic == topic,
+            Notice::Dropped { reason, .. } => {
+                matches!(reason, DropReason::BytesFull | DropReason::LanesFull)
+            }
+            _ => false,
+        })
+    }
+
+    /// Whether a topic may have no value if this is its last write. The write is null, has outlived
+    /// its time to live, is refused, is from a revoked publisher, or has left the log.
+    fn leaves_no_value(&self, write: &Known) -> bool {
+        let (world, fact) = (&self.checker.world, &write.fact);
+        let published = write.published.map_or(fact.date, |at| at.date);
+        // The station leaves out a last value that has expired by its own clock.
+        let ahead = world.clock_errors(None, self.date).1.unsigned_abs();
+        fact.is_null()
+            || fact.has_outlived_ttl(self.date.saturating_add(ahead))
+            || !world.must_admit(self.request, fact, self.date)
+            || (world.revoked(fact.of.publisher)).is_some_and(|at| at <= self.date)
+            || !world.still_keeps(fact.realm, published, self.date)
+            || world.may_have_undone(write, self.date)
+    }
+
+    /// Whether the view must prefer `new` to `old`.
+    fn replaces(&self, new: &Known, old: &Known) -> bool {
+        let world = &self.checker.world;
+        let (Some(published), Some(accepted)) = (new.published, new.accepted) else {
+            return false;
+        };
+        let is_later = match (old.published, old.accepted) {
+            _ if new.fact.of.publisher == old.fact.of.publisher => {
+                (old.fact.of.epoch, old.fact.seq) < (new.fact.of.epoch, new.fact.seq)
+            }
+            // The stations of a mesh can disagree about writes that cross on their links.
+            (Some(at), Some(_)) if world.is_mesh() && world.had_outage(at.date, accepted.date) => {
+                false
+            }
+            (_, Some(at)) => at.precedes(published),
+            (_, None) => false,
+        };
+        // A fact that the sources refuse leaves the value as it is.
+        is_later
+            && world.must_admit(self.request, &new.fact, self.date)
+            && !world.may_have_undone(new, self.date)
+            && world.is_everywhere(new, self.date)
+    }
+
+    fn violation(&self, rule: u8, date: WallMs, fact: Option<&Fact>, text: &str) -> Violation {
+        let (world, filter) = (&self.checker.world, &self.request.filter);
+        let (time, name) = (world.time(self.date), world.name(self.node));
+        Violation {
+            rule,
+            node: self.node,
+            date,
+            fact: fact.cloned(),
+            text: format!("at {time}, the view of {filter:?} on {name} {text}"),
+        }
+    }
+}

@@ -1,0 +1,331 @@
+//! What only the test knows: the stations, the members of the realm, and the faults.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+use core::fmt::Write;
+
+use super::facts::{Fact, Known};
+use crate::{Duration, NodeId, RealmId, Sources, Subscribe, WallMs, topic};
+
+/// How long the effects of an outage can outlast it, through backoffs and timeouts.
+const RECOVERY_MS: u64 = 60_000;
+/// A message lists this many faults at most.
+const LISTED_FAULTS: usize = 20;
+
+/// Something that a test has done to the system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Fault {
+    /// The wall clock of a node or a station has jumped.
+    Clock {
+        /// The node or the station.
+        host: NodeId,
+        /// What the clock showed before.
+        from: WallMs,
+        /// What it shows now.
+        to: WallMs,
+    },
+    /// A link is cut or slow, or a host is stopped or suspended.
+    Outage,
+    /// A station has lost what it stored since this true time.
+    Restore(WallMs),
+    /// The issuer has revoked a member.
+    Revocation(NodeId),
+}
+
+/// Names a fault that has not ended.
+#[derive(Clone, Copy, Debug)]
+pub struct FaultId(usize);
+
+#[derive(Debug)]
+struct FaultRecord {
+    fault: Fault,
+    text: String,
+    from: WallMs,
+    to: Option<WallMs>,
+}
+
+#[derive(Debug)]
+struct Node {
+    id: NodeId,
+    name: String,
+    invited: Option<WallMs>,
+}
+
+/// The setting of a test, and its faults. All times are true ones.
+#[derive(Debug)]
+pub struct World {
+    start: WallMs,
+    stations: Vec<NodeId>,
+    kept: Vec<(RealmId, Duration)>,
+    private_realm: Option<RealmId>,
+    nodes: Vec<Node>,
+    faults: Vec<FaultRecord>,
+    last_change: Option<WallMs>,
+}
+
+/// Recording.
+impl World {
+    /// A test that begins at `start`.
+    pub fn new(start: WallMs) -> Self {
+        Self {
+            start,
+            stations: Vec::new(),
+            kept: Vec::new(),
+            private_realm: None,
+            nodes: Vec::new(),
+            faults: Vec::new(),
+            last_change: None,
+        }
+    }
+
+    /// Adds a station to the mesh.
+    pub fn add_station(&mut self, id: NodeId) {
+        self.stations.push(id);
+    }
+
+    /// Says for how long the stations keep a realm.
+    pub fn keep(&mut self, realm: RealmId, age: Duration) {
+        self.kept.push((realm, age));
+    }
+
+    /// Names a node or a station in messages.
+    pub fn set_name(&mut self, id: NodeId, name: &str) {
+        let (name, invited) = (name.into(), None);
+        self.nodes.push(Node { id, name, invited });
+    }
+
+    /// Records that a named node has become a member of the private realm.
+    pub fn invite(&mut self, date: WallMs, realm: RealmId, id: NodeId) {
+        self.private_realm = Some(realm);
+        for node in self.nodes.iter_mut().filter(|node| node.id == id) {
+            node.invited = Some(date);
+        }
+    }
+
+    /// Records a fault that lasts until [`end_fault`](Self::end_fault).
+    pub fn begin_fault(&mut self, date: WallMs, fault: Fault, text: String) -> FaultId {
+        self.last_change = Some(date);
+        self.faults.push(FaultRecord {
+            fault,
+            text,
+            from: date,
+            to: None,
+        });
+        FaultId(self.faults.len() - 1)
+    }
+
+    /// Ends a fault.
+    pub fn end_fault(&mut self, date: WallMs, id: FaultId) {
+        self.last_change = Some(date);
+        self.faults[id.0].to = Some(date);
+    }
+
+    /// Records a fault that takes no time.
+    pub fn add_fault(&mut self, date: WallMs, fault: Fault, text: String) {
+        let id = self.begin_fault(date, fault, text);
+        self.end_fault(date, id);
+    }
+
+    /// When a fault has last begun or ended.
+    pub fn last_change(&self) -> Option<WallMs> {
+        self.last_change
+    }
+}
+
+/// Messages.
+impl World {
+    /// The name of a node or a station, or else its id.
+    pub fn name(&self, id: NodeId) -> String {
+        self.node(id)
+            .map_or_else(|| id.to_string(), |node| node.name.clone())
+    }
+
+    /// Shows a time as the seconds since the start.
+    pub(super) fn time(&self, date: WallMs) -> String {
+        let millis = date.since(self.start).max(0);
+        format!("{}.{:03} s", millis / 1000, millis % 1000)
+    }
+
+    /// Lists the last faults that began by `date`, one on each line.
+    pub fn list_faults(&self, date: WallMs) -> String {
+        let count = self.faults.iter().take_while(|it| it.from <= date).count();
+        let omitted = count.saturating_sub(LISTED_FAULTS);
+        let mut list = String::from(match (count, omitted) {
+            (0, _) => "No fault came before it.",
+            (_, 0) => "The faults before it:",
+            _ => "The last faults before it:",
+        });
+        for record in &self.faults[omitted..count] {
+            let (from, text) = (self.time(record.from), &record.text);
+            _ = match record.to {
+                Some(to) if to == record.from => write!(list, "\n  at {from}: {text}"),
+                Some(to) => write!(list, "\n  from {from} to {}: {text}", self.time(to)),
+                None => write!(list, "\n  since {from}: {text}"),
+            };
+        }
+        list
+    }
+}
+
+/// Questions of the rules.
+impl World {
+    fn node(&self, id: NodeId) -> Option<&Node> {
+        self.nodes.iter().find(|node| node.id == id)
+    }
+
+    pub(super) fn is_mesh(&self) -> bool {
+        self.stations.len() > 1
+    }
+
+    /// A station keeps no journal, so the checker does not know what it publishes itself.
+    pub(super) fn is_station(&self, id: NodeId) -> bool {
+        self.stations.contains(&id)
+    }
+
+    pub(super) fn is_kept(&self, realm: RealmId) -> bool {
+        self.kept.iter().any(|(kept, _)| *kept == realm)
+    }
+
+    /// Whether the stations surely still have at `date` what they have stored since `since`.
+    ///
+    /// history.md, "Wrong clocks": entries can expire early by a station's wrong clock.
+    pub(super) fn still_keeps(&self, realm: RealmId, since: WallMs, date: WallMs) -> bool {
+        let errors = self.clock_errors(None, date);
+        let age = date.since(since).saturating_add(errors.1 - errors.0);
+        let age = Duration::from_millis(age.max(0).unsigned_abs());
+        self.kept.iter().any(|it| it.0 == realm && age < it.1)
+    }
+
+    pub(super) fn invited(&self, id: NodeId) -> Option<WallMs> {
+        self.node(id)?.invited
+    }
+
+    /// When a member was revoked, if it was.
+    pub fn revoked(&self, id: NodeId) -> Option<WallMs> {
+        let mut faults = self.faults.iter();
+        Some(faults.find(|it| it.fault == Fault::Revocation(id))?.from)
+    }
+
+    /// Whether the filter and the list of publishers allow a fact.
+    pub(super) fn may_want(request: &Subscribe, fact: &Fact) -> bool {
+        let is_listed = match &request.sources {
+            Sources::Nodes(nodes) => nodes.contains(&fact.of.publisher),
+            _ => true,
+        };
+        is_listed
+            && request.realm == fact.realm
+            && request.until.is_none_or(|end| fact.date < end)
+            && topic::matches(&request.filter, &fact.of.topic)
+    }
+
+    /// Whether the sources must admit a fact at `date`.
+    ///
+    /// "What the promise leaves out": the source is `members`, and its publisher is no longer one.
+    /// Or the source is `invited`, and the publication is dated outside its publisher's membership.
+    pub(super) fn must_admit(&self, request: &Subscribe, fact: &Fact, date: WallMs) -> bool {
+        let publisher = fact.of.publisher;
+        let invited =
+            || (self.invited(publisher)).filter(|_| self.private_realm == Some(fact.realm));
+        let is_before_end = |time| self.revoked(publisher).is_none_or(|end| time < end);
+        match &request.sources {
+            Sources::Open => true,
+            Sources::Nodes(nodes) => nodes.contains(&publisher),
+            Sources::Members => invited().is_some() && is_before_end(date),
+            Sources::Invited => {
+                invited().is_some_and(|start| start <= fact.date) && is_before_end(fact.date)
+            }
+            // A test answers these lookups itself.
+            Sources::Org(_) => false,
+        }
+    }
+
+    /// Whether an outage, or the recovery from one, has overlapped the time from `from` to `to`.
+    pub(super) fn had_outage(&self, from: WallMs, to: WallMs) -> bool {
+        let lasts = |end: WallMs| from <= end.saturating_add(RECOVERY_MS);
+        (self.faults.iter())
+            .any(|it| it.fault == Fault::Outage && it.from <= to && it.to.is_none_or(lasts))
+    }
+
+    /// Whether a clock was wrong, or had just been corrected, between `from` and `to`.
+    ///
+    /// "What the promise assumes": a wrong clock can lose facts, with a notice.
+    pub(super) fn had_wrong_clock(&self, from: WallMs, to: WallMs) -> bool {
+        self.nodes
+            .iter()
+            .any(|node| self.was_clock_wrong(node.id, from, to))
+    }
+
+    /// Whether each station of a mesh has surely copied a fact by `date`.
+    ///
+    /// mesh.md, "Kept realms": a station stores a gap in place of what its peer has removed, and
+    /// of what is out of date by its own clock.
+    pub(super) fn is_everywhere(&self, known: &Known, date: WallMs) -> bool {
+        let from = known.published.map_or(known.fact.date, |at| at.date);
+        let to = known.accepted.map_or(date, |at| at.date);
+        let was_delayed = self.had_outage(from, to);
+        let to = if was_delayed { date } else { to };
+        !self.is_mesh()
+            || (!was_delayed || self.still_keeps(known.fact.realm, from, date))
+                && !self
+                    .stations
+                    .iter()
+                    .any(|id| self.was_clock_wrong(*id, from, to))
+    }
+
+    fn was_clock_wrong(&self, host: NodeId, from: WallMs, to: WallMs) -> bool {
+        let last = self.jumps(Some(host), to).last();
+        last.is_some_and(|(at, _, shown)| shown != at || from <= at.saturating_add(RECOVERY_MS))
+    }
+
+    /// Whether a station was restored from a backup by `date`.
+    pub(super) fn had_restore(&self, date: WallMs) -> bool {
+        (self.faults.iter()).any(|it| matches!(it.fault, Fault::Restore(_)) && it.from <= date)
+    }
+
+    /// Whether a restore may have removed a fact by `date`.
+    ///
+    /// "The end of a run, or a whole run": a station that is restored from a backup loses
+    /// publications without knowing.
+    pub(super) fn may_have_undone(&self, known: &Known, date: WallMs) -> bool {
+        self.faults.iter().any(|it| match it.fault {
+            Fault::Restore(backup) if it.from <= date => {
+                known.published.is_some_and(|at| at.date <= it.from)
+                    && known.accepted.is_none_or(|at| backup <= at.date)
+            }
+            _ => false,
+        })
+    }
+
+    /// The least and the greatest error that the clock of `host`, or else any clock, has had by
+    /// `date`, in milliseconds.
+    pub(super) fn clock_errors(&self, host: Option<NodeId>, date: WallMs) -> (i64, i64) {
+        let mut errors = (0, 0);
+        for (at, _, to) in self.jumps(host, date) {
+            errors = (to.since(at).min(errors.0), to.since(at).max(errors.1));
+        }
+        errors
+    }
+
+    /// The latest time that a node's clock has shown by `date`, when it shows `clock`.
+    pub(super) fn latest_clock(&self, node: NodeId, date: WallMs, clock: WallMs) -> WallMs {
+        (self.jumps(Some(node), date)).fold(clock, |latest, (_, from, _)| latest.max(from))
+    }
+
+    /// The true time of each jump, and what the clock showed before and after it.
+    fn jumps(
+        &self,
+        of: Option<NodeId>,
+        date: WallMs,
+    ) -> impl Iterator<Item = (WallMs, WallMs, WallMs)> {
+        self.faults.iter().filter_map(move |it| match it.fault {
+            Fault::Clock { host, from, to }
+                if it.from <= date && of.is_none_or(|of| of == host) =>
+            {
+                Some((it.from, from, to))
+            }
+            _ => None,
+        })
+    }
+}
