@@ -14,6 +14,7 @@ mod credit;
 mod delivery;
 mod endings;
 mod error_messages;
+mod exhaustive;
 mod fleet;
 mod held_bursts;
 mod idle_lanes;

@@ -10,6 +10,7 @@ mod idle;
 mod mobile;
 mod own_loop;
 mod presence;
+mod random;
 mod random_faults;
 mod script;
 

@@ -1,0 +1,353 @@
+//! Plays a plan on the bed, with an application on each node, and has the checker judge it.
+
+use tidings::code::NoticeCode;
+use tidings::endpoint::Step as NodeStep;
+use tidings::internal::checker::violations;
+use tidings::latest::{Change, Status};
+use tidings::testbed::{Host, Setup, Testbed};
+use tidings::{
+    Action, Duration, Endpoint, Item, NodeId, Publish, Ready, RealmId, Sources, Subscribe,
+    SubscriptionId, WallMs,
+};
+
+use super::known::Known;
+use super::plan::{Commits, NODES, Plan, Realm, Step, TOPICS, Who};
+
+/// A submission can wait five minutes for keys, and five more for a station.
+const SETTLES_WITHIN: Duration = Duration::from_secs(30 * 60);
+
+#[derive(Debug)]
+pub(super) struct Failure {
+    /// `None` if the bed has not settled.
+    pub(super) rule: Option<u8>,
+    pub(super) known: Option<Known>,
+    pub(super) message: String,
+}
+
+pub(super) fn run(plan: &Plan) -> Vec<Failure> {
+    let mut run = Run::new(plan);
+    for step in &plan.steps {
+        run.step(*step);
+    }
+    run.finish();
+    let found = match violations(&run.bed) {
+        Ok(found) => found,
+        Err(error) => {
+            let (rule, known, message) = (None, None, error.to_string());
+            return vec![Failure {
+                rule,
+                known,
+                message,
+            }];
+        }
+    };
+    let failures = found.into_iter().map(|violation| Failure {
+        rule: Some(violation.rule),
+        known: Known::of(&violation, run.node_with_id(violation.node)),
+        message: violation.to_string(),
+    });
+    failures.collect()
+}
+
+struct Run<'a> {
+    bed: Testbed,
+    plan: &'a Plan,
+    /// The nodes come first.
+    machines: Vec<Machine>,
+    values: u32,
+}
+
+pub(super) struct Machine {
+    who: Who,
+    host: Host,
+    is_stopped: bool,
+    is_suspended: bool,
+    is_revoked: bool,
+    clock_error_s: i64,
+    /// The true time of each jump of its clock, and the new error.
+    clock_errors: Vec<(WallMs, i64)>,
+    reader: Option<SubscriptionId>,
+    is_loading: bool,
+    /// True times at which facts have waited, as its reader or its view has shown.
+    pub(super) delays: Vec<WallMs>,
+}
+
+impl<'a> Run<'a> {
+    fn new(plan: &'a Plan) -> Self {
+        let setup = match plan.realm {
+            Realm::Private(age) => {
+                Setup::private("demo/acme").keep("demo", Duration::from_secs(age))
+            }
+            Realm::Open => Setup::open(),
+        };
+        let mut bed = Testbed::new(setup.stations(plan.stations));
+        let mut hosts = Vec::from_iter((0..NODES).map(|node| match plan.realm {
+            Realm::Private(_) => (Who::Node(node), bed.invite(&format!("node-{node}"))),
+            Realm::Open => (Who::Node(node), bed.add_node()),
+        }));
+        hosts.extend((0..plan.stations).map(|index| (Who::Station(index), bed.station(index))));
+        if plan.realm != Realm::Open {
+            hosts.push((Who::Distributor, bed.distributor()));
+        }
+        let machines = hosts.into_iter().map(|(who, host)| Machine {
+            who,
+            host,
+            is_stopped: false,
+            is_suspended: false,
+            is_revoked: false,
+            clock_error_s: 0,
+            clock_errors: Vec::new(),
+            reader: None,
+            is_loading: false,
+            delays: Vec::new(),
+        });
+        let mut run = Self {
+            bed,
+            plan,
+            machines: machines.collect(),
+            values: 0,
+        };
+        (0..NODES).for_each(|node| run.start_application(node));
+        // Every run has something to check, whatever its steps.
+        run.publish(1, TOPICS[0], None);
+        run.wait(Duration::from_secs(1), false);
+        run
+    }
+
+    fn node_with_id(&self, id: NodeId) -> &Machine {
+        let machine = self.machines.iter().find(|it| self.bed.id(it.host) == id);
+        machine.expect("only the plan's nodes read")
+    }
+
+    fn machine(&mut self, who: Who) -> &mut Machine {
+        let machine = self.machines.iter_mut().find(|it| it.who == who);
+        machine.expect("a plan names only its own hosts")
+    }
+
+    fn host(&mut self, who: Who) -> Host {
+        self.machine(who).host
+    }
+
+    /// The host of a node whose application runs.
+    fn awake(&self, node: usize) -> Option<Host> {
+        let machine = &self.machines[node];
+        (!machine.is_stopped && !machine.is_suspended).then_some(machine.host)
+    }
+
+    fn step(&mut self, step: Step) {
+        match step {
+            Step::Publish(node, topic, ttl) => self.publish(node, topic, ttl),
+            Step::Clear(node, topic) => self.submit(node, Publish::clear(realm(), topic)),
+            Step::Commit(node) => self.commit(node),
+            Step::Hold(node) => self.hold(node, true),
+            Step::Wait(seconds) => self.wait(Duration::from_secs(seconds), false),
+            Step::Cut(who) => {
+                let host = self.host(who);
+                self.bed.cut(host);
+            }
+            Step::CutFrom(who, station) => {
+                let pair = (
+                    self.host(who),
+                    self.bed.station(station % self.plan.stations),
+                );
+                self.bed.cut(pair);
+            }
+            Step::Delay(who, millis) => {
+                let host = self.host(who);
+                self.bed.delay(host, Duration::from_millis(millis));
+            }
+            Step::Stop(who) => {
+                let machine = self.machine(who);
+                (machine.is_stopped, machine.is_suspended) = (true, false);
+                let host = machine.host;
+                self.bed.stop(host);
+            }
+            Step::Suspend(who) => {
+                let machine = self.machine(who);
+                machine.is_suspended = true;
+                let host = machine.host;
+                self.bed.suspend(host);
+            }
+            Step::SetClock(who, error) => self.set_clock(who, error),
+            Step::Recover(who) => self.recover(who),
+            Step::Restart(who) => self.restart(who),
+            Step::Revoke(node) => self.revoke(node),
+            Step::RandomFaults(Some(seed)) => self.bed.start_faults(seed),
+            Step::RandomFaults(None) => self.bed.stop_faults(),
+        }
+        self.wait(Duration::ZERO, false);
+    }
+
+    /// Ends all faults, and waits until the bed has settled.
+    fn finish(&mut self) {
+        self.bed.stop_faults();
+        for who in Vec::from_iter(self.machines.iter().map(|it| it.who)) {
+            self.step(Step::Recover(who));
+        }
+        self.wait(SETTLES_WITHIN, true);
+    }
+
+    fn publish(&mut self, node: usize, topic: &str, ttl: Option<u64>) {
+        self.values += 1;
+        let request = Publish::new(realm(), topic, &self.values).unwrap();
+        match ttl {
+            Some(seconds) => self.submit(node, request.ttl(Duration::from_secs(seconds))),
+            None => self.submit(node, request),
+        }
+    }
+
+    /// A revoked node may refuse at once, which the checker learns from its journal.
+    fn submit(&mut self, node: usize, request: Publish) {
+        if let Some(host) = self.awake(node) {
+            _ = self
+                .bed
+                .with(host, |node, now| node.submit_with(now, request));
+        }
+    }
+
+    fn commit(&mut self, node: usize) {
+        if let Some((host, reader)) = self.awake(node).zip(self.machines[node].reader)
+            && self.plan.roles[node].commits != Commits::Never
+        {
+            self.bed.with(host, |node, _| node.commit(reader)).unwrap();
+        }
+    }
+
+    fn hold(&mut self, node: usize, hold: bool) {
+        if let Some((host, reader)) = self.awake(node).zip(self.machines[node].reader) {
+            self.bed.with(host, |node, _| node.hold_items(reader, hold));
+        }
+    }
+
+    fn revoke(&mut self, node: usize) {
+        let machine = &mut self.machines[node];
+        if self.plan.realm != Realm::Open && !std::mem::replace(&mut machine.is_revoked, true) {
+            self.bed.revoke(machine.host);
+        }
+    }
+
+    fn set_clock(&mut self, who: Who, error_s: i64) {
+        let date = self.machines[0].true_date(&self.bed);
+        let machine = self.machine(who);
+        let (host, jump_s) = (machine.host, error_s - machine.clock_error_s);
+        if jump_s != 0 {
+            machine.clock_error_s = error_s;
+            machine.clock_errors.push((date, error_s));
+            self.bed.step_clock(host, 1000 * jump_s);
+        }
+    }
+
+    fn recover(&mut self, who: Who) {
+        self.set_clock(who, 0);
+        let host = self.host(who);
+        self.bed.restore(host);
+        if self.machine(who).is_stopped {
+            self.restart(who);
+        } else if std::mem::take(&mut self.machine(who).is_suspended) {
+            self.bed.wake(host);
+        }
+        if let Who::Node(node) = who {
+            self.hold(node, false);
+        }
+    }
+
+    fn restart(&mut self, who: Who) {
+        let machine = self.machine(who);
+        (machine.is_stopped, machine.is_suspended) = (false, false);
+        let host = machine.host;
+        self.bed.restart(host);
+        if let Who::Node(node) = who {
+            self.start_application(node);
+        }
+    }
+
+    /// Opens the node's reader at its stored position, and its view.
+    fn start_application(&mut self, node: usize) {
+        let (role, machine) = (self.plan.roles[node], &mut self.machines[node]);
+        let sources = match self.plan.realm {
+            Realm::Open => Sources::Open,
+            Realm::Private(_) if role.wants_members => Sources::Members,
+            Realm::Private(_) => Sources::Invited,
+        };
+        if let Some(filter) = role.reads {
+            let mut request = Subscribe::new(realm(), filter, sources.clone());
+            if role.commits != Commits::Never {
+                request = request.committing();
+            }
+            if let Some(position) = machine
+                .reader
+                .and_then(|id| self.bed.position(machine.host, id))
+            {
+                request = request.resume_from(&position).unwrap();
+            }
+            let read = self
+                .bed
+                .with(machine.host, |node, now| node.read_with(now, request));
+            machine.reader = Some(read.unwrap());
+        }
+        if let Some(filter) = role.views {
+            let opened = self
+                .bed
+                .with(machine.host, |node, now| node.latest(now, filter, sources));
+            opened.unwrap();
+            machine.is_loading = true;
+        }
+    }
+
+    /// Lets time pass, while the applications commit their facts and follow their views.
+    fn wait(&mut self, limit: Duration, until_settled: bool) {
+        let awake = Vec::from_iter((0..NODES).filter(|node| self.awake(*node).is_some()));
+        let (roles, machines) = (&self.plan.roles, &mut self.machines);
+        self.bed.run_until(limit, |bed| {
+            for node in &awake {
+                machines[*node].take_steps(bed, roles[*node].commits);
+            }
+            until_settled && bed.is_settled()
+        });
+    }
+}
+
+impl Machine {
+    fn take_steps(&mut self, bed: &mut Testbed, commits: Commits) {
+        for step in bed.take_steps(self.host) {
+            match step {
+                NodeStep::Item(reader, Item::Fact(_)) if commits == Commits::EachFact => {
+                    bed.with(self.host, |node, _| node.commit(reader)).unwrap();
+                }
+                NodeStep::Item(_, Item::Notice(notice)) if notice.code() == NoticeCode::Delayed => {
+                    self.delays.push(self.true_date(bed));
+                }
+                NodeStep::Other(Action::Ready(Ready::View(view))) => {
+                    let take = |node: &mut Endpoint, _| node.client_mut().poll_change(view);
+                    while let Some(change) = bed.with(self.host, take) {
+                        if let Change::Status(status) = change {
+                            let is_loading = status == Status::Loading;
+                            if std::mem::replace(&mut self.is_loading, is_loading) || is_loading {
+                                self.delays.push(self.true_date(bed));
+                            }
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn true_date(&self, bed: &Testbed) -> WallMs {
+        let clock = bed.now(self.host).wall.as_millis();
+        WallMs::new(clock.saturating_add_signed(-1000 * self.clock_error_s))
+    }
+
+    /// Whether its clock was more than `by_s` behind at any true time from `from` to `to`.
+    pub(super) fn was_clock_behind(&self, from: WallMs, to: WallMs, by_s: i64) -> bool {
+        let mut was_behind = false;
+        for (at, error) in self.clock_errors.iter().take_while(|(at, _)| *at <= to) {
+            was_behind = *error < -by_s || was_behind && from <= *at;
+        }
+        was_behind
+    }
+}
+
+fn realm() -> RealmId {
+    RealmId::of_name("demo")
+}
