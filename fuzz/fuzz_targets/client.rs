@@ -1,6 +1,6 @@
 //! A client connected to three hostile stations. Checks that:
 //!
-//! - every delivery is authentic, wanted and unique, and every loss is reported;
+//! - each stream keeps rules 1 to 4 of the core's checker, and every loss is reported;
 //! - timers make progress, paused links can resume and tables stay within their limits;
 //! - resending ends with an outcome for every publication;
 //! - credit never falls and never exceeds the reader's queue;
@@ -26,6 +26,7 @@ use tidings_fuzz::draft::{node, realm};
 use tidings_fuzz::hostile::{DriverStyle, Harness, Subject, compare};
 use tidings_fuzz::options::Options;
 use tidings_fuzz::peer::LINKS;
+use tidings_fuzz::promise::Promise;
 use tidings_fuzz::reader::Reader;
 use tidings_fuzz::{history_steps, keys, steps};
 
@@ -70,7 +71,7 @@ const MAX_FRAME: u32 = 1024;
 
 const RESEND_FOR: Duration = Duration::from_secs(40);
 
-fn client(setup: Options, limits: ClientLimits) -> Client {
+fn client(setup: Options, limits: ClientLimits) -> (Client, Promise) {
     let mut config = ClientConfig::new(fake_signer(5))
         .allow_local(true)
         .batches(Batches::Accept)
@@ -83,9 +84,13 @@ fn client(setup: Options, limits: ClientLimits) -> Client {
     if setup.resending {
         config = config.resend_for(RESEND_FOR);
     }
+    let (promise, config) = Promise::new(node(5), config);
     let config = config.limits(limits).build().expect("limits of this file");
     let now = Now::new(Instant::ORIGIN, tidings::internal::fakes::START);
-    Client::new(config, Seed::new([3; 32]), entropy(4), now)
+    (
+        Client::new(config, Seed::new([3; 32]), entropy(4), now),
+        promise,
+    )
 }
 
 fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'a> {
@@ -97,8 +102,9 @@ fn harness<'a>(style: DriverStyle<'a>, data: &[u8], setup: Options) -> Harness<'
         refusal_ttl_ms: limits.sources.refusal_ttl_ms,
     };
     let (max_bytes, window) = (limits.worst_case_bytes(), limits.queue_capacity as u64);
-    let under = Subject::Client(Box::new(client(setup, limits)));
-    let mut harness = Harness::new(under, style, setup, asked);
+    let (client, promise) = client(setup, limits);
+    let mut harness = Harness::new(Subject::Client(Box::new(client)), style, setup, asked);
+    harness.promise = Some(promise);
     harness.max_bytes = (max_bytes, 0);
     harness.credits.window = Some(window);
     if setup.guarded {
@@ -258,6 +264,10 @@ fn subscribe(harness: &mut Harness<'_>, which: u8, guard: u8, c: u8) {
         (None, Some(one)) => Sources::Nodes(vec![one]),
         (None, None) => Sources::Open,
     };
+    if matches!(sources, Sources::Members | Sources::Invited) {
+        let trust = &mut harness.books.trust;
+        trust.reads_members(sources == Sources::Invited);
+    }
     let filter = filters[usize::from(which >> 1 & 3)];
     let mode = [Mode::Ordered, Mode::LatestOnly, Mode::AsArrives][usize::from(which >> 3) % 3];
     let full = [OnFull::Lag, OnFull::Disconnect, OnFull::Pause][usize::from(which >> 5) % 3];

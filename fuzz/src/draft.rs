@@ -32,8 +32,9 @@ pub struct Sent {
     pub epoch: Option<u64>,
     pub seq: u64,
     pub one: bool,
-    /// Whether it states its time to live.
-    pub has_ttl: bool,
+    pub date: WallMs,
+    /// Its time to live, if it states one.
+    pub ttl_ms: Option<u32>,
     /// Its payload is this number.
     pub payload: u8,
     pub seal: Option<Seal>,
@@ -204,7 +205,8 @@ impl PublicationSpec {
             epoch,
             seq: self.seq,
             one: self.one,
-            has_ttl: draft.ttl_ms.is_some(),
+            date: draft.published_at,
+            ttl_ms: draft.ttl_ms,
             payload,
             seal: self.seal,
             from: draft.published_at.saturating_sub(300_000),

@@ -41,7 +41,10 @@ impl Expiry {
             return;
         }
         let floor = reader.floor.expect("only history has expired facts");
-        assert!(!sent.has_ttl && !sent.one, "it must never outlive its time");
+        assert!(
+            sent.ttl_ms.is_none() && !sent.one,
+            "it must never outlive its time"
+        );
         assert!(
             sent.until >= floor || self.was_set_back,
             "it had expired before the start of the history"

@@ -29,8 +29,10 @@ use crate::kept::Kept;
 use crate::mesh::{FEED_ID, PEERS, Peers};
 use crate::options::Options;
 use crate::peer::{LINKS, ONES, PeerLink, honest, stream_of};
+use crate::promise::Promise;
 use crate::reader::Reader;
 use crate::trace::Trace;
+use crate::trust::is_under_a_group;
 
 /// The machine under test.
 #[derive(Debug)]
@@ -86,6 +88,8 @@ pub struct Harness<'a> {
     pub anycast: bool,
     pub setup: Options,
     pub asks: Asks,
+    /// Present for a client.
+    pub promise: Option<Promise>,
     /// Present for a station with peers.
     pub peers: Option<Peers>,
     /// Present for a station with an external log.
@@ -152,6 +156,7 @@ impl<'a> Harness<'a> {
             anycast: setup.tight || setup.paced,
             setup,
             asks: Asks::new(asked),
+            promise: None,
             peers: None,
             backbone: None,
             kept: None,
@@ -364,6 +369,11 @@ impl<'a> Harness<'a> {
         let (object, sent) = PublicationSpec { one, ..*spec }.sign();
         if let Some(sent) = sent {
             self.books.signed(&object, sent);
+            let (now, is_unsealed) = (self.now(), sent.seal.is_none());
+            let may_need_seal = self.setup.guarded && is_unsealed && is_under_a_group(sent.topic);
+            if let Some(promise) = &mut self.promise {
+                promise.signed(now, &sent, may_need_seal);
+            }
         } else {
             self.books.forged.insert(object.clone());
         }
@@ -375,7 +385,12 @@ impl<'a> Harness<'a> {
     pub fn wait(&mut self, ms: u64, wall_step: i64) {
         self.drain();
         self.answer_honestly();
+        let before = self.now();
         self.wall_ms += wall_step;
+        let to = self.now().wall;
+        if let Some(promise) = self.promise.as_mut().filter(|_| wall_step != 0) {
+            promise.handle_clock_jump(before, to);
+        }
         self.books.expiry.was_set_back |= wall_step < 0;
         if let Some(kept) = &mut self.kept {
             kept.set_back_ms += wall_step.min(0).unsigned_abs();
@@ -679,11 +694,18 @@ impl<'a> Harness<'a> {
             let stream = self.streams.entry((0, index as u64)).or_default();
             writeln!(stream, "{item:?}").expect("text grows");
         }
-        self.books.item(index, item, self.now());
+        let now = self.now();
+        if let Some(promise) = &mut self.promise {
+            promise.consume(now, self.readers[index], item);
+        }
+        self.books.item(index, item, now);
     }
 
     /// Checks, once the run is idle, that every loss was reported.
     pub fn balance(&mut self) {
+        if let Some((promise, client)) = self.promise.as_mut().zip(self.under.client()) {
+            promise.check(client);
+        }
         let clear = self.under.client().map_or(0, |client| {
             let counters = client.status().counters;
             let found = counters.iter().find(|(name, _)| *name == "clear_refused");

@@ -26,6 +26,7 @@ pub mod node_steps;
 pub mod options;
 pub mod peer;
 pub mod positions;
+pub mod promise;
 pub mod publication;
 pub mod reader;
 pub mod receiver;

@@ -42,6 +42,8 @@ struct Group {
 pub struct Trust {
     /// Keyed by source and publisher. An empty source means the realm's members.
     verdicts: BTreeMap<(String, NodeId), Verdicts>,
+    /// Whether a reader has asked for `members`, and whether one has asked for `invited`.
+    member_sources: [bool; 2],
     groups: [Group; PREFIXES.len()],
     /// Each publication's arrival times in µs, and whether every copy was read immediately.
     arrived: BTreeMap<PublicationHash, (Vec<u64>, bool)>,
@@ -115,14 +117,22 @@ impl Trust {
         verdicts.refused.push([now, now + millis * 1000]);
     }
 
-    /// Ends earlier verdicts before a new one is recorded.
+    /// Records that a reader has the source `members`, or else `invited`.
+    pub fn reads_members(&mut self, is_invited: bool) {
+        self.member_sources[usize::from(is_invited)] = true;
+    }
+
+    /// Ends earlier verdicts before a new one is recorded. The client keeps separate verdicts for
+    /// `members` and `invited`, but asks the same question. With both, the earlier one may last.
     fn verdicts(&mut self, of: &(String, NodeId), now: Now) -> (&mut Verdicts, u64) {
         let (verdicts, now) = (
             self.verdicts.entry(of.clone()).or_default(),
             now.mono.as_micros(),
         );
-        end(&mut verdicts.admitted, now);
-        end(&mut verdicts.refused, now);
+        if !of.0.is_empty() || self.member_sources != [true; 2] {
+            end(&mut verdicts.admitted, now);
+            end(&mut verdicts.refused, now);
+        }
         (verdicts, now)
     }
 
@@ -276,6 +286,11 @@ impl Trust {
         assert!(given || *was_left, "it is sealed under a key nobody gave");
         assert!(keys::sealed_under(period).contains(&at), "not its time");
     }
+}
+
+/// Whether a group that a script can join covers the topic.
+pub fn is_under_a_group(topic: &str) -> bool {
+    (0..PREFIXES.len()).any(|group| is_under(topic, group))
 }
 
 fn is_under(topic: &str, group: usize) -> bool {
