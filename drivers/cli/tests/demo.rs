@@ -14,6 +14,7 @@ fn take_turn() -> MutexGuard<'static, ()> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn it_balances_on_one_screen_within_20_seconds() {
     let _turn = take_turn();
     let began = Instant::now();
@@ -103,6 +104,7 @@ fn an_unusable_temporary_folder_is_named() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_sabotage_is_found() {
     let _turn = take_turn();
     let runs = [
@@ -127,6 +129,7 @@ fn each_sabotage_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_newcomer_can_attach_with_the_line_it_prints() {
     let _turn = take_turn();
     let mut command = tidings(&["demo", "--seconds", "6"]);

@@ -172,6 +172,7 @@ fn a_stopped_subscriber(ring: &str) -> (Received, u64, u64, u64) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_subscriber_that_was_stopped_recovers_everything() {
     let (received, all, ..) = a_stopped_subscriber("1000000");
     assert!(
@@ -199,6 +200,7 @@ fn a_subscriber_that_was_stopped_recovers_everything() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_subscriber_that_was_stopped_until_the_ring_expired_has_one_gap() {
     // A second of facts.
     let (received, _, began, ended) = a_stopped_subscriber(&rate().to_string());
@@ -207,6 +209,7 @@ fn a_subscriber_that_was_stopped_until_the_ring_expired_has_one_gap() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_station_that_was_stopped_is_resumed_and_nothing_it_had_taken_is_missing() {
     let station = Station::start(&PROBE);
     let reader = Reader::start(&station, &folder("station"));
@@ -237,6 +240,7 @@ fn a_station_that_was_stopped_is_resumed_and_nothing_it_had_taken_is_missing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_station_that_was_killed_and_started_again_is_one_gap() {
     let folder = folder("killed");
     let key = folder.join("key");

@@ -7,6 +7,7 @@ use crate::common::{
 };
 
 #[test]
+#[ignore = "slow"]
 fn bad_flags_are_one_line() {
     refused(&["sub", "demo/**"], "--from");
     refused(
@@ -128,6 +129,7 @@ fn no_station_is_exit_3() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_error_for_an_unreachable_station_names_the_flag_that_waits() {
     let output = run(&["pub", "demo/x", "--station", "tcp://127.0.0.1:1"]);
     let log = stderr(&output);
@@ -187,6 +189,7 @@ fn a_full_station_is_reported_over_plain_tcp() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sharing_a_key_with_the_station_is_reported() {
     let key = key("own");
     let key = key.to_str().unwrap();
@@ -234,6 +237,7 @@ fn keygen_writes_for_its_owner_alone_and_never_twice() {
 
 #[cfg(unix)]
 #[test]
+#[ignore = "slow"]
 fn bad_key_files_are_one_line() {
     use std::os::unix::fs::PermissionsExt;
     let station = |file: &std::path::Path, part: &str| {

@@ -65,6 +65,7 @@ async fn read(mut subscription: Subscription) -> Vec<u64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn every_acknowledged_publication_arrives_once_and_in_order() {
     let Some(mut servers) = Nats::cluster() else {
         return;

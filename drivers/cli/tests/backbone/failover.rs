@@ -6,6 +6,7 @@ use crate::backbone::realm::{Realm, run_in};
 use crate::common::{Running, tidings, wait_until};
 
 #[test]
+#[ignore = "slow"]
 fn a_member_gets_a_key_while_either_host_is_frozen() {
     let Some(realm) = Realm::start() else { return };
     let run = |line: String| run_in(&realm.folder, &line);

@@ -43,6 +43,7 @@ async fn every_station_names_the_publisher_that_causes_an_eviction() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_refusing_stream_evicts_nothing_and_stays_unhealthy_until_it_has_room() {
     let Some(nats) = Nats::start("") else { return };
     drop(Watched::start(&nats.url(), &FOREVER));

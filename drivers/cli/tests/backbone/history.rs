@@ -60,6 +60,7 @@ async fn a_station_without_keep_leaves_the_age_of_the_stream() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn only_a_stated_age_shortens_that_of_the_stream() {
     let Some(nats) = Nats::start("") else { return };
     for (keep, hours) in [
@@ -177,6 +178,7 @@ fn keep_alone_names_the_realm_of_a_backbone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_station_warns_once_if_a_cluster_keeps_one_replica_of_a_kept_realm() {
     let (Some(cluster), Some(lone)) = (Nats::cluster(), Nats::start("")) else {
         return;

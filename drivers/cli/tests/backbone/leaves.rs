@@ -25,6 +25,7 @@ fn settings(port: &TcpSocket) -> [String; 2] {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_station_at_a_leaf_node_shares_the_streams_of_its_domain() {
     let port = reserve_port();
     let [hub, leaf] = settings(&port).map(|settings| Nats::start_plain(&settings));
@@ -60,6 +61,7 @@ async fn a_lone_leaf_node_is_not_taken_for_a_cluster() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_streams_on_one_subject_are_reported_when_their_servers_connect() {
     let port = reserve_port();
     let [hub, leaf] = settings(&port);

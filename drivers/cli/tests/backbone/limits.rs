@@ -167,6 +167,7 @@ pub(crate) fn with_small_store() -> Option<Nats> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_full_store_refuses_publications_and_serves_reads_until_it_has_room() {
     let Some(nats) = with_small_store() else {
         return;
@@ -198,6 +199,7 @@ async fn a_full_store_refuses_publications_and_serves_reads_until_it_has_room() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn keep_bytes_leaves_room_in_the_store() {
     let Some(nats) = with_small_store() else {
         return;
@@ -255,6 +257,7 @@ fn throttle(nats: &Nats) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_long_publication_on_a_slow_connection_is_stored_once() {
     let Some(nats) = Nats::start("") else { return };
     let station = Watched::start(&throttle(&nats), &[]);

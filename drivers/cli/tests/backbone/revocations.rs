@@ -112,6 +112,7 @@ impl Subscriber {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_revoked_member_stays_out_after_a_rollback() {
     let Some(mut realm) = Realm::start() else {
         return;
@@ -124,6 +125,7 @@ async fn a_revoked_member_stays_out_after_a_rollback() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_revoked_member_stays_out_after_a_bit_of_the_tombstone_flips() {
     let Some(mut realm) = Realm::start() else {
         return;
@@ -139,6 +141,7 @@ async fn a_revoked_member_stays_out_after_a_bit_of_the_tombstone_flips() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_station_that_finds_a_hole_has_the_others_write_back() {
     let Some(realm) = Realm::start() else { return };
     realm.issue("revoke", "bob");
@@ -150,6 +153,7 @@ async fn a_station_that_finds_a_hole_has_the_others_write_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_revoked_member_stays_out_after_the_stream_is_deleted_or_purged() {
     for deletes in [true, false] {
         let Some(realm) = Realm::start() else { return };

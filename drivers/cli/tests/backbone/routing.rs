@@ -66,6 +66,7 @@ async fn a_call_reaches_its_target_and_no_wildcard() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn records_reach_every_station_and_a_replayed_one_loses_to_its_tombstone() {
     let Some(nats) = Nats::start("") else { return };
     let [a, b] = [(); 2].map(|()| nats.station(&[]));

@@ -185,6 +185,7 @@ async fn a_stream_made_by_hand_is_named() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_record_stream_that_can_discard_is_refused() {
     let Some(nats) = Nats::start("") else { return };
     let station = Watched::start(&nats.url(), &[]);

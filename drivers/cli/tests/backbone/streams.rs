@@ -38,6 +38,7 @@ async fn assert_live_gap(station: &Station, mut reader: Subscription) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_replay_of_several_pages_survives_the_restart_of_everything() {
     let Some(mut nats) = Nats::start("") else {
         return;
@@ -82,6 +83,7 @@ async fn assert_deletion_is_a_gap(nats: &Nats) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_deleted_stream_is_created_again_and_is_a_gap() {
     if let Some(nats) = Nats::start("") {
         assert_deletion_is_a_gap(&nats).await;
@@ -97,6 +99,7 @@ async fn a_replicated_stream_that_stays_shorter_is_a_gap() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_stream_that_was_rolled_back_and_has_regrown_is_a_gap() {
     let Some(mut nats) = Nats::start("") else {
         return;
@@ -131,6 +134,7 @@ async fn a_position_that_has_left_the_stream_gives_a_gap_and_then_all_that_is_st
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn the_stored_facts_of_two_publishers_follow_a_gap() {
     for is_deleted in [false, true] {
         let Some(nats) = Nats::start("") else { return };

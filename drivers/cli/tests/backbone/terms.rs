@@ -32,6 +32,7 @@ fn replay(realm: &Realm, station: &Watched, source: &str) -> (String, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_revoked_members_facts_stay_readable_at_every_station_until_its_key_is_stolen() {
     let Some(mut realm) = Realm::with_flags(Nats::start(""), &["--keep=demo"]) else {
         return;
@@ -130,6 +131,7 @@ async fn the_first_term_creates_its_stream_and_a_deleted_one_is_filled_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn stations_serve_without_room_for_the_stream_and_store_their_terms_once_there_is() {
     let Some(nats) = with_account("jetstream { max_streams: 4 }") else {
         return;

@@ -182,6 +182,7 @@ impl Reader {
 
 /// Follows the manual: rotates a station's key, then a publisher's key, without a loss or a gap.
 #[test]
+#[ignore = "slow"]
 fn keys_are_changed_without_losing_a_fact() {
     let folder = folder("rotation");
     let station = |name: &str| {

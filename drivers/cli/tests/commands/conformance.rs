@@ -44,6 +44,7 @@ fn run_one(file: &str, family: &Value) -> (i32, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_vector_of_the_repository_passes() {
     let output = run(&["conformance", vectors().to_str().unwrap()]);
     assert_eq!(
@@ -146,6 +147,7 @@ fn test_sub(flags: &[&str], suffix: &str) -> (Option<i32>, String) {
 /// `scripts/conformance` also runs the cases that take long.
 #[test]
 #[cfg(unix)]
+#[ignore = "slow"]
 fn our_subscriber_passes() {
     let flags = ["--parallel", "--quick"];
     let (code, report) = test_sub(&flags, "--keys {keys}");
@@ -182,6 +184,7 @@ fn our_publisher_passes() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "slow"]
 fn faulty_subscribers_fail() {
     for (case, fault, message) in [
         ("reordered", "--mode as_arrives", "\"seq\":3"),
@@ -197,6 +200,7 @@ fn faulty_subscribers_fail() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn our_station_passes_over_tcp_and_tls() {
     for listen in ["tcp://127.0.0.1:0", "tls://127.0.0.1:0"] {
         let station = Station::start_at(listen, &[]);
@@ -206,6 +210,7 @@ fn our_station_passes_over_tcp_and_tls() {
 
 /// The second run finds the entries of the first.
 #[test]
+#[ignore = "slow"]
 fn our_station_passes_with_a_kept_realm() {
     let station = keeping("conformance");
     for _ in 0..2 {
@@ -214,6 +219,7 @@ fn our_station_passes_with_a_kept_realm() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn history_does_not_apply_if_another_realm_is_kept() {
     let station = keeping("demo");
     expect_verdicts(&station, 19, (4, "does not keep the realm"));

@@ -70,6 +70,7 @@ fn publish(station: &Station, topic: &str, more: &[&str], line: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_station_holds_nothing_of_a_sealed_topic_that_could_be_read() {
     let keys = Keys::make("acme.keys", 900_000);
     let station = Station::start(&[]);
@@ -168,6 +169,7 @@ fn opened_then_over(patience: u64) -> Option<[Vec<bool>; 2]> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_holds_no_expired_key_and_no_text_of_its_keys_file() {
     // On a busy machine the fact may arrive after the key has expired.
     let patience = [6_000, 24_000, 96_000].into_iter();

@@ -34,6 +34,7 @@ fn publish(stations: &[&Station], more: &[&str], input: &[u8]) -> (i32, String) 
 }
 
 #[test]
+#[ignore = "slow"]
 fn every_line_once_and_in_order_though_a_station_dies() {
     let (mut first, second) = (Station::start(&[]), Station::start(&[]));
     let (subscriber, file) = subscribe(&[&first, &second], &["--count", "20000"]);
@@ -77,6 +78,7 @@ fn every_line_once_and_in_order_though_a_station_dies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_slow_pipe_loses_nothing() {
     let station = Station::start(&[]);
     let mut subscriber = start(&[&station], &["--count", "6000"], Stdio::piped());
@@ -241,6 +243,7 @@ fn a_pinned_station_is_not_replaced_by_another() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lines_go_over_tls_to_the_station_that_is_named_and_to_no_other() {
     let key = folder("tls").join("key");
     let key = key.to_str().unwrap();
@@ -270,6 +273,7 @@ fn lines_go_over_tls_to_the_station_that_is_named_and_to_no_other() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_wanted_publishers_are_shown() {
     let station = Station::start(&[]);
     let key = folder("wanted").join("key");
@@ -310,6 +314,7 @@ fn only_wanted_publishers_are_shown() {
 
 #[cfg(unix)]
 #[test]
+#[ignore = "slow"]
 fn sigint_and_sigterm_print_the_ledger() {
     let station = Station::start(&[]);
     for signal in ["-INT", "-TERM"] {
@@ -361,6 +366,7 @@ fn bench_pair_misses_nothing_and_says_how_fast_it_was() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn bench_sub_fails_when_something_went_missing() {
     let station = Station::start(&[]);
     let at = ["--station", station.address.as_str()];

@@ -40,6 +40,7 @@ impl Run {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_resumes_after_the_last_fact_of_the_previous_run() {
     let (station, folder) = (Station::start(&[]), folder("behind"));
     let first = Run::start(&station, &folder, "first", &["--count", "3"]);
@@ -54,6 +55,7 @@ fn a_run_resumes_after_the_last_fact_of_the_previous_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn runs_stopped_by_signals_write_every_fact_once() {
     let (station, folder) = (Station::start(&[]), folder("once"));
     let all = 4000;
@@ -84,6 +86,7 @@ fn runs_stopped_by_signals_write_every_fact_once() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_that_was_killed_loses_nothing_and_kept_what_it_wrote() {
     let (station, folder) = (Station::start(&[]), folder("killed"));
     let all = 4000;

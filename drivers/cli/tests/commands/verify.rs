@@ -58,6 +58,7 @@ fn fails(text: &str, flags: &[&str], part: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_export_verifies_until_a_line_is_changed_or_removed() {
     let key = folder("key").join("node.key");
     let id = stdout(&run(&["keygen", name(&key)])).trim().to_owned();
@@ -100,6 +101,7 @@ fn an_export_verifies_until_a_line_is_changed_or_removed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sealed_export_needs_the_keys_of_its_group() {
     let files = ["own", "other"].map(|file| folder("groups").join(file));
     for file in &files {

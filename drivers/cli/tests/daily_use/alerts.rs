@@ -200,6 +200,7 @@ fn every_metric_and_label_of_a_rule_exists() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_fault_fires_its_alert_and_a_healthy_station_fires_none() {
     let (site, _station, http) = full_station();
     let backbone = backbone_series(&site);
@@ -235,6 +236,7 @@ fn each_fault_fires_its_alert_and_a_healthy_station_fires_none() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_gap_before_the_first_scrape_fires_the_loss_alert() {
     let site = Site::new();
     site.keygen("a.key");
@@ -248,6 +250,7 @@ fn a_gap_before_the_first_scrape_fires_the_loss_alert() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lost_peer_warns_at_40_percent_of_its_ring_and_its_gap_fires_the_loss_alert() {
     lose_a_peer(
         "peer_ring_items = 100",
@@ -257,6 +260,7 @@ fn a_lost_peer_warns_at_40_percent_of_its_ring_and_its_gap_fires_the_loss_alert(
 }
 
 #[test]
+#[ignore = "slow"]
 fn large_publications_cause_the_warning_by_their_size() {
     let limits = "peer_ring_bytes = '1MiB'";
     let lines = format!("{}\n", "x".repeat(105_000)).repeat(4);

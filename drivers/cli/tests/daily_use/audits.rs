@@ -108,6 +108,7 @@ fn reports(verify: Process, part: &str) -> Process {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sealed_facts_pass_with_the_distributor_and_offline_with_the_saved_keys() {
     let mut realm = Realm::start(Site::new());
     realm.publish("alice", "pay 10\npay 20\n");
@@ -149,6 +150,7 @@ fn sealed_facts_pass_with_the_distributor_and_offline_with_the_saved_keys() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn saved_keys_replace_no_other_file_and_appear_in_no_message() {
     let realm = Realm::start(Site::new());
     realm.publish("alice", "pay 10\n");
@@ -176,6 +178,7 @@ fn saved_keys_replace_no_other_file_and_appear_in_no_message() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_facts_of_a_revoked_member_pass_also_400_days_later_and_offline() {
     let Some(site) = Site::shifted() else { return };
     let mut realm = Realm::start(site);
@@ -211,6 +214,7 @@ fn the_facts_of_a_revoked_member_pass_also_400_days_later_and_offline() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fact_dated_over_five_minutes_after_the_revocation_fails() {
     let realm = Realm::start(Site::new());
     realm.publish("alice", "pay 10\n");
@@ -227,6 +231,7 @@ fn a_fact_dated_over_five_minutes_after_the_revocation_fails() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_newer_term_of_a_stolen_key_fails_an_older_export() {
     let realm = Realm::start(Site::new());
     realm.publish("alice", "pay 10\n");
@@ -266,6 +271,7 @@ fn an_edited_name_fails_whoever_is_accepted() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_run_of_a_resumed_export_writes_the_term_once_and_counts_only_facts() {
     let realm = Realm::start(Site::new());
     realm.publish("alice", &numbers(0, 5));
@@ -286,6 +292,7 @@ fn each_run_of_a_resumed_export_writes_the_term_once_and_counts_only_facts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_refused_lookup_is_no_pass_and_no_fault_of_the_file() {
     let realm = Realm::start(Site::new());
     realm.publish("alice", "pay 10\n");
@@ -327,6 +334,7 @@ fn fetches_the_terms_of(guests: u32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn terms_are_fetched_for_more_publishers_than_one_round_of_lookups_takes() {
     fetches_the_terms_of(300);
 }

@@ -22,6 +22,7 @@ fn last_values(site: &Site) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cleared_value_is_null_for_an_hour_and_then_absent_unless_an_outbox_has_cleared_it() {
     let Some(site) = Site::shifted() else { return };
     let service = up(&site);

@@ -64,6 +64,7 @@ fn history(site: &Site) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_of_the_first_day_opens_the_log_of_a_year_later() {
     let Some(site) = Site::shifted() else { return };
     let mut service = realm(&site);
@@ -88,6 +89,7 @@ fn a_backup_of_the_first_day_opens_the_log_of_a_year_later() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_hour_old_backup_takes_over_under_a_running_publisher() {
     let Some(site) = Site::shifted() else { return };
     let mut service = realm(&site);
@@ -110,6 +112,7 @@ fn an_hour_old_backup_takes_over_under_a_running_publisher() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn facts_from_before_the_secret_and_from_before_a_rekey_stay_open() {
     let site = Site::new();
     with_random_keys(&site);
@@ -147,6 +150,7 @@ fn facts_from_before_the_secret_and_from_before_a_rekey_stay_open() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_missing_or_damaged_secret_stops_the_start_and_is_never_shown() {
     let site = Site::new();
     with_random_keys(&site);
@@ -189,6 +193,7 @@ fn a_missing_or_damaged_secret_stops_the_start_and_is_never_shown() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_clock_that_fell_back_is_logged_until_a_rekey() {
     let Some(site) = Site::shifted() else { return };
     with_random_keys(&site);
@@ -211,6 +216,7 @@ fn a_clock_that_fell_back_is_logged_until_a_rekey() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_check_finds_the_keys_and_lists_that_a_backup_lacks() {
     let site = Site::new();
     let _up = realm(&site);

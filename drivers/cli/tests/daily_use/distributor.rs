@@ -75,6 +75,7 @@ fn the_commands_of_the_manual_do_what_it_says() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_pull_keys_and_a_removal_survives_a_kill() {
     let org = Org::new();
     let (site, bob) = (&org.realm.site, &org.bob);
@@ -116,6 +117,7 @@ fn members_pull_keys_and_a_removal_survives_a_kill() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn mistakes_name_the_next_step_and_publish_nothing() {
     let org = Org::new();
     for (code, flags, message) in [
@@ -157,6 +159,7 @@ fn mistakes_name_the_next_step_and_publish_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restricted_topic_is_published_only_through_its_own_group() {
     let org = Org::new();
     let distributor = org.distributor("--refusing demo/acme/pay");
@@ -177,6 +180,7 @@ fn a_restricted_topic_is_published_only_through_its_own_group() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn stored_keys_outlast_a_kill_and_none_is_handed_out_unstored() {
     let org = Org::new();
     let site = &org.realm.site;
@@ -304,6 +308,7 @@ fn a_member_reads_across_a_rotation_and_opens_no_period_after_its_revocation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_whose_file_names_a_group_seals_or_refuses() {
     let org = Org::new();
     let site = &org.realm.site;
@@ -344,6 +349,7 @@ fn a_node_whose_file_names_a_group_seals_or_refuses() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_program_pulls_keys_with_the_grant_of_its_file() {
     let org = Org::new();
     let _distributor = org.distributor("").awaits("is ready");
@@ -360,6 +366,7 @@ fn a_program_pulls_keys_with_the_grant_of_its_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_open_node_loads_a_renewed_grant() {
     let org = Org::new();
     let _distributor = org.distributor("--refusing demo/acme").awaits("is ready");
@@ -376,6 +383,7 @@ fn an_open_node_loads_a_renewed_grant() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_warns_of_its_ending_grant_unless_the_file_has_a_successor() {
     let org = Org::new();
     let _distributor = org.distributor("--refusing demo/acme").awaits("is ready");

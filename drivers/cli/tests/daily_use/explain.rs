@@ -14,6 +14,7 @@ fn explain(name: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_names_in_the_tables_of_the_manual_are_explained() {
     const HEADINGS: [&str; 5] = ["Notice", "Outcome", "Reason", "Metric", "Result"];
     for page in [

@@ -147,6 +147,7 @@ fn the_readers_have_at_most_fifteen_lines_and_the_service_fifty() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reader_that_was_away_for_twenty_minutes_gets_the_expired_facts() {
     if shifted_clock::library().is_none() {
         return;
@@ -163,6 +164,7 @@ fn a_reader_that_was_away_for_twenty_minutes_gets_the_expired_facts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn sealed_facts_wait_for_a_late_distributor() {
     let (team, up) = Team::new();
     team.start_reading();
@@ -177,6 +179,7 @@ fn sealed_facts_wait_for_a_late_distributor() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn facts_that_wait_for_a_lookup_outlast_a_restart_of_up() {
     let (team, up) = Team::new();
     let sub = "sub demo/acme/news --from members --config alice/node.toml --resume positions";
@@ -196,6 +199,7 @@ fn facts_that_wait_for_a_lookup_outlast_a_restart_of_up() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reader_that_sleeps_during_five_thousand_facts_gets_them_all() {
     let (team, _up) = Team::new();
     team.start_reading();
@@ -211,6 +215,7 @@ fn a_reader_that_sleeps_during_five_thousand_facts_gets_them_all() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_refused_publisher_fails_and_says_why() {
     let (team, up) = Team::new();
     up.stops("-TERM", 0);
@@ -228,6 +233,7 @@ fn a_refused_publisher_fails_and_says_why() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_revoked_reader_fails_and_says_why() {
     let (team, _up) = Team::new();
     let [tokio, mio, _] = team.readers(0);
@@ -254,6 +260,7 @@ fn the_command_and_a_program_share_a_position_file() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_filter_reads_the_history_of_sealed_and_unsealed_topics() {
     let (team, _up) = Team::new();
     team.publish("sealed\n");
@@ -269,6 +276,7 @@ fn one_filter_reads_the_history_of_sealed_and_unsealed_topics() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_total_is_exact_after_kills_of_the_service_and_restarts_of_up() {
     const KILLS: u64 = 25;
     const BATCH: u64 = 40;

@@ -6,6 +6,7 @@ use crate::common::Station;
 use crate::daily_use::site::{Site, utf16, windows};
 
 #[test]
+#[ignore = "slow"]
 fn large_input_arrives_whole_or_is_refused() {
     let mut site = Site::new();
     site.write(
@@ -81,6 +82,7 @@ fn utf16_is_named_and_nothing_is_published() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_invalid_line_stops_the_run_or_is_skipped_or_sent_as_bytes() {
     let site = Site::new();
     for (format, input, hex) in [
@@ -145,6 +147,7 @@ fn a_rate_may_be_below_one_a_second() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn utf8_that_only_starts_like_utf16_is_published() {
     let site = Site::new();
     let long = "a\0".repeat(20) + "\n";

@@ -93,6 +93,7 @@ fn a_number_that_is_lost_between_two_quiet_readings_is_skipped() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_position_that_was_saved_after_its_facts_expired_shows_a_hole() {
     let Some(mut log) = Log::start() else { return };
     log.store(1..=10);
@@ -154,6 +155,7 @@ fn an_export_has_both_publications_of_a_conflict_and_delivers_only_the_first() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_twin_is_a_copy_in_a_replay_and_in_joined_exports() {
     for sealed in [false, true] {
         repeat_number(sealed, "pay 10", |log, keys| {

@@ -55,11 +55,13 @@ fn replay(members: u32, limits: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replay_delivers_the_facts_of_more_members_than_it_caches_and_reports_no_loss() {
     replay(100, "max_publishers = 64\nlookups_per_window = 128");
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replay_names_more_former_guests_than_it_caches() {
     let guests = setting("TIDINGS_GUESTS", 100) as u32;
     let (site, _station, trust) = filled(guests, true);

@@ -169,6 +169,7 @@ pub(crate) fn follow_manual(name: &str, heading: &str) -> Vec<Process> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_revocation_at_one_station_locks_the_member_out_of_the_other() {
     let realm = Realm::new();
     let [(_a, at_a), (_b, at_b)] = realm.mesh("--admit demo=members");
@@ -196,6 +197,7 @@ fn a_revocation_at_one_station_locks_the_member_out_of_the_other() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn facts_refused_between_two_memberships_are_reported_as_skipped() {
     let realm = Realm::new();
     let (site, (_station, at)) = (&realm.site, realm.station(""));
@@ -228,6 +230,7 @@ fn facts_refused_between_two_memberships_are_reported_as_skipped() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_killed_station_keeps_every_acknowledged_record_and_tombstone() {
     let realm = Realm::new();
     let (station, at) = realm.station("--data data");

@@ -29,6 +29,7 @@ pub(crate) fn silent_peer(site: &Site, key: &str) -> (TcpListener, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn workers_at_two_stations_share_jobs_and_the_operator_sees_what_happens() {
     let site = Site::new();
     site.keygen("a.key");

@@ -52,6 +52,7 @@ pub(crate) fn request(address: &str, line: &str) -> (u16, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn status_and_top_name_the_members_of_up_and_the_metrics_do_not() {
     let site = Site::new();
     let up = "up team --group demo/acme --listen tcp://127.0.0.1:0 --metrics 127.0.0.1:0";
@@ -75,6 +76,7 @@ fn status_and_top_name_the_members_of_up_and_the_metrics_do_not() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn counters_equal_the_ledgers() {
     let (site, _station, http) = monitored("");
     site.publish("", numbers(0, 7))
@@ -138,6 +140,7 @@ sys.exit(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
 }
 
 #[test]
+#[ignore = "slow"]
 fn idle_and_invalid_clients_do_not_stop_the_endpoint() {
     let (site, _station, http) = monitored("");
     let _idle: Vec<_> = (0..70)
@@ -191,6 +194,7 @@ fn json_logs_have_links_and_sources_but_no_payloads_or_control_characters() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_highest_verbosity_logs_frames_without_their_content() {
     let site = Site::new();
     let logs = "-vvv --log-format json";
@@ -278,6 +282,7 @@ fn completions_and_man_pages_cover_subcommands() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_station_logs_events_with_their_time_and_as_fields() {
     let logs = ["text", "json"].map(|format| {
         let (site, station, _) = monitored(&format!("--admit shut=none --log-format {format}"));

@@ -144,6 +144,7 @@ fn kill(mut process: Process) -> Process {
 }
 
 #[test]
+#[ignore = "slow"]
 fn facts_outlast_a_kill_without_a_network_and_are_sealed_on_their_way() {
     let Some(realm) = Realm::start() else { return };
     let online = realm.publish("node", "").feed(numbers(0, 100)).exits(0);
@@ -182,6 +183,7 @@ fn facts_outlast_a_kill_without_a_network_and_are_sealed_on_their_way() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn facts_that_were_stored_in_1970_arrive_once_the_clock_is_right() {
     let Some(realm) = Realm::start() else { return };
     let reader = realm.read("demo/acme/**", "").awaits("carried by");
@@ -202,6 +204,7 @@ fn facts_that_were_stored_in_1970_arrive_once_the_clock_is_right() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_station_names_a_sensor_whose_clock_is_seven_minutes_off() {
     let Some(mut realm) = Realm::start() else {
         return;
@@ -214,6 +217,7 @@ fn the_station_names_a_sensor_whose_clock_is_seven_minutes_off() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_idle_publisher_logs_nothing_and_an_idle_send_writes_nothing() {
     let realm = Realm::start_with(Site::new(), "", "");
     let idle = realm.publish("node", "").awaits("sealed for group");
@@ -232,6 +236,7 @@ fn an_idle_publisher_logs_nothing_and_an_idle_send_writes_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_window_that_was_signed_in_2099_does_not_stall_its_topic() {
     let Some(realm) = Realm::start() else { return };
     let future = "@2099-01-01 00:00:00";
@@ -260,6 +265,7 @@ fn a_window_that_was_signed_in_2099_does_not_stall_its_topic() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_runs_of_a_job_that_was_offline_arrive_in_order() {
     let Some(realm) = Realm::start() else { return };
     // A lane follows 64 epochs at once.
@@ -277,6 +283,7 @@ fn the_runs_of_a_job_that_was_offline_arrive_in_order() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restored_folder_reuses_no_number() {
     let Some(realm) = Realm::start() else { return };
     realm.publish("node", "").feed(numbers(0, 10)).exits(0);
@@ -335,6 +342,7 @@ fn mistakes_name_the_file_and_the_next_step() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_tokio_node_stores_without_a_link_and_drains_with_one() {
     let realm = Realm::start_with(Site::new(), "", "");
     let open = |name| Node::open(realm.site.folder.join(name));

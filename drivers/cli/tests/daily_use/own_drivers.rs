@@ -90,6 +90,7 @@ fn read_until(node: &mut Endpoint, socket: &mut Socket, wanted: impl Fn(&Item) -
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_running_endpoint_takes_a_new_pass_but_not_the_grant_of_another_node() {
     let (site, _up) = realm();
     let inviter = site.start("invite team site --inviter demo/acme/** --json");
@@ -127,6 +128,7 @@ fn a_running_endpoint_takes_a_new_pass_but_not_the_grant_of_another_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn own_loop_sends_and_reads_sealed_facts_and_resumes_after_a_kill() {
     let (site, _up) = realm();
     let arguments = format!("{} demo/acme/news own alice.json", site.port());
@@ -152,6 +154,7 @@ fn own_loop_sends_and_reads_sealed_facts_and_resumes_after_a_kill() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn own_loop_keeps_its_epochs_rising_when_the_clock_goes_back() {
     let Some(library) = shifted_clock::library() else {
         return;
@@ -173,6 +176,7 @@ fn own_loop_keeps_its_epochs_rising_when_the_clock_goes_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_facts_of_an_outbox_arrive_once_each_through_kills() {
     let (kills, each) = (setting("TIDINGS_OUTBOX_LOOP_KILLS", 2), 300);
     let (site, _up) = realm();

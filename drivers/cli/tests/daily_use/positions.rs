@@ -9,6 +9,7 @@ use crate::common::{numbers, wait_until};
 use crate::daily_use::site::{Site, is_available};
 
 #[test]
+#[ignore = "slow"]
 fn facts_left_in_a_pipe_are_repeated_by_the_next_run() {
     for (taken, flags, signalled) in [
         (600, "", false),

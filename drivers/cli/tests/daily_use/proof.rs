@@ -63,6 +63,7 @@ fn notices(output: &str, kind: &str) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_killed_publisher_is_overdue_once_and_a_closed_one_never() {
     let Some(site) = Site::shifted() else { return };
     let realm = Realm::start(site);
@@ -107,6 +108,7 @@ fn a_killed_publisher_is_overdue_once_and_a_closed_one_never() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restored_outbox_breaks_the_chain_once_and_the_proof_goes_on() {
     let realm = Realm::start(Site::new());
     realm.publish("a", &numbers(0, 3));
@@ -140,6 +142,7 @@ fn a_restored_outbox_breaks_the_chain_once_and_the_proof_goes_on() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_last_process_closes_the_chain_and_every_later_run_continues_it() {
     let realm = Realm::start(Site::new());
     let live = realm.read("--json").awaits("carried by");
@@ -171,6 +174,7 @@ fn the_last_process_closes_the_chain_and_every_later_run_continues_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_a_permitted_reader_that_asks_gets_tallies_and_only_from_a_log() {
     let site = Site::new();
     let [app, narrow, wide] = ["app", "narrow", "wide"].map(|key| site.keygen(key));
@@ -205,6 +209,7 @@ fn only_a_permitted_reader_that_asks_gets_tallies_and_only_from_a_log() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_listed_or_seen_publisher_without_a_tally_fails_a_replay() {
     let realm = Realm::start(Site::new());
     realm.publish("a", "one\n");

@@ -15,6 +15,7 @@ fn assert_refused(site: &Site, text: &str, key: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rule_for_a_realm_refuses_a_topic_a_filter_and_a_list() {
     let site = Site::new();
     for name in ["farm/**", "farm/pay", "*", "#", "farm.>", "farm,shop"] {

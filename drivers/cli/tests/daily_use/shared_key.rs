@@ -7,6 +7,7 @@ use crate::daily_use::monitoring::monitored;
 const WORKERS: usize = 32;
 
 #[test]
+#[ignore = "slow"]
 fn the_workers_of_one_key_cause_no_loss_notice_live_in_a_replay_or_for_a_reader_that_joins() {
     let (site, _station, _) = monitored("--data data --keep demo");
     site.keygen("key");
@@ -28,6 +29,7 @@ fn the_workers_of_one_key_cause_no_loss_notice_live_in_a_replay_or_for_a_reader_
 }
 
 #[test]
+#[ignore = "slow"]
 fn quick_runs_leave_the_epoch_of_their_key_near_the_clock() {
     let (site, _station, _) = monitored("");
     site.keygen("key");

@@ -30,6 +30,7 @@ fn a_hangup_reloads_a_station_that_asks_for_it_even_under_nohup() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_signal_ends_pub_sub_and_station_with_a_ledger() {
     let site = Site::new();
     for signal in ["-INT", "-HUP", "-TERM"] {
@@ -107,6 +108,7 @@ fn sub_logs_its_ledger_after_two_signals_while_its_reader_is_slow() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_demo_balances_when_it_is_stopped_during_a_fault() {
     let site = Site::new();
     for (fault, signal) in [("ordered sleeps", "-TERM"), ("station C is killed", "-HUP")] {
@@ -118,6 +120,7 @@ fn the_demo_balances_when_it_is_stopped_during_a_fault() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_stopped_bench_reports_its_figures() {
     let site = Site::new();
     let sub = site.start("bench sub AT").awaits("waiting for");

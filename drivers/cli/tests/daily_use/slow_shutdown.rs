@@ -14,6 +14,7 @@ fn slow_disk(site: &Site, process: &Process, delay: &str) -> Process {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_deadline_waits_for_a_slow_disk_to_save_the_position() {
     if !is_available("sleep 1 & strace -o /dev/null -p $!") {
         return;

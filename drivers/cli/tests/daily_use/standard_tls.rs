@@ -48,6 +48,7 @@ impl Realm {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_publishes_and_the_rules_of_the_realm_hold() {
     let Some(realm) = Realm::start() else { return };
     let publish = |words| realm.publish(&realm.address, words);
@@ -69,6 +70,7 @@ fn a_member_publishes_and_the_rules_of_the_realm_hold() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_handshake_can_be_relayed_and_no_node_can_pose_as_another() {
     const REFUSED: &str = "refused by the station: not_accepted";
     let Some(realm) = Realm::start() else { return };

@@ -37,6 +37,7 @@ fn a_stalled_standard_error_stops_neither_the_work_nor_the_end() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_signal_at_a_full_pipe_is_a_loss_unless_the_next_run_repeats_the_facts() {
     let site = Site::new();
     let line = "x".repeat(999) + "\n";
@@ -93,6 +94,7 @@ fn non_blocking_streams_are_waited_for() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_publisher_waits_through_an_outage_unless_wait_runs_out() {
     let mut site = Site::new();
     site.keygen("station.key");

@@ -4,6 +4,7 @@ use crate::common::{example, wait_until};
 use crate::daily_use::monitoring::{between, monitored};
 
 #[test]
+#[ignore = "slow"]
 fn the_log_has_running_totals_of_the_failed_submissions() {
     let (site, _station, _) = monitored("--admit demo=none");
     let (program, at) = (example("send"), &site.station.address);

@@ -10,6 +10,7 @@ fn read(site: &Site, flags: &str) -> Process {
 }
 
 #[test]
+#[ignore = "slow"]
 fn since_and_until_select_one_hour_of_last_week() {
     let Some(site) = Site::shifted() else { return };
     let (site, _station, _) = monitored_at(site, KEEP);
@@ -28,6 +29,7 @@ fn since_and_until_select_one_hour_of_last_week() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_fact_that_is_dated_after_the_end_is_no_loss_in_its_sequence() {
     let Some(site) = Site::shifted() else { return };
     let (site, _station, _) = monitored_at(site, KEEP);

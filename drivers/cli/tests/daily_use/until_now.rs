@@ -27,6 +27,7 @@ fn a_refused_export_fails_after_its_wait_and_a_live_reader_keeps_asking() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_export_that_loses_its_station_prints_what_it_has_and_fails_after_its_wait() {
     let (site, station, _) = monitored_at(Site::new(), "--data data --keep demo");
     let line = "x".repeat(99) + "\n";

@@ -88,6 +88,7 @@ fn records(site: &Site, folder: &str) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn four_commands_seal_a_message_and_a_restart_loses_no_fact() {
     const LINES: u64 = 3000;
     let (site, mut service) = realm(&["alice"]);
@@ -161,6 +162,7 @@ fn a_terminal_gets_one_ready_line() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_station_refuses_strangers_other_realms_and_unsealed_publications() {
     let (site, _up) = realm(&["alice"]);
     let table = site.read("alice/node.toml");
@@ -202,6 +204,7 @@ fn mode(site: &Site, name: &str) -> u32 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_pull_keys_under_permissions() {
     let site = Site::new();
     let writer = site.keygen("own.key");
@@ -225,6 +228,7 @@ fn members_pull_keys_under_permissions() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn mistakes_name_the_next_step_and_change_nothing() {
     let (site, service) = realm(&["alice"]);
     let (key, id) = (
@@ -268,6 +272,7 @@ fn mistakes_name_the_next_step_and_change_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_admission_and_a_revocation_wait_for_the_next_start() {
     let (site, service) = realm(&["eve"]);
     service.stops("-TERM", 0);
@@ -294,6 +299,7 @@ fn an_admission_and_a_revocation_wait_for_the_next_start() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pending_revocation_is_stored_before_the_station_listens() {
     let (site, service) = realm(&["eve"]);
     service.stops("-TERM", 0);
@@ -332,6 +338,7 @@ fn backdate(site: &Site, key: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_renewed_invitation_works_after_a_long_stop() {
     let (site, service) = realm(&["alice"]);
     service.stops("-TERM", 0);
@@ -348,6 +355,7 @@ fn a_renewed_invitation_works_after_a_long_stop() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_half_created_folder_is_completed() {
     let site = Site::new();
     fs::create_dir(site.folder.join("team")).unwrap();
@@ -365,6 +373,7 @@ fn a_half_created_folder_is_completed() {
 
 /// The next test covers the later runs, because another test can take this port after a stop.
 #[test]
+#[ignore = "slow"]
 fn the_first_run_saves_the_ports_that_it_got_for_port_0() {
     let site = Site::new();
     let service = site.start(UP_ON_PORT_0).awaits("invite team");
@@ -376,6 +385,7 @@ fn the_first_run_saves_the_ports_that_it_got_for_port_0() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn port_0_stands_for_the_saved_port_in_later_runs() {
     let (site, port) = (Site::new(), reserve_port());
     let websocket = port.local_addr().unwrap();
@@ -395,6 +405,7 @@ fn listeners(service: &Process) -> [String; 2] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_invitation_names_the_host_behind_a_wildcard_address() {
     let (site, service) = realm(&[]);
     service.stops("-TERM", 0);
@@ -414,6 +425,7 @@ fn an_invitation_names_the_host_behind_a_wildcard_address() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn separate_services_take_a_folder_over() {
     let (site, service) = realm(&["alice"]);
     publish(&site, "alice", "-m before").exits(0);

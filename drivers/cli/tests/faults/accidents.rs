@@ -100,6 +100,7 @@ impl Site {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_clock_that_is_40_days_ahead_deletes_nothing() {
     let Some((mut site, set_clock)) = Site::with_clock() else {
         return;
@@ -128,6 +129,7 @@ fn a_clock_that_is_40_days_ahead_deletes_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lines_of_a_clock_that_was_behind_are_never_missing_in_silence() {
     let Some((mut site, set_clock)) = Site::with_clock() else {
         return;
@@ -143,6 +145,7 @@ fn lines_of_a_clock_that_was_behind_are_never_missing_in_silence() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_a_stated_value_shortens_the_retention() {
     let mut site = Site::new();
     let expect = |log: String, part: &str| assert!(log.contains(part), "{log}");
@@ -166,6 +169,7 @@ fn only_a_stated_value_shortens_the_retention() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_without_keep_warns_and_gives_readers_a_gap() {
     let mut site = Site::new();
     site.restart("--keep demo=7d");
@@ -190,6 +194,7 @@ fn a_run_without_keep_warns_and_gives_readers_a_gap() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_size_limit_refuses_what_cannot_fit_and_warns_of_what_it_removes() {
     let mut site = Site::new();
     site.restart("--keep demo=7d --keep-bytes 1MiB");
@@ -247,6 +252,7 @@ fn append_copies(data: &Path) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_service_takes_the_last_value_back_from_a_later_run_of_its_key() {
     let mut site = Site::new();
     site.restart("--keep demo");
@@ -271,6 +277,7 @@ fn a_service_takes_the_last_value_back_from_a_later_run_of_its_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_resuming_reader_gets_the_lines_of_a_publisher_that_returned_to_a_snapshot() {
     let mut site = Site::new();
     site.restart("--keep demo=7d");

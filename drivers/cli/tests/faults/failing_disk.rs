@@ -37,6 +37,7 @@ fn restart(pipeline: &mut Pipeline) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replay_waits_for_a_disk_that_fails_reads() {
     let (disk, mut pipeline) = start("");
     publish(&mut pipeline, 0..1000);
@@ -55,6 +56,7 @@ fn a_replay_waits_for_a_disk_that_fails_reads() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_log_is_neither_served_before_a_sync_nor_called_damaged_after_a_failed_read() {
     let (disk, mut pipeline) = start("");
     publish(&mut pipeline, 0..100);
@@ -124,11 +126,13 @@ fn fail_under_load(seed: u8, kinds: &[&str], millis: RangeInclusive<u64>, is_ful
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_disk_that_fails_briefly_loses_nothing() {
     fail_under_load(1, &["w", "s", "rws"], 100..=500, false);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_disk_that_fails_briefly_at_the_size_limit_loses_nothing() {
     fail_under_load(2, &["r", "rws"], 100..=500, true);
 }

@@ -62,6 +62,7 @@ fn resume_after_three_days(is_sealed: bool, nats: Option<&Nats>) -> Option<Tally
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_subscriber_resumes_after_three_days_without_a_gap() {
     if let Some(tally) = resume_after_three_days(false, None) {
         assert_complete(&tally);
@@ -70,6 +71,7 @@ fn a_subscriber_resumes_after_three_days_without_a_gap() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_subscriber_resumes_on_a_backbone_after_three_days_without_a_gap() {
     if let Some(tally) =
         Nats::start("").and_then(|nats| resume_after_three_days(false, Some(&nats)))
@@ -80,6 +82,7 @@ fn a_subscriber_resumes_on_a_backbone_after_three_days_without_a_gap() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_key_file_opens_what_was_sealed_three_days_ago() {
     if let Some(tally) = resume_after_three_days(true, None) {
         // Each run of `pub` is a publisher of its own, whose facts wait for their own key.
@@ -125,6 +128,7 @@ fn replay_keyless_publishers(publishers: u64, layout: Layout) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replay_from_two_meshed_stations_delivers_each_of_200_keyless_publishers_once() {
     replay_keyless_publishers(200, Layout::Across);
 }

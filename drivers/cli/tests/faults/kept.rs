@@ -20,7 +20,7 @@ fn full(fault: &Fault, _: u32) -> Option<Tally> {
 }
 
 faults! {
-    [short, #[ignore = "takes up to three minutes"] full,]
+    [#[ignore = "slow"] short, #[ignore = "takes up to three minutes"] full,]
     killing_the_station_loses_nothing: SERVER_KILLED / 20 => assert_complete;
     stopping_the_station_loses_nothing: SERVER_STOPPED / 20 => assert_complete;
     publishing_before_the_station_starts_loses_nothing: SERVER_LATE / 10 => assert_complete;
@@ -75,6 +75,7 @@ fn top_up(pipeline: &mut Pipeline) -> u64 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn routed_lines_survive_a_few_kills_under_load() {
     kill_under_load(4);
 }

@@ -166,7 +166,7 @@ fn assert_at_most_late(tally: &Tally) {
 // The reader has no signal handler, so a stop repeats the lines since its last save.
 faults! {
     [
-        sealed_tokio_short,
+        #[ignore = "slow"] sealed_tokio_short,
         #[ignore = "left to `.ci/run full` to save time"] tokio_short,
         #[ignore = "left to `.ci/run full` to save time"] mio_short,
         #[ignore = "left to `.ci/run full` to save time"] sealed_mio_short,

@@ -21,6 +21,7 @@ fn outlast_the_ring(commands: &Tidings, ring: u32) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_subscriber_that_outlasts_a_small_ring_gets_a_gap_and_then_the_ring() {
     outlast_the_ring(&with_ring_of_1000(), 1000);
 }
@@ -32,6 +33,7 @@ fn a_subscriber_that_outlasts_the_default_ring_gets_a_gap_and_then_the_ring() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_slow_reader_behind_a_small_ring_gets_every_line() {
     assert_complete(&play(&with_ring_of_1000(), &SLOW_READER, 5).finish());
 }

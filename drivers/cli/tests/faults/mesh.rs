@@ -154,6 +154,7 @@ impl Resuming {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_station_that_returns_with_an_empty_folder_reports_a_gap() {
     let mut mesh = start(3);
     publish_at(&mesh, &[A], "", 0..100);
@@ -173,6 +174,7 @@ fn a_station_that_returns_with_an_empty_folder_reports_a_gap() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_added_station_that_can_copy_everything_reports_no_gap() {
     let mut mesh = start(2);
     publish_at(&mesh, &[A], "", 0..100);
@@ -185,6 +187,7 @@ fn an_added_station_that_can_copy_everything_reports_no_gap() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn readers_are_told_of_an_outstanding_part_and_get_it_when_its_station_returns() {
     let mut mesh = start(3);
     let mut reader = Resuming::start(&mesh, C);
@@ -222,6 +225,7 @@ fn readers_are_told_of_an_outstanding_part_and_get_it_when_its_station_returns()
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reader_of_the_library_is_delayed_by_an_outstanding_part_and_can_read_on() {
     let mut mesh = start(3);
     mesh.servers[C].stop(Signal::KILL);
@@ -246,6 +250,7 @@ fn a_reader_of_the_library_is_delayed_by_an_outstanding_part_and_can_read_on() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_healthy_mesh_and_a_rolling_restart_raise_no_alarm() {
     let mut mesh = start(3);
     mesh.start_publisher(Some(100));
@@ -299,6 +304,7 @@ fn restart_a_reader_in_a_partition(publish: impl FnOnce(&Pipeline)) -> usize {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_publisher_that_lists_all_stations_leaves_no_holes_at_one_that_is_cut_off() {
     for stations in [[A, B, C], [C, A, B]] {
         let publish = |mesh: &Pipeline| publish_at(mesh, &stations, "--rate 300", 0..300);
@@ -308,6 +314,7 @@ fn a_publisher_that_lists_all_stations_leaves_no_holes_at_one_that_is_cut_off() 
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_position_keeps_every_hole_of_a_publisher_that_changes_its_stations() {
     // Without resending, a node sends each publication on the links with the least load.
     let publish = async |mesh: &Pipeline| {
@@ -355,6 +362,7 @@ fn remove_c(mesh: &mut Pipeline) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn removing_a_running_peer_leaves_no_gap() {
     retire(false, |mesh| {
         remove_c(mesh);
@@ -363,6 +371,7 @@ fn removing_a_running_peer_leaves_no_gap() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn removing_a_peer_that_has_stopped_in_order_leaves_no_gap() {
     retire(false, |mesh| {
         mesh.servers[C].stop(Signal::TERM);
@@ -374,6 +383,7 @@ fn removing_a_peer_that_has_stopped_in_order_leaves_no_gap() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn removing_a_peer_that_has_died_leaves_a_gap() {
     retire(true, |mesh| {
         mesh.servers[C].stop(Signal::KILL);

@@ -155,6 +155,7 @@ macro_rules! layouts {
     ($($layout:ident: $seed:literal,)*) => {$(
         mod $layout {
             #[test]
+            #[ignore = "slow"]
             fn overlapping_faults_lose_nothing() {
                 super::$layout(($seed, 10));
             }

@@ -80,6 +80,7 @@ async fn pause_for(station: Station, round: Duration, per_round: u64) {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_paused_subscription_holds_back_nothing_else_on_its_node() {
     pause_for(Station::start(&[]), Duration::ZERO, 60).await;
 }
@@ -99,6 +100,7 @@ async fn a_pause_of_a_minute_loses_nothing_in_a_kept_realm() {
 }
 
 #[tokio::test]
+#[ignore = "slow"]
 async fn a_slow_node_that_publishes_to_its_own_topic_gets_everything() {
     const FACTS: u64 = 5000;
     let station = Station::start(&["--ring", "100"]);

@@ -33,6 +33,7 @@ fn freeze(directions: Frozen, seconds: u64, [before, during]: [u64; 2], end: fn(
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_link_that_is_frozen_and_then_reset_loses_not_even_the_first_lines() {
     freeze(Frozen::Both, 12, [0, 1100], |pipeline| {
         pipeline.publisher_link.reset()
@@ -48,6 +49,7 @@ fn a_link_that_is_frozen_beyond_its_deadline_loses_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lost_answers_and_a_reset_of_both_links_repeat_nothing() {
     freeze(Frozen::Answers, 1, [100, 300], |pipeline| {
         pipeline.subscriber_link.reset();
@@ -56,6 +58,7 @@ fn lost_answers_and_a_reset_of_both_links_repeat_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_publisher_that_gives_up_names_the_lines_whose_fate_is_unknown() {
     let mut pipeline = connected("3s");
     pipeline.feed(0..10);
@@ -77,6 +80,7 @@ fn a_publisher_that_gives_up_names_the_lines_whose_fate_is_unknown() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_publisher_stops_reading_when_nothing_is_accepted_for_the_whole_wait() {
     let mut pipeline = connected("3s");
     pipeline.publisher_link.freeze(Frozen::Both);

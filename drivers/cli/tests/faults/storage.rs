@@ -90,6 +90,7 @@ fn flip_bits(flips: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_flipped_bit_gives_a_notice_or_an_error() {
     flip_bits(5);
 }
@@ -126,11 +127,13 @@ fn resume_after(rewind: fn(&Pipeline, earlier: Backup)) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restored_backup_gives_a_gap_although_the_log_has_grown_again() {
     resume_after(|pipeline, earlier| earlier.restore(pipeline));
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_flipped_bit_in_the_write_ahead_log_gives_a_gap() {
     // SQLite discards the damaged first frame and all later ones.
     resume_after(|pipeline, _| Backup::take(pipeline).restore_flipped(pipeline, "sqlite-wal", 100));
@@ -164,6 +167,7 @@ impl Drop for Disk {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_full_disk_fails_publishers_serves_readers_and_loses_nothing() {
     let (commands, folder) = (kept(), folder("faults"));
     let Some(disk) = Disk::mount(folder.join("data0")) else {

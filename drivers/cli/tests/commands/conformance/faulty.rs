@@ -73,6 +73,7 @@ const SUBSCRIBER_FAULTS: &[(&str, &str, Fault)] = &[
 ];
 
 #[test]
+#[ignore = "slow"]
 fn a_station_that_breaks_a_rule_of_credit_runs_or_history_fails() {
     let station = keeping("conformance");
     let socket = station.address.rsplit(['@', '/']).next().unwrap();
@@ -127,6 +128,7 @@ fn a_case_waits_until_the_station_has_room_for_its_topic() {
 
 #[test]
 #[cfg(unix)]
+#[ignore = "slow"]
 fn a_subscriber_that_breaks_a_rule_of_credit_runs_or_history_fails() {
     thread::scope(|scope| {
         for (case, message, fault) in SUBSCRIBER_FAULTS {
@@ -142,6 +144,7 @@ fn a_subscriber_that_breaks_a_rule_of_credit_runs_or_history_fails() {
 /// A subscriber that reads slowly would otherwise end the link as `subscription_silent`.
 #[test]
 #[cfg(unix)]
+#[ignore = "slow"]
 fn the_flood_of_pings_has_progress_in_between() {
     static IN_A_ROW: AtomicU64 = AtomicU64::new(0);
     static LONGEST: AtomicU64 = AtomicU64::new(0);

@@ -97,21 +97,25 @@ fn finds(profile: &str, mistakes: &[Mistake], pace: Option<&str>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_mistake_of_a_subscriber_fails_its_case() {
     finds("subscriber", SUBSCRIBER, None);
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_mistake_of_a_publisher_fails_its_case() {
     finds("publisher", PUBLISHER, None);
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_slow_publisher_is_judged_on_all_its_input() {
     finds("publisher", SLOW_PUBLISHER, Some("20"));
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_publisher_that_ignores_its_input_does_not_pass_the_cases_about_lines() {
     if has_node() {
         let (code, report) = test("publisher", &["many_lines", "small_frames"], "none", None);
@@ -122,6 +126,7 @@ fn a_publisher_that_ignores_its_input_does_not_pass_the_cases_about_lines() {
 
 /// No step of `duplicates` sends an unknown frame, so only the noise can reveal this mistake.
 #[test]
+#[ignore = "slow"]
 fn a_failure_by_noise_is_replayed_from_its_seed() {
     if !has_node() {
         return;

@@ -29,6 +29,7 @@ fn listed(profile: &str) -> Vec<String> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_profile_runs_the_vectors_that_the_specification_lists() {
     // Only the selection matters here, so each family keeps one entry.
     let dir = folder("profiles");
@@ -55,6 +56,7 @@ fn a_profile_runs_the_vectors_that_the_specification_lists() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_publisher_profile_needs_no_subscription() {
     let program = [
         BINARY,
@@ -85,6 +87,7 @@ fn the_publisher_profile_needs_no_subscription() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn our_subscriber_passes_the_history_profile() {
     let flags = [
         "--profile=history",

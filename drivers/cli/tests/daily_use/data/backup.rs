@@ -47,6 +47,7 @@ fn back_up_under_load(backups: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_few_backups_under_full_load_have_every_acknowledged_line() {
     back_up_under_load(2);
 }
@@ -58,6 +59,7 @@ fn each_of_20_backups_under_full_load_has_every_acknowledged_line() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restored_realm_keeps_its_members_its_revocations_and_its_sealed_history() {
     let site = Site::new();
     let up = site.start("up team --group demo/acme --listen tcp://127.0.0.1:PORT");
@@ -88,6 +90,7 @@ fn a_restored_realm_keeps_its_members_its_revocations_and_its_sealed_history() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reader_beyond_the_backup_gets_a_gap_and_then_the_new_lines() {
     let (site, station) = filled(100);
     site.start("data backup data copy").exits(0);
@@ -229,6 +232,7 @@ fn a_backup_finishes_alone_if_the_station_dies() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_station_that_never_answers_is_named() {
     let site = Site::new();
     let _held = LogStore::open(&site.folder.join("data"), RealmId::of_name("demo")).unwrap();

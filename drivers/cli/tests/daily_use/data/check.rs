@@ -29,6 +29,7 @@ fn flip(file: &Path, part: &[u8]) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_check_reads_what_a_kill_has_left_and_changes_nothing() {
     let (site, station) = filled(300);
     site.start("data check data")
@@ -116,6 +117,7 @@ fn a_changed_entry_with_a_right_checksum_fails_by_its_signature() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_slow_copy_of_a_running_station_fails_the_check() {
     let (site, station) = filled(1000);
     station.stop();

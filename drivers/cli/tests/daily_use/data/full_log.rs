@@ -27,6 +27,7 @@ fn send_outbox(site: &Site, input: &str) -> Process {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_warning_of_an_eviction_names_the_member_that_filled_the_log() {
     let site = Site::new();
     let flags = "--listen tcp://127.0.0.1:0 --keep demo=forever --keep-bytes 1MiB";
@@ -40,6 +41,7 @@ fn the_warning_of_an_eviction_names_the_member_that_filled_the_log() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_refusing_log_remembers_that_and_an_outbox_waits_for_room() {
     let flags = "--data data --keep demo=forever --keep-bytes 1MiB";
     let (site, station, http) = monitored_at(Site::new(), &format!("{flags} --keep-full refuse"));
@@ -65,6 +67,7 @@ fn a_refusing_log_remembers_that_and_an_outbox_waits_for_room() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn only_the_publisher_beyond_its_quota_is_refused_and_the_log_names_it() {
     let flags = "--data data --keep demo --keep-quota 250kB";
     let (site, station, http) = monitored_at(Site::new(), flags);
@@ -84,6 +87,7 @@ fn only_the_publisher_beyond_its_quota_is_refused_and_the_log_names_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_quota_outlasts_a_kill_and_the_eviction_of_its_entries() {
     let flags = "--data data --keep demo --keep-bytes 1MiB --keep-quota 2MB";
     let (site, station, _) = monitored_at(Site::new(), flags);

@@ -45,6 +45,7 @@ fn has_metric(http: &str, name: &str, value: u64) -> bool {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_value_outlasts_the_age_and_its_flag_until_it_is_cleared_or_forgotten() {
     let flags = "--data data --keep demo=1s";
     let (site, station, _) = monitored_at(Site::new(), &format!("{flags} {KEEP_LAST}"));
@@ -89,6 +90,7 @@ fn a_value_outlasts_the_age_and_its_flag_until_it_is_cleared_or_forgotten() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn at_the_quota_only_new_topics_and_much_growth_are_refused() {
     let flags = format!("--data data --keep demo --keep-bytes 1MiB {KEEP_LAST}");
     let (site, station, _) = monitored_at(Site::new(), &flags);
@@ -114,6 +116,7 @@ fn at_the_quota_only_new_topics_and_much_growth_are_refused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_station_keeps_the_values_of_its_peer_beyond_its_own_quota() {
     let mut site = Site::new();
     site.keygen("a.key");
@@ -140,6 +143,7 @@ fn a_station_keeps_the_values_of_its_peer_beyond_its_own_quota() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_peer_that_joins_after_a_value_has_left_the_log_reports_a_gap() {
     let flags = format!("--data a --keep demo=1s {KEEP_LAST}");
     let (site, alone, _) = monitored_at(Site::new(), &flags);

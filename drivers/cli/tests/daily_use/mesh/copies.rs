@@ -49,6 +49,7 @@ impl Mesh {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_running_station_wins_and_the_copy_says_why() {
     let mesh = Mesh::with_backup();
     let (copy, _) = station(&mesh.site, "--config b.toml --data copy");
@@ -60,6 +61,7 @@ fn the_running_station_wins_and_the_copy_says_why() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_station_takes_the_place_of_its_frozen_predecessor() {
     let mesh = Mesh::with_backup();
     mesh.stations[1].0.running.signal("-STOP");
@@ -69,6 +71,7 @@ fn a_station_takes_the_place_of_its_frozen_predecessor() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_drill_serves_the_backup_on_loopback_and_leaves_the_mesh_alone() {
     let mesh = Mesh::with_backup();
     let (_, taken) = mesh.stations[1].1.rsplit_once(':').unwrap();

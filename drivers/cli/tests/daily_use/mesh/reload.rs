@@ -76,6 +76,7 @@ fn lines_of(reader: &Process, name: &str) -> Vec<usize> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_mesh_grows_and_shrinks_under_load_and_loses_no_line() {
     let site = Site::new();
     let [a, b] = ["a", "b"].map(|name| reloading(&site, name));

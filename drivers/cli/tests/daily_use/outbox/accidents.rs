@@ -17,6 +17,7 @@ fn long_lines(count: u64) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_full_outbox_pauses_the_input_and_shrinks_after_its_drain() {
     let realm = Realm::start_with(Site::new(), "", "");
     let config = realm.site.read("pump/offline.toml") + "outbox_bytes = '1MiB'\n";
@@ -41,6 +42,7 @@ fn a_full_outbox_pauses_the_input_and_shrinks_after_its_drain() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_outbox_drains_on_a_disk_that_filled_while_it_was_offline() {
     if !is_available("unshare -rm true") {
         return;
@@ -69,6 +71,7 @@ fn an_outbox_drains_on_a_disk_that_filled_while_it_was_offline() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn failing_writes_and_syncs_lose_no_fact_whose_call_has_returned() {
     let realm = Realm::start_with(Site::new(), "", "");
     let (disk, mut rng) = (

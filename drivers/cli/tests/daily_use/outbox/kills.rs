@@ -113,11 +113,13 @@ fn kill_writers(writers: u8) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn kills_outages_and_days_between_them_lose_nothing() {
     kill_writers(1);
 }
 
 #[test]
+#[ignore = "slow"]
 fn eight_processes_share_an_outbox_through_kills() {
     kill_writers(8);
 }

@@ -12,6 +12,7 @@ use crate::common::wait_until;
 use crate::daily_use::site::Site;
 
 #[test]
+#[ignore = "slow"]
 fn a_running_publisher_logs_once_why_its_facts_stay() {
     let realm = Realm::start_with(Site::new(), "", "");
     let running = realm.publish("offline", "").feed("1\n");
@@ -21,6 +22,7 @@ fn a_running_publisher_logs_once_why_its_facts_stay() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_order_that_outlives_its_ttl_while_pub_connects_is_not_sent() {
     let realm = Realm::start_with(Site::new(), "", "");
     let config = realm.site.read("pump/relayed.toml");

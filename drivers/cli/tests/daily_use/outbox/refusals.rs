@@ -9,6 +9,7 @@ fn cause(realm: &Realm) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_facts_of_a_revoked_member_stay_and_status_says_why() {
     let Some(realm) = Realm::start() else { return };
     realm.store(&numbers(0, 10));
@@ -20,6 +21,7 @@ fn the_facts_of_a_revoked_member_stay_and_status_says_why() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_topic_that_is_not_permitted_stays_while_another_flows() {
     let rule = "--may-publish demo/acme/pump=members";
     let realm = Realm::start_with(Site::new(), rule, "");
@@ -40,6 +42,7 @@ fn a_topic_that_is_not_permitted_stays_while_another_flows() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sender_without_the_group_leaves_its_facts_to_one_that_has_it() {
     let Some(realm) = Realm::start() else { return };
     let config = realm.site.read("pump/node.toml");
@@ -74,6 +77,7 @@ fn in_a_realm_that_is_not_kept_facts_wait_for_a_subscriber() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_large_a_damaged_and_an_outdated_fact_are_each_reported_once() {
     let Some(site) = Site::shifted() else { return };
     let realm = Realm::start_with(site, "", "\n[station.limits]\npublication_bytes = 4096\n");

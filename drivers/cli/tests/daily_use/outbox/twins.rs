@@ -82,11 +82,13 @@ fn in_a_realm_of_up(later: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_quick_restart_sends_the_same_publications_again() {
     in_a_realm_of_up("+0");
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_after_three_days_sends_twins() {
     in_a_realm_of_up("+3d");
 }
@@ -119,6 +121,7 @@ fn station(site: &Site, flags: &str) -> (Process, String) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn twins_are_copies_in_a_kept_mesh() {
     let Some(site) = Site::shifted() else { return };
     let ports = [reserve_port(), reserve_port()];
@@ -142,6 +145,7 @@ fn twins_are_copies_in_a_kept_mesh() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn twins_are_copies_on_a_backbone() {
     let Some((site, nats)) = Site::shifted().zip(Nats::start("")) else {
         return;

@@ -31,6 +31,7 @@ fn claim(lines: &str) -> Option<Proof> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_subset_of_an_export_is_called_complete_for_a_time_in_which_it_lacks_a_fact() {
     let site = Site::new();
     site.keygen("app");

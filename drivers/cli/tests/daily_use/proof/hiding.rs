@@ -110,6 +110,7 @@ fn delete(data: &Path, log: &[Entry], deletion: Deletion) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_deletion_from_a_log_fails_the_replay_and_its_export() {
     let mut realm = Realm::start(Site::new());
     RUNS.iter()
@@ -195,6 +196,7 @@ pub(super) fn mesh(site: &Site, first: &str) -> [(Process, String); 2] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_deletion_from_the_logs_of_a_mesh_fails_a_replay_at_the_other_station() {
     let site = Site::new();
     site.keygen("a.key");
@@ -218,6 +220,7 @@ fn each_deletion_from_the_logs_of_a_mesh_fails_a_replay_at_the_other_station() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn each_deletion_from_a_backbone_fails_a_replay() {
     let (Some(nats), site) = (Nats::start(""), Site::new()) else {
         return;

@@ -49,6 +49,7 @@ fn resume(all: &str, reader: impl Fn(&str) -> Process) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_slow_reader_waits_for_a_late_distributor_and_resumes_midway() {
     let realm = Realm::start(Site::new());
     let all = publish(|| realm.publisher("app", "a", "--tally 1s"));
@@ -100,6 +101,7 @@ async fn a_slow_reader_waits_for_a_late_distributor_and_resumes_midway() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reader_resumes_midway_in_a_mesh() {
     let site = Site::new();
     site.keygen("a.key");
@@ -110,6 +112,7 @@ fn a_reader_resumes_midway_in_a_mesh() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_reader_resumes_midway_on_a_backbone() {
     let (Some(nats), site) = (Nats::start(""), Site::new()) else {
         return;
@@ -137,6 +140,7 @@ fn resume_elsewhere(site: &Site, a: &str, b: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_proof_starts_at_every_offset_by_time_by_retention_and_after_last_values() {
     let mut realm = Realm::start(Site::new());
     for topic in ["a", "b", "a"] {

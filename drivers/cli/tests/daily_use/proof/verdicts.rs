@@ -37,6 +37,7 @@ fn without(export: &str, part: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_outbox_has_its_own_message_and_both_of_its_flags_pass() {
     let realm = Realm::start(Site::new());
     realm.publish("a", "paid\nrefunded\n");
@@ -92,6 +93,7 @@ fn a_new_outbox_has_its_own_message_and_both_of_its_flags_pass() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replaced_key_passes_online_and_its_theft_is_named_to_whoever_lists_it() {
     let realm = Realm::start(Site::new());
     realm.publish("a", "paid\n");
@@ -122,6 +124,7 @@ fn a_replaced_key_passes_online_and_its_theft_is_named_to_whoever_lists_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn saved_keys_and_sub_agree_with_an_online_check_of_a_replaced_key() {
     let realm = Realm::start(Site::new());
     realm.publish("a", "paid\n");
@@ -163,6 +166,7 @@ fn saved_keys_and_sub_agree_with_an_online_check_of_a_replaced_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replay_passes_over_an_earlier_hole_but_not_over_a_deleted_log() {
     let mut realm = Realm::start(Site::new());
     realm.publish("a", "0\n");

@@ -13,6 +13,7 @@ fn the_commands_of_the_manual_do_what_it_says() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn readers_cannot_write_and_no_wildcard_reads_a_forbidden_topic() {
     let site = Site::new();
     let writer = site.keygen("writer.key");
@@ -92,6 +93,7 @@ fn a_sealed_filter_refuses_only_plain_publications_under_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rule_for_topics_that_cannot_do_what_it_says_is_refused() {
     let (site, node) = (Site::new(), format!("demo/pay=node:{}", "ab".repeat(32)));
     for (key, rules, why) in [

@@ -14,6 +14,7 @@ fn is_refused(site: &Site, name: &str, reason: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_renewal_from_an_older_copy_overrides_no_revocation() {
     let (site, _up) = realm(&["bob"]);
     site.shell("cp -r team older").exits(0);
@@ -30,6 +31,7 @@ fn a_renewal_from_an_older_copy_overrides_no_revocation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_renewal_beside_a_revocation_does_not_undo_it() {
     let names = ["a", "b", "c", "d", "e", "f"];
     let (site, _up) = realm(&names);
@@ -50,6 +52,7 @@ fn a_renewal_beside_a_revocation_does_not_undo_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_renewal_keeps_the_grant_of_a_restricted_group() {
     let (site, _up) = realm(&["bob"]);
     let bob = site.read("team/members/bob.id");
@@ -70,6 +73,7 @@ fn a_renewal_keeps_the_grant_of_a_restricted_group() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_without_records_cause_a_warning() {
     let (site, service) = realm(&["bob"]);
     service.stops("-TERM", 0);
@@ -80,6 +84,7 @@ fn members_without_records_cause_a_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_empty_or_missing_station_file_opens_nothing() {
     let site = Site::new();
     let service = up(&site, "--reload");
@@ -115,6 +120,7 @@ fn an_empty_or_missing_station_file_opens_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_permission_for_the_wrong_realm_is_no_protection() {
     let (site, service) = realm(&[]);
     service.stops("-TERM", 0);
@@ -138,6 +144,7 @@ fn a_permission_for_the_wrong_realm_is_no_protection() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn permissions_and_a_longer_age_outlast_their_run() {
     let (site, service) = realm(&["alice", "bob"]);
     service.stops("-TERM", 0);
@@ -181,6 +188,7 @@ fn the_check_of_a_file_tries_its_peers_with_its_address() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_name_may_have_combining_marks_and_either_composition() {
     let (site, _up) = realm(&["प्रिया", "Jose\u{301}"]);
     publish(&site, "प्रिया", "-m hello").exits(0);
@@ -191,6 +199,7 @@ fn a_name_may_have_combining_marks_and_either_composition() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_publication_outside_the_group_causes_one_warning() {
     let (site, _up) = realm(&["alice"]);
     let outside = site.start("pub demo/hr/pay --config alice/node.toml");
@@ -201,6 +210,7 @@ fn a_publication_outside_the_group_causes_one_warning() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_theft_that_is_neither_saved_nor_sent_is_not_promised_for_the_next_start() {
     let (site, service) = realm(&["eve"]);
     service.stops("-TERM", 0);
@@ -211,6 +221,7 @@ fn a_theft_that_is_neither_saved_nor_sent_is_not_promised_for_the_next_start() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_quota_outlasts_its_run_unless_the_file_has_one() {
     let site = Site::new();
     for flags in ["--keep-quota 1kB", "--keep-quota 1GiB"] {
@@ -224,6 +235,7 @@ fn a_quota_outlasts_its_run_unless_the_file_has_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_secret_from_before_the_last_rekey_stops_the_start() {
     let (site, service) = realm(&[]);
     service.stops("-TERM", 0);

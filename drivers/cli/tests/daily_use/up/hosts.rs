@@ -100,6 +100,7 @@ impl Hosts {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_sealed_stream_loses_nothing_while_each_host_dies_with_its_server() {
     let Some(mut cluster) = Nats::cluster() else {
         return;
@@ -145,6 +146,7 @@ fn a_sealed_stream_loses_nothing_while_each_host_dies_with_its_server() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn two_hosts_serve_invite_and_revoke_60_days_after_the_first_is_lost_with_its_server() {
     let Some((site, mut cluster)) = Site::shifted().zip(Nats::cluster()) else {
         return;
@@ -199,6 +201,7 @@ fn two_hosts_serve_invite_and_revoke_60_days_after_the_first_is_lost_with_its_se
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_name_that_two_hosts_have_given_is_refused_with_both_ids() {
     let Some((mut hosts, _nats)) = Hosts::pair(Site::new()) else {
         return;
@@ -225,6 +228,7 @@ fn a_name_that_two_hosts_have_given_is_refused_with_both_ids() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn races_and_restores_make_no_guest_lasting_and_undo_no_theft() {
     for seed in 0..setting("TIDINGS_HOST_SEEDS", 1) {
         let Some(site) = Site::shifted() else { return };
@@ -289,6 +293,7 @@ fn races_and_restores_make_no_guest_lasting_and_undo_no_theft() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_outdated_folder_renews_a_member_but_not_one_that_has_become_a_guest() {
     let (site, _up) = realm(&["alice", "bob"]);
     site.shell("cp -a team older").exits(0);
@@ -303,6 +308,7 @@ fn an_outdated_folder_renews_a_member_but_not_one_that_has_become_a_guest() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_backup_of_a_host_is_checked_and_its_drill_needs_no_history() {
     let Some(nats) = Nats::start("") else { return };
     let hosts = Hosts::start(Site::new(), &[nats.url()]);
@@ -319,6 +325,7 @@ fn the_backup_of_a_host_is_checked_and_its_drill_needs_no_history() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_whose_term_is_late_is_not_logged_as_a_nameless_guest() {
     let (site, service) = realm(&[]);
     site.shell("cp -a team other").exits(0);
@@ -349,6 +356,7 @@ fn a_realm_that_cannot_have_several_hosts_names_what_it_lacks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_move_to_a_backbone_is_saved_keeps_the_members_and_deletes_no_log() {
     let Some(nats) = Nats::start("") else { return };
     let (site, service) = realm(&["alice"]);

@@ -20,6 +20,7 @@ pub(super) fn state(site: &Site, name: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_list_and_the_log_name_each_member() {
     let (site, service) = realm(&["alice", "eve"]);
     let id = |name: &str| {
@@ -58,6 +59,7 @@ fn the_list_and_the_log_name_each_member() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_short_invitation_ends_by_itself_and_is_never_renewed() {
     let (site, _up) = realm(&[]);
     site.start("invite team guest --for 31d")
@@ -82,6 +84,7 @@ fn a_short_invitation_ends_by_itself_and_is_never_renewed() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_opens_an_invitation_as_text_and_as_a_file() {
     let (site, _up) = realm(&["alice"]);
     let reader = sub(&site, "alice", "--count 4").awaits("carried by");
@@ -129,6 +132,7 @@ fn a_subscriber_of_an_organisation_learns_that_invited_members_are_no_delegates(
 
 /// In each round, two commands race for every name, and `up` may be killed meanwhile.
 #[test]
+#[ignore = "slow"]
 fn concurrent_commands_agree_with_a_model_of_who_is_a_member() {
     const NAMES: [&str; 3] = ["ann", "ben", "cy"];
     const COMMANDS: [&str; 3] = ["--json", "--renew", "--revoke"];

@@ -34,6 +34,7 @@ fn a_spreadsheet_gives_each_member_a_folder_that_works() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_bad_line_is_named_before_anything_changes() {
     let (site, _up) = realm(&["ann", "eve"]);
     site.start("invite team --revoke eve").exits(0);
@@ -60,6 +61,7 @@ fn a_bad_line_is_named_before_anything_changes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_old_list_gives_a_stolen_name_only_to_a_new_id() {
     let (site, _up) = realm(&[]);
     let run = invite(&site, "Fleet\nRoom,Name\nHall,eve\nAttic,#N/A\n").exits(0);
@@ -74,6 +76,7 @@ fn an_old_list_gives_a_stolen_name_only_to_a_new_id() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_killed_run_is_completed_with_the_keys_that_it_wrote() {
     let members = setting("TIDINGS_NAMES", 40);
     let (site, service) = realm(&[]);

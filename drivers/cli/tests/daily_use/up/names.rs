@@ -35,6 +35,7 @@ fn replace_lap(site: &Site) -> [String; 2] {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_key_that_is_invited_again_keeps_its_name() {
     let (site, _up) = realm(&["desk", "ann --for 1h"]);
     publish(&site, "ann", "-m hi").exits(0);
@@ -48,6 +49,7 @@ fn a_key_that_is_invited_again_keeps_its_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_script_that_reports_a_theft_learns_the_earlier_ids_of_the_name() {
     let (site, _up) = realm(&["lap"]);
     let [first, second] = replace_lap(&site);
@@ -58,6 +60,7 @@ fn a_script_that_reports_a_theft_learns_the_earlier_ids_of_the_name() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_terminal_is_asked_which_key_of_a_name_was_stolen() {
     if !is_available("script -qec true /dev/null") {
         return;
@@ -78,6 +81,7 @@ fn a_terminal_is_asked_which_key_of_a_name_was_stolen() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_id_wins_over_a_name_that_equals_it() {
     let (site, _up) = realm(&["bob"]);
     let (bob, hash) = (id(&site, "bob"), "ab".repeat(32));

@@ -22,6 +22,7 @@ fn a_first_start_logs_only_what_a_new_user_needs() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_folder_keeps_a_week_or_what_its_first_start_says() {
     for (flags, age) in [("", "7d"), ("--keep demo=10m", "10m")] {
         let site = Site::new();
@@ -31,6 +32,7 @@ fn a_new_folder_keeps_a_week_or_what_its_first_start_says() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_folder_derives_its_keys_unless_they_are_to_be_erased() {
     for (flags, derives) in [
         ("", true),
@@ -48,6 +50,7 @@ fn a_new_folder_derives_its_keys_unless_they_are_to_be_erased() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_renewal_that_cannot_read_its_list_fails_the_health_check() {
     let Some(site) = Site::shifted() else { return };
     let service = up(&site, "--metrics 127.0.0.1:0");
@@ -67,6 +70,7 @@ fn a_renewal_that_cannot_read_its_list_fails_the_health_check() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_files_that_root_changes_stay_with_the_owner_of_the_folder() {
     let (site, _up) = realm(&[]);
     let team = site.folder.join("team");
@@ -89,6 +93,7 @@ fn the_files_that_root_changes_stay_with_the_owner_of_the_folder() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_invitation_that_cannot_be_written_says_how_to_revoke_its_node() {
     let (site, _up) = realm(&[]);
     let (reader, closed) = std::io::pipe().unwrap();
@@ -103,6 +108,7 @@ fn an_invitation_that_cannot_be_written_says_how_to_revoke_its_node() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_command_restores_all_lapsed_members_but_the_revoked() {
     let Some(site) = Site::shifted() else { return };
     let service = up(&site, "");
@@ -141,6 +147,7 @@ fn one_command_restores_all_lapsed_members_but_the_revoked() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_drill_on_a_backup_serves_its_history_beside_the_original_and_saves_nothing() {
     let (site, _up) = realm(&["alice"]);
     publish(&site, "alice", "-m before").exits(0);
@@ -158,6 +165,7 @@ fn a_drill_on_a_backup_serves_its_history_beside_the_original_and_saves_nothing(
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_command_restores_lapsed_split_services() {
     let Some(site) = Site::shifted() else { return };
     let service = up(&site, "");

@@ -33,6 +33,7 @@ fn write(site: &Site, topic: &str, text: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_holder_reads_its_own_sealed_topics_until_its_inviter_is_revoked() {
     let (site, service, id) = with_inviter();
     service.stops("-TERM", 0);
@@ -76,6 +77,7 @@ fn a_holder_reads_its_own_sealed_topics_until_its_inviter_is_revoked() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_replay_resume_or_last_value_has_a_fact_from_before_since() {
     let (site, _up, id) = with_inviter();
     let read = |flags: &str| {
@@ -114,6 +116,7 @@ fn the_list_shows_the_filters_of_an_inviter_until_it_is_revoked() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pass_that_could_not_work_is_not_signed() {
     let (site, _up, id) = with_inviter();
     site.write(

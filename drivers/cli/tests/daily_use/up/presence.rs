@@ -31,6 +31,7 @@ fn await_row(follower: &Process, row: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_follows_each_state_of_the_others() {
     let site = Site::new();
     let service = up(&site, "--presence members");
@@ -85,6 +86,7 @@ fn only_the_operator_may_ask_until_a_reload_adds_a_rule() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pass_shows_presence_only_if_it_names_that() {
     let site = Site::new();
     let _service = up(&site, "--presence members");
@@ -100,6 +102,7 @@ fn a_pass_shows_presence_only_if_it_names_that() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_relay_answers_without_its_home_and_the_folder_adds_what_it_lacks() {
     let site = Site::new();
     let service = up(&site, "--presence members");
@@ -118,6 +121,7 @@ fn a_relay_answers_without_its_home_and_the_folder_adds_what_it_lacks() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_replaced_device_keeps_its_own_topic_and_its_former_key_loses_it() {
     let site = Site::new();
     let _service = up(&site, "--may-publish demo/sensors/*=own");
@@ -140,6 +144,7 @@ fn a_replaced_device_keeps_its_own_topic_and_its_former_key_loses_it() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_metrics_port_pages_the_members_and_top_reads_every_page() {
     let site = Site::new();
     let service = up(&site, "--metrics 127.0.0.1:0 --may-subscribe demo/a/*=own");

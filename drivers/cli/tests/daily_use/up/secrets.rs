@@ -6,6 +6,7 @@ use super::realm;
 use crate::daily_use::site::Site;
 
 #[test]
+#[ignore = "slow"]
 fn no_error_quotes_a_secret_that_was_passed_in_place_of_a_path() {
     let (site, _service) = realm(&[]);
     let invitation = site.start("invite team alice --json").exits(0).out();
@@ -48,6 +49,7 @@ fn no_error_quotes_a_login_for_nats() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn text_around_an_invitation_is_named_as_the_cause() {
     let (site, _service) = realm(&[]);
     let invitation = site.start("invite team alice --json").exits(0).out();

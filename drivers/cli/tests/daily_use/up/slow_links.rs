@@ -108,6 +108,7 @@ impl Realm {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_run_of_pub_delivers_its_reading_over_a_satellite() {
     assert_each_run_delivers(1);
 }

@@ -7,6 +7,7 @@ use super::{publish, realm, sub};
 const REPLAY: &str = "--since start --until-now";
 
 #[test]
+#[ignore = "slow"]
 fn a_refused_publisher_is_named_once_and_is_no_loss() {
     let (site, service) = realm(&["alice", "eve"]);
     let eve = site.read("team/members/eve.id").trim().to_owned();

@@ -17,6 +17,7 @@ fn lost_flags(service: Process) -> String {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_time_of_the_keys_outlasts_its_run() {
     for is_first_run in [true, false] {
         let Some(site) = Site::shifted() else { return };
@@ -36,6 +37,7 @@ fn the_time_of_the_keys_outlasts_its_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_start_names_the_flags_that_the_next_would_lose() {
     let site = Site::new();
     for (flags, lost) in [
@@ -60,6 +62,7 @@ fn a_start_names_the_flags_that_the_next_would_lose() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn secrets_become_private_again_if_only_their_group_had_access() {
     let (site, service) = realm(&["alice"]);
     publish(&site, "alice", "-m before").exits(0);
@@ -79,6 +82,7 @@ fn secrets_become_private_again_if_only_their_group_had_access() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_folder_completes_a_read_only_file() {
     let (other, _) = realm(&[]);
     let short = "[station]\nadmit = ['demo=members', 'none']\n".to_owned();

@@ -59,6 +59,7 @@ fn term(site: &Site, name: &str) -> Option<Value> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_revoked_member_and_a_replaced_key_keep_their_history_for_400_days() {
     let Some(site) = Site::shifted() else { return };
     let _up = up(&site, "--keep demo=500d");
@@ -90,6 +91,7 @@ fn a_revoked_member_and_a_replaced_key_keep_their_history_for_400_days() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backend_gets_the_orders_of_a_guest_whose_invitation_has_ended() {
     let Some(site) = Site::shifted() else { return };
     let _up = up(&site, "--keep demo=1d");
@@ -102,6 +104,7 @@ fn a_backend_gets_the_orders_of_a_guest_whose_invitation_has_ended() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_theft_removes_the_facts_from_its_time_on_and_bars_the_key() {
     let Some(site) = Site::shifted() else { return };
     let _up = up(&site, "--keep demo=1d");
@@ -137,6 +140,7 @@ fn a_theft_removes_the_facts_from_its_time_on_and_bars_the_key() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_older_copy_of_the_folder_undoes_no_theft_and_moves_no_revocation() {
     let Some(site) = Site::shifted() else { return };
     let _up = up(&site, "--keep demo=1d");
@@ -163,6 +167,7 @@ fn an_older_copy_of_the_folder_undoes_no_theft_and_moves_no_revocation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_mesh_serves_terms_and_returns_them_to_a_restored_folder() {
     let Some(site) = Site::shifted() else { return };
     let (_listener, silent) = silent_peer(&site, "b.key");
@@ -223,6 +228,7 @@ fn a_mesh_serves_terms_and_returns_them_to_a_restored_folder() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_folder_without_terms_changes_only_when_it_opts_in() {
     let site = Site::new();
     up(&site, "").stops("-TERM", 0);
@@ -247,6 +253,7 @@ fn a_folder_without_terms_changes_only_when_it_opts_in() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn changes_while_up_is_stopped_reach_the_terms_at_its_start() {
     let (site, service) = realm(&["desk", "bob", "eve"]);
     for name in ["bob", "eve"] {
@@ -264,6 +271,7 @@ fn changes_while_up_is_stopped_reach_the_terms_at_its_start() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_term_lapses_with_the_retention_unless_it_records_a_theft() {
     let Some(site) = Site::shifted() else { return };
     let _up = up(&site, "");
@@ -298,6 +306,7 @@ fn a_damaged_file_of_terms_stops_admissions_but_no_revocation() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_name_that_could_act_as_more_than_text_is_refused() {
     let (site, _up) = realm(&["desk"]);
     for name in [

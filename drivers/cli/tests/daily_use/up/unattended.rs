@@ -34,6 +34,7 @@ fn make_old(site: &Site) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_stay_members_for_400_days_and_former_ones_stay_out() {
     let Some(site) = Site::shifted() else { return };
     let service = up(&site, "");
@@ -71,6 +72,7 @@ fn members_stay_members_for_400_days_and_former_ones_stay_out() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_existing_folder_keeps_its_30_days_until_the_setting_is_added() {
     let Some(site) = Site::shifted() else { return };
     let service = up(&site, "--keep demo=1h");
@@ -105,6 +107,7 @@ fn an_existing_folder_keeps_its_30_days_until_the_setting_is_added() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_warns_once_of_its_expired_grant_even_if_the_file_is_gone() {
     let Some(site) = Site::shifted() else { return };
     let _up = up(&site, "");
@@ -136,6 +139,7 @@ fn a_member_warns_once_of_its_expired_grant_even_if_the_file_is_gone() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_realm_recovers_from_a_wrong_clock_and_keeps_its_revocations() {
     let Some(site) = Site::shifted() else { return };
     let mut service = up(&site, "");
@@ -169,6 +173,7 @@ fn sealed_traffic_resumes_after_a_sleep_and_after_a_step_back() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lapsed_members_cost_one_summary_and_top_marks_their_links() {
     let Some(site) = Site::shifted() else { return };
     let service = up(&site, "--metrics 127.0.0.1:0");
@@ -196,6 +201,7 @@ fn lapsed_members_cost_one_summary_and_top_marks_their_links() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_keys_of_a_new_folder_last_as_long_as_its_log() {
     let Some(site) = Site::shifted() else { return };
     let service = up(&site, "--keep demo=30d");
@@ -210,6 +216,7 @@ fn the_keys_of_a_new_folder_last_as_long_as_its_log() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_new_member_opens_a_month_of_history_and_a_revoked_one_none() {
     const PERIOD_MS: u64 = 900_000;
     const PERIODS: u64 = 30 * 96;

@@ -29,6 +29,7 @@ fn distributor(site: &Site, folder: &str) -> Process {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_running_realm_follows_its_untrusted_stations() {
     let site = Site::new();
     let service = up(&site, "--metrics 127.0.0.1:0");
@@ -66,6 +67,7 @@ fn a_running_realm_follows_its_untrusted_stations() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restored_home_gives_no_keys_to_a_member_that_only_its_relay_knows() {
     let (site, service) = realm(&[]);
     let (_, _port) = invite(&site, "relay");
@@ -146,6 +148,7 @@ fn the_manuals_steps_replace_a_relays_key_and_address_and_add_it_to_an_older_hom
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_change_waits_for_a_slow_relay_and_names_an_absent_one() {
     let (site, _service) = realm(&[]);
     let (_, port) = invite(&site, "relay");
@@ -168,6 +171,7 @@ fn a_change_waits_for_a_slow_relay_and_names_an_absent_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_untrusted_station_gets_the_settings_in_force_and_no_comment() {
     let (site, service) = realm(&[]);
     service.stops("-TERM", 0);
@@ -202,6 +206,7 @@ fn an_untrusted_station_gets_the_settings_in_force_and_no_comment() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_refused_station_changes_nothing() {
     let (site, service) = realm(&["alice"]);
     service.stops("-TERM", 0);
@@ -230,6 +235,7 @@ fn a_refused_station_changes_nothing() {
 
 /// No renewal runs, so the station never learns of these revocations.
 #[test]
+#[ignore = "slow"]
 fn a_distributor_follows_the_revocations_that_its_station_lacks() {
     let (site, service) = realm(&["alice", "bob", "eve"]);
     site.start("data backup team older").exits(0);

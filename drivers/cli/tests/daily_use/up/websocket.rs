@@ -36,6 +36,7 @@ fn upgrade(invitation: &Value, origin: &str) -> u16 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_invitation_names_the_listener_which_later_runs_keep() {
     const FIRST: &str = "https://first.example";
     const SECOND: &str = "https://second.example";
@@ -62,6 +63,7 @@ fn an_invitation_names_the_listener_which_later_runs_keep() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_host_of_an_invitation_can_be_a_proxy() {
     let site = Site::new();
     let _service = up(&site, "--websocket 127.0.0.1:0 --trusted-proxy 127.0.0.1");
@@ -88,6 +90,7 @@ fn the_host_of_an_invitation_can_be_a_proxy() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_public_listener_takes_the_host_of_an_invitation() {
     let site = Site::new();
     let _service = up(&site, "--websocket 0.0.0.0:0");

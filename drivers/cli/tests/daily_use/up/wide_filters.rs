@@ -39,6 +39,7 @@ fn a_filter_that_is_wider_than_the_group_opens_its_sealed_facts() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn an_unusable_grant_costs_only_the_facts_of_its_group() {
     let (site, _up) = realm_with_news();
     site.start("invite team bob").exits(0);
@@ -54,6 +55,7 @@ fn an_unusable_grant_costs_only_the_facts_of_its_group() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_pass_reads_topics_outside_the_group() {
     let (site, _up) = realm_with_news();
     let inviter = site.start("invite team site --inviter demo/** --json");
@@ -71,6 +73,7 @@ fn a_pass_reads_topics_outside_the_group() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn one_filter_opens_the_groups_of_a_grant_and_of_a_keys_file_unless_a_flag_names_one() {
     let (site, _up) = realm_with_news();
     site.start("group keygen demo/acme/pay pay.keys").exits(0);

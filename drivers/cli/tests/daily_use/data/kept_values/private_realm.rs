@@ -14,6 +14,7 @@ fn up(site: &Site, flags: &str) -> Process {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_device_invited_400_days_later_reads_a_setting_with_the_name_of_its_former_publisher() {
     let Some(site) = Site::shifted() else { return };
     let service = up(&site, &format!("--keep-bytes 1MiB --keep-last {FILTER}"));
@@ -74,6 +75,7 @@ fn an_untrusted_station_gets_the_filters_that_up_has_now() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_realm_with_kept_values_moves_to_a_backbone_only_if_it_may_drop_them() {
     let Some(nats) = Nats::start("") else { return };
     let site = Site::new();

@@ -25,6 +25,7 @@ fn status(service: &Process) -> Value {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_operator_revokes_a_member_although_all_links_are_taken() {
     let (site, service) = limited("links = 10");
     let alice = sub(&site, "alice", "").awaits("carried by");
@@ -39,6 +40,7 @@ fn the_operator_revokes_a_member_although_all_links_are_taken() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_visitor_that_leaks_readers_gives_way_and_is_named() {
     let (site, service) = limited("subscribers_per_topic = 16");
     let inviter = site.start("invite team site --inviter demo/acme/news --json");

@@ -13,6 +13,7 @@ use crate::daily_use::site::Site;
 use crate::daily_use::up::{publish, realm};
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn an_upload_keeps_the_wider_limits_of_the_stream_that_it_replaces() {
     let Some(nats) = Nats::start("") else { return };
     let mut site = stopped_station("old\n", &["--keep-bytes=2MiB"]);
@@ -27,6 +28,7 @@ async fn an_upload_keeps_the_wider_limits_of_the_stream_that_it_replaces() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn an_upload_keeps_the_replicas_of_the_stream_that_it_replaces() {
     let Some(cluster) = Nats::cluster() else {
         return;
@@ -40,6 +42,7 @@ async fn an_upload_keeps_the_replicas_of_the_stream_that_it_replaces() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_running_host_gives_a_new_stream_the_limits_of_the_lost_one() {
     let Some(mut nats) = Nats::start("") else {
         return;
@@ -67,6 +70,7 @@ async fn a_running_host_gives_a_new_stream_the_limits_of_the_lost_one() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_running_station_serves_last_values_for_as_long_as_its_stream_now_keeps_them() {
     let Some(nats) = Nats::start("") else { return };
     let mut site = stopped_station("old\n", &[]);
@@ -82,6 +86,7 @@ fn a_running_station_serves_last_values_for_as_long_as_its_stream_now_keeps_them
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_host_that_started_before_the_upload_serves_its_batch_signatures() {
     let Some(mut nats) = Nats::start("") else {
         return;

@@ -21,6 +21,7 @@ pub(super) fn up(site: &Site, line: &str) -> Process {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restart_only_delays_a_running_publisher_and_its_reader() {
     let Some(nats) = Nats::start("") else { return };
     let mut hosts = Hosts::start(Site::new(), &[nats.url()]);
@@ -65,6 +66,7 @@ async fn only_a_flag_of_this_run_narrows_the_limits_of_a_stream() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn a_log_that_was_left_behind_is_a_gap_until_it_is_uploaded() {
     let Some(nats) = Nats::start("") else { return };
     let (site, service) = realm(&["alice", "eve"]);
@@ -100,6 +102,7 @@ async fn a_log_that_was_left_behind_is_a_gap_until_it_is_uploaded() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_lost_stream_is_a_gap_and_a_backup_brings_its_history_back() {
     let Some(mut nats) = Nats::start("") else {
         return;

@@ -47,6 +47,7 @@ async fn the_backup_of_a_trial_with_other_keys_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn an_upload_into_an_older_stream_with_publications_is_refused() {
     let Some(nats) = Nats::start("") else { return };
     let older = nats.station(&["--keep=demo=1d"]);
@@ -65,6 +66,7 @@ async fn an_upload_into_an_older_stream_with_publications_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn an_upload_without_room_gives_the_stream_back() {
     let Some(nats) = Nats::start_plain("jetstream { store_dir: store, max_file_store: 2MB }")
     else {
@@ -91,6 +93,7 @@ async fn an_upload_without_room_gives_the_stream_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn an_upload_deletes_nothing_while_a_replica_is_down() {
     let Some(mut cluster) = Nats::cluster() else {
         return;

@@ -14,6 +14,7 @@ fn upload(site: &Site, nats: &Nats, folder: &str) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_from_before_the_move_leaves_a_gap() {
     let Some(mut nats) = Nats::start("") else {
         return;
@@ -35,6 +36,7 @@ fn a_backup_from_before_the_move_leaves_a_gap() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_backup_without_its_backbone_says_so_and_still_brings_its_revocations() {
     let Some(mut nats) = Nats::start("") else {
         return;
@@ -67,6 +69,7 @@ fn a_backup_without_its_backbone_says_so_and_still_brings_its_revocations() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_running_host_reports_a_lost_stream_and_the_restore_keeps_what_came_since() {
     let Some(mut nats) = Nats::start("") else {
         return;
@@ -123,6 +126,7 @@ fn a_read_only_backup_is_uploaded() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn entries_above_a_lowered_max_payload_are_still_read() {
     let Some(mut nats) = Nats::start("max_payload: 1MB") else {
         return;

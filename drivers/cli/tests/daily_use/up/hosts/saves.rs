@@ -25,6 +25,7 @@ fn site_with_save(nats: &mut Nats) -> Site {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_gap_follows_the_save_of_an_earlier_run() {
     let Some(mut nats) = Nats::start("") else {
         return;
@@ -48,6 +49,7 @@ fn a_gap_follows_the_save_of_an_earlier_run() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_save_joins_the_upload_of_another_copy_and_what_came_since() {
     let Some(mut nats) = Nats::start("") else {
         return;
@@ -73,6 +75,7 @@ fn a_save_joins_the_upload_of_another_copy_and_what_came_since() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow"]
 async fn only_the_upload_with_the_save_replaces_its_unfinished_stream() {
     let Some(mut nats) = Nats::start("") else {
         return;

@@ -33,6 +33,7 @@ pub(super) fn replay(site: &Site, address: &str, since: &str) -> Process {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_history_that_does_not_fit_is_refused_and_its_removed_start_stays_a_gap() {
     let Some(nats) = Nats::start("") else { return };
     let lines = String::from_iter((0..100).map(|number| format!("{number:030000}\n")));
@@ -61,6 +62,7 @@ fn a_history_that_does_not_fit_is_refused_and_its_removed_start_stays_a_gap() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_cut_log_survives_a_crash_of_the_whole_cluster() {
     let Some(mut cluster) = Nats::cluster() else {
         return;
