@@ -11,7 +11,7 @@ use crate::backbone::nodes::{
     connect, fact, publish, read_three, read_until, realm, request, subscribe,
 };
 use crate::backbone::watched::Watched;
-use crate::common::{TIMEOUT, folder, run, stdout};
+use crate::common::{TIMEOUT, avoid_midnight, folder, run, stdout};
 
 const NOT_STORED: Outcome = Outcome::Refused(PublishRefusal::NotStored);
 const FOREVER: [&str; 2] = ["--keep=demo=forever", "--keep-bytes=1MiB"];
@@ -82,6 +82,7 @@ async fn a_refusing_stream_evicts_nothing_and_stays_unhealthy_until_it_has_room(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_publisher_has_one_quota_at_all_stations() {
+    avoid_midnight();
     let Some(nats) = Nats::start("") else { return };
     let flags = ["--keep=demo", "--keep-quota=250kB"];
     let stations = [0; 2].map(|_| Watched::start(&nats.url(), &flags));
@@ -109,6 +110,7 @@ async fn a_publisher_has_one_quota_at_all_stations() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_quota_outlasts_a_kill_of_the_station() {
+    avoid_midnight();
     let Some(nats) = Nats::start("") else { return };
     let key = folder("lasting-quota").join("key");
     run(&["keygen", key.to_str().unwrap()]);

@@ -12,7 +12,7 @@ pub(crate) mod usage;
 use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use tidings_faults::pipeline::reserve_port;
 use tokio::net::TcpSocket;
@@ -36,6 +36,15 @@ pub(crate) fn tidings(args: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_tidings"));
     command.args(args).stdin(Stdio::null());
     command
+}
+
+/// Sleeps past midnight UTC if a test that begins now could last until then. Quotas end there.
+pub(crate) fn avoid_midnight() {
+    const DAY: u64 = 24 * 3600;
+    let left = DAY - UNIX_EPOCH.elapsed().unwrap().as_secs() % DAY;
+    if left <= 180 {
+        std::thread::sleep(Duration::from_secs(left + 1));
+    }
 }
 
 /// The path of an example of any crate. `cargo test --workspace` builds them all.

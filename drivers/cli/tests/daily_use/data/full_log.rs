@@ -1,6 +1,6 @@
 //! A kept realm at its size, and publishers at their quotas.
 
-use crate::common::wait_until;
+use crate::common::{avoid_midnight, wait_until};
 use crate::daily_use::monitoring::{monitored_at, request};
 use crate::daily_use::site::{Process, Site};
 
@@ -69,6 +69,7 @@ fn a_refusing_log_remembers_that_and_an_outbox_waits_for_room() {
 #[test]
 #[ignore = "slow"]
 fn only_the_publisher_beyond_its_quota_is_refused_and_the_log_names_it() {
+    avoid_midnight();
     let flags = "--data data --keep demo --keep-quota 250kB";
     let (site, station, http) = monitored_at(Site::new(), flags);
     let (heavy, lines) = (site.keygen("heavy.key"), large_lines(8));
@@ -89,6 +90,7 @@ fn only_the_publisher_beyond_its_quota_is_refused_and_the_log_names_it() {
 #[test]
 #[ignore = "slow"]
 fn a_quota_outlasts_a_kill_and_the_eviction_of_its_entries() {
+    avoid_midnight();
     let flags = "--data data --keep demo --keep-bytes 1MiB --keep-quota 2MB";
     let (site, station, _) = monitored_at(Site::new(), flags);
     let heavy = site.keygen("heavy.key");
