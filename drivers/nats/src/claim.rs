@@ -2,7 +2,7 @@
 //!
 //! An upload first *closes* the stream, so that nobody appends. If the stream has publications, the
 //! caller saves them on its own disk. The upload then *reserves* the room and the replicas for the
-//! new stream. Up to here, `give_back` undoes everything. Only `replace` deletes the stream, after
+//! new stream. Up to here, `release` undoes everything. Only `replace` deletes the stream, after
 //! it has written the name of the save into its description. From then on, only an upload that has
 //! the save may replace the stream.
 
@@ -54,12 +54,17 @@ impl Claim {
     }
 }
 
+/// A name for the save of a stream that is [unsaved](Claim::unsaved). The names sort by age.
+pub fn save_name((began, last): (WallMs, u64)) -> String {
+    format!("{:016}-{last:016}", began.as_millis())
+}
+
 impl Streams {
-    /// Closes the stream of a realm, if it has one. `log` is as for [`target`](Self::target).
+    /// Closes the stream of a realm, if it has one. `log` is as for [`survey`](Self::survey).
     ///
     /// # Errors
-    /// As for `target`. The stations then get the stream back, if NATS allows that.
-    pub async fn close(&self, realm: RealmId, log: (&str, WallMs)) -> Result<Claim, TransferError> {
+    /// As for `survey`. The stations then get the stream back, if NATS allows that.
+    pub async fn claim(&self, realm: RealmId, log: (&str, WallMs)) -> Result<Claim, TransferError> {
         let (stream, inbox) = (self.log(realm), self.api.link.client.new_inbox());
         let mut claim = Claim {
             realm,
@@ -84,7 +89,7 @@ impl Streams {
             Ok(())
         };
         if let Err(fault) = close.await {
-            self.give_back(&claim).await.ok();
+            self.release(&claim).await.ok();
             return Err(failed(fault));
         }
         Ok(claim)
@@ -135,9 +140,9 @@ impl Streams {
     ///
     /// # Errors
     /// The stream is unavailable. The next upload then finds it closed.
-    pub async fn give_back(&self, claim: &Claim) -> Result<bool, TransferError> {
+    pub async fn release(&self, claim: &Claim) -> Result<bool, TransferError> {
         let stream = self.log(claim.realm);
-        let give_back = async {
+        let release = async {
             let Some(now) = inspect(&stream).await?.filter(|info| claim.holds(info)) else {
                 return Ok(false);
             };
@@ -154,7 +159,7 @@ impl Streams {
             }
             stream.update(&changes).await.map(|_| is_usable)
         };
-        give_back.await.map_err(TransferError::at(&stream))
+        release.await.map_err(TransferError::at(&stream))
     }
 
     /// Opens a finished stream that a killed upload has left closed.

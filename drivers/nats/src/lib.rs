@@ -28,6 +28,7 @@ mod claim;
 mod connection;
 mod consumer;
 mod demand;
+mod deprecated;
 mod download;
 mod error;
 mod fault;

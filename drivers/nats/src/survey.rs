@@ -72,7 +72,7 @@ impl Streams {
     ///
     /// # Errors
     /// The stream has other publications, or is unavailable.
-    pub async fn target(
+    pub async fn survey(
         &self,
         realm: RealmId,
         log: (&str, WallMs),

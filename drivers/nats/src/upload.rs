@@ -170,6 +170,11 @@ impl Upload {
             .map_err(TransferError::at(&self.stream))
     }
 
+    /// Whether the history has batch signatures, so that its stations must allow them.
+    pub fn has_batches(&self) -> bool {
+        self.writer.has_batches()
+    }
+
     async fn send(&mut self, entries: &[Entry]) -> Attempt<()> {
         for window in entries.chunks(WINDOW) {
             let messages = Vec::from_iter(window.iter().map(layout::date));

@@ -54,7 +54,7 @@ impl Replacement {
         let saves = Saves::find(base, &streams.log_name(realm), realm)?;
         saves.names().for_each(|name| streams.add_save(realm, name));
         let (name, end) = name_and_end(&store);
-        let target = streams.target(realm, (&name, end), bookmark).await?;
+        let target = streams.survey(realm, (&name, end), bookmark).await?;
         let mut plan = Self {
             store,
             saves,
@@ -116,7 +116,7 @@ impl Replacement {
     /// Closes the stream, saves its publications, and reserves the room for the whole history.
     pub(super) async fn prepare(&mut self, streams: &mut Streams) -> Fallible<()> {
         let (realm, (name, end)) = (self.realm(), name_and_end(&self.store));
-        let claim = self.claim.insert(streams.close(realm, (&name, end)).await?);
+        let claim = self.claim.insert(streams.claim(realm, (&name, end)).await?);
         let (settings, unsaved) = (claim.settings(), claim.unsaved());
         if let Some(unsaved) = unsaved {
             let download = streams.download_log(realm).await?;
@@ -138,7 +138,7 @@ impl Replacement {
     /// Gives the stream back to the stations. Do not call this after `begin` has succeeded.
     pub(super) async fn abandon(&self, streams: &Streams) {
         let Some(claim) = &self.claim else { return };
-        match streams.give_back(claim).await {
+        match streams.release(claim).await {
             Ok(true) => self.saves.discard_written(),
             Ok(false) => {}
             Err(error) => log(format_args!(

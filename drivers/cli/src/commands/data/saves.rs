@@ -15,7 +15,7 @@ use std::{fs, io};
 use tidings::internal::backbone::Piece;
 use tidings::{RealmId, WallMs};
 use tidings_common::LogStore;
-use tidings_nats::internal::LogDownload;
+use tidings_nats::internal::{LogDownload, save_name};
 
 use super::download::{self, Stop};
 use crate::terminal::format::count;
@@ -104,7 +104,7 @@ impl Saves {
         (began, last): (WallMs, u64),
         mut stream: LogDownload,
     ) -> Result<Option<(String, Save)>, Stop> {
-        let name = format!("{:016}-{last:016}", began.as_millis());
+        let name = save_name((began, last));
         self.closed = Some(began);
         if self.found.contains_key(&name) {
             return Ok(None);
