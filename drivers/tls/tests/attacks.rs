@@ -12,7 +12,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::BytesMut;
 use rustls::client::AlwaysResolvesClientRawPublicKeys;
-use rustls::crypto::aws_lc_rs::default_provider;
+use rustls::crypto::CryptoProvider;
+use rustls::crypto::aws_lc_rs::{default_provider, kx_group};
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::server::AlwaysResolvesServerRawPublicKeys;
 use rustls::sign::CertifiedKey;
@@ -72,9 +73,18 @@ fn certified(shown: [u8; 32], own: &Counted) -> Arc<CertifiedKey> {
     Arc::new(CertifiedKey::new(vec![carried], signer))
 }
 
+/// The attacker names its groups, because the transcripts count its bytes and rustls' list grows.
+fn provider() -> Arc<CryptoProvider> {
+    use kx_group::{SECP256R1, SECP384R1, X25519, X25519MLKEM768};
+    Arc::new(CryptoProvider {
+        kx_groups: vec![X25519MLKEM768, X25519, SECP256R1, SECP384R1],
+        ..default_provider()
+    })
+}
+
 fn attacker_dials(shown: [u8; 32], own: &Counted) -> Connection {
     let resolver = AlwaysResolvesClientRawPublicKeys::new(certified(shown, own));
-    let mut config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+    let mut config = ClientConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&version::TLS13])
         .unwrap()
         .dangerous()
@@ -89,7 +99,7 @@ fn attacker_dials(shown: [u8; 32], own: &Counted) -> Connection {
 
 fn attacker_answers(shown: [u8; 32], own: &Counted) -> Connection {
     let resolver = AlwaysResolvesServerRawPublicKeys::new(certified(shown, own));
-    let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+    let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&version::TLS13])
         .unwrap()
         .with_client_cert_verifier(Arc::new(Anything))
