@@ -180,7 +180,7 @@ impl Streams {
     }
 }
 
-/// Like `inspect`, but waits until every replica has answered the leader anew. A cluster deletes a
+/// Like `inspect`, but waits until every replica has answered the leader again. A cluster deletes a
 /// stream while a server is down, but may refuse to create it again. It also takes a while to
 /// report that server as offline.
 pub(crate) async fn inspect_replicas(stream: &Stream) -> Attempt<Option<Info>> {

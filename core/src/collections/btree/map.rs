@@ -247,7 +247,10 @@ impl<K: Ord, V> BTreeMap<K, V> {
         }
     }
 
-    pub(crate) fn range(&self, keys: impl RangeBounds<K>) -> Iter<'_, K, V> {
+    pub(crate) fn range<Q: Ord + ?Sized, R: RangeBounds<Q>>(&self, keys: R) -> Iter<'_, K, V>
+    where
+        K: Borrow<Q>,
+    {
         Iter::new(&self.leaves, self.start(&keys), self.end(&keys))
     }
 
@@ -282,7 +285,10 @@ impl<K: Ord, V> BTreeMap<K, V> {
         })
     }
 
-    fn start(&self, keys: &impl RangeBounds<K>) -> Place {
+    fn start<Q: Ord + ?Sized>(&self, keys: &impl RangeBounds<Q>) -> Place
+    where
+        K: Borrow<Q>,
+    {
         match keys.start_bound() {
             Bound::Included(key) => self.before(key),
             Bound::Excluded(key) => self.after(key),
@@ -290,7 +296,10 @@ impl<K: Ord, V> BTreeMap<K, V> {
         }
     }
 
-    fn end(&self, keys: &impl RangeBounds<K>) -> Place {
+    fn end<Q: Ord + ?Sized>(&self, keys: &impl RangeBounds<Q>) -> Place
+    where
+        K: Borrow<Q>,
+    {
         match keys.end_bound() {
             Bound::Included(key) => self.after(key),
             Bound::Excluded(key) => self.before(key),
@@ -298,11 +307,17 @@ impl<K: Ord, V> BTreeMap<K, V> {
         }
     }
 
-    fn before(&self, key: &K) -> Place {
+    fn before<Q: Ord + ?Sized>(&self, key: &Q) -> Place
+    where
+        K: Borrow<Q>,
+    {
         self.search(key).unwrap_or_else(|place| place)
     }
 
-    fn after(&self, key: &K) -> Place {
+    fn after<Q: Ord + ?Sized>(&self, key: &Q) -> Place
+    where
+        K: Borrow<Q>,
+    {
         match self.search(key) {
             Ok((leaf, at)) => (leaf, at + 1),
             Err(place) => place,

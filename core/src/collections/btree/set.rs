@@ -33,6 +33,10 @@ impl<K> BTreeSet<K> {
         self.0.first_key_value().map(|(key, ())| key)
     }
 
+    pub(crate) fn last(&self) -> Option<&K> {
+        self.0.last_key_value().map(|(key, ())| key)
+    }
+
     pub(crate) fn clear(&mut self) {
         self.0.clear();
     }
