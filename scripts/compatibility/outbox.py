@@ -90,27 +90,28 @@ def check_audit(released: Path, writer: Path, reader: Path) -> None:
 
 
 def check_saved_terms(writer: Path, reader: Path) -> None:
-    """Only its saved term shows that a former member's chain may end before the demanded time."""
+    """The other version reads the term of a former member from saved keys, and checks it."""
     with Scene() as scene:
-        up = start_up(scene, writer, f"{UP} --keep demo=forever --keep-full refuse")
+        start_up(scene, writer, f"{UP} --keep demo=forever --keep-full refuse")
         invite(scene, writer)
         scene.run(writer, f"pub {member('pump')} -m paid --tally 15m")
+        former = scene.run(writer, "id pump/node.key").strip()
         scene.run(writer, "invite team --revoke pump")
-        demand = f"--complete={int(time.time() * 1000)}"
         scene.run(writer, "invite team next")
+        verify = f"verify export --require {former} --complete={int(time.time() * 1000)}"
         scene.run(writer, f"pub {member('next')} -m more --outbox next/outbox --tally 15m")
         sub = f"sub demo/acme/** {DESK} {EXPORT} --complete --json --signed"
         scene.write("export", scene.run(writer, sub))
-        scene.run(writer, f"verify export {DESK} {demand} --save-keys saved.keys")
-        up.stop()
+        scene.run(writer, f"{verify} {DESK} --save-keys saved.keys")
 
         trust = re.findall("demo=[0-9a-f]+", scene.read("desk/node.toml"))[0]
-        verify = f"verify export --trust {trust} --keys saved.keys --from invited {demand}"
-        scene.run(reader, verify)
-        scene.write("saved.keys", re.sub("#term .*\n", "", scene.read("saved.keys")))
-        without = scene.start(reader, verify)
-        without.output(code=1)
-        without.wait_for("ends_early")
+        offline = f"{verify} --trust {trust} --keys saved.keys --from invited"
+        scene.run(reader, offline)
+        # Only a reader that does not take the term for a comment notices the change.
+        scene.write("saved.keys", scene.read("saved.keys").replace("#term 1", "#term 2"))
+        damaged = scene.start(reader, offline)
+        damaged.output(code=2)
+        damaged.wait_for("is damaged")
 
 
 def check_refusal(released: Path) -> None:
