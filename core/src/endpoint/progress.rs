@@ -1,8 +1,10 @@
 //! Decides when a wait for a station has stalled.
 //!
 //! Each completed stage of connecting and of pulling a key restarts the wait once. A stage counts
-//! again only after a fact was accepted, so a link that keeps failing cannot prolong the wait. The
-//! exception is the first link that stalls in a transfer, because the next has a longer timeout.
+//! again only after a fact was accepted, so a link that keeps failing cannot prolong the wait.
+//! There are two exceptions, after each of which the wait starts afresh: the first link that ends
+//! while it owes answers, and the first that stalls in a transfer, because the next has a longer
+//! timeout.
 //!
 //! A host that refuses or never answers gets little time. A lookup of its name, and a host that has
 //! answered at all, get what a timeout has after it has grown once.
@@ -48,19 +50,30 @@ pub struct Progress {
     /// Whether a link has stalled in a transfer during this wait, and whether one had before it.
     has_stalled: bool,
     had_stalled: bool,
+    /// Whether a link owed answers to facts since the last update.
+    was_sending: bool,
+    /// Whether such a link has ended during this wait.
+    was_cut: bool,
 }
 
 impl Progress {
     /// Starts a wait. Start a new one whenever a station has accepted a fact.
     pub fn new(client: &Client, now: Instant) -> Self {
+        let current = Stage::of(client);
         Self {
-            current: Stage::of(client),
-            counted: 0,
+            current,
+            // On a fast network, a dial completes its first stages before the wait begins.
+            counted: match current {
+                Stage::Linked(_) => 0,
+                connecting => connecting.bits_so_far(),
+            },
             moved_at: now,
             last_stage: Duration::ZERO,
             advanced_at: None,
             has_stalled: false,
             had_stalled: has_stalled(client),
+            was_sending: false,
+            was_cut: false,
         }
     }
 
@@ -70,10 +83,13 @@ impl Progress {
             *self = Self::new(client, now);
             self.has_stalled = true;
         }
+        if core::mem::take(&mut self.was_sending) && !client.has_link() && !self.was_cut {
+            (self.was_cut, self.counted) = (true, 0);
+            (self.moved_at, self.last_stage) = (now, Duration::ZERO);
+        }
         let stage = Stage::of(client);
         if stage > self.current && self.counted & stage.bit() == 0 {
-            // Stages of connecting may have passed between two updates. A pull may be yet to come.
-            self.counted |= stage.bit() | (stage.min(Stage::Linked(0)).bit() - 1);
+            self.counted |= stage.bits_so_far();
             self.last_stage = now.saturating_since(self.moved_at);
             self.moved_at = now;
         }
@@ -116,6 +132,7 @@ impl Progress {
 
     /// Reports that facts are on their way, so that advancing bytes count as progress.
     pub fn handle_sending(&mut self, client: &Client, now: Instant) {
+        self.was_sending = client.awaits_answers();
         if is_advancing(client, now) && self.stalled_for(now) < MAX_TRANSIT {
             self.advanced_at = Some(now);
         }
@@ -155,6 +172,12 @@ impl Stage {
         } else {
             Self::Dialling(client.dial_stage())
         }
+    }
+
+    /// Includes the earlier stages of connecting, which may have passed between two updates. A pull
+    /// may be yet to come.
+    fn bits_so_far(self) -> u64 {
+        self.bit() | (self.min(Self::Linked(0)).bit() - 1)
     }
 
     /// A later stage has a higher bit.

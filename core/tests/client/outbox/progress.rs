@@ -117,3 +117,55 @@ fn the_wait_lasts_until_a_photo_has_crossed_a_slow_and_distant_link() {
     assert!(net.now().mono.saturating_since(now.mono) > secs(40));
     assert!(!(0..100).all(|_| waits(&mut net, &mut progress)));
 }
+
+#[test]
+fn a_host_that_has_answered_before_the_wait_began_gets_a_second_dial() {
+    let (mut client, _) = dialling();
+    handle_dial_stage(&mut client, StationRef(0), DialStage::Connected);
+    let mut progress = Progress::new(&client, at(0).mono);
+    // The path drops the long packets of the TLS handshake.
+    let now = at(10_000);
+    client
+        .handle_dial_failed(now, StationRef(0), "handshake_timeout")
+        .unwrap();
+    progress.update(&client, now.mono);
+    assert_eq!(progress.allowance(&client, STALLED), secs(30));
+}
+
+/// Uploads a photo at a round trip of 0.6 s, and resets the link at these seconds of the upload.
+/// Returns whether the wait lasts until the photo has its outcome.
+fn outlasts_resets(seconds: &[u64]) -> bool {
+    let (mut net, mut progress) = net();
+    net.delay(0, 0, ms(300));
+    net.throttle(0, 0, 100_000, 1 << 20);
+    while net.at(0).status().links[0].links == 0 {
+        assert!(waits(&mut net, &mut progress));
+    }
+    let (now, photo) = (net.now(), "x".repeat(250_000));
+    net.at(0)
+        .publish(now, Publish::new(realm(), TOPIC, &photo).unwrap())
+        .unwrap();
+    for tenth in 0..3000 {
+        if seconds.iter().any(|second| second * 10 == tenth) {
+            net.cut(0, 0);
+        }
+        if !waits(&mut net, &mut progress) {
+            return false;
+        }
+        if let [(_, outcome)] = net.settled(0)[..] {
+            assert!(outcome.accepted().is_ok() && net.at(0).status().links[0].links > 1);
+            return true;
+        }
+    }
+    panic!("the wait has no end");
+}
+
+#[test]
+fn the_wait_outlasts_a_reset_in_the_middle_of_an_upload() {
+    assert_eq!([1, 8, 15].map(|at| outlasts_resets(&[at])), [true; 3]);
+}
+
+#[test]
+fn resets_that_keep_cutting_an_upload_do_not_prolong_the_wait() {
+    assert!(!outlasts_resets(&Vec::from_iter((10..300).step_by(10))));
+}
