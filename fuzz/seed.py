@@ -74,6 +74,7 @@ def keyring():
 def positions():
     for entry in entries("positions"):
         yield bytes.fromhex(entry["hex"])
+    yield (HERE.parent / "drivers/cli/tests/compatibility/positions-v3/position").read_bytes()
 
 
 def publication():

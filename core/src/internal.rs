@@ -6,10 +6,11 @@ pub use crate::collections::bulk::Bulk;
 pub use crate::endpoint::progress::{
     DialStage, Progress, handle_dial_stage, is_advancing, plus_round_trips, tls_timeout,
 };
-pub use crate::endpoint::requests::{Coverage, add_system_entropy, coverage, needs_resolver};
+pub use crate::endpoint::requests::{Coverage, coverage, needs_resolver};
 pub use crate::endpoint::waits::{called_at, expect_waiting_calls, expects_keys, waiting};
 pub use crate::reader::peer_wait::peer_patience;
 pub use crate::station::driver_calls::is_slow_responder;
+pub use crate::wire::wrapper::unwrap_position;
 
 /// What the NATS driver and `tidings data` need, beyond [`crate::backbone`].
 pub mod backbone {

@@ -1,12 +1,16 @@
 //! The positions decoder agrees with its model. Accepted positions encode to the same bytes in any
 //! input order. The embedded node has its own decoder, and resumes only from valid positions.
+//!
+//! Each input is also wrapped as an endpoint stores it, which must not change how it decodes.
 
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
 use tidings::embedded::{Config, Node, Sources, Storage};
 use tidings::internal::fakes::{START, entropy, fake_signer};
+use tidings::internal::unwrap_position;
 use tidings::wire::Positions;
+use tidings::wire::cbor::Writer;
 use tidings::{Instant, Now};
 use tidings_fuzz::draft::realm;
 use tidings_fuzz::positions::{Committed, Lane, Station, read};
@@ -14,10 +18,12 @@ use tidings_fuzz::positions::{Committed, Lane, Station, read};
 fuzz_target!(|data: &[u8]| {
     let decoded = Positions::decode(data);
     let spec = decoded.as_ref().map(spec).map_err(|fault| fault.text());
-    // The model has only version 1. Packed lanes must still pass the checks below.
-    if data.get(1..8) != Some(b"\x66packed") {
+    // The model has only version 1. Packed lanes and wrappers must still pass the checks below.
+    let is_wrapped = unwrap_position(data) != data;
+    if data.get(1..8) != Some(b"\x66packed") && !is_wrapped {
         assert_eq!(spec, read(data));
     }
+    check_wrapped(data, decoded.as_ref().ok().filter(|_| !is_wrapped));
     check_embedded(data, decoded.as_ref().ok());
     let Ok(positions) = decoded else {
         return;
@@ -36,6 +42,20 @@ fuzz_target!(|data: &[u8]| {
     assert_eq!(sorted.lanes(), positions.lanes());
     assert_eq!(sorted.stations(), positions.stations());
 });
+
+/// `expected` is `None` if `data` is invalid, or has a wrapper already.
+fn check_wrapped(data: &[u8], expected: Option<&Positions>) {
+    let mut wrapped = Vec::new();
+    let w = &mut Writer::new(&mut wrapped);
+    w.map(4).text("realm").bytes(realm().as_bytes());
+    w.text("filter").text("demo/**");
+    w.text("version").unsigned(3);
+    w.text("position").bytes(data);
+    assert_eq!(unwrap_position(&wrapped), data);
+    let decoded = Positions::decode(&wrapped).ok();
+    assert_eq!(decoded.as_ref().map(spec), expected.map(spec));
+    assert!(decoded.is_none_or(|it| it.encode() == wrapped));
+}
 
 /// The node may refuse valid positions, because it has one station and few lanes.
 fn check_embedded(data: &[u8], decoded: Option<&Positions>) {

@@ -88,7 +88,7 @@ pub enum Notice {
         /// The node cannot know how long a station's frames were in transit, so the start can be
         /// early by about one probe interval. In a mesh it is earlier still, by the lag of the
         /// slowest peer. It is 0 if the wall clock was set back after the resumed position was
-        /// saved.
+        /// saved, or if that position [was for other topics](crate::Subscribe::resume_from).
         from: WallMs,
         /// The end of the window.
         to: WallMs,

@@ -11,11 +11,12 @@ use zeroize::Zeroizing;
 
 use crate::api::error::Refusal;
 use crate::api::proof::Demand;
+use crate::code::GapReason;
 use crate::inbound::lane::Mode;
 use crate::inbound::queue::OnFull;
 use crate::rules::patience::Patience;
 use crate::wire::{self, MAX_TTL_MS, PayloadError, Positions, PositionsFault};
-use crate::{GroupId, LinkId, NodeId, Now, PublisherId, RealmId, WallMs, topic};
+use crate::{GroupId, LinkId, NodeId, Notice, Now, PublisherId, RealmId, WallMs, topic};
 
 /// The payload `null`, which clears a topic.
 pub(crate) const NULL: &[u8] = &[0xf6];
@@ -167,6 +168,8 @@ pub struct Subscribe {
     pub(crate) sparse: Vec<NodeId>,
     /// The positions of an earlier run. Empty positions only enable commits.
     pub(crate) resume: Option<Box<Positions>>,
+    /// Whether those positions were stored for a realm or a filter that does not cover this one.
+    pub(crate) starts_with_gap: bool,
     pub(crate) group: Option<GroupId>,
     pub(crate) history: Option<Start>,
     pub(crate) is_reading: bool,
@@ -194,6 +197,7 @@ impl Subscribe {
             queue_capacity: None,
             sparse: Vec::new(),
             resume: None,
+            starts_with_gap: false,
             group: None,
             history: None,
             is_reading: false,
@@ -340,11 +344,42 @@ impl Subscribe {
     /// first acceptance is reported like the end of an interruption. The positions of up to 16
     /// stations are used.
     ///
+    /// A position that an [`Endpoint`](crate::Endpoint) has stored names its realm and its filter.
+    /// If that filter does not cover this request's, the earlier run has passed over facts that
+    /// this one wants. The stream then starts with a [`Gap`](crate::Notice::Gap) for all earlier
+    /// time, and continues from the position. After the gap for another realm's position, it starts
+    /// like a first run.
+    ///
+    /// The output of [`crate::Client::commit`] names neither, so keep it with its filter yourself.
+    ///
     /// # Errors
-    /// Fails if `bytes` is not the output of [`crate::Client::commit`].
+    /// Fails if `bytes` is neither kind of position.
     pub fn resume_from(mut self, bytes: &[u8]) -> Result<Self, PositionsFault> {
-        self.resume = Some(Box::new(Positions::decode(bytes)?));
+        let mut saved = Positions::decode(bytes)?;
+        self.starts_with_gap = match saved.wrapper.take() {
+            Some(earlier) if earlier.realm != self.realm => {
+                // Its offsets and numbers would hide facts of this realm.
+                saved = Positions::default();
+                true
+            }
+            Some(earlier) => !topic::covers(&earlier.filter, &self.filter),
+            None => false,
+        };
+        self.resume = Some(Box::new(saved));
         Ok(self)
+    }
+
+    /// The notice with which the stream starts, if its position does not cover it.
+    pub(crate) fn first_notice(&self, now: WallMs) -> Option<Notice> {
+        let saved = self.resume.as_ref().filter(|_| self.starts_with_gap)?;
+        // The clock may be behind the position, as on a device that has just booted.
+        let read_times = saved.stations().iter().map(|station| station.from);
+        Some(Notice::Gap {
+            from: WallMs::new(0),
+            to: read_times.fold(now, WallMs::max),
+            reason: GapReason::Lost,
+            count: None,
+        })
     }
 
     /// Asks for the history of a kept realm from `start`. Live publications follow without a hole

@@ -78,16 +78,20 @@ impl Rng {
 pub struct Entropy {
     pool: [u8; 32],
     drawn: u64,
+    /// Where [`refresh`](Self::refresh) gets fresh bytes.
+    #[cfg(feature = "alloc")]
+    pub(crate) source: Option<RandomSource>,
 }
+
+/// Returns fresh random bytes, or `None` if it has failed.
+#[cfg(feature = "alloc")]
+pub(crate) type RandomSource = fn() -> Option<[u8; 32]>;
 
 impl Entropy {
     /// Seeds the pool from a hardware generator. Never pass a constant, a clock reading or a
     /// [`Seed`].
     pub const fn from_hardware(bytes: [u8; 32]) -> Self {
-        Self {
-            pool: bytes,
-            drawn: 0,
-        }
+        Self::from_os(bytes)
     }
 
     /// Seeds the pool from the operating system's generator.
@@ -95,25 +99,39 @@ impl Entropy {
         Self {
             pool: bytes,
             drawn: 0,
+            #[cfg(feature = "alloc")]
+            source: None,
         }
     }
 
     /// Mixes in fresh random bytes. Call this after a snapshot is restored or a machine is cloned.
+    ///
+    /// Exactly 32 bytes are the cheapest, because they need no hash.
     pub fn top_up(&mut self, bytes: &[u8]) {
-        self.pool = Sha256::new()
-            .chain_update(self.pool)
-            .chain_update([0])
-            .chain_update(bytes)
-            .finalize()
-            .into();
+        if bytes.len() == self.pool.len() {
+            // Adding bytes that do not depend on the pool keeps it as secret as it was, and every
+            // draw hashes it. Unlike with XOR, bytes that come twice do not cancel each other.
+            let words = self.pool.as_chunks_mut().0.iter_mut();
+            for (own, fresh) in words.zip(bytes.as_chunks().0) {
+                let sum = u128::from_le_bytes(*own).wrapping_add(u128::from_le_bytes(*fresh));
+                *own = sum.to_le_bytes();
+            }
+        } else {
+            self.pool = Sha256::new()
+                .chain_update(self.pool)
+                .chain_update([0])
+                .chain_update(bytes)
+                .finalize()
+                .into();
+        }
     }
 
-    /// Like [`top_up`](Self::top_up), without a hash, for bytes from the operating system. They are
-    /// uniform and independent of the pool, so their sum with it is uniform too.
+    /// Tops the pool up from its source. Only an endpoint gives it one. Any other driver calls
+    /// `top_up` itself.
     #[cfg(feature = "alloc")]
-    pub(crate) fn add_uniform(&mut self, bytes: &[u8; 32]) {
-        for (own, fresh) in self.pool.iter_mut().zip(bytes) {
-            *own ^= fresh;
+    pub(crate) fn refresh(&mut self) {
+        if let Some(fresh) = self.source.and_then(|source| source()) {
+            self.top_up(&*Zeroizing::new(fresh));
         }
     }
 
@@ -157,10 +175,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clones_draw_apart_after_any_difference_in_their_uniform_bytes() {
+    fn clones_draw_apart_after_any_difference_in_their_fresh_bytes() {
         let draw = |pool, fresh: &[u8; 32]| {
             let mut entropy = Entropy::from_os(pool);
-            entropy.add_uniform(fresh);
+            entropy.top_up(fresh);
             entropy.draw_for_nonce()
         };
         let first = draw([7; 32], &[0; 32]);
@@ -170,6 +188,18 @@ mod tests {
         }
         // A generator that has failed leaves the pool as secret as it was.
         assert_ne!(draw([8; 32], &[0; 32]), first);
+    }
+
+    #[test]
+    fn clones_stay_apart_if_each_repeats_its_own_bytes() {
+        let mut clones = [1, 2].map(|byte| (Entropy::from_os([7; 32]), [byte; 32]));
+        for _ in 0..300 {
+            let [first, second] = clones.each_mut().map(|(entropy, own)| {
+                entropy.top_up(own);
+                entropy.draw_for_nonce()
+            });
+            assert_ne!(first, second);
+        }
     }
 
     #[test]

@@ -10,11 +10,6 @@ pub fn needs_resolver(client: &Client, request: &Subscribe) -> bool {
     request.sources.needs_lookups() && client.realm_key(request.realm).is_none()
 }
 
-/// Like [`Client::top_up_entropy`], but cheaper. `bytes` must come from the operating system.
-pub fn add_system_entropy(client: &mut Client, bytes: &[u8; 32]) {
-    client.entropy_mut().add_uniform(bytes);
-}
-
 /// How many of a filter's topics belong to a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

@@ -1,11 +1,13 @@
 //! Encoding of the positions from which a subscriber resumes after a restart (WIRE.md section 11).
 
 mod packed;
+pub(crate) mod wrapper;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::fmt;
 
+use self::wrapper::Wrapper;
 use super::cbor::{self, CborFault, MAX_ITEMS, Reader, Sink, Value, Writer};
 use super::fields::{self, MAX_UNREPORTED};
 use super::frames::{Position, write_position};
@@ -78,7 +80,7 @@ impl StationPosition {
 pub enum PositionsFault {
     /// A value has the wrong type or range, or a list is unsorted or has duplicates.
     BadField,
-    /// The version is neither 1, nor 2 with packed lanes.
+    /// The version is not 1, nor 2 with packed lanes, nor 3 with a valid realm and filter.
     BadVersion,
     /// The bytes are not canonical CBOR.
     Cbor(CborFault),
@@ -124,6 +126,8 @@ pub struct Positions {
     expiries: Option<Vec<WallMs>>,
     /// The state of the publishers' proofs, which only their checker reads.
     proofs: Vec<u8>,
+    /// Present if an endpoint has stored the positions.
+    pub(crate) wrapper: Option<Wrapper>,
 }
 
 /// How a position stores its lanes. The number is its version.
@@ -232,21 +236,36 @@ impl Positions {
 
     /// Encodes the positions for storage.
     pub fn encode(&self) -> Vec<u8> {
-        encode_positions(
+        let bytes = encode_positions(
             self.layout,
             self.lanes.iter().map(LanePosition::view),
             &self.stations,
             self.evicted,
             self.expiries(),
             &self.proofs,
-        )
+        );
+        match &self.wrapper {
+            Some(wrapper) => wrapper.wrap(bytes),
+            None => bytes,
+        }
     }
 
-    /// Decodes the output of [`encode`](Self::encode).
+    /// Decodes the output of [`encode`](Self::encode), or the bytes of an endpoint's
+    /// [`Store::Position`](crate::endpoint::Store::Position).
     ///
     /// # Errors
     /// The bytes are corrupt or have another version.
     pub fn decode(bytes: &[u8]) -> Result<Self, PositionsFault> {
+        let Some((wrapper, position)) = Wrapper::split(bytes) else {
+            return Self::decode_unwrapped(bytes);
+        };
+        cbor::check(bytes, false).map_err(PositionsFault::Cbor)?;
+        let mut positions = Self::decode_unwrapped(position)?;
+        positions.wrapper = Some(wrapper);
+        Ok(positions)
+    }
+
+    fn decode_unwrapped(bytes: &[u8]) -> Result<Self, PositionsFault> {
         cbor::check(bytes, false).map_err(PositionsFault::Cbor)?;
         let entries = Reader::new(bytes).entries();
         let entries = entries.ok_or(PositionsFault::NotAMap)?;
@@ -303,6 +322,7 @@ impl Positions {
             evicted,
             expiries,
             proofs,
+            wrapper: None,
         })
     }
 }

@@ -66,7 +66,7 @@ impl Hosted for Client {
     }
 
     fn refresh_entropy(&mut self) {
-        top_up(|bytes| internal::add_system_entropy(self, bytes));
+        top_up(|bytes| self.top_up_entropy(bytes));
     }
 
     fn close(&mut self, now: Now) {

@@ -8,7 +8,7 @@ use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
-use tidings::internal::Bulk;
+use tidings::internal::{Bulk, unwrap_position};
 use tidings::{RealmId, Subscribe};
 
 use crate::files::state_file::{StateFile, StateFileError, StateFileLock};
@@ -93,6 +93,8 @@ impl CheckpointFile {
     /// # Errors
     /// The file cannot be written.
     pub fn save(&mut self, checkpoint: &[u8]) -> Result<(), CheckpointFileError> {
+        // The file names its realm and its filter itself, in a form that every release reads.
+        let checkpoint = unwrap_position(checkpoint);
         if self.checkpoint() == Some(checkpoint) {
             return Ok(());
         }
