@@ -61,7 +61,7 @@ use crate::api::notice::Item;
 use crate::api::request::{Group, Publish, Subscribe};
 use crate::base::id::Asked;
 use crate::base::rng::{Entropy, Seed};
-use crate::base::time::{Instant, Now};
+use crate::base::time::{Duration, Instant, Now};
 #[cfg(feature = "testbed")]
 use crate::checker::Journal;
 use crate::client::subscriptions::Subscriptions;
@@ -91,6 +91,9 @@ pub struct Client {
     entropy: Entropy,
     actions: Actions,
     sweep_at: Option<Instant>,
+    /// How much longer than by default an endpoint's driver may sleep. A sweep that is due can wait
+    /// this long for the next call of `handle_timeout`.
+    pub(crate) extra_sleep: Duration,
     /// A reusable buffer for the readers of an incoming publication.
     readers: Vec<SubscriptionId>,
     /// Counts the items that readers take, so that not each of them renews credit.
@@ -152,6 +155,7 @@ impl Client {
             entropy,
             actions,
             sweep_at: None,
+            extra_sleep: Duration::ZERO,
             readers: Vec::new(),
             taken: 0,
             is_within_event: false,
@@ -197,12 +201,16 @@ impl Client {
         }
         #[cfg(feature = "testbed")]
         let copy = self.copy_for_journal(&request);
+        let first_notice = request.first_notice(now.wall);
         if let Some(saved) = &mut request.resume {
             saved.read_at(now.wall);
         }
         let id = self.add_subscription(request);
         #[cfg(feature = "testbed")]
         self.note_subscribed(id, copy);
+        if let Some(notice) = first_notice {
+            self.with_subscriptions(|all, host| all.notify_at_once(host, id, notice));
+        }
         Ok(id)
     }
 
@@ -449,7 +457,9 @@ impl Client {
     /// Mixes fresh random bytes into the source of nonces.
     ///
     /// A cloned or restored machine repeats the nonces of its original until this is called. Call
-    /// it before each sealed publication and each new link, with bytes from the operating system.
+    /// it with 32 bytes from the operating system before each new link, sealed publication, call
+    /// and reply. An endpoint does that itself, if it has a
+    /// [`random_source`](crate::endpoint::Settings::random_source).
     pub fn top_up_entropy(&mut self, bytes: &[u8]) {
         self.entropy.top_up(bytes);
     }
@@ -621,6 +631,9 @@ impl Client {
             }
             self.fire(timer);
             fired += 1;
+        }
+        if self.sweep_at.is_some_and(|at| at <= now.mono) {
+            self.sweep();
         }
         Turn::Done
     }

@@ -410,6 +410,16 @@ impl Subscriptions {
         self.update(host, id, |s, cx| s.notify(cx, notice));
     }
 
+    /// Like `notify`, but a `Gap` does not wait for a checkpoint.
+    pub(crate) fn notify_at_once(
+        &mut self,
+        host: &mut dyn Host,
+        id: SubscriptionId,
+        notice: Notice,
+    ) {
+        self.update(host, id, |s, cx| s.stream.notify(cx, notice));
+    }
+
     /// Reports that facts of a subscription wait for a lookup that has failed.
     pub(crate) fn handle_delay(&mut self, host: &mut dyn Host, id: SubscriptionId, delay: Delay) {
         self.update(host, id, |s, cx| s.handle_delay(cx, delay));

@@ -53,6 +53,9 @@
 //!
 //! `positions-v2/` holds four packed lanes. It was encoded without the Rust code.
 //!
+//! `positions-v3/` holds those lanes as an endpoint stores them, wrapped with the realm `demo` and
+//! the filter `demo/*`. It was also encoded without the Rust code.
+//!
 //! `latest-v1/` holds a realm's list with `latest`. That date is a century after its record's.
 //!
 //! `outbox-v1/` holds the first outbox, of `NODE`, as a killed process has left it. It has 1 to 20
@@ -231,6 +234,33 @@ fn a_position_file_with_packed_lanes_keeps_opening() {
     assert_eq!(Vec::from_iter(lanes), expected);
     assert_eq!(positions.stations()[0].position.offset, 318);
     assert_eq!(positions.encode(), file.checkpoint().unwrap());
+}
+
+#[test]
+fn an_endpoints_position_keeps_its_filter_and_is_saved_to_a_file_in_the_released_format() {
+    let (realm, files) = (RealmId::of_name("demo"), Files::of("positions-v2"));
+    let wrapped = fs::read(Files::of("positions-v3").path("position")).unwrap();
+    assert_eq!(Positions::decode(&wrapped).unwrap().encode(), wrapped);
+    for (filter, has_gap) in [("demo/*", false), ("demo/a", false), ("demo/**", true)] {
+        let config = ClientConfig::new(generate_key().unwrap()).build().unwrap();
+        let ((seed, entropy), now) = (generate_seeds().unwrap(), Now::default());
+        let mut client = Client::new(config, seed, entropy, now);
+        let request = tidings::Subscribe::new(realm, filter, tidings::Sources::Open);
+        let reader = client.subscribe(now, request.resume_from(&wrapped).unwrap());
+        assert_eq!(
+            client.poll_item(reader.unwrap()).is_some(),
+            has_gap,
+            "{filter}"
+        );
+    }
+
+    let mut copy = CheckpointFile::open(files.path("copy"), realm, "demo/**").unwrap();
+    copy.save(&wrapped).unwrap();
+    let [released, copy] = ["positions", "copy"].map(|name| {
+        let text = fs::read_to_string(files.path(name)).unwrap();
+        text.parse::<Value>().unwrap()
+    });
+    assert_eq!(copy, released);
 }
 
 #[cfg(target_os = "linux")]

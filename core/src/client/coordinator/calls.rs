@@ -58,6 +58,7 @@ impl Client {
         if calls.caller.len() >= MAX_OPEN {
             return Err(CallError::Busy);
         }
+        self.entropy.refresh();
         let deadline = self.now.mono.saturating_add(call.timeout);
         self.open_inbox(call.realm, deadline)?;
         Ok(self.calls.caller.start(call, deadline))
@@ -172,6 +173,7 @@ impl Client {
 
     /// Returns `None` if the request is no longer open. The caller must then run `update_calls`.
     pub(super) fn queue_reply(&mut self, request: RequestId, response: Response<'_>) -> Option<()> {
+        self.entropy.refresh();
         let reply = self
             .calls
             .responder

@@ -534,6 +534,7 @@ impl Client {
     pub(super) fn next_timer(&self) -> Option<(Instant, Timer)> {
         let unanswered = self.links.dialler.next_unanswered();
         let presence = self.presence.iter().filter_map(|view| view.poll_timeout());
+        let sweep_at = self.sweep_at.map(|at| at.saturating_add(self.extra_sleep));
         let timers = [
             (unanswered.map(|(at, _)| at), Timer::Dials),
             (self.checks.poll_timeout(), Timer::Checks),
@@ -541,7 +542,7 @@ impl Client {
             (self.subscriptions.poll_timeout(), Timer::Subscriptions),
             (self.links.poll_timeout(), Timer::Links),
             (self.reports.poll_timeout(), Timer::Reports),
-            (self.sweep_at, Timer::Sweep),
+            (sweep_at, Timer::Sweep),
             (self.views.due, Timer::Views),
             (presence.min(), Timer::Presence),
             (self.records.poll_timeout(), Timer::Records),
@@ -601,7 +602,7 @@ impl Client {
         }
     }
 
-    fn sweep(&mut self) {
+    pub(super) fn sweep(&mut self) {
         self.duplicates.sweep(self.now, SWEEP_BUDGET);
         self.with_subscriptions(|all, host| all.sweep(host, SWEEP_BUDGET));
         self.checks.sweep();
