@@ -90,6 +90,10 @@ impl Causes<'_> {
                 reason: GapReason::StationSkipped,
                 ..
             } if !world.is_kept(self.request.realm) => self.lacks(at, &|_| true),
+            // "Notices without a loss": the reader's position was stored for other topics.
+            Notice::Gap { from, .. } if from.as_millis() == 0 && self.request.starts_with_gap => {
+                true
+            }
             Notice::Gap { from, .. } => {
                 // A clock that was ahead can have dated the start of the window.
                 let ahead = world.clock_errors(None, at.date).1.unsigned_abs();
@@ -129,11 +133,19 @@ impl Causes<'_> {
                 && (known.accepted.is_none()
                     || is_early && (world.is_mesh() || !self.has_position())
                     || !world.must_admit(self.request, &known.fact, at.date)
+                    || self.was_filtered_out(known)
                     || self.may_lose(published.date, at)
                     || self.has_reported_limit(at))
         };
         world.is_station(of.publisher)
             || named.len() as u64 > last.saturating_sub(first) && named.iter().all(is_explained)
+    }
+
+    /// Whether an earlier run had a filter that excluded this fact.
+    fn was_filtered_out(&self, known: &Known) -> bool {
+        let ancestors = self.checker.readers.ancestors(self.reader);
+        let mut requests = ancestors.iter().flat_map(|(it, _)| &it.request);
+        requests.any(|request| !World::may_want(request, &known.fact))
     }
 
     fn has_position(&self) -> bool {

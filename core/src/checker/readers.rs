@@ -176,7 +176,9 @@ impl Readers {
         (reader.request, reader.parent) = (Some(request), parent);
     }
 
-    /// Finds the last reader of the same node and filter that had the position of `request`.
+    /// Finds the last reader of the same node, realm and sources that had the position of
+    /// `request`. One with the same filter takes precedence, because idle readers can have equal
+    /// positions.
     fn find_parent(
         &self,
         runs: &[RunRecord],
@@ -185,12 +187,14 @@ impl Readers {
     ) -> Option<(usize, usize)> {
         let position = request.resume.as_deref();
         let wanted = digest(position.filter(|it| **it != Positions::default())?);
-        self.all.iter().enumerate().rev().find_map(|(index, it)| {
+        let candidates = self.all.iter().enumerate().filter_map(|(index, it)| {
+            let (realm, filter, sources) = it.request.as_ref()?.parts();
             let is_alike = runs[it.run.0].node == runs[run.0].node
-                && it.request.as_ref()?.parts() == request.parts();
+                && (realm, sources) == (request.realm, &request.sources);
             let (_, covered) = it.positions.iter().find(|it| it.0 == wanted)?;
-            is_alike.then_some((index, *covered))
-        })
+            is_alike.then_some((filter == request.filter, index, *covered))
+        });
+        candidates.max().map(|(_, index, covered)| (index, covered))
     }
 
     /// The readers that `reader` resumes, oldest first, each with the number of its returned items
