@@ -43,6 +43,7 @@
 //! # Ok::<(), Box<dyn core::error::Error>>(())
 //! ```
 
+mod calls;
 pub(crate) mod epoch_blocks;
 mod epochs;
 mod error;
@@ -54,6 +55,7 @@ pub(crate) mod requests;
 mod sending;
 pub(crate) mod settings;
 mod step;
+mod views;
 pub(crate) mod waits;
 
 use alloc::boxed::Box;
@@ -72,19 +74,18 @@ use self::settings::Resolve;
 pub use self::settings::{Address, Settings};
 pub use self::step::{Step, Store, Submission};
 use self::waits::{expect_waiting_calls, is_finish_over};
-use crate::latest::ViewId;
-use crate::presence::PresenceId;
-use crate::pump::parts::{Next, Parts};
+use crate::pump::parts::{MAX_SLEEP, Next, Parts};
 use crate::tls::{TlsFault, TlsFaults};
+use crate::wire::wrapper::Wrapper;
 use crate::{
-    Action, Binding, Client, Entropy, Instant, LinkState, Misuse, Now, Publish, RealmId, Refusal,
-    Sources, StationRef, Subscribe, SubscriptionId,
+    Action, Binding, Client, Entropy, Group, GroupId, Instant, Item, LinkState, Misuse, Now,
+    Publish, RealmId, Refusal, Sources, StationRef, Subscribe, SubscriptionId, soonest,
 };
 
 /// A node for a driver of your own. The [module](self) has an example.
 ///
-/// Call [`poll`](Self::poll) in a loop, and again after every other call. No call blocks, and any
-/// order of calls is safe.
+/// Call [`poll`](Self::poll) in a loop, and again after every other method. No method blocks, and
+/// any order is safe.
 #[derive(Debug)]
 pub struct Endpoint {
     links: Links,
@@ -99,7 +100,7 @@ pub struct Endpoint {
     finishing: Option<Instant>,
 }
 
-/// The application's calls.
+/// Publishing and reading.
 impl Endpoint {
     /// Starts a node. Its first steps dial the stations.
     ///
@@ -181,11 +182,13 @@ impl Endpoint {
     /// As for `read`.
     pub fn read_with(&mut self, now: Now, request: Subscribe) -> Result<SubscriptionId, Error> {
         self.check_sources(&request)?;
+        let (realm, filter) = (request.realm, request.filter.as_str().into());
+        let (wrapper, starts_with_gap) = (Wrapper { realm, filter }, request.starts_with_gap);
         let client = self.links.pump.client_mut();
         let subscribed = client.subscribe(now, request.reading());
         let id = subscribed.map_err(|refused| Error::Refused(refused.reason))?;
         expect_waiting_calls(client);
-        self.positions.add(client, id);
+        self.positions.add(client, id, wrapper, starts_with_gap);
         Ok(id)
     }
 
@@ -197,6 +200,26 @@ impl Endpoint {
     /// The reader has ended, does not resume, or is not in the ordered mode.
     pub fn commit(&mut self, reader: SubscriptionId) -> Result<(), Misuse> {
         self.positions.commit(self.links.pump.client_mut(), reader)
+    }
+
+    /// Commits, and returns the position for [`resume_from`](Subscribe::resume_from). To process
+    /// each fact exactly once, store it in one transaction with the application's own state.
+    ///
+    /// # Errors
+    /// As for [`commit`](Self::commit). [`Misuse::NotCommittable`] says that the reader starts with
+    /// a gap, which `poll` has yet to return.
+    pub fn position(&mut self, reader: SubscriptionId) -> Result<Vec<u8>, Misuse> {
+        let client = self.links.pump.client_mut();
+        self.positions.commit_and_encode(client, reader)
+    }
+
+    /// The filter of a reader that keeps a position. Store a [`Store::Position`] under that name,
+    /// because a reader's id lasts for only one run.
+    ///
+    /// Returns `None` for any other reader, and once the last request of an ended reader has its
+    /// answer.
+    pub fn filter_of(&self, reader: SubscriptionId) -> Option<&str> {
+        self.positions.filter_of(reader)
     }
 
     /// Stops or resumes [`Step::Item`] for a reader that is busy. Its backlog stays at the
@@ -215,38 +238,16 @@ impl Endpoint {
         }
     }
 
-    /// Opens a [view](crate::latest) of the newest fact of each topic, in a kept realm.
-    ///
-    /// [`Step::Other`] announces its changes with [`Ready::View`](crate::Ready::View). The client
-    /// has the further calls: [`view`](Client::view), [`poll_change`](Client::poll_change) and
-    /// [`close_view`](Client::close_view).
+    /// Joins a further sealed group. To replace a grant or a pass, join its group again with the
+    /// new [token](Group::token).
     ///
     /// # Errors
-    /// As for [`read`](Self::read).
-    pub fn latest(&mut self, now: Now, filter: &str, sources: Sources) -> Result<ViewId, Error> {
-        let request = Subscribe::new(self.realm_of(filter)?, filter, sources);
-        self.check_sources(&request)?;
+    /// [`Error::Refused`], for the reasons of [`Client::join_group`].
+    pub fn join_group(&mut self, now: Now, group: Group) -> Result<GroupId, Error> {
         let client = self.client_mut();
-        let opened = client.open_view(now, request.realm, filter, request.sources);
-        let view = opened.map_err(Error::Refused)?;
+        let joined = client.join_group(now, group);
         expect_waiting_calls(client);
-        Ok(view)
-    }
-
-    /// Opens a [view](crate::presence) of which members of a realm, such as `demo`, are connected.
-    ///
-    /// [`Step::Other`] announces its changes with [`Ready::Presence`](crate::Ready::Presence). The
-    /// client has the further calls: [`presence`](Client::presence),
-    /// [`poll_presence`](Client::poll_presence) and [`close_presence`](Client::close_presence).
-    ///
-    /// # Errors
-    /// [`Error::NoRealm`] or [`Error::Refused`].
-    pub fn presence(&mut self, now: Now, realm: &str) -> Result<PresenceId, Error> {
-        let realm = self.realm_of(realm)?;
-        let opened = self.client_mut().open_presence(now, realm);
-        let view = opened.map_err(Error::Refused)?;
-        expect_waiting_calls(self.client_mut());
-        Ok(view)
+        joined.map_err(|refused| Error::Refused(refused.reason))
     }
 
     /// Waits for the result of every submission, and then [closes](Self::close) the node. Keep
@@ -280,14 +281,13 @@ impl Endpoint {
             .ok_or(Error::NoRealm)
     }
 
-    /// The client, for its id and its status.
+    /// The client, for its id, its status and the contents of its [views](Client::view).
     pub fn client(&self) -> &Client {
         self.links.pump.client()
     }
 
-    /// The client, for [calls](Client::call), [services](Client::serve), records and further
-    /// groups. To replace a grant or a pass, [join](Client::join_group) the group again with the
-    /// new token. Leave the client's actions, links and timers to the endpoint.
+    /// The client, for what an endpoint has no method for, such as records and hosting a
+    /// distributor. Leave the client's actions, items, links and timers to the endpoint.
     pub fn client_mut(&mut self) -> &mut Client {
         self.links.pump.client_mut()
     }
@@ -303,7 +303,7 @@ impl Endpoint {
     }
 }
 
-/// The driver's calls.
+/// The driver's methods.
 impl Endpoint {
     /// Runs the timers, and returns the next step.
     pub fn poll(&mut self, now: Now) -> Step<'_> {
@@ -344,7 +344,10 @@ impl Endpoint {
                 next => break next,
             }
         };
-        self.links.step(now, next, self.positions.deadline())
+        if let Next::Item(reader, Item::Notice(notice)) = &next {
+            self.positions.handle_notice(*reader, notice);
+        }
+        self.links.step(now, next, self.deadline(now))
     }
 
     /// Reports that a [`Step::Dial`] has succeeded. The node then runs TLS, unless the station's
@@ -434,6 +437,14 @@ impl Endpoint {
             self.unannounced.push(station);
         }
         Ok(())
+    }
+
+    /// When the endpoint's own parts need the next poll.
+    fn deadline(&self, now: Now) -> Option<Instant> {
+        // These waits have no timers, so each poll checks whether they are over.
+        let is_waiting = self.sending.has_waiting() || self.finishing.is_some();
+        let check_at = is_waiting.then(|| now.mono.saturating_add(MAX_SLEEP));
+        soonest(check_at, self.positions.deadline(self.client().extra_sleep))
     }
 
     fn poll_linked(&mut self) -> Option<StationRef> {

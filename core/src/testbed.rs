@@ -133,7 +133,9 @@
 //! # Ok::<(), Box<dyn core::error::Error>>(())
 //! ```
 //!
-//! To test a driver loop of your own, start at [`take_over`](Testbed::take_over).
+//! These steps have the type of [`Step::into_owned`], so one handler can serve both the bed and
+//! your real loop. The example `valve` has such a handler, and `core/tests/endpoint/valve.rs` tests
+//! it. To test a driver loop of your own, start at [`take_over`](Testbed::take_over).
 //!
 //! # What is checked
 //!
@@ -587,58 +589,87 @@ impl Testbed {
     /// [`check`](Self::check), it also calls [`take_journal`](Self::take_journal) and
     /// [`consume`](Self::consume).
     ///
+    /// A single driver sleeps in [`wait`](Self::wait). Several drivers take turns, and then sleep
+    /// together in [`wait_any`](Self::wait_any):
+    ///
     /// ```
     /// use tidings::endpoint::Step;
-    /// use tidings::testbed::Testbed;
-    /// use tidings::{Endpoint, Entropy, Sources};
+    /// use tidings::testbed::{Host, Socket, Testbed};
+    /// use tidings::{Duration, Endpoint, Entropy, Instant, Sources};
+    ///
+    /// struct Driver {
+    ///     host: Host,
+    ///     node: Endpoint,
+    ///     socket: Option<Socket>,
+    /// }
+    ///
+    /// impl Driver {
+    ///     /// Carries out steps until the node must sleep, and returns its deadline.
+    ///     fn turn(&mut self, bed: &mut Testbed) -> (Host, Instant) {
+    ///         let (now, Self { host, node, socket }) = (bed.now(self.host), self);
+    ///         loop {
+    ///             match node.poll(now) {
+    ///                 Step::Dial(station, _name, port) => match bed.connect(*host, port) {
+    ///                     Ok(new) => {
+    ///                         *socket = Some(new);
+    ///                         node.connected(now, station).unwrap();
+    ///                     }
+    ///                     Err(reason) => node.failed(now, station, reason),
+    ///                 },
+    ///                 Step::Write(station, bytes) => {
+    ///                     let count = bed.write_socket(socket.unwrap(), bytes);
+    ///                     node.wrote(now, station, count);
+    ///                 }
+    ///                 Step::Close(_) => {
+    ///                     if let Some(old) = socket.take() {
+    ///                         bed.close_socket(old);
+    ///                     }
+    ///                 }
+    ///                 Step::Wait(wait) => {
+    ///                     let deadline = wait.deadline;
+    ///                     let readable = wait.may_read.first().copied();
+    ///                     match readable.map(|it| (it, bed.read_socket(socket.unwrap()))) {
+    ///                         Some((station, None)) => node.disconnected(now, station),
+    ///                         Some((station, Some(bytes))) if !bytes.is_empty() => {
+    ///                             node.received(now, station, &bytes);
+    ///                         }
+    ///                         _ => {
+    ///                             bed.take_journal(*host, node);
+    ///                             return (*host, deadline);
+    ///                         }
+    ///                     }
+    ///                 }
+    ///                 // Your application goes here. These nodes store nothing, and never finish.
+    ///                 Step::Item(reader, item) => bed.consume(*host, reader, &item),
+    ///                 _ => {}
+    ///             }
+    ///         }
+    ///     }
+    /// }
     ///
     /// let mut bed = Testbed::private("demo/acme");
-    /// let (pump, desk) = (bed.invite("pump"), bed.invite("desk"));
-    /// // Each run of a node needs other entropy.
-    /// let (settings, entropy) = (bed.take_over(desk), Entropy::from_os([1; 32]));
-    /// let mut node = Endpoint::new(settings, None, bed.now(desk), entropy)?;
-    /// node.read(bed.now(desk), "demo/acme/**", Sources::Invited)?;
+    /// // Each run of each node needs other entropy.
+    /// let [mut pump, mut desk] = [("pump", 1), ("desk", 2)].map(|(name, run)| {
+    ///     let (host, entropy) = (bed.invite(name), Entropy::from_os([run; 32]));
+    ///     let node = Endpoint::new(bed.take_over(host), None, bed.now(host), entropy).unwrap();
+    ///     Driver { host, node, socket: None }
+    /// });
+    /// desk.node.read(bed.now(desk.host), "demo/acme/**", Sources::Invited)?;
     ///
     /// bed.start_faults(1);
-    /// let (start, mut socket, mut sent) = (bed.now(desk).mono, None, 0);
-    /// loop {
-    ///     let now = bed.now(desk);
-    ///     match node.poll(now) {
-    ///         Step::Dial(station, _host, port) => match bed.connect(desk, port) {
-    ///             Ok(new) => {
-    ///                 socket = Some(new);
-    ///                 node.connected(now, station)?;
-    ///             }
-    ///             Err(reason) => node.failed(now, station, reason),
-    ///         },
-    ///         Step::Write(station, bytes) => {
-    ///             let count = bed.write_socket(socket.unwrap(), bytes);
-    ///             node.wrote(now, station, count);
-    ///         }
-    ///         Step::Close(_) => socket.take().into_iter().for_each(|it| bed.close_socket(it)),
-    ///         // Your application goes here.
-    ///         Step::Item(reader, item) => bed.consume(desk, reader, &item),
-    ///         Step::Wait(wait) => {
-    ///             let (deadline, readable) = (wait.deadline, wait.may_read.first().copied());
-    ///             bed.take_journal(desk, &mut node);
-    ///             let seconds = now.mono.saturating_since(start).as_secs();
-    ///             if bed.is_settled() || seconds > 600 {
-    ///                 break;
-    ///             } else if seconds > 60 {
-    ///                 bed.stop_faults();
-    ///             } else if sent < seconds {
-    ///                 bed.with(pump, |node, now| node.submit(now, "demo/acme/litres", &sent))?;
-    ///                 sent += 1;
-    ///             }
-    ///             bed.wait(desk, deadline);
-    ///             if let Some(station) = readable {
-    ///                 match bed.read_socket(socket.unwrap()) {
-    ///                     Some(bytes) => node.received(bed.now(desk), station, &bytes),
-    ///                     None => node.disconnected(bed.now(desk), station),
-    ///                 }
-    ///             }
-    ///         }
-    ///         _ => {}
+    /// for round in 0..120 {
+    ///     let now = bed.now(pump.host);
+    ///     if round < 12 {
+    ///         pump.node.submit(now, "demo/acme/litres", &round)?;
+    ///     } else if round == 12 {
+    ///         bed.stop_faults();
+    ///     } else if bed.is_settled() {
+    ///         break;
+    ///     }
+    ///     let end = now.mono.saturating_add(Duration::from_secs(5));
+    ///     while bed.now(pump.host).mono < end {
+    ///         let sleeps = [pump.turn(&mut bed), desk.turn(&mut bed), (pump.host, end)];
+    ///         bed.wait_any(&sleeps);
     ///     }
     /// }
     /// bed.check()?;
@@ -685,7 +716,22 @@ impl Testbed {
     /// Takes the place of a driver's sleep. The bed runs until the node's monotonic clock reaches
     /// `deadline`, or until one of its sockets gets bytes, gets room or ends.
     pub fn wait(&mut self, node: Host, deadline: Instant) {
-        let limit = deadline.saturating_since(self.now(node).mono);
-        self.run_until(limit, |bed| bed.network.take_news(node));
+        self.wait_any(&[(node, deadline)]);
+    }
+
+    /// Like [`wait`](Self::wait) for several drivers, each with its node and its deadline. It
+    /// returns when the first of them must wake. Give all of them a turn then, because a needless
+    /// poll does no harm. [`take_over`](Self::take_over) has an example.
+    pub fn wait_any(&mut self, sleeps: &[(Host, Instant)]) {
+        let limits = sleeps
+            .iter()
+            .map(|(node, deadline)| deadline.saturating_since(self.now(*node).mono));
+        self.run_until(limits.min().unwrap_or_default(), |bed| {
+            let mut has_news = false;
+            for (node, _) in sleeps {
+                has_news |= bed.network.take_news(*node);
+            }
+            has_news
+        });
     }
 }

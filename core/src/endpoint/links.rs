@@ -8,8 +8,9 @@ use core::net::IpAddr;
 use super::epoch_blocks::BLOCK;
 use super::epochs::Epochs;
 use super::progress::{CONNECT_TIMEOUT, DialStage, handle_dial_stage};
-use super::settings::RandomSource;
+use super::waits::expect_waiting_calls;
 use super::{Address, Error, Reservation, Settings, Step};
+use crate::base::rng::RandomSource;
 use crate::pump::Pump;
 use crate::pump::parts::{Next, Parts};
 use crate::tls::dialling::{Dialler, dial};
@@ -52,6 +53,7 @@ impl Links {
                 .keep_epochs_in_blocks(BLOCK);
         }
         let seed = Seed::new(entropy.draw());
+        entropy.source = Some(settings.random_source);
         let mut client = Client::new(config.build().map_err(Error::Config)?, seed, entropy, now);
         if client.status().links.is_empty() {
             let (setting, must) = ("station", "set at least once");
@@ -61,6 +63,11 @@ impl Links {
             client
                 .join_group(now, group)
                 .map_err(|it| Error::Refused(it.reason))?;
+        }
+        client.extra_sleep = settings.extra_sleep;
+        if !settings.extra_sleep.is_zero() {
+            // A node that has yet to read or submit would check its distributor on a timer.
+            expect_waiting_calls(&mut client);
         }
         let mut pump = Pump::new(client);
         if settings.forwards_questions {
@@ -167,7 +174,7 @@ impl Links {
         if pin.is_some() && matches!(binding, Some(Binding::Local)) {
             return Err(Misuse::LocalNotAllowed);
         }
-        self.top_up_entropy();
+        self.pump.client_mut().entropy_mut().refresh();
         let Some((tls, pin)) = self.tls.as_ref().zip(pin).filter(|_| binding.is_none()) else {
             self.pump
                 .connected(now, station, binding.unwrap_or(Binding::Local))?;
@@ -200,7 +207,7 @@ impl Links {
         request: Publish,
     ) -> Result<Ticket, Refused<Publish>> {
         if self.pump.client().draws_entropy(&request) {
-            self.top_up_entropy();
+            self.pump.client_mut().entropy_mut().refresh();
         }
         self.pump.client_mut().publish(now, request)
     }
@@ -215,11 +222,5 @@ impl Links {
     pub(super) fn epoch_stored(&mut self, reservation: Reservation) {
         self.epochs = Epochs::Idle;
         self.pump.client_mut().epochs_kept(reservation.bound());
-    }
-
-    fn top_up_entropy(&mut self) {
-        if let Some(fresh) = (self.random_source)() {
-            self.pump.client_mut().top_up_entropy(&fresh);
-        }
     }
 }

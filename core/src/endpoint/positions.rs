@@ -4,13 +4,19 @@
 //! first commit would otherwise lose what has arrived since. Later saves follow the core's
 //! `SavePace`, and the last one comes when the reader ends. Each reader has one open request, so an
 //! older position never replaces a newer one. A failed save is repeated, except for the last.
+//!
+//! Each position is wrapped with its reader's realm and filter. If a reader starts with a gap
+//! because its position was for other topics, nothing is saved until the application has had that
+//! notice. A crash would otherwise leave a position with the new filter, and the gap would never
+//! come.
 
 use alloc::vec::Vec;
 
 use super::Store;
 use super::waits::is_drained;
 use crate::reader::{Acceptance, Reader, SavePace};
-use crate::{Client, Instant, Misuse, SubscriptionId};
+use crate::wire::wrapper::Wrapper;
+use crate::{Client, Duration, Instant, Misuse, Notice, SubscriptionId};
 
 #[derive(Debug, Default)]
 pub(super) struct Positions(Vec<Saver>);
@@ -18,6 +24,7 @@ pub(super) struct Positions(Vec<Saver>);
 #[derive(Debug)]
 struct Saver {
     reader: Reader,
+    wrapper: Wrapper,
     phase: Phase,
     /// What the store is known to have.
     saved: Option<Vec<u8>>,
@@ -27,6 +34,8 @@ struct Saver {
 
 #[derive(Debug)]
 enum Phase {
+    /// The application has yet to get the gap with which the reader starts.
+    BeforeGap,
     /// No station has accepted the reader yet.
     Starting,
     Reading {
@@ -40,13 +49,23 @@ enum Phase {
 
 impl Positions {
     /// Follows a new reader, if it keeps a position.
-    pub(super) fn add(&mut self, client: &mut Client, id: SubscriptionId) {
+    pub(super) fn add(
+        &mut self,
+        client: &mut Client,
+        id: SubscriptionId,
+        wrapper: Wrapper,
+        starts_with_gap: bool,
+    ) {
         let reader = Reader::new(id, false);
         // The reader has taken nothing, so this only tests whether it can commit.
         if reader.commit(client).is_ok() {
             self.0.push(Saver {
                 reader,
-                phase: Phase::Starting,
+                wrapper,
+                phase: match starts_with_gap {
+                    true => Phase::BeforeGap,
+                    false => Phase::Starting,
+                },
                 saved: None,
                 is_storing: false,
                 has_commit: false,
@@ -59,6 +78,37 @@ impl Positions {
         saver.reader.commit(client)?;
         saver.has_commit = true;
         Ok(())
+    }
+
+    /// Commits, and returns the position for the application's own store.
+    pub(super) fn commit_and_encode(
+        &mut self,
+        client: &mut Client,
+        id: SubscriptionId,
+    ) -> Result<Vec<u8>, Misuse> {
+        let saver = self.find(id).ok_or(Misuse::NotCommitting)?;
+        if matches!(saver.phase, Phase::BeforeGap) {
+            return Err(Misuse::NotCommittable);
+        }
+        saver.reader.commit(client)?;
+        saver.has_commit = true;
+        Ok(saver.wrapper.wrap(saver.reader.committed(client)?))
+    }
+
+    /// Notes a notice that the application is about to get. A loss is saved like a commit, so that
+    /// the next run does not report it again.
+    pub(super) fn handle_notice(&mut self, id: SubscriptionId, notice: &Notice) {
+        if let Some(saver) = self.find(id).filter(|_| notice.is_loss()) {
+            saver.has_commit = true;
+            if matches!(saver.phase, Phase::BeforeGap) {
+                saver.phase = Phase::Starting;
+            }
+        }
+    }
+
+    pub(super) fn filter_of(&self, id: SubscriptionId) -> Option<&str> {
+        let saver = self.0.iter().find(|saver| saver.reader.id() == id)?;
+        Some(&saver.wrapper.filter)
     }
 
     /// Takes the last position of a reader that is about to end.
@@ -94,9 +144,12 @@ impl Positions {
             .retain(|it| it.is_storing || !matches!(it.phase, Phase::Ended(None)));
     }
 
-    pub(super) fn deadline(&self) -> Option<Instant> {
+    /// Without a commit, only the stations' progress changes, which can wait for `extra_sleep`.
+    pub(super) fn deadline(&self, extra_sleep: Duration) -> Option<Instant> {
         let due = |saver: &Saver| match saver.phase {
-            Phase::Reading { look_at, .. } if !saver.is_storing => Some(look_at),
+            _ if saver.is_storing => None,
+            Phase::Reading { look_at, .. } if saver.is_stale() => Some(look_at),
+            Phase::Reading { look_at, .. } => Some(look_at.saturating_add(extra_sleep)),
             _ => None,
         };
         self.0.iter().filter_map(due).min()
@@ -123,13 +176,14 @@ impl Saver {
             Phase::Ended(last) => last.take()?,
             _ => self.take_if_due(client, now)?,
         };
+        let position = self.wrapper.wrap(position);
         self.is_storing = self.saved.as_ref() != Some(&position);
         self.is_storing
             .then(|| Store::Position(self.reader.id(), position))
     }
 
     fn take_if_due(&mut self, client: &mut Client, now: Instant) -> Option<Vec<u8>> {
-        let next_look = now.saturating_add(SavePace::INTERVAL);
+        let (next_look, is_stale) = (now.saturating_add(SavePace::INTERVAL), self.is_stale());
         let is_due = match &mut self.phase {
             Phase::Reading {
                 saved_at,
@@ -137,7 +191,6 @@ impl Saver {
                 look_at,
             } if *look_at <= now => {
                 *look_at = next_look;
-                let is_stale = self.has_commit || self.saved.is_none();
                 pace.is_due(now.saturating_since(*saved_at), is_stale)
             }
             Phase::Starting => self.has_started(client),
@@ -156,6 +209,11 @@ impl Saver {
         Some(position)
     }
 
+    /// Whether the store lacks a commit.
+    fn is_stale(&self) -> bool {
+        self.has_commit || self.saved.is_none()
+    }
+
     /// A link can bring the acceptance, some facts and its own end between two polls.
     fn has_started(&self, client: &Client) -> bool {
         self.has_commit || self.reader.acceptance(client) == Acceptance::Accepted
@@ -164,6 +222,7 @@ impl Saver {
     fn end(&mut self, client: &mut Client) {
         self.phase = match self.phase {
             Phase::Ended(_) => return,
+            Phase::BeforeGap => Phase::Ended(None),
             Phase::Starting if !self.has_started(client) => Phase::Ended(None),
             _ => Phase::Ended(self.reader.committed(client).ok()),
         };

@@ -5,7 +5,9 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::net::SocketAddr;
 
+use crate::base::rng::RandomSource;
 use crate::crypto::SecretKey;
+use crate::pump::parts::MAX_SLEEP;
 use crate::tls::NodeKey;
 use crate::{Answer, Batches, ClientConfig, Duration, Group, NodeId, Question, RealmId};
 
@@ -19,8 +21,6 @@ pub trait Resolve: core::fmt::Debug + Send {
     /// Answers one question.
     fn resolve(&mut self, question: Question) -> Option<Answer>;
 }
-
-pub(super) type RandomSource = fn() -> Option<[u8; 32]>;
 
 /// Where a station listens, and which key it must have.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -75,6 +75,8 @@ pub struct Settings {
     pub(super) groups: Vec<Group>,
     pub(super) realm: Option<RealmId>,
     pub(super) dial_timeout: Option<Duration>,
+    /// By how much a sleep may exceed the default.
+    pub(super) extra_sleep: Duration,
     pub(super) random_source: RandomSource,
     pub(super) forwards_questions: bool,
     pub(super) resolver: Option<Box<dyn Resolve>>,
@@ -108,6 +110,7 @@ impl Settings {
             groups: Vec::new(),
             realm: None,
             dial_timeout: None,
+            extra_sleep: Duration::ZERO,
             random_source: || None,
             forwards_questions: false,
             resolver: None,
@@ -153,8 +156,22 @@ impl Settings {
         self
     }
 
-    /// Mixes fresh bytes from `source` into the entropy before each link, sealed publication and
-    /// block of epochs. A cloned or restored machine would otherwise repeat its original's nonces.
+    /// Lets a [`Step::Wait`](super::Step::Wait) last this long while the node is idle, to save a
+    /// battery. The default, 5 s, is also the minimum. Raise
+    /// [`probe_every`](ClientConfig::probe_every) too, or the probes will wake the node.
+    ///
+    /// No timeout of the protocol changes. The node frees unused memory later, and notices a
+    /// suspend or a step of the clock only at its next poll, so poll after either. While a
+    /// submission waits for keys or room, or the node is finishing, it still sleeps for at most 5
+    /// s.
+    pub fn max_sleep(mut self, longest: Duration) -> Self {
+        self.extra_sleep = longest.saturating_sub(MAX_SLEEP);
+        self
+    }
+
+    /// Mixes fresh bytes from `source` into the entropy before each link, sealed publication, call,
+    /// reply and block of epochs. A cloned or restored machine would otherwise repeat its
+    /// original's nonces.
     pub fn random_source(mut self, source: fn() -> Option<[u8; 32]>) -> Self {
         self.random_source = source;
         self

@@ -36,7 +36,8 @@ pub enum Step<'a> {
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub struct Wait<'a> {
-    /// The time of the next `poll` at the latest. It is at most 5 s away.
+    /// The time of the next `poll` at the latest. It is at most 5 s away, unless an endpoint's
+    /// [`max_sleep`](crate::endpoint::Settings::max_sleep) allows more.
     pub deadline: Instant,
     /// The stations to read from. Pass their bytes to [`Pump::received`].
     pub may_read: &'a [StationRef],

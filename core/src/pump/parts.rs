@@ -20,8 +20,9 @@ use crate::{
     SubscriptionId, Turn,
 };
 
-/// The longest sleep. Timers stop during a system suspend, so this bounds how late one is detected.
-const MAX_SLEEP: Duration = Duration::from_secs(5);
+/// The longest sleep by default. Timers stop during a system suspend, so this bounds how late one
+/// is detected.
+pub(crate) const MAX_SLEEP: Duration = Duration::from_secs(5);
 
 /// A `Step` that borrows nothing, so that its caller can go on instead of returning it.
 #[derive(Debug)]
@@ -137,7 +138,9 @@ impl Parts for Pump {
     }
 
     fn wait(&mut self, now: Now) -> Wait<'_> {
-        let latest = now.mono.saturating_add(MAX_SLEEP);
+        let latest = now
+            .mono
+            .saturating_add(MAX_SLEEP.saturating_add(self.client.extra_sleep));
         let mut deadline = self.poll_timeout().unwrap_or(latest).min(latest);
         self.may_read.clear();
         self.wants_write.clear();

@@ -96,16 +96,12 @@ impl NodeDriver {
                     let count = wires.write(self.sockets[&station], bytes);
                     endpoint.wrote(now, station, count);
                 }
-                // The other steps borrow nothing, but only building them again can show that.
                 Step::Finished => {
                     assert!(self.sockets.is_empty(), "a connection outlasts its node");
                     self.is_finished = true;
                     steps.push(Step::Finished);
                 }
-                Step::Item(reader, item) => steps.push(Step::Item(reader, item)),
-                Step::Linked(station) => steps.push(Step::Linked(station)),
-                Step::Other(action) => steps.push(Step::Other(action)),
-                Step::Settled(id, result) => steps.push(Step::Settled(id, result)),
+                other => steps.extend(other.into_owned()),
             }
         }
         None

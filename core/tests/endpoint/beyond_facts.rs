@@ -44,14 +44,12 @@ fn each_link_is_announced_once_when_its_handshake_has_ended() {
 fn a_call_succeeds_as_soon_as_the_link_is_announced() {
     let (mut bed, realm) = (Testbed::private("demo/acme"), RealmId::of_name("demo"));
     let (pump, desk) = (bed.invite("pump"), bed.invite("desk"));
-    let service = bed.with(pump, |node, now| {
-        node.client_mut().serve(now, realm, "start")
-    });
+    let service = bed.with(pump, |node, now| node.serve(now, realm, "start"));
     let (service, call) = (
         service.unwrap(),
         Call::new(realm, bed.id(pump), "start", "now"),
     );
-    let start = |node: &mut Endpoint, now| node.client_mut().call(now, &call);
+    let start = |node: &mut Endpoint, now| node.call(now, &call);
 
     bed.cut(desk);
     assert_eq!(bed.with(desk, start), Err(CallError::NoStation));
@@ -64,13 +62,12 @@ fn a_call_succeeds_as_soon_as_the_link_is_announced() {
         let is_ready = is_announced(bed, pump, Ready::Service(service));
         is_ready
             && bed.with(pump, |node, now| {
-                let client = node.client_mut();
-                let request = client.poll_request(service);
-                request.is_some_and(|it| client.reply(now, it.id, Ok(&it.body)).is_ok())
+                let request = node.poll_request(service);
+                request.is_some_and(|it| node.reply(now, it.id, Ok(&it.body)).is_ok())
             })
     }));
     assert!(bed.run_until(MINUTE, |bed| is_announced(bed, desk, Ready::Call(id))));
-    let reply = bed.with(desk, |node, _| node.client_mut().poll_reply(id));
+    let reply = bed.with(desk, |node, _| node.poll_reply(id));
     assert_eq!(reply, Some(Ok(b"now".to_vec())));
 }
 
@@ -96,13 +93,13 @@ fn a_view_has_the_newest_sealed_value_and_announces_its_changes() {
         let values = node.client().view(view).unwrap();
         assert_eq!(values.status(), Status::Live);
         assert_eq!(values.get("demo/acme/flow").unwrap().decode(), Ok(2));
-        while node.client_mut().poll_change(view).is_some() {}
+        while node.poll_change(view).is_some() {}
     });
 
     bed.take_steps(valve);
     set(&mut bed, 3);
     assert!(is_announced(&bed, valve, Ready::View(view)));
-    let change = bed.with(valve, |node, _| node.client_mut().poll_change(view));
+    let change = bed.with(valve, |node, _| node.poll_change(view));
     assert!(matches!(change, Some(Change::Set(fact)) if fact.decode() == Ok(3)));
 }
 
@@ -135,7 +132,7 @@ fn a_running_node_takes_a_new_grant() {
     ));
 
     let granted = bed.grant(pump, MINUTE * 60);
-    let joined = bed.with(pump, |node, now| node.client_mut().join_group(now, granted));
+    let joined = bed.with(pump, |node, now| node.join_group(now, granted));
     joined.unwrap();
     send(&mut bed).unwrap();
 }

@@ -4,15 +4,18 @@ mod application;
 mod bed;
 mod beyond_facts;
 mod checker;
+mod clones;
 mod driver;
 mod driving;
 mod idle;
 mod mobile;
 mod own_loop;
+mod positions;
 mod presence;
 mod random;
 mod random_faults;
 mod script;
+mod sleeping;
 
 /// For `driver`, which a fuzz target also compiles without TLS.
 fn with_tls(setup: tidings::testbed::Setup) -> tidings::testbed::Setup {

@@ -1,6 +1,6 @@
 //! A driver loop of one's own, as a user of the bed would write it for one station.
 
-use tidings::endpoint::{Step, Store};
+use tidings::endpoint::{Settings, Step, Store};
 use tidings::testbed::{Host, Socket, Testbed};
 use tidings::{Duration, Endpoint, Entropy, Item, SubscriptionId};
 
@@ -9,11 +9,21 @@ pub(crate) struct OwnLoop {
     pub(crate) node: Endpoint,
     socket: Option<Socket>,
     pub(crate) position: Option<Vec<u8>>,
+    /// How often a deadline or the socket has ended a sleep that took any time.
+    pub(crate) wakes: usize,
 }
 
 impl OwnLoop {
     pub(crate) fn start(bed: &mut Testbed, host: Host) -> Self {
-        let (settings, mut entropy) = (bed.take_over(host), Entropy::from_os([1; 32]));
+        Self::start_with(bed, host, |settings| settings)
+    }
+
+    pub(crate) fn start_with(
+        bed: &mut Testbed,
+        host: Host,
+        change: fn(Settings) -> Settings,
+    ) -> Self {
+        let (settings, mut entropy) = (change(bed.take_over(host)), Entropy::from_os([1; 32]));
         // Each run needs its own entropy.
         entropy.top_up(&bed.now(host).wall.as_millis().to_le_bytes());
         Self {
@@ -21,6 +31,7 @@ impl OwnLoop {
             node: Endpoint::new(settings, None, bed.now(host), entropy).unwrap(),
             socket: None,
             position: None,
+            wakes: 0,
         }
     }
 
@@ -65,6 +76,8 @@ impl OwnLoop {
                         return items;
                     }
                     bed.wait(host, deadline.min(end));
+                    let woken_at = bed.now(host).mono;
+                    self.wakes += usize::from(now.mono < woken_at && woken_at < end);
                     if let Some(station) = station {
                         match bed.read_socket(self.socket.unwrap()) {
                             Some(bytes) => node.received(bed.now(host), station, &bytes),

@@ -70,9 +70,7 @@ impl Scene {
             for step in bed.take_steps(self.desk) {
                 if matches!(step, Step::Other(Action::Ready(it)) if it == ready) {
                     bed.with(self.desk, |node, _| {
-                        changes.extend(std::iter::from_fn(|| {
-                            node.client_mut().poll_presence(self.view)
-                        }));
+                        changes.extend(std::iter::from_fn(|| node.poll_presence(self.view)));
                     });
                 }
             }
@@ -292,9 +290,7 @@ fn a_closed_view_frees_its_place_at_the_station() {
     let mut scene = Scene::new(1);
     for _ in 0..20 {
         let view = scene.view;
-        (scene.bed).with(scene.desk, |node, now| {
-            node.client_mut().close_presence(now, view)
-        });
+        (scene.bed).with(scene.desk, |node, now| node.close_presence(now, view));
         scene.open_another_view();
     }
     assert_eq!(scene.view(View::status), Status::Live);

@@ -78,8 +78,8 @@ pub fn renew(node: &mut Endpoint, target: impl Into<Target>, now: Now) -> Result
     let group = context.granted_group(node.client().id(), now.wall)?;
     let missing = "the target has no grant. pass an invitation, or a node.toml with node.grant";
     let group = group.ok_or_else(|| FileError::new(missing))?;
-    let joined = node.client_mut().join_group(now, group);
-    joined.map(drop).map_err(|it| NodeError::Refused(it.reason))
+    node.join_group(now, group)?;
+    Ok(())
 }
 
 /// Also returns what an outbox needs.

@@ -12,6 +12,8 @@ use tidings::{Rng, Seed};
 pub(super) const NODES: usize = 3;
 pub(super) const TOPICS: [&str; 3] = ["demo/acme/orders", "demo/acme/readings", "demo/public"];
 const FILTERS: [&str; 3] = ["demo/**", "demo/acme/*", "demo/acme/orders"];
+/// What a reader may change to. The last one lies beside the two before it.
+pub(super) const NEW_FILTERS: [&str; 4] = [FILTERS[0], FILTERS[1], FILTERS[2], TOPICS[2]];
 
 const SHORT_WAITS_S: [u64; 6] = [0, 1, 3, 12, 45, 200];
 /// Long enough for the keys to rotate, and for idle nodes to rest.
@@ -87,6 +89,8 @@ pub(super) enum Step {
     /// Ends all faults of a host, and corrects its clock.
     Recover(Who),
     Restart(Who),
+    /// Restarts a node, whose reader passes its stored position to a request with this filter.
+    ChangeFilter(usize, &'static str),
     Revoke(usize),
     /// Starts the bed's own faults with this seed, or stops them.
     RandomFaults(Option<u64>),
@@ -157,11 +161,20 @@ impl Plan {
         if realm != Realm::Open {
             hosts.extend([Who::Distributor; 2]);
         }
+        let mut steps = draw_steps(dice, &hosts, is_slow);
+        // The gap after a wider filter covers every earlier loss, so most runs keep their filters.
+        if seed % 4 == 2 {
+            for _ in 0..4 {
+                let change =
+                    Step::ChangeFilter(dice.choose(&[0, 0, 1, 2]), dice.choose(&NEW_FILTERS));
+                steps.insert(dice.below(steps.len()), change);
+            }
+        }
         Self {
             realm,
             stations,
             roles,
-            steps: draw_steps(dice, &hosts, is_slow),
+            steps,
         }
     }
 }

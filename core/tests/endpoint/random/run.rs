@@ -11,7 +11,7 @@ use tidings::{
 };
 
 use super::known::Known;
-use super::plan::{Commits, NODES, Plan, Realm, Step, TOPICS, Who};
+use super::plan::{Commits, NEW_FILTERS, NODES, Plan, Realm, Step, TOPICS, Who};
 
 /// A submission can wait five minutes for keys, and five more for a station.
 const SETTLES_WITHIN: Duration = Duration::from_secs(30 * 60);
@@ -30,6 +30,14 @@ pub(super) fn run(plan: &Plan) -> Vec<Failure> {
         run.step(*step);
     }
     run.finish();
+    if let Some(message) = run.wrong_start {
+        let (rule, known) = (Some(8), None);
+        return vec![Failure {
+            rule,
+            known,
+            message,
+        }];
+    }
     let found = match violations(&run.bed) {
         Ok(found) => found,
         Err(error) => {
@@ -55,6 +63,9 @@ struct Run<'a> {
     /// The nodes come first.
     machines: Vec<Machine>,
     values: u32,
+    /// The first reader that has started with a gap although its position covers it, or the
+    /// reverse.
+    wrong_start: Option<String>,
 }
 
 pub(super) struct Machine {
@@ -67,6 +78,10 @@ pub(super) struct Machine {
     /// The true time of each jump of its clock, and the new error.
     clock_errors: Vec<(WallMs, i64)>,
     reader: Option<SubscriptionId>,
+    /// The filter of its latest reader.
+    filter: Option<&'static str>,
+    /// The position from which that reader has resumed, and the filter for which it was stored.
+    resumed: Option<(Vec<u8>, &'static str)>,
     is_loading: bool,
     /// True times at which facts have waited, as its reader or its view has shown.
     pub(super) delays: Vec<WallMs>,
@@ -98,6 +113,8 @@ impl<'a> Run<'a> {
             clock_error_s: 0,
             clock_errors: Vec::new(),
             reader: None,
+            filter: None,
+            resumed: None,
             is_loading: false,
             delays: Vec::new(),
         });
@@ -106,8 +123,9 @@ impl<'a> Run<'a> {
             plan,
             machines: machines.collect(),
             values: 0,
+            wrong_start: None,
         };
-        (0..NODES).for_each(|node| run.start_application(node));
+        (0..NODES).for_each(|node| run.start_application(node, None));
         // Every run has something to check, whatever its steps.
         run.publish(1, TOPICS[0], None);
         run.wait(Duration::from_secs(1), false);
@@ -170,7 +188,8 @@ impl<'a> Run<'a> {
             }
             Step::SetClock(who, error) => self.set_clock(who, error),
             Step::Recover(who) => self.recover(who),
-            Step::Restart(who) => self.restart(who),
+            Step::Restart(who) => self.restart(who, None),
+            Step::ChangeFilter(node, filter) => self.restart(Who::Node(node), Some(filter)),
             Step::Revoke(node) => self.revoke(node),
             Step::RandomFaults(Some(seed)) => self.bed.start_faults(seed),
             Step::RandomFaults(None) => self.bed.stop_faults(),
@@ -242,7 +261,7 @@ impl<'a> Run<'a> {
         let host = self.host(who);
         self.bed.restore(host);
         if self.machine(who).is_stopped {
-            self.restart(who);
+            self.restart(who, None);
         } else if std::mem::take(&mut self.machine(who).is_suspended) {
             self.bed.wake(host);
         }
@@ -251,46 +270,63 @@ impl<'a> Run<'a> {
         }
     }
 
-    fn restart(&mut self, who: Who) {
+    fn restart(&mut self, who: Who, new_filter: Option<&'static str>) {
         let machine = self.machine(who);
         (machine.is_stopped, machine.is_suspended) = (false, false);
         let host = machine.host;
         self.bed.restart(host);
         if let Who::Node(node) = who {
-            self.start_application(node);
+            self.start_application(node, new_filter);
         }
     }
 
     /// Opens the node's reader at its stored position, and its view.
-    fn start_application(&mut self, node: usize) {
-        let (role, machine) = (self.plan.roles[node], &mut self.machines[node]);
+    fn start_application(&mut self, node: usize, new_filter: Option<&'static str>) {
+        let role = self.plan.roles[node];
         let sources = match self.plan.realm {
             Realm::Open => Sources::Open,
             Realm::Private(_) if role.wants_members => Sources::Members,
             Realm::Private(_) => Sources::Invited,
         };
-        if let Some(filter) = role.reads {
-            let mut request = Subscribe::new(realm(), filter, sources.clone());
-            if role.commits != Commits::Never {
-                request = request.committing();
-            }
-            if let Some(position) = machine
-                .reader
-                .and_then(|id| self.bed.position(machine.host, id))
-            {
-                request = request.resume_from(&position).unwrap();
-            }
-            let read = self
-                .bed
-                .with(machine.host, |node, now| node.read_with(now, request));
-            machine.reader = Some(read.unwrap());
+        if let Some(first_filter) = role.reads {
+            let filter = new_filter.or(self.machines[node].filter);
+            self.start_reader(node, filter.unwrap_or(first_filter), sources.clone());
         }
+        let machine = &mut self.machines[node];
         if let Some(filter) = role.views {
             let opened = self
                 .bed
                 .with(machine.host, |node, now| node.latest(now, filter, sources));
             opened.unwrap();
             machine.is_loading = true;
+        }
+    }
+
+    fn start_reader(&mut self, node: usize, filter: &'static str, sources: Sources) {
+        let (bed, machine) = (&mut self.bed, &mut self.machines[node]);
+        let mut request = Subscribe::new(realm(), filter, sources);
+        if self.plan.roles[node].commits != Commits::Never {
+            request = request.committing();
+        }
+        let stored = machine.reader.and_then(|id| bed.position(machine.host, id));
+        // Unless the last run has stored a new position, the one before it is still there.
+        if stored.as_ref() != machine.resumed.as_ref().map(|(position, _)| position) {
+            machine.resumed = stored.zip(machine.filter);
+        }
+        if let Some((position, _)) = &machine.resumed {
+            request = request.resume_from(position).unwrap();
+        }
+        let (reader, queued) = bed.with(machine.host, |node, now| {
+            let reader = node.read_with(now, request).unwrap();
+            (reader, node.client().subscription(reader).unwrap().queued)
+        });
+        (machine.reader, machine.filter) = (Some(reader), Some(filter));
+        let earlier = machine.resumed.as_ref().map(|(_, filter)| *filter);
+        let is_uncovered = earlier.is_some_and(|earlier| !covers(earlier, filter));
+        if queued != usize::from(is_uncovered) {
+            self.wrong_start.get_or_insert(format!(
+                "node {node} starts {filter:?} with {queued} notice(s), from a position for {earlier:?}"
+            ));
         }
     }
 
@@ -318,7 +354,7 @@ impl Machine {
                     self.delays.push(self.true_date(bed));
                 }
                 NodeStep::Other(Action::Ready(Ready::View(view))) => {
-                    let take = |node: &mut Endpoint, _| node.client_mut().poll_change(view);
+                    let take = |node: &mut Endpoint, _| node.poll_change(view);
                     while let Some(change) = bed.with(self.host, take) {
                         if let Change::Status(status) = change {
                             let is_loading = status == Status::Loading;
@@ -346,6 +382,11 @@ impl Machine {
         }
         was_behind
     }
+}
+
+fn covers(outer: &str, inner: &str) -> bool {
+    let [all, group, orders, _] = NEW_FILTERS;
+    outer == inner || outer == all || (outer, inner) == (group, orders)
 }
 
 fn realm() -> RealmId {

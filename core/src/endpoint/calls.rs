@@ -1,0 +1,70 @@
+//! An endpoint's methods for calling other nodes, and for serving their calls.
+
+use alloc::vec::Vec;
+
+use super::Endpoint;
+use crate::call::{Call, CallError, CallId, Request, RequestId, ServiceId};
+#[cfg(doc)]
+use crate::{Client, Ready, endpoint::Step};
+use crate::{Now, RealmId};
+
+/// [Calls](crate::call) between nodes.
+impl Endpoint {
+    /// Calls a procedure of another node. [`Step::Other`] announces the result with
+    /// [`Ready::Call`].
+    ///
+    /// # Errors
+    /// As for [`Client::call`]. Unlike a submission, a call does not wait for a link, so it fails
+    /// with [`CallError::NoStation`] before [`Step::Linked`].
+    pub fn call(&mut self, now: Now, call: &Call) -> Result<CallId, CallError> {
+        self.client_mut().call(now, call)
+    }
+
+    /// Takes the result of a call, or returns `None` while the call is open.
+    pub fn poll_reply(&mut self, call: CallId) -> Option<Result<Vec<u8>, CallError>> {
+        self.client_mut().poll_reply(call)
+    }
+
+    /// Abandons a call. Its procedure may still run.
+    pub fn cancel_call(&mut self, call: CallId) {
+        self.client_mut().cancel_call(call);
+    }
+
+    /// Serves a procedure to all nodes that the stations admit to the realm. The node needs no link
+    /// yet. [`Step::Other`] announces requests with [`Ready::Service`].
+    ///
+    /// # Errors
+    /// As for [`Client::serve`].
+    pub fn serve(
+        &mut self,
+        now: Now,
+        realm: RealmId,
+        procedure: &str,
+    ) -> Result<ServiceId, CallError> {
+        self.client_mut().serve(now, realm, procedure)
+    }
+
+    /// Returns the next request of a service. [`Ready::Service`] comes again only after this has
+    /// returned `None`.
+    pub fn poll_request(&mut self, service: ServiceId) -> Option<Request> {
+        self.client_mut().poll_request(service)
+    }
+
+    /// Answers a request with a body or with an error text. Delivery is not confirmed.
+    ///
+    /// # Errors
+    /// As for [`Client::reply`].
+    pub fn reply(
+        &mut self,
+        now: Now,
+        request: RequestId,
+        result: Result<&[u8], &str>,
+    ) -> Result<(), CallError> {
+        self.client_mut().reply(now, request, result)
+    }
+
+    /// Ends a service. Requests that were already taken can still be answered.
+    pub fn stop_serving(&mut self, now: Now, service: ServiceId) {
+        self.client_mut().stop_serving(now, service);
+    }
+}

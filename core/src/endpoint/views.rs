@@ -1,0 +1,66 @@
+//! An endpoint's methods for views of the newest facts and of presence.
+
+use super::plumbing::Plumbing;
+use super::waits::expect_waiting_calls;
+use super::{Endpoint, Error};
+use crate::latest::{self, ViewId};
+use crate::presence::{self, PresenceId};
+#[cfg(doc)]
+use crate::{Client, Ready, endpoint::Step};
+use crate::{Now, Sources, Subscribe};
+
+/// Views.
+impl Endpoint {
+    /// Opens a [view](crate::latest) of the newest fact of each topic, in a kept realm.
+    ///
+    /// [`Step::Other`] announces its changes with [`Ready::View`]. [`Client::view`] shows its
+    /// values at any time.
+    ///
+    /// # Errors
+    /// As for [`read`](Self::read).
+    pub fn latest(&mut self, now: Now, filter: &str, sources: Sources) -> Result<ViewId, Error> {
+        let request = Subscribe::new(self.realm_of(filter)?, filter, sources);
+        self.check_sources(&request)?;
+        let client = self.client_mut();
+        let opened = client.open_view(now, request.realm, filter, request.sources);
+        let view = opened.map_err(Error::Refused)?;
+        expect_waiting_calls(client);
+        Ok(view)
+    }
+
+    /// Returns the next change of a view. [`Ready::View`] comes again only after this has returned
+    /// `None`.
+    pub fn poll_change(&mut self, view: ViewId) -> Option<latest::Change> {
+        self.client_mut().poll_change(view)
+    }
+
+    /// Ends a view and frees its values, unless it is already closed.
+    pub fn close_view(&mut self, now: Now, view: ViewId) {
+        self.client_mut().close_view(now, view);
+    }
+
+    /// Opens a [view](crate::presence) of which members of a realm, such as `demo`, are connected.
+    ///
+    /// [`Step::Other`] announces its changes with [`Ready::Presence`]. [`Client::presence`] shows
+    /// its members at any time.
+    ///
+    /// # Errors
+    /// [`Error::NoRealm`] or [`Error::Refused`].
+    pub fn presence(&mut self, now: Now, realm: &str) -> Result<PresenceId, Error> {
+        let realm = self.realm_of(realm)?;
+        let opened = self.client_mut().open_presence(now, realm);
+        let view = opened.map_err(Error::Refused)?;
+        expect_waiting_calls(self.client_mut());
+        Ok(view)
+    }
+
+    /// Like [`poll_change`](Self::poll_change), for a view of presence.
+    pub fn poll_presence(&mut self, view: PresenceId) -> Option<presence::Change> {
+        self.client_mut().poll_presence(view)
+    }
+
+    /// Ends a view of presence, unless it is already closed.
+    pub fn close_presence(&mut self, now: Now, view: PresenceId) {
+        self.client_mut().close_presence(now, view);
+    }
+}
