@@ -1,7 +1,7 @@
 use tidings::endpoint::{Endpoint, Step};
 use tidings::{Action, Item, Sources};
 
-use crate::system::{Result, Socket, now};
+use crate::system::{Result, Socket, now, store};
 
 pub(crate) fn run(mut node: Endpoint, mut socket: Socket) -> Result<()> {
     node.read(now(), "demo/acme/**", Sources::Invited)?;
@@ -22,11 +22,13 @@ pub(crate) fn run(mut node: Endpoint, mut socket: Socket) -> Result<()> {
                 None => {}
             },
             Step::Close(_) => socket.close(),
+            Step::Store(request) => store(&mut node, request)?,
+            Step::Finished => return Ok(()),
             Step::Item(_, Item::Fact(fact)) => println!("{:?}", fact.decode::<&str>()),
             Step::Item(_, notice) => println!("{notice:?}"),
             Step::Settled(_, Err(error)) => return Err(error.into()),
             Step::Other(Action::Report(report)) => eprintln!("{report}"),
-            _ => {}
+            _ => {} // The other steps only inform.
         }
     }
 }

@@ -1,8 +1,7 @@
 //! A member of a private realm that needs only this crate, with the feature `tls`.
 //!
-//! `driver.rs` has its loop, and `system.rs` its clocks and its socket. This file turns the parts
-//! of an invitation into settings. Start `tidings up team --group demo/acme` with
-//! `--listen tls://127.0.0.1:7400`, and then run:
+//! `driver.rs` has its loop, `system.rs` its clocks, socket and files, and `invitation.rs` its
+//! settings. Start `tidings up team --group demo/acme --listen tls://127.0.0.1:7400`, and then run:
 //!
 //! ```sh
 //! tidings keygen device.key
@@ -12,44 +11,15 @@
 //! ```
 
 mod driver;
+mod invitation;
 mod system;
 
-use tidings::crypto::SecretKey;
-use tidings::endpoint::{Address, Endpoint, Settings};
-use tidings::{Group, KeyId, RealmId, Token};
+use tidings::{Endpoint, Entropy};
 
-use crate::system::{Result, Socket, entropy, now};
+use crate::system::{Result, Socket, now, random, stored_epoch};
 
 fn main() -> Result<()> {
-    let [_, key_file, station, trust, _, grant] = &Vec::from_iter(std::env::args())[..] else {
-        return Err("usage: member KEY_FILE STATION demo=KEY_ID tidings-grant-v1 GRANT".into());
-    };
-    // The last word of a key file is the seed.
-    let key_text = std::fs::read_to_string(key_file)?;
-    let seed = key_text.split_whitespace().next_back().and_then(from_hex);
-    let seed = seed.and_then(|bytes| bytes.try_into().ok());
-    let key = SecretKey::from_seed(seed.ok_or("write the key file with tidings keygen")?);
-    let station = parse_address(station).ok_or("write the station as tls://NODE_ID@HOST:PORT")?;
-    let realm_key: KeyId = trust.trim_start_matches("demo=").parse()?;
-    let grant = Token::new(from_hex(grant).ok_or("the grant must be in hex")?);
-
-    let realm = RealmId::of_name("demo");
-    let settings = Settings::new(key)
-        .station(station)
-        .group(Group::new(realm, "demo/acme").pull_keys().token(grant))
-        .configure(|config| config.trust(realm, realm_key));
-    // Without a saved epoch, the node stores nothing and relies on the wall clock.
-    let node = Endpoint::new(settings, None, now(), entropy()?)?;
+    let (settings, entropy) = (invitation::settings()?, Entropy::from_os(random()?));
+    let node = Endpoint::new(settings, Some(stored_epoch()?), now(), entropy)?;
     driver::run(node, Socket::new())
-}
-
-fn parse_address(text: &str) -> Option<Address> {
-    let (id, place) = text.strip_prefix("tls://")?.split_once('@')?;
-    let (host, port) = place.rsplit_once(':')?;
-    Some(Address::tls(id.parse().ok()?, host, port.parse().ok()?))
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let byte = |at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok();
-    (0..text.len()).step_by(2).map(byte).collect()
 }

@@ -1,12 +1,13 @@
-//! What a driver takes from the operating system: two clocks, entropy and a socket.
+//! What a driver takes from the operating system: two clocks, randomness, files and a socket.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::sync::LazyLock;
 
+use tidings::endpoint::{Endpoint, Store};
 use tidings::pump::Wait;
-use tidings::{Duration, Entropy, Instant, Now, StationRef, WallMs};
+use tidings::{Duration, Instant, Now, StationRef, WallMs};
 
 pub(crate) type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
@@ -18,10 +19,52 @@ pub(crate) fn now() -> Now {
 }
 
 /// This works on Unix. The crate `getrandom` works everywhere.
-pub(crate) fn entropy() -> io::Result<Entropy> {
+pub(crate) fn random() -> io::Result<[u8; 32]> {
     let mut bytes = [0; 32];
     File::open("/dev/urandom")?.read_exact(&mut bytes)?;
-    Ok(Entropy::from_os(bytes))
+    Ok(bytes)
+}
+
+/// Carries out a `Step::Store`, in the current folder.
+pub(crate) fn store(node: &mut Endpoint, request: Store) -> Result<()> {
+    match &request {
+        Store::Epoch(block) => save("epoch", &block.bound().to_be_bytes())?,
+        Store::Position(reader, position) => {
+            let filter = node.filter_of(*reader).ok_or("the reader is unknown")?;
+            save(filter, position)?;
+        }
+        _ => return Err("this driver cannot store what the node asks for".into()),
+    }
+    node.stored(request);
+    Ok(())
+}
+
+pub(crate) fn stored_epoch() -> Result<u64> {
+    match load("epoch")? {
+        Some(bytes) => Ok(u64::from_be_bytes(bytes[..].try_into()?)),
+        None => Ok(0),
+    }
+}
+
+/// Returns `None` if nothing has been stored under this name.
+pub(crate) fn load(name: &str) -> io::Result<Option<Vec<u8>>> {
+    match fs::read(file_name(name)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        read => read.map(Some),
+    }
+}
+
+/// A power cut leaves either the old bytes or the new ones.
+fn save(name: &str, bytes: &[u8]) -> io::Result<()> {
+    let mut file = File::create("device.new")?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    fs::rename("device.new", file_name(name))?;
+    File::open(".")?.sync_all()
+}
+
+fn file_name(name: &str) -> String {
+    format!("device.{}", name.replace('/', "."))
 }
 
 /// A blocking connection to the only station.

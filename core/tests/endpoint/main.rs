@@ -16,6 +16,7 @@ mod random;
 mod random_faults;
 mod script;
 mod sleeping;
+mod valve;
 
 /// For `driver`, which a fuzz target also compiles without TLS.
 fn with_tls(setup: tidings::testbed::Setup) -> tidings::testbed::Setup {

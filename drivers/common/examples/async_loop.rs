@@ -43,8 +43,7 @@ async fn subscribe(config: NodeConfig, filter: &str, start: Start) -> Result<(),
         None => Sources::Open,
     };
     let clock = Clock::start();
-    // A node that neither publishes nor resumes has nothing to store.
-    let (mut node, _files) = endpoint::open(config, clock.now())?;
+    let (mut node, mut files) = endpoint::open(config, clock.now())?;
     let request = Subscribe::new(node.realm_of(filter)?, filter, sources);
     node.read_with(clock.now(), request.history(start))?;
 
@@ -79,6 +78,8 @@ async fn subscribe(config: NodeConfig, filter: &str, start: Start) -> Result<(),
                 }
             }
             (Step::Wait(wait), None) => _ = Timer::after(clock.until(wait.deadline)).await,
+            (Step::Store(request), _) => files.store(&mut node, request)?,
+            (Step::Finished, _) => return Ok(()),
             (Step::Item(_, item), _) => print::item(item),
             (Step::Other(action), _) => print::report(action),
             _ => {}

@@ -60,6 +60,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
             }
             (Step::Wait(wait), _) => std::thread::sleep(clock.until(wait.deadline)),
             (Step::Store(request), _) => files.store(&mut node, request)?,
+            (Step::Finished, _) => return Ok(()),
             (Step::Item(_, item), _) => {
                 print::item(item);
                 if positions.is_some() {

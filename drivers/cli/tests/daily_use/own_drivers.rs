@@ -7,7 +7,9 @@
 #[path = "../../../../core/examples/member/system.rs"]
 mod system;
 
-use tidings::{Item, Notice, Sources};
+use tidings::call::Call;
+use tidings::wire::Positions;
+use tidings::{Item, Notice, RealmId, Sources};
 use tidings_common::endpoint::{self, Endpoint, Step};
 use tidings_common::files::NodeConfig;
 
@@ -45,23 +47,58 @@ fn payloads(reader: &Process) -> String {
         .collect()
 }
 
-#[test]
-fn a_member_on_the_core_alone_sends_and_reads_sealed_facts() {
-    let (site, _up) = realm();
-    let invite = format!(
-        "invite team device --id {} --json",
-        site.keygen("device.key")
-    );
+/// Invites a device, and returns its id and the arguments of an example on the core alone.
+fn invite_device(site: &Site) -> (String, String) {
+    let id = site.keygen("device.key");
+    let invite = format!("invite team device --id {id} --json");
     let invitation: serde_json::Value = site.start(&invite).exits(0).out().parse().unwrap();
     let parts = ["/stations/0", "/trust/0", "/grant"];
     let parts = parts.map(|it| invitation.pointer(it).unwrap().as_str().unwrap().trim());
-    let member = run(&site, "member", &format!("device.key {}", parts.join(" ")));
+    (id, format!("device.key {}", parts.join(" ")))
+}
+
+#[test]
+fn a_member_on_the_core_alone_sends_and_reads_sealed_facts() {
+    let (site, _up) = realm();
+    let member = run(&site, "member", &invite_device(&site).1);
 
     let greeting = read_history(&site, "demo/acme/hello --count 1 --json").out();
     assert!(greeting.contains(r#""sealed":true"#), "{greeting}");
     site.start("pub demo/acme/news --config bob/node.toml -m hello")
         .exits(0);
     wait_until(|| member.out().contains(r#"Ok("hello")"#));
+}
+
+#[test]
+#[ignore = "slow"]
+fn the_valve_gets_the_time_follows_its_mode_answers_calls_and_resumes_after_a_kill() {
+    let (site, _up) = realm();
+    let (id, arguments) = invite_device(&site);
+    let publish = |topic: &str, text: &str| {
+        let line = format!("pub demo/acme/{topic} --config bob/node.toml -m {text}");
+        site.start(&line).exits(0);
+    };
+    publish("mode", "slow");
+    publish("orders", "open");
+    let first = run(&site, "valve", &arguments);
+    wait_until(|| {
+        let position = std::fs::read(site.folder.join("device.demo.acme.orders"));
+        position.is_ok_and(|bytes| !Positions::decode(&bytes).unwrap().lanes().is_empty())
+    });
+    assert!(first.out().contains(r#"order "open""#));
+    // This sends SIGKILL.
+    drop(first);
+
+    publish("orders", "close");
+    let second = run(&site, "valve", &arguments);
+    wait_until(|| second.out().contains("close") && second.out().contains("slow"));
+    assert!(!second.out().contains("open"));
+    let call = Call::new(RealmId::of_name("demo"), id.parse().unwrap(), "status", "");
+    let reply = tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let bob = tidings_tokio::Node::open(site.folder.join("bob/node.toml")).await;
+        bob.unwrap().call(&call).await
+    });
+    assert_eq!(reply.unwrap(), b"slow after close");
 }
 
 /// Drives a node until it has an item that is `wanted`.
