@@ -213,8 +213,7 @@ impl Client {
             self.views.subscriptions.push(id);
         }
         let upstream = self.upstream.attach(now, id, &request);
-        self.groups
-            .attach(now, (id, request.patience()), &mut self.actions);
+        self.groups.attach(now, id, &mut self.actions);
         let has_realm_key = self.realm_key(request.realm).is_some();
         self.admission.policies.add(id, request, has_realm_key);
         for link in self.links.ids() {

@@ -65,8 +65,6 @@ pub(super) struct Groups {
     pub(super) conditions: Conditions,
     /// The subscriptions that have not ended. Any of them may need a key or the policy.
     readers: BTreeSet<SubscriptionId>,
-    /// Those of them that cannot hold facts back.
-    impatient_readers: BTreeSet<SubscriptionId>,
     /// Whether the driver is about to replace the tokens.
     pub(super) expects_token: bool,
     node: NodeId,
@@ -87,7 +85,6 @@ impl Groups {
             unsealed: Unsealed::default(),
             conditions: Conditions::default(),
             readers: BTreeSet::new(),
-            impatient_readers: BTreeSet::new(),
             expects_token: false,
             node,
             profile,
@@ -167,57 +164,21 @@ impl Groups {
     }
 
     /// Keeps the keys of all groups fresh for a new subscription.
-    pub(super) fn attach(
-        &mut self,
-        now: Now,
-        (reader, patience): (SubscriptionId, Patience),
-        actions: &mut Actions,
-    ) {
+    pub(super) fn attach(&mut self, now: Now, reader: SubscriptionId, actions: &mut Actions) {
         self.readers.insert(reader);
         self.conditions.has_readers = true;
-        if patience == Patience::None {
-            self.impatient_readers.insert(reader);
-            self.conditions.has_impatient_readers = true;
-        }
         for id in self.ids() {
-            self.prepare_to_read(now, id, actions);
+            if let Some(joined) = self.joined.get_mut(id).filter(|it| it.keyring.is_resting()) {
+                joined.update_rest(now, self.conditions);
+                self.refresh(now, id, actions);
+            }
         }
-    }
-
-    /// Notes that a reader needs a group's keys or its policy, which ends a rest.
-    #[inline]
-    pub(super) fn prepare_to_read(&mut self, now: Now, id: GroupId, actions: &mut Actions) {
-        if let Some(joined) = self.joined.get_mut(id)
-            && joined.prepare_to_read(now, self.conditions)
-        {
-            self.refresh(now, id, actions);
-        }
-    }
-
-    /// Ends the rest of an unsealed fact's group, and then checks the fact against its policy.
-    #[inline]
-    pub(super) fn judge(
-        &mut self,
-        now: Now,
-        fact: &Delivery,
-        actions: &mut Actions,
-    ) -> PolicyCheck {
-        if self.by_prefix.is_empty() || fact.sealed() {
-            return PolicyCheck::Allowed;
-        }
-        let Some(id) = self.covering(&fact.realm(), fact.topic()) else {
-            return PolicyCheck::Allowed;
-        };
-        self.prepare_to_read(now, id, actions);
-        self.check_unsealed(id)
     }
 
     /// Forgets the waiting lanes of a subscription that has ended.
     pub(super) fn detach(&mut self, reader: SubscriptionId) {
         self.readers.remove(&reader);
         self.conditions.has_readers = !self.readers.is_empty();
-        self.impatient_readers.remove(&reader);
-        self.conditions.has_impatient_readers = !self.impatient_readers.is_empty();
         for (_, joined) in self.joined.iter_mut() {
             joined.waiting.retain(|lane| lane.subscription != reader);
             if joined.waiting.is_empty() {
@@ -304,14 +265,12 @@ impl Groups {
         fact: &Delivery,
         actions: &mut Actions,
     ) {
-        self.prepare_to_read(now, id, actions);
         if let Some(joined) = self
             .joined
             .get_mut(id)
             .filter(|_| fact.sealed_under().is_some())
             && let Some(wanted) = joined.wanted(now, fact)
             && !joined.needs_range(wanted)
-            && !joined.expects_after_rest(wanted)
         {
             joined.keyring.prefetch(now, wanted, &fact.publisher());
             self.refresh(now, id, actions);
@@ -345,10 +304,7 @@ impl Groups {
         fact: &Delivery,
     ) -> Option<Delivery> {
         let key_id = fact.sealed_under().filter(|_| !fact.historic())?;
-        let joined = self.joined.get_mut(id);
-        let joined = joined.filter(|joined| !joined.keyring.is_resting())?;
-        joined.activity.read_at = Some(now.mono);
-        let keyring = &mut joined.keyring;
+        let keyring = &mut self.joined.get_mut(id)?.keyring;
         let (subkey, period) = keyring.cached(now, &key_id, &fact.publisher())?;
         let mut opened = fact.clone();
         opened.open(subkey, period, self.profile).ok()?;
@@ -402,13 +358,16 @@ impl Groups {
 
     /// Whether a fact lacks the seal that its group requires.
     pub(super) fn lacks_seal(&self, fact: &Delivery) -> bool {
-        let is_refused = |id| self.check_unsealed(id) == PolicyCheck::Refused;
-        !fact.sealed() && (self.covering(&fact.realm(), fact.topic())).is_some_and(is_refused)
+        self.check_policy(fact) == PolicyCheck::Refused
     }
 
-    /// Applies the seal policy of a group to an unsealed fact, as far as it is known.
-    fn check_unsealed(&self, id: GroupId) -> PolicyCheck {
-        match self.joined.get(id).map(JoinedGroup::policy) {
+    /// Applies the seal policy of the group that covers a fact, as far as it is known.
+    pub(super) fn check_policy(&self, fact: &Delivery) -> PolicyCheck {
+        if self.by_prefix.is_empty() || fact.sealed() {
+            return PolicyCheck::Allowed;
+        }
+        let covering = self.covering(&fact.realm(), fact.topic());
+        match covering.and_then(|id| Some(self.joined.get(id)?.policy())) {
             Some(None) => PolicyCheck::Pending,
             Some(Some(SealPolicy::Required)) => PolicyCheck::Refused,
             _ => PolicyCheck::Allowed,
@@ -418,13 +377,16 @@ impl Groups {
     /// Applies the policy to an unsealed fact that arrived before it, or makes `lane` wait.
     pub(super) fn await_policy(
         &mut self,
-        id: Option<GroupId>,
         lane: LaneRef,
         fact: &mut Delivery,
     ) -> Result<Readiness, UnopenedReason> {
-        let id = id.ok_or(UnopenedReason::NoGroup)?;
-        let check = self.check_unsealed(id);
-        let joined = self.joined.get_mut(id).ok_or(UnopenedReason::NoGroup)?;
+        let (check, id) = (
+            self.check_policy(fact),
+            self.covering(&fact.realm(), fact.topic()),
+        );
+        let joined = id
+            .and_then(|id| self.joined.get_mut(id))
+            .ok_or(UnopenedReason::NoGroup)?;
         if check != PolicyCheck::Pending {
             fact.policy_check = Some(check);
             return Ok(Readiness::Ready);

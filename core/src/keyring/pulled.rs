@@ -4,7 +4,6 @@
 //! does, for example that facts are waiting for a key, or that nobody needs the keys at present.
 //! With these methods it brings requests forward, gives them more time or suspends them.
 
-use super::periods::PeriodStatus;
 use super::requests::RequestStatus;
 use super::{HeapKeyring, KeyPeriod, KeySelector, PULL_PATIENCE, Wanted};
 use crate::call::MAX_TIMEOUT;
@@ -78,11 +77,6 @@ impl HeapKeyring {
             self.update_deadlines();
             self.advance(now);
         }
-    }
-
-    /// Whether the keyring knows nothing of this key.
-    pub(crate) fn lacks(&self, wanted: Wanted) -> bool {
-        self.periods.find(&wanted.id, wanted.is_history()) == PeriodStatus::Unknown
     }
 
     pub(crate) fn is_resting(&self) -> bool {

@@ -29,39 +29,34 @@ fn idle_reader(bed: &mut Testbed) -> (Host, Frames) {
 }
 
 #[test]
-fn an_idle_reader_pulls_no_keys_and_both_probes_travel_with_other_frames() {
+fn both_probes_of_an_idle_reader_travel_with_other_frames() {
     let mut bed = Testbed::private("demo/acme");
     let (_, frames) = idle_reader(&mut bed);
-    let mut rounds = 0;
+    let (mut rounds, mut lone_probes) = (0, 0);
     // Each step shows the frames of one moment.
     for _ in 0..20 * 60 * 20 {
         bed.run_for(Duration::from_millis(50));
         let mut moment = std::mem::take(&mut *frames.lock().unwrap());
-        moment.retain(|frame| *frame != "received");
+        moment.retain(|frame| ["ping", "pong", "progress"].contains(frame));
         moment.sort_unstable();
         match moment[..] {
             [] | ["progress" | "pong"] => {}
             ["ping", "ping", "pong", "progress"] => rounds += 1,
-            _ => panic!("{moment:?}"),
+            _ => lone_probes += 1,
         }
     }
-    assert!((40..=41).contains(&rounds), "{rounds} in 20 minutes");
+    assert_eq!((rounds.min(40), lone_probes), (40, 0), "in 20 minutes");
 }
 
 #[test]
-fn a_command_for_a_resting_reader_waits_for_an_absent_distributor() {
+fn an_idle_reader_gets_a_command_at_once_while_its_distributor_is_away() {
     let mut bed = Testbed::private("demo/acme");
     let (valve, _) = idle_reader(&mut bed);
     let desk = bed.invite("desk");
-    bed.cut(bed.distributor());
+    bed.stop(bed.distributor());
     bed.with(desk, |node, now| node.submit(now, TOPIC, "close"))
         .unwrap();
-    bed.run_for(40 * MINUTE);
-    assert!(matches!(bed.results(desk)[..], [(_, Ok(_))]));
-    assert!(bed.facts(valve).is_empty());
-
-    bed.restore(bed.distributor());
-    bed.run_for(2 * MINUTE);
+    bed.run_for(MINUTE);
     assert_eq!(bed.facts(valve).len(), 1);
     assert!(!bed.notices(valve).iter().any(Notice::is_loss));
 }

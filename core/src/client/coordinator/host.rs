@@ -100,12 +100,9 @@ impl Host for ClientHost<'_> {
 
     fn open(&mut self, keys: KeyAccess, lane: LaneRef, fact: &mut Delivery) -> Opening {
         let (now, group) = (self.now, self.group_for(keys, fact));
-        if let Some(group) = group {
-            self.groups.prepare_to_read(now, group, self.actions);
-        }
         let opened = match fact.sealed() {
             true => self.groups.open(now, group, lane, fact, self.actions),
-            false => self.groups.await_policy(group, lane, fact),
+            false => self.groups.await_policy(lane, fact),
         };
         if fact.policy_check == Some(PolicyCheck::Refused) {
             self.groups.unsealed.record(fact);

@@ -526,10 +526,7 @@ impl Client {
 
     /// Passes an admitted fact to the lanes of its readers, unless it lacks a required seal.
     fn deliver(&mut self, fact: &Fact, readers: &[SubscriptionId]) -> Fate {
-        match self
-            .groups
-            .judge(self.now, &fact.delivery, &mut self.actions)
-        {
+        match self.groups.check_policy(&fact.delivery) {
             PolicyCheck::Allowed => self.offer(fact, readers),
             PolicyCheck::Refused => {
                 self.groups.unsealed.record(&fact.delivery);

@@ -1,4 +1,4 @@
-//! Records how an application uses a group, so that an idle member can avoid traffic.
+//! Records how an application publishes to a group, so that an idle member can avoid traffic.
 //!
 //! A publishing call that cannot wait needs a current key at any moment, so the member must check
 //! its distributor and refresh its keys on timers. A call that can wait does both on demand, so the
@@ -26,8 +26,6 @@ pub(super) struct Activity {
     calls: CallKind,
     /// When a publication last asked for the key.
     pub(super) sealed_at: Option<Instant>,
-    /// When a fact last needed a key or the policy, or a reader started.
-    pub(super) read_at: Option<Instant>,
 }
 
 impl Activity {
@@ -43,12 +41,6 @@ impl Activity {
     #[inline]
     pub(super) fn can_wait(&self) -> bool {
         self.calls == CallKind::Waiting
-    }
-
-    /// Whether the readers have needed the group within one key period.
-    pub(super) fn is_reading(&self, now: Instant, rotation_ms: u64) -> bool {
-        self.read_at
-            .is_some_and(|at| now < at.saturating_add_millis(rotation_ms))
     }
 
     /// Whether a publication has asked for the key within `ACTIVE_FOR`.

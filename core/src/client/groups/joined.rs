@@ -19,7 +19,6 @@ use core::iter::repeat_with;
 use core::mem;
 
 pub(super) use self::upkeep::Conditions;
-use self::upkeep::Rest;
 use super::activity::Activity;
 use super::archive::Archive;
 use super::outage::Outage;
@@ -85,8 +84,8 @@ pub(super) struct JoinedGroup {
     watch: DistributorWatch,
     pub(super) outage: Outage,
     pub(super) activity: Activity,
-    /// The keyring's last rest, while the policy dates from before it.
-    rest: Option<Rest>,
+    /// Whether the policy dates from before a rest of the keyring.
+    has_rested: bool,
     /// Whether a refused publication waits for the next `Action::Keys`.
     owes_report: bool,
 }
@@ -124,7 +123,7 @@ impl JoinedGroup {
             watch: DistributorWatch::new(now.mono),
             outage: Outage::new(rng("outage")),
             activity: Activity::default(),
-            rest: None,
+            has_rested: false,
             owes_report: false,
         }
     }
@@ -207,9 +206,6 @@ impl JoinedGroup {
                 return Ok(None);
             }
         }
-        if self.expects_after_rest(wanted) {
-            return Ok(None);
-        }
         match self.keyring.find(now, wanted, &publisher) {
             KeyLookup::Held { subkey, period } => Ok(Some(apply(subkey, period))),
             KeyLookup::Unopened(reason @ UnopenedReason::UnknownPeriod) => {
@@ -229,10 +225,12 @@ impl JoinedGroup {
         pending.clone().any(is_near) || pending.count() >= MAX_RANGES_PULLED
     }
 
-    /// The policy for unsealed facts. It counts as unknown if it may have become stricter.
+    /// The policy for unsealed facts. It may have become stricter during a rest, so it counts as
+    /// unknown until the pull after that rest has ended.
     pub(super) fn policy(&self) -> Option<SealPolicy> {
+        let is_in_doubt = self.has_rested && self.keyring.is_pending();
         let policy = self.keyring.policy();
-        policy.filter(|policy| *policy == SealPolicy::Required || !self.is_policy_in_doubt())
+        policy.filter(|policy| *policy == SealPolicy::Required || !is_in_doubt)
     }
 
     /// Whether a publication may have to wait for a request or a check.
@@ -242,7 +240,7 @@ impl JoinedGroup {
 
     /// Returns the content of an `Action::Keys`, if it has changed or a publication waits for one.
     pub(super) fn poll_report(&mut self) -> Option<Result<SealPolicy, UnopenedReason>> {
-        self.rest = self.rest.filter(|_| self.is_policy_in_doubt());
+        self.has_rested &= self.keyring.is_pending();
         let policy = self.keyring.policy().map(Ok);
         let ready = self.keyring.failed().map(Err).or(policy)?;
         let is_owed = !self.is_pending() && mem::take(&mut self.owes_report);

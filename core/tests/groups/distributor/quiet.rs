@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use tidings::OnFull;
 use tidings::code::SealPolicy;
 use tidings::distributor::DistributorSecret;
 use tidings::internal::{expect_waiting_calls, waiting};
@@ -263,54 +262,4 @@ fn retries_slow_down_while_the_clock_is_wrong_and_resume_when_it_is_set() {
     assert!(pulls < 30, "{pulls} pulls");
     device.site.step_clock(WRITER, -7 * MINUTE as i64);
     device.send().unwrap();
-}
-
-/// Gives the device a reader that holds facts back, and lets three default key periods pass.
-fn resting_reader(device: &mut Device) -> Member {
-    let request = Subscribe::new(Deployment::realm(), format!("{PREFIX}/*"), Sources::Open);
-    let request = request.group(device.group).on_full(OnFull::Pause);
-    let stream = (device.site).with(WRITER, |client, now| client.subscribe(now, request));
-    device.site.run_ms(45 * MINUTE);
-    Member {
-        node: WRITER,
-        group: device.group,
-        stream: stream.unwrap(),
-    }
-}
-
-#[test]
-fn a_reader_that_holds_facts_back_rests_until_a_fact_needs_a_key() {
-    let mut device = Device::new(|config| config);
-    let reader = resting_reader(&mut device);
-    assert_eq!(device.traffic().1, 1, "only in its first period");
-
-    device.site.delegate(DISTRIBUTOR);
-    device.site.run_ms(MINUTE);
-    let desk = Member::join(&mut device.site, READER);
-    desk.publish(&mut device.site).unwrap();
-    reader.read_one(&mut device.site);
-    assert_eq!(device.traffic().1, 2, "the current key opens the fact");
-}
-
-#[test]
-fn an_unsealed_fact_after_a_rest_waits_for_the_absent_distributors_policy() {
-    for (policy, facts) in [(SealPolicy::Off, 1), (SealPolicy::Required, 0)] {
-        let mut device = Device::new(|config| config.policy(SealPolicy::Off));
-        let (reader, site) = (resting_reader(&mut device), &mut device.site);
-        site.restart(DISTRIBUTOR, DISTRIBUTOR);
-        site.with(READER, |client, now| client.publish(now, reading()))
-            .unwrap();
-        for _ in 0..60 {
-            let (early, unopened) = reader.read(site);
-            assert!(early.is_empty() && unopened.is_empty());
-        }
-
-        site.delegate(DISTRIBUTOR);
-        site.distribute(DISTRIBUTOR, |config| config.policy(policy));
-        site.run_ms(MINUTE);
-        let (read, unopened) = reader.read(site);
-        assert_eq!((read.len(), unopened.len()), (facts, 0));
-        let status = site.with(WRITER, |client, _| client.status());
-        assert_eq!(status.refused_in_clear.len(), 1 - facts);
-    }
 }

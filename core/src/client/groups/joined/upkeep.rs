@@ -5,8 +5,7 @@
 //! current key if they have changed. If the group is *pinned* to one distributor, the check is
 //! simply a pull. A member checks on a timer, or before a publication if its publications can wait.
 //! In the second case it also *rests* while it neither reads nor publishes: its keyring then
-//! requests nothing. Readers that can hold facts back rest too, after a key period without a fact.
-//! The next fact ends the rest, and waits for its key or for the current policy.
+//! requests nothing.
 //!
 //! A failed check ends like any other, so the member continues with the keys that it has. A new
 //! link or a jump of the clock brings the retries forward, because their cause may be gone.
@@ -15,7 +14,6 @@ use super::JoinedGroup;
 use crate::client::groups::activity::CallKind;
 use crate::client::groups::pulls::{Lookup, Stage};
 use crate::code::UnopenedReason;
-use crate::keyring::Wanted;
 use crate::record::Found;
 use crate::{Instant, Now, soonest};
 
@@ -27,17 +25,6 @@ pub(crate) struct Conditions {
     /// Whether the clock differed from those of all stations when the last pull ended.
     pub(crate) has_wrong_clock: bool,
     pub(crate) has_readers: bool,
-    /// Whether a reader would lose the facts for which a pull fails.
-    pub(crate) has_impatient_readers: bool,
-}
-
-/// What has rested. The policy may have become stricter meanwhile.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rest {
-    /// The policy is in doubt until the next pull has ended.
-    WithoutReaders,
-    /// The readers can wait, so the policy is in doubt until a pull has succeeded.
-    OfReaders,
 }
 
 impl JoinedGroup {
@@ -65,52 +52,11 @@ impl JoinedGroup {
 
     /// Stops the keyring's own requests while nobody needs the keys, and resumes them afterwards.
     pub(crate) fn update_rest(&mut self, now: Now, client: Conditions) {
-        let needs_keys = client.has_impatient_readers
-            || self
-                .activity
-                .is_reading(now.mono, self.keyring.rotation_ms())
-            || self.keyring.failed().is_some();
-        let is_idle = !(client.has_readers && needs_keys || self.activity.is_sealing(now.mono));
+        let is_idle = !client.has_readers && !self.activity.is_sealing(now.mono);
         let has_had_keys = self.keyring.policy().is_some();
         let rests = self.group.pulls && self.activity.can_wait() && is_idle && has_had_keys;
-        if rests {
-            self.rest = Some(match client.has_readers {
-                true => Rest::OfReaders,
-                false => Rest::WithoutReaders,
-            });
-        }
+        self.has_rested |= self.keyring.is_resting() && !rests;
         self.keyring.set_resting(now, rests);
-    }
-
-    /// Notes that a reader needs the keys or the policy, and ends a rest. Returns whether the group
-    /// must be refreshed.
-    #[inline]
-    pub(crate) fn prepare_to_read(&mut self, now: Now, client: Conditions) -> bool {
-        self.activity.read_at = Some(now.mono);
-        let was_resting = self.keyring.is_resting();
-        if was_resting {
-            self.update_rest(now, client);
-        }
-        was_resting
-    }
-
-    /// Whether the policy dates from before a rest.
-    pub(super) fn is_policy_in_doubt(&self) -> bool {
-        self.rest.is_some_and(|rest| {
-            self.keyring.is_resting()
-                || self.keyring.is_pending()
-                || rest == Rest::OfReaders && self.keyring.failed().is_some()
-        })
-    }
-
-    /// Whether the pull after the readers' rest will probably bring this key, so that a second pull
-    /// would only cost data.
-    #[inline]
-    pub(crate) fn expects_after_rest(&self, wanted: Wanted) -> bool {
-        self.rest == Some(Rest::OfReaders)
-            && self.keyring.is_pending()
-            && self.keyring.failed().is_none()
-            && self.keyring.lacks(wanted)
     }
 
     fn is_pinned(&self) -> bool {
