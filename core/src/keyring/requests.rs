@@ -315,13 +315,19 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
     }
 
     /// Repeats each request whose failure may pass, in its own slot and so without further quota.
-    /// Returns their number.
+    /// Returns their number. Of two requests for one key, that for history stays, because its answer
+    /// serves both.
     #[cfg(feature = "alloc")]
     pub(super) fn retry(&mut self, deadline: Instant) -> u64 {
+        self.retry_kind(true, deadline) + self.retry_kind(false, deadline)
+    }
+
+    #[cfg(feature = "alloc")]
+    fn retry_kind(&mut self, is_history: bool, deadline: Instant) -> u64 {
         let mut retried = 0;
         for at in 0..self.slots.as_ref().len() {
             let slot = self.slots.as_ref()[at];
-            if slot.passing_failure().is_some() {
+            if slot.passing_failure().is_some() && slot.wanted.is_history() == is_history {
                 let sent = false;
                 let is_repeat = self.requested(&slot.wanted.id).is_some();
                 self.slots.as_mut()[at].state = match is_repeat {

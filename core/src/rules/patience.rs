@@ -19,7 +19,8 @@ pub const PEER_PATIENCE: Duration = Duration::from_secs(10);
 /// The time between a failed lookup of a publisher and its repetition.
 pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(2);
 
-/// The longest time between two requests for a key, while a fact or a publication waits for it.
+/// The longest time between two requests for a key, while a publication waits for it. So it
+/// is for a fact, at the start of an outage.
 pub(crate) const LONGEST_RETRY: Duration = Duration::from_secs(8);
 
 /// Spaces the retries of a key pull by the keyring's [`backoff`], with jitter.
