@@ -224,6 +224,7 @@ impl Station {
         if now != before {
             self.now = now.after(before);
             if slept(before, self.now, || self.poll_timeout()) {
+                self.renew_links_after_correction(before, self.now);
                 self.links.probe_all(self.now);
                 self.list_all_members(self.now);
                 let reason = self.logs.handle_jump(self.now);

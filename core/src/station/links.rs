@@ -72,6 +72,8 @@ pub(super) struct LinkState {
     pub(super) address: Option<core::net::SocketAddr>,
     /// Whether the node's last request was for a realm that does not admit it.
     pub(super) is_shut_out: bool,
+    /// The wall time that the node has stated, and when it did.
+    pub(super) stated_clock: Option<Now>,
     /// Why this side refused the handshake. The wire carries only a coarse code.
     refusal: Option<&'static str>,
 }

@@ -4,11 +4,13 @@
 //! its address and its topic in `Reports`, so that the driver can add them when it logs the
 //! diagnostic.
 
+use alloc::vec::Vec;
 use core::net::SocketAddr;
 
 use super::Station;
 use crate::base::time::Now;
-use crate::code::DiagnosticCode;
+use crate::code::{CloseReason, DiagnosticCode};
+use crate::link::connection::Ending;
 use crate::station::reports::RefusedRequest;
 use crate::wire::SKEW_MS;
 use crate::{LinkId, NodeId, WallMs};
@@ -65,9 +67,14 @@ impl Station {
     /// Reports a node whose clock is too far from this station's. Such a node may get no keys, and
     /// then sends nothing that the station could refuse. A node without a clock states 0.
     pub(super) fn check_clock(&mut self, now: Now, link: LinkId, stated: WallMs) {
+        if stated.as_millis() == 0 {
+            return;
+        }
+        if let Some(connection) = self.links.connections.get_mut(link) {
+            connection.state.stated_clock = Some(Now::new(now.mono, stated));
+        }
         let offset = stated.since(now.wall);
-        if stated.as_millis() > 0
-            && offset.unsigned_abs() > SKEW_MS
+        if offset.unsigned_abs() > SKEW_MS
             && let Some(node) = self.links.remote_id(link)
         {
             let request = RefusedRequest {
@@ -79,6 +86,22 @@ impl Station {
             };
             self.reports
                 .record_request(now, DiagnosticCode::NodeClock, "wrong_clock", request);
+        }
+    }
+
+    /// Ends the links of the nodes whose clocks agree with this station's only since its jump. A
+    /// node rarely repeats what a wrong clock has made fail, but on a new link it does so at once.
+    pub(super) fn renew_links_after_correction(&mut self, before: Now, now: Now) {
+        let agrees = |stated: Now, own: Now| {
+            let age = own.mono.saturating_since(stated.mono).as_millis() as u64;
+            let offset = stated.wall.saturating_add(age).since(own.wall);
+            offset.unsigned_abs() <= SKEW_MS
+        };
+        let is_corrected = |stated| !agrees(stated, before) && agrees(stated, now);
+        let links = self.links.connections.iter();
+        let links = links.filter(|(_, it)| it.state.stated_clock.is_some_and(is_corrected));
+        for link in Vec::from_iter(links.map(|(link, _)| link)) {
+            self.end_link(now, link, Ending::Local(CloseReason::Normal));
         }
     }
 
