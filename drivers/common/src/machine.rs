@@ -45,6 +45,10 @@ pub trait Hosted: Machine {
     /// before a publication that draws entropy, so that clones of a process use different nonces.
     fn refresh_entropy(&mut self) {}
 
+    /// Refreshes the entropy if the next input may draw a group key from it.
+    #[doc(hidden)]
+    fn prepare_input(&mut self) {}
+
     /// Whether the machine is known to have actions. A call that takes output can cause some, such
     /// as the credit for a reader's item.
     fn has_actions(&self) -> bool {
@@ -67,6 +71,13 @@ impl Hosted for Client {
 
     fn refresh_entropy(&mut self) {
         top_up(|bytes| internal::add_system_entropy(self, bytes));
+    }
+
+    #[inline]
+    fn prepare_input(&mut self) {
+        if self.may_draw_key() {
+            self.refresh_entropy();
+        }
     }
 
     fn close(&mut self, now: Now) {
