@@ -432,8 +432,8 @@ closed_set! {
             "too many publications were waiting for one publisher lookup",
             "raise `held_per_key`, or speed up the resolver";
         HoldExpired = 11, "hold_expired",
-            "the publication expired while waiting for a publisher lookup",
-            "speed up the resolver, or publish with a longer ttl";
+            "the publication waited for a lookup, a key or its reader, and meanwhile it expired or its key was reported stolen",
+            "restore the resolver or distributor, read faster, or publish with a longer ttl";
         VerdictsFull = 12, "verdicts_full",
             "the cache of publisher lookups was full",
             "raise `max_publishers`";

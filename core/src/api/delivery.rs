@@ -139,6 +139,11 @@ impl Delivery {
         freshness.check(self.published_at, self.expires_at)
     }
 
+    #[inline]
+    pub(crate) fn has_outlived_ttl(&self, wall: WallMs) -> bool {
+        Freshness::at(wall).has_outlived_ttl(self.has_ttl, self.expires_at)
+    }
+
     fn view(&self, range: &Range<u32>) -> &[u8] {
         self.bytes
             .get(range.start as usize..range.end as usize)

@@ -13,6 +13,9 @@
 //! must not block the reader, so the time, the memory and the credit that their holds take are
 //! limited.
 //!
+//! A fact that was admitted can then wait long for its key. At the end of such a wait, a *review*
+//! looks its publisher up again, to learn of a theft of that publisher's key.
+//!
 //! `policies` has each subscription's sources. `deferred` stores the facts that wait. `holds` lets
 //! them outlast a lookup, for a reader that withholds credit. `tenures` has the terms by which the
 //! source `invited` judges each fact's date.
@@ -36,13 +39,14 @@ pub(super) use self::tenures::Tenure;
 use self::tenures::Tenures;
 use super::fill_warning::FillWarning;
 use super::status::SourceStatus;
-use super::types::{Fact, Load};
+use super::types::{Fact, LaneRef, Load};
 use crate::api::action::SourceQuestion;
 use crate::api::limits::{ClientLimits, MemoryReport};
 use crate::base::id::Asked;
 use crate::base::rng::Rng;
 use crate::base::time::{Duration, Instant, Now, WallMs, soonest};
 use crate::code::{DropReason, SourceRefusal};
+use crate::collections::btree::BTreeMap;
 use crate::crypto::Profile;
 use crate::inbound::verdicts::{
     Decision, LookupId, LookupResult, SourceAnswer, VerdictCache, VerdictSlot,
@@ -86,6 +90,8 @@ pub(super) struct Released {
     pub(super) tenure: Option<Arc<Tenure>>,
     /// The readers whose facts go on waiting after a failure.
     pub(super) delays: Vec<(SubscriptionId, Delay)>,
+    /// The lanes whose review has ended, whatever its result.
+    pub(super) reviewed: Vec<LaneRef>,
     /// The lookups that the caller must start.
     pub(super) lookups: Vec<NewLookup>,
 }
@@ -113,6 +119,8 @@ pub(super) struct Admission {
     tenures: Tenures,
     pub(super) deferred: DeferredFacts,
     holds: Holds,
+    /// The lanes that wait for each review. A lane waits for at most one.
+    reviews: BTreeMap<LookupId, Vec<LaneRef>>,
     /// The bytes that one reader keeps for strangers whose lookups have failed.
     max_undecided: usize,
     /// Whether any link is up.
@@ -131,6 +139,7 @@ impl Admission {
             tenures: Tenures::new(profile),
             deferred: DeferredFacts::new(limits.held_bytes / 4),
             holds: Holds::default(),
+            reviews: BTreeMap::new(),
             max_undecided: limits.held_bytes / 32,
             is_connected: false,
             decisions: Vec::new(),
@@ -174,6 +183,13 @@ impl Admission {
             && self.check_term(key, date).is_ok()
     }
 
+    /// Whether a cached verdict says that the publisher's key was stolen before this date.
+    pub(super) fn is_stolen(&mut self, now: Now, key: HoldKey, date: WallMs) -> bool {
+        let cached = self.policies.get(key.0).and_then(|p| p.key(key.1));
+        let refusal = cached.and_then(|cached| self.verdicts.verdict(now, &cached)?.err());
+        refusal.or_else(|| self.check_term(key, date).err()) == Some(SourceRefusal::Stolen)
+    }
+
     /// Opens the lookup that a fact of this date would need, although no fact waits for it.
     pub(super) fn look_up(
         &mut self,
@@ -183,16 +199,42 @@ impl Admission {
         date: WallMs,
     ) -> Option<NewLookup> {
         let mut lookups = Vec::new();
-        self.decisions.clear();
-        match self
-            .judge(now, key, link, Some(date), &mut lookups)?
-            .decision
-        {
-            Decision::Ask(lookup) => self.verdicts.leave(lookup.id),
-            Decision::Wait(id) => self.verdicts.leave(id),
-            _ => {}
-        }
+        self.find_lookup(now, (key, link), date, &mut lookups);
         lookups.pop()
+    }
+
+    /// Makes a lane wait for a lookup of its publisher, if a new fact would have to. Returns whether
+    /// it does. Only a term can show a theft, so other sources need no review.
+    pub(super) fn review(
+        &mut self,
+        now: Now,
+        (lane, link): (LaneRef, LinkId),
+        (publisher, date): (NodeId, WallMs),
+        lookups: &mut Vec<NewLookup>,
+    ) -> bool {
+        let key = (lane.subscription, publisher);
+        if self.policies.wants_terms(key.0)
+            && let Some(lookup) = self.find_lookup(now, (key, link), date, lookups)
+        {
+            self.reviews.entry(lookup).or_default().push(lane);
+            return true;
+        }
+        false
+    }
+
+    /// Returns the lookup for which a fact of this date would wait, without counting such a fact.
+    fn find_lookup(
+        &mut self,
+        now: Now,
+        (key, link): (HoldKey, LinkId),
+        date: WallMs,
+        lookups: &mut Vec<NewLookup>,
+    ) -> Option<LookupId> {
+        self.decisions.clear();
+        let judgement = self.judge(now, key, link, Some(date), lookups)?;
+        let lookup = lookup_of(judgement.decision).ok()?;
+        self.verdicts.leave(lookup);
+        Some(lookup)
     }
 
     /// Returns the rejection that a publication would get even with a valid signature, unless the
@@ -507,6 +549,7 @@ impl Admission {
     fn release(&mut self, now: Now, id: LookupId, result: LookupResult) -> Released {
         let mut released = Released {
             waiters: self.deferred.take_all(Wait::Lookup(id)),
+            reviewed: self.reviews.remove(&id).unwrap_or_default(),
             rejection: match result {
                 LookupResult::Admit => None,
                 LookupResult::Refuse(reason) => Some(Rejection::Refused(reason)),

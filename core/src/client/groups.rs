@@ -348,7 +348,7 @@ impl Groups {
         let joined = joined.filter(|joined| joined.group.pulls && patience != Patience::None)?;
         joined
             .outage
-            .retry_soon(now.mono, self.conditions.has_wrong_clock);
+            .retry_for_fact(now.mono, self.conditions.has_wrong_clock);
         let since = Some(joined.outage.since(now.mono));
         let since = since.filter(|since| patience.lasts(now.mono, *since));
         joined.waiting.extend(since.map(|_| lane));
@@ -443,10 +443,21 @@ impl Groups {
         {
             keyring.prefer(now, &keys.periods);
         }
-        if failure.is_none() || answer.is_err() && !is_temporary {
-            joined.outage.end();
+        let has_answered = failure.is_none() || answer.is_err() && !is_temporary;
+        Some(KeyUpdate {
+            ends_outage: has_answered && joined.outage.end(),
+            ..joined.update(id, failure)
+        })
+    }
+
+    /// The reason to report for a failed request. A wrong clock would look like an absent
+    /// distributor.
+    pub(super) fn explain_failure(&self, id: GroupId, reason: &'static str) -> &'static str {
+        let is_unanswered = self.pulls_keys(id) && reason == UnopenedReason::NoDistributor.text();
+        match is_unanswered && self.conditions.has_wrong_clock {
+            true => LocalCause::WrongClock.text(),
+            false => reason,
         }
-        Some(joined.update(id, failure))
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {

@@ -54,7 +54,7 @@ use crate::api::limits::{ClientLimits, MemoryReport};
 use crate::api::notice::{Item, Notice};
 use crate::api::request::Subscribe;
 use crate::base::rng::Rng;
-use crate::base::time::{Duration, Instant, Now};
+use crate::base::time::{Duration, Instant, Now, WallMs};
 use crate::code::{DropReason, EndReason, SubscribeRefusal};
 use crate::collections::arena::Arena;
 use crate::rules::patience::Delay;
@@ -466,10 +466,27 @@ impl Subscriptions {
         }
     }
 
-    /// Retries lanes that were waiting for a key.
+    /// Retries lanes that were waiting for a key or a review.
     pub(crate) fn wake(&mut self, host: &mut dyn Host, lanes: impl IntoIterator<Item = LaneRef>) {
         for lane in lanes {
-            self.update(host, lane.subscription, |s, cx| s.sync(cx, lane.id));
+            self.update(host, lane.subscription, |s, cx| {
+                s.set_under_review(lane.id, false);
+                s.sync(cx, lane.id);
+            });
+        }
+    }
+
+    /// The publisher and the date of a lane's next fact.
+    pub(crate) fn next_fact(&mut self, lane: LaneRef) -> Option<(NodeId, WallMs)> {
+        self.subscribers
+            .get_mut(lane.subscription)?
+            .next_fact(lane.id)
+    }
+
+    /// Keeps a lane's facts back until [`wake`](Self::wake).
+    pub(crate) fn hold_for_review(&mut self, lane: LaneRef) {
+        if let Some(subscriber) = self.subscribers.get_mut(lane.subscription) {
+            subscriber.set_under_review(lane.id, true);
         }
     }
 

@@ -36,6 +36,20 @@ impl Views {
         }
     }
 
+    pub(super) fn handle_clock_jump(&mut self, now: Now) {
+        for view in &mut self.open {
+            view.handle_clock_jump(now);
+        }
+    }
+
+    /// Learns that a subscription has dropped a fact by its date, which matters if it belongs to a
+    /// view.
+    pub(super) fn handle_out_of_date(&mut self, id: SubscriptionId, topic: &str) {
+        for view in &mut self.open {
+            view.handle_out_of_date(id, topic);
+        }
+    }
+
     /// Learns that bytes have arrived on a link, and returns whether the views need an update.
     pub(super) fn handle_input(
         &mut self,

@@ -248,7 +248,7 @@ impl Values {
             self.totals.add_loss(fact);
         }
         let is_value = fact.unopened().is_none() && fact.payload() != NULL;
-        let value = (is_value && !has_expired(now, fact)).then(|| fact.clone());
+        let value = (is_value && !fact.has_outlived_ttl(now)).then(|| fact.clone());
         let fits = self.totals.bytes - weight(&entry.value) + weight(&value) <= self.max_bytes;
         entry.offset = fact.place;
         self.totals.set(topic, entry, value.filter(|_| fits));
@@ -297,6 +297,15 @@ impl Values {
         }
     }
 
+    /// Keeps a topic's value, although the present load or question brings no usable one.
+    pub(super) fn keep(&mut self, topic: &str) {
+        if let Some(entry) = self.entries.get_mut(topic)
+            && entry.doubt == Doubt::Asked
+        {
+            entry.doubt = Doubt::None;
+        }
+    }
+
     /// Ends a load or a question. The topics that it has not brought had no value at `offset`,
     /// unless the caller `keeps` their present one.
     pub(super) fn remove_unanswered(
@@ -323,7 +332,7 @@ impl Values {
             self.totals.next_expiry = None;
             for (topic, entry) in self.entries.iter_mut() {
                 if let Some(fact) = entry.value.as_ref().filter(|fact| fact.has_ttl) {
-                    let value = (!has_expired(now, fact)).then(|| fact.clone());
+                    let value = (!fact.has_outlived_ttl(now)).then(|| fact.clone());
                     self.totals.set(topic, entry, value);
                 }
             }
@@ -357,10 +366,6 @@ impl Values {
 /// Only a value with an explicit time to live expires.
 fn expiry(fact: &Delivery) -> Option<WallMs> {
     fact.has_ttl.then(|| fact.expires_at())
-}
-
-pub(super) fn has_expired(now: WallMs, fact: &Delivery) -> bool {
-    expiry(fact).is_some_and(|end| end < now)
 }
 
 fn weight(value: &Option<Delivery>) -> usize {

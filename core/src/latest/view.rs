@@ -9,7 +9,8 @@
 //! covers a restored log and costs the same after any outage. The old values stay until the load
 //! replaces them, or ends without them. A load that itself has a loss reports it, becomes live, and
 //! is repeated at growing intervals, because the cause may be permanent. A load that takes a topic
-//! back to an older state reports a gap.
+//! back to an older state reports a gap. A value that a load drops by its date is not absent, so
+//! the old one stays, and a jump of the wall clock starts another load.
 //!
 //! A refused fact leaves its topic's value as it is, and `Refusals` says when to read that topic
 //! again. The exception is a load that refuses the value's own publisher, whose key may be stolen.
@@ -21,7 +22,7 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::refusals::{Admitted, Refusals, Refused};
-use super::values::{Values, has_expired};
+use super::values::Values;
 use super::{Change, Obstacle, Status, ViewId};
 use crate::api::delivery::ViewPart;
 use crate::code::{DropReason, GapReason, SubscribeRefusal, UnopenedReason};
@@ -280,7 +281,7 @@ impl View {
             self.handle_full(now, reason);
         }
         if let Some((reason, seal_key_id)) = fact.unopened()
-            && !has_expired(now.wall, fact)
+            && !fact.has_outlived_ttl(now.wall)
         {
             self.has_unopened = true;
             if reason.refuses_token() {
@@ -400,6 +401,20 @@ impl View {
         if self.has_unopened || self.status == Status::Refused {
             (self.refusal, self.locked_group, self.phase) = (None, None, Phase::Behind);
             self.reload_by(now.mono);
+        }
+    }
+
+    /// Loads everything again at once, because the clock has decided what the last load dropped.
+    pub(crate) fn handle_clock_jump(&mut self, now: Now) {
+        (self.phase, self.pause, self.had_outdated) = (Phase::Behind, FIRST_PAUSE, false);
+        self.reload_by(now.mono);
+    }
+
+    /// Learns that a subscription has dropped a fact by its date. A clock is wrong then, and the
+    /// station still has a value.
+    pub(crate) fn handle_out_of_date(&mut self, from: SubscriptionId, topic: &str) {
+        if self.subscriptions().any(|id| id == from) {
+            self.values.keep(topic);
         }
     }
 

@@ -46,12 +46,17 @@ const SLEEP_THRESHOLD: Duration = Duration::from_secs(10);
 /// Either the two clocks drifted apart, or the deadline `due` is long past. A step of the wall
 /// clock looks the same as a suspension.
 pub(crate) fn slept(before: Now, now: Now, due: impl FnOnce() -> Option<Instant>) -> bool {
+    let is_long_past = |time| now.mono.saturating_since(time) > SLEEP_THRESHOLD;
+    has_jumped(before, now) || is_long_past(before.mono) && due().is_some_and(is_long_past)
+}
+
+/// Whether the wall clock has jumped against the monotonic clock between two inputs.
+#[inline]
+pub(crate) fn has_jumped(before: Now, now: Now) -> bool {
     let waited = now.mono.saturating_since(before.mono);
     let wall = now.wall.since(before.wall);
     let drift = wall.abs_diff(i64::try_from(waited.as_millis()).unwrap_or(i64::MAX));
-    let overdue = |due| now.mono.saturating_since(due) > SLEEP_THRESHOLD;
     u128::from(drift) > SLEEP_THRESHOLD.as_millis()
-        || waited > SLEEP_THRESHOLD && due().is_some_and(overdue)
 }
 
 /// The front of a read buffer.

@@ -44,6 +44,13 @@ impl Freshness {
         expires_at < self.floor
     }
 
+    /// Whether a publication has outlived a time to live that its publisher chose. No reader gets it
+    /// then, however long it has waited and wherever. The default life only bounds its journey.
+    #[inline]
+    pub(crate) fn has_outlived_ttl(self, has_ttl: bool, expires_at: WallMs) -> bool {
+        has_ttl && expires_at < self.wall
+    }
+
     /// Checks a validity period. Both ends are inclusive.
     #[inline]
     pub(crate) fn check(self, published_at: WallMs, expires_at: WallMs) -> Result<(), ObjectFault> {

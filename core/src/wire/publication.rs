@@ -192,6 +192,10 @@ impl<'a> Publication<'a> {
         self.published_at.saturating_add(ttl + SKEW_MS)
     }
 
+    pub(crate) fn has_outlived_ttl(&self, wall: WallMs) -> bool {
+        Freshness::at(wall).has_outlived_ttl(self.ttl_ms.is_some(), self.expires_at())
+    }
+
     /// Checks that `wall` lies in the validity period. Both ends are inclusive.
     ///
     /// # Errors

@@ -114,6 +114,26 @@ fn an_order_with_a_time_to_live_is_not_delivered_after_it() {
 }
 
 #[test]
+fn an_order_that_outlives_its_time_to_live_in_its_lane_is_dropped() {
+    let mut device = Device::subscribed(0);
+    device.polls = false;
+    let brief = Draft {
+        ttl_ms: Some(10_000),
+        ..draft(0, 1)
+    };
+    device.inject(&signed(0, brief));
+    wait(&mut device, 310);
+    device.node.handle_timeout(device.uptime());
+    device.polls = true;
+    let events = device.run(2000);
+    assert!(device.facts.is_empty());
+    assert!(
+        events.contains(&"dropped 1 hold_expired".into()),
+        "{events:?}"
+    );
+}
+
+#[test]
 fn a_station_cannot_add_expired_orders_to_a_time_that_it_has_replayed() {
     let (mut device, saved) = asleep(with_history());
     wait(&mut device, 1200);

@@ -4,6 +4,7 @@ mod application;
 mod bed;
 mod beyond_facts;
 mod checker;
+mod clocks;
 mod driver;
 mod driving;
 mod idle;
@@ -13,6 +14,7 @@ mod presence;
 mod random;
 mod random_faults;
 mod script;
+mod waiting;
 
 /// For `driver`, which a fuzz target also compiles without TLS.
 fn with_tls(setup: tidings::testbed::Setup) -> tidings::testbed::Setup {

@@ -33,8 +33,8 @@ impl Rejection {
     }
 }
 
-/// Returns the lookup for which a fact must wait, or the reason why it is rejected. The caller must
-/// have handled `Decision::Admit` already.
+/// Returns the lookup for which a fact must wait, or the reason why it is rejected. That reason
+/// means nothing for `Decision::Admit`.
 pub(super) fn lookup_of(decision: Decision) -> Result<LookupId, Rejection> {
     match decision {
         Decision::Ask(lookup) => Ok(lookup.id),

@@ -23,7 +23,7 @@ use crate::client::subscriptions::types::Host;
 use crate::client::types::{Salt, UpstreamId};
 use crate::client::upstream::{Renewal, Sender, Target, UpstreamEvent};
 use crate::code::{DiagnosticCode, ObjectFault, OutcomeCode};
-use crate::link::connection::{Ending, NextFrame, OpenRun, slept};
+use crate::link::connection::{Ending, NextFrame, OpenRun, has_jumped, slept};
 use crate::link::dialler::DIAL_UNANSWERED;
 use crate::link::wait::LinkClock;
 use crate::wire::{self, Event, Frame, Object, Proof};
@@ -65,7 +65,7 @@ impl Client {
             now: self.now,
             upstream: &self.upstream,
             checks: &self.checks,
-            admission: &self.admission,
+            admission: &mut self.admission,
             groups: &mut self.groups,
             views: &mut self.views,
             reports: &mut self.reports,
@@ -502,9 +502,13 @@ impl Client {
         true
     }
 
-    pub(super) fn apply_key_update(&mut self, update: KeyUpdate) {
+    pub(super) fn apply_key_update(&mut self, mut update: KeyUpdate) {
         if let Some(reason) = update.failure {
+            let reason = self.groups.explain_failure(update.group, reason);
             self.report(DiagnosticCode::KeysFailed, None, reason);
+        }
+        if update.ends_outage {
+            update.lanes.retain(|lane| !self.start_review(*lane));
         }
         self.with_subscriptions(|all, host| all.wake(host, update.lanes));
         self.views.wake(self.now);
@@ -521,6 +525,9 @@ impl Client {
             self.report(DiagnosticCode::ClockJumped, None, "");
             self.links.connections.probe_all(now, &mut self.actions);
             self.distribution.renew_soon(now.mono);
+            if has_jumped(before, now) {
+                self.views.handle_clock_jump(now);
+            }
             self.views.wake(now);
             for id in self.groups.ids() {
                 if let Some(update) = self.groups.handle_clock_jump(now, id) {

@@ -28,7 +28,7 @@ pub(super) struct ClientHost<'a> {
     pub(super) now: Now,
     pub(super) upstream: &'a Upstream,
     pub(super) checks: &'a SignatureChecks,
-    pub(super) admission: &'a Admission,
+    pub(super) admission: &'a mut Admission,
     pub(super) groups: &'a mut Groups,
     pub(super) views: &'a mut Views,
     pub(super) reports: &'a mut Reports,
@@ -125,6 +125,10 @@ impl Host for ClientHost<'_> {
         fact.set_unopened(reason);
         self.report(DiagnosticCode::EventUnopened, reason.text());
         Opening::Done
+    }
+
+    fn is_stolen(&mut self, id: SubscriptionId, fact: &Delivery) -> bool {
+        (self.admission).is_stolen(self.now, (id, fact.publisher()), fact.published_at())
     }
 
     fn is_replaying(&self, id: SubscriptionId) -> bool {

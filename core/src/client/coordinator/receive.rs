@@ -23,7 +23,7 @@ use crate::client::admission::{Fate, NewLookup, Rejection, Released, Waiting, Wi
 use crate::client::duplicates::Probe;
 use crate::client::signature_checks::CheckResult;
 use crate::client::types::{
-    Fact, Fingerprint, Incoming, LaneKey, Load, Origin, Salt, Scope, TopicId,
+    Fact, Fingerprint, Incoming, LaneKey, LaneRef, Load, Origin, Salt, Scope, TopicId,
 };
 use crate::client::upstream::Renewal;
 use crate::code::{DropReason, ObjectFault, SourceRefusal};
@@ -355,6 +355,9 @@ impl Client {
             self.discard(&fact, readers, None);
         } else if let Err(fault) = dates {
             self.reports.faults.add(fault);
+            if let Some(id) = origin.scope.filter(|_| is_for_view) {
+                self.views.handle_out_of_date(id, fact.delivery.topic());
+            }
             let reported = |id| {
                 self.subscriptions
                     .is_reported(id, &key, offer.epoch, offer.seq)
@@ -362,7 +365,7 @@ impl Client {
             readers.retain(|id| offer.anycast || !reported(*id));
             readers.retain(|id| !self.admission.is_refused(now, *id, key.publisher));
             self.discard(&fact, readers, Some(DropReason::OutOfDate));
-        } else if fact.delivery.historic && fact.delivery.has_ttl && !is_for_view {
+        } else if fact.delivery.has_outlived_ttl(now.wall) && !is_for_view {
             self.reports.faults.add(ObjectFault::Expired);
             for id in readers {
                 self.with_subscriptions(|all, host| all.expire(host, *id, &fact));
@@ -483,6 +486,21 @@ impl Client {
         }
     }
 
+    /// Looks up the publisher of a lane that has waited for a distributor, unless its verdict is
+    /// still fresh. Returns whether the lane waits for that lookup.
+    pub(super) fn start_review(&mut self, lane: LaneRef) -> bool {
+        let (link, mut lookups) = (self.links.ids().into_iter().next(), Vec::new());
+        let Some((link, fact)) = link.zip(self.subscriptions.next_fact(lane)) else {
+            return false;
+        };
+        let waits = (self.admission).review(self.now, (lane, link), fact, &mut lookups);
+        if waits {
+            self.subscriptions.hold_for_review(lane);
+        }
+        lookups.into_iter().for_each(|it| self.start_lookup(it));
+        waits
+    }
+
     /// Continues with facts that have waited for a lookup.
     pub(super) fn resume_deferred(&mut self, released: Released) {
         if let Some(warning) = self.admission.poll_warning() {
@@ -490,6 +508,9 @@ impl Client {
         }
         for lookup in released.lookups {
             self.start_lookup(lookup);
+        }
+        if !released.reviewed.is_empty() {
+            self.with_subscriptions(|all, host| all.wake(host, released.reviewed));
         }
         // A view may be waiting for a publisher's admission.
         if released.rejection.is_none() {

@@ -11,6 +11,7 @@ use crate::api::action::Source;
 use crate::base::time::{Duration, Now};
 use crate::client::admission::{NewLookup, Tenure};
 use crate::client::records::{Output, RecordLink};
+use crate::code::SourceRefusal;
 use crate::inbound::verdicts::{LookupId, SourceAnswer};
 use crate::record::{Found, Query, Record, RecordError, RecordRequest, Stored};
 use crate::wire::{self, Frame, MAX_HEAD, PutRecord, capability};
@@ -147,6 +148,15 @@ impl Client {
     fn source_found(&mut self, now: Now, ask: AskId, found: &Found) {
         let tenure = found.as_ref().ok().and_then(|found| Tenure::of(now, found));
         let answer = (tenure.as_ref()).map_or_else(|| source_answer(found), Tenure::answer);
+        // While a clock is wrong, valid records can seem to be out of date.
+        let answer = match answer {
+            SourceAnswer::Refuse(SourceRefusal::Expired | SourceRefusal::NotYetValid)
+                if self.clock_error().is_some() =>
+            {
+                SourceAnswer::Unknown
+            }
+            answer => answer,
+        };
         let (_, slot, turn) = ask.parts_of();
         // The question has no deadline, so it is still open.
         if let Some(released) = self

@@ -38,8 +38,8 @@ use crate::collections::btree::BTreeSet;
 use crate::crypto::{PeriodKey, Profile, Subkey};
 use crate::distributor::{Procedure, RANGE_PERIODS};
 use crate::keyring::{
-    AnswerReader, HeapKeyring, KeyLookup, KeyPeriod, KeySelector, MOST_PERIODS, NoKey, OPENS_MS,
-    RequestSlot, Terms, Wanted, check_keys,
+    ACCEPT_MS, AnswerReader, HeapKeyring, KeyLookup, KeyPeriod, KeySelector, MOST_PERIODS, NoKey,
+    OPENS_MS, RequestSlot, Terms, Wanted, check_keys,
 };
 use crate::topic::is_under;
 use crate::{GroupId, NodeId};
@@ -54,6 +54,8 @@ pub(crate) struct KeyUpdate {
     /// Why a request failed, if one did.
     pub(crate) failure: Option<&'static str>,
     pub(crate) lanes: BTreeSet<LaneRef>,
+    /// Whether these lanes have waited for a distributor, which has now answered.
+    pub(crate) ends_outage: bool,
 }
 
 /// Whether a fact can leave its lane.
@@ -267,13 +269,17 @@ impl JoinedGroup {
     ///
     /// The time of the fact counts only where keys that have ended can be had: from a driver, or
     /// from a distributor that keeps them. Its first answer says whether it does.
+    ///
+    /// A fact that arrived in time can wait until its key may have ended. It then needs that key as
+    /// history too.
     #[inline]
     pub(super) fn wanted(&self, now: Now, fact: &Delivery) -> Option<Wanted> {
         let id = fact.sealed_under().unwrap_or_default();
-        self.wanted_by_id(now, id, fact.historic().then(|| fact.published_at()))
+        let is_old = fact.historic() || fact.published_at().saturating_add(ACCEPT_MS) < now.wall;
+        self.wanted_by_id(now, id, is_old.then(|| fact.published_at()))
     }
 
-    /// Like [`wanted`](Self::wanted). Only a fact of history has `published_at`.
+    /// Like [`wanted`](Self::wanted). Only a request for history has `published_at`.
     #[inline]
     pub(super) fn wanted_by_id(
         &self,
@@ -328,6 +334,7 @@ impl JoinedGroup {
             group,
             failure,
             lanes: mem::take(&mut self.waiting),
+            ends_outage: false,
         }
     }
 

@@ -36,6 +36,8 @@ pub(super) struct ActiveLane {
     sealed: usize,
     /// Whether the lane is on its subscriber's list of lanes that wait for room in the queue.
     pub(super) blocked: bool,
+    /// Whether the lane waits for a new lookup of its publisher.
+    pub(super) is_under_review: bool,
     /// Whether the lane waited for an earlier number when it was last stored.
     pub(super) is_waiting: bool,
     /// Whether it had anything pending then, or its gap timers were paused.
@@ -51,7 +53,7 @@ impl ActiveLane {
         if let Some(mut lane) = spare {
             debug_assert_eq!((lane.bytes, lane.charged, lane.sealed), (0, 0, 0));
             lane.machine.renew(config);
-            lane.blocked = false;
+            (lane.blocked, lane.is_under_review) = (false, false);
             return lane;
         }
         Box::new(Self {
@@ -61,6 +63,7 @@ impl ActiveLane {
             counted_ready: Load::default(),
             sealed: 0,
             blocked: false,
+            is_under_review: false,
             is_waiting: false,
             is_busy: false,
             wants_conflicts: false,
@@ -171,6 +174,33 @@ impl ActiveLane {
         front.awaits_group().then_some(front)
     }
 
+    /// Takes the next item if it is a fact that `must_drop`. A repeat stays, because it may be only
+    /// a copy.
+    #[inline]
+    pub(super) fn take_front_if(
+        &mut self,
+        must_drop: impl FnOnce(&Delivery) -> bool,
+    ) -> Option<Delivery> {
+        let front = self.machine.front()?.item;
+        if front.repeat.is_some() || !must_drop(front) {
+            return None;
+        }
+        match self.poll_machine()? {
+            LaneItem::Fact { item, .. } => Some(item),
+            _ => None,
+        }
+    }
+
+    #[inline]
+    fn poll_machine(&mut self) -> Option<LaneItem<Delivery>> {
+        let next = self.machine.poll()?;
+        if let LaneItem::Fact { item, .. } = &next {
+            self.bytes -= item.weight();
+            self.sealed -= usize::from(item.needs_group());
+        }
+        Some(next)
+    }
+
     /// Takes the next item. Returns `None` also for a fact that the seal policy has refused, and
     /// for a repeat that the reader does not get.
     pub(super) fn poll(
@@ -180,10 +210,8 @@ impl ActiveLane {
         topics: &Topics,
         repeats: &mut Repeats,
     ) -> Option<Item> {
-        let mut next = self.machine.poll()?;
+        let mut next = self.poll_machine()?;
         if let LaneItem::Fact { item, .. } = &next {
-            self.bytes -= item.weight();
-            self.sealed -= usize::from(item.needs_group());
             if item.policy_check == Some(PolicyCheck::Refused) {
                 return None;
             }

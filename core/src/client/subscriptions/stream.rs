@@ -284,6 +284,20 @@ impl Stream {
         true
     }
 
+    /// Queues a notice in the place of one publisher's facts, which their lane has released. The
+    /// lane recognises their copies, so these drops need no record.
+    pub(super) fn notify_of_drops(&mut self, cx: &mut Context<'_>, reason: DropReason, count: u64) {
+        (0..count).for_each(|_| cx.host.count_drop(reason));
+        let notice = Notice::Dropped {
+            reason,
+            count,
+            publishers: 1,
+            from: cx.now.wall,
+            to: cx.now.wall,
+        };
+        self.notify(cx, notice);
+    }
+
     /// Queues the `Dropped` notices that are due at `now`, or all of them for `None`.
     pub(super) fn flush_drops(&mut self, cx: &mut Context<'_>, now: Option<Instant>) {
         while let Some(notice) = self.drops.poll(now) {

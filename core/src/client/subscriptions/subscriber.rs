@@ -6,6 +6,8 @@
 //! pending or the stream is full. `poll_item` hands the next item to the reader, records that in
 //! `Commits`, and lets the blocked lanes continue.
 //!
+//! A fact can wait in its lane for hours, so `must_drop` checks it again when it leaves.
+//!
 //! A fact that finds no lane or no room is reported as `Dropped` or as `Skipped`. To avoid
 //! reporting both, `discard` tells the lane not to wait for the number of a fact that it drops.
 //! Station offsets are recorded only when everything before them is in the queue, as a fact or as a
@@ -32,12 +34,12 @@ use crate::api::delivery::Delivery;
 use crate::api::error::Misuse;
 use crate::api::notice::{Item, Notice};
 use crate::api::request::Subscribe;
-use crate::base::time::{Instant, Now};
+use crate::base::time::{Instant, Now, WallMs};
 use crate::client::fill_warning::FillWarning;
 use crate::code::{DropReason, EndReason, ObjectFault, SubscribeRefusal};
 use crate::inbound::lane::{Mode, Offer, OfferResult};
 use crate::rules::patience::{Delay, Patience};
-use crate::{RealmId, SubscriptionId, topic};
+use crate::{NodeId, RealmId, SubscriptionId, topic};
 
 #[derive(Debug)]
 pub(crate) struct Subscriber {
@@ -375,12 +377,26 @@ impl Subscriber {
         let Some((key, lane)) = self.lanes.get_mut(id) else {
             return;
         };
-        while lane.machine.is_ready() {
+        while lane.machine.is_ready() && !lane.is_under_review {
             if self.stream.is_full() {
                 if !mem::replace(&mut lane.blocked, true) {
                     self.blocked.push_back(id);
                 }
                 return;
+            }
+            // A lane that was not busy holds only the fact that has just been admitted.
+            let (has_waited, mut dropped) = (lane.is_busy, 0);
+            while has_waited
+                && let Some(fact) = lane.take_front_if(|fact| must_drop(cx, self.id, fact))
+            {
+                self.commits.stop_withholding(&fact);
+                self.commits.pass_over(&fact, true);
+                dropped += 1;
+            }
+            if dropped > 0 {
+                self.stream
+                    .notify_of_drops(cx, DropReason::HoldExpired, dropped);
+                continue;
             }
             // An overflowed stream only counts its items, so they need no key.
             if let Some(sealed) = lane.sealed_front()
@@ -409,6 +425,19 @@ impl Subscriber {
             if lane.is_waiting {
                 self.stream.extend(cx);
             }
+        }
+    }
+
+    /// The publisher and the date of a lane's next fact.
+    pub(super) fn next_fact(&mut self, id: LaneId) -> Option<(NodeId, WallMs)> {
+        let fact = self.lanes.get_mut(id)?.1.machine.front()?.item;
+        Some((fact.publisher(), fact.published_at()))
+    }
+
+    /// Sets whether a lane waits for a new lookup of its publisher.
+    pub(super) fn set_under_review(&mut self, id: LaneId, is_under_review: bool) {
+        if let Some((_, lane)) = self.lanes.get_mut(id) {
+            lane.is_under_review = is_under_review;
         }
     }
 
@@ -738,4 +767,12 @@ impl Subscriber {
             + self.blocked.capacity() * size_of::<LaneId>()
             + self.filter.capacity()
     }
+}
+
+/// Whether a fact that has waited in its lane must not reach its reader. Its admission on arrival
+/// stands, unless its time to live has ended or its key was stolen. A view also needs an expired
+/// fact, which ends its topic's value.
+fn must_drop(cx: &mut Context<'_>, reader: SubscriptionId, fact: &Delivery) -> bool {
+    fact.has_outlived_ttl(cx.now.wall) && fact.view_part.is_none()
+        || fact.term.is_some() && cx.host.is_stolen(reader, fact)
 }

@@ -44,6 +44,9 @@ pub(crate) trait Host {
     /// unopened. If the fact has to wait, the owner wakes `lane` when the next request ends.
     fn open(&mut self, keys: KeyAccess, lane: LaneRef, delivery: &mut Delivery) -> Opening;
 
+    /// Whether the publisher's key is known to have been stolen before the fact's date.
+    fn is_stolen(&mut self, id: SubscriptionId, delivery: &Delivery) -> bool;
+
     /// Whether a station is replaying publications to the subscription.
     fn is_replaying(&self, id: SubscriptionId) -> bool;
 

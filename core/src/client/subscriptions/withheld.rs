@@ -27,7 +27,7 @@ use crate::wire::SKEW_MS;
 /// repeats everything since the station offsets.
 const MAX_SEQUENCES: usize = room_for(SEQUENCES);
 
-/// How long facts of history are withheld. A distributor keeps no key for longer.
+/// How long facts of history are withheld. By default, a distributor keeps no key for longer.
 const HISTORY_MS: u64 = ACCEPT_MS + SKEW_MS;
 
 /// The withheld numbers of one publisher, topic and epoch.

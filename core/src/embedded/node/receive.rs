@@ -164,9 +164,8 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
                 id, accepted_at, ..
             },
         ) = (self.now, &self.subscriptions[index]);
-        let present = Freshness::at(now.wall);
         let floor = self.subscriptions[index].floor(now);
-        let freshness = present.back_to(floor.filter(|_| !publication.one));
+        let freshness = Freshness::at(now.wall).back_to(floor.filter(|_| !publication.one));
         if let Err(fault) = publication.check_dates(freshness) {
             return Err(match self.inbox.pass_over(now, *id, publication) {
                 true => Rejection::Discarded(fault),
@@ -174,7 +173,7 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
             });
         }
         // A publisher that sets a time to live does not want its publication replayed after that.
-        if publication.ttl_ms.is_some() && present.is_expired(publication.expires_at()) {
+        if publication.has_outlived_ttl(now.wall) {
             self.inbox.pass_over(now, *id, publication);
             return Err(Rejection::Discarded(ObjectFault::Expired));
         }
@@ -214,6 +213,11 @@ impl<const SUBSCRIPTIONS: usize, const TOPICS: usize, K: AsSigner + ?Sized>
             published_at,
             ..
         } = publication;
+        if publication.has_outlived_ttl(self.now.wall) {
+            let subscription = self.subscriptions.iter_mut().find(|it| it.id == id)?;
+            subscription.record_drop(self.now, DropReason::HoldExpired, &publisher);
+            return Some(Event::Discarded(ObjectFault::Expired));
+        }
         let sealed = matches!(publication.body, Body::Sealed(_));
         let historic = self.config.link.capabilities & HISTORY != 0
             && Freshness::at(self.now.wall).is_expired(publication.expires_at());
