@@ -47,9 +47,16 @@ fn without_distributor(request: impl Fn(GroupId) -> Subscribe) -> (Deployment, S
     (site, stream)
 }
 
+/// Waits until the distributor has dialled again, and then for a minute.
 fn restore_distributor(site: &mut Deployment) {
     set_delay(site, DISTRIBUTOR, Duration::ZERO);
     (0..2).for_each(|station| site.net.cut(site.index(DISTRIBUTOR), station));
+    for _ in 0..60 {
+        site.run_ms(1000);
+        if status(site).ready.is_ok() {
+            break;
+        }
+    }
     site.run_ms(MINUTE);
 }
 
