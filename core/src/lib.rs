@@ -5,10 +5,24 @@
 //! unreadable is delivered. The repository's `docs/guarantees.md` lists the exceptions, such as a
 //! station that withholds a publisher's last publications.
 //!
-//! This crate has every rule of the protocol, but no sockets, clocks or threads. Its [`Endpoint`]
-//! is a whole *node*, which publishes and subscribes. A *driver* passes it bytes and the time, and
-//! carries out each step that it returns. This is the loop of the example `member`, which joins a
-//! private realm over TLS:
+//! This crate has every rule of the protocol, but no sockets, clocks or threads. A *node* publishes
+//! and subscribes, and a *station* is a server that relays between nodes. A signed message is a
+//! *publication*, and a subscriber gets it as a *fact* ([`Delivery`]). The glossary in the
+//! repository's `docs/concepts.md` explains the other terms.
+//!
+//! # Running a node
+//!
+//! An [`Endpoint`] is a whole node. It speaks TLS, fetches its group's keys, encrypts, resends and
+//! reconnects. The code around it is its *driver*, which has three tasks:
+//!
+//! 1. Pass on the application's requests, such as [`read`](Endpoint::read) and
+//!    [`submit`](Endpoint::submit). Neither blocks, and neither needs a connection yet.
+//! 2. Call [`poll`](Endpoint::poll) with the time, and carry out the [`Step`](endpoint::Step) that
+//!    it returns: dial, write, store, process a fact or a notice, or wait.
+//! 3. Report each result, such as the bytes that have arrived, and poll again.
+//!
+//! This is the loop of the example `member`, which joins a private realm over TLS.
+//! [`manual::driver`] explains each step.
 //!
 // The example is tested against a real station, and does not compile without its other files.
 #![cfg_attr(
@@ -16,153 +30,77 @@
     doc = concat!("```\n", include_str!("../examples/member/driver.rs"), "```")
 )]
 //!
-//! | To do this | Start with |
-//! |---|---|
-//! | Run a node on your own runtime or transport | [`endpoint`] and [`manual::driver`] |
-//! | Test a program against a whole realm in memory | `testbed`, with the feature of that name |
-//! | Run a node without a heap | [`embedded`] |
-//! | Use a finished driver | `tidings-tokio`, or `tidings-mio` without async |
-//! | Run a station in your own loop | `PollDriver` in `tidings-mio`, or [`Station`] |
-//! | Judge the security of a deployment | [`manual::threats`] |
+//! If you would rather not write a driver, use `tidings-tokio`, or `tidings-mio` without async.
 //!
-//! A signed message is a *publication*, and a subscriber gets it as a *fact* ([`Delivery`]). The
-//! glossary in the repository's `docs/concepts.md` explains the other terms.
+//! # Testing a program
 //!
-//! The next four sections describe the lower level. [`Client`] is the state machine inside an
-//! endpoint, and [`Station`] is that of the server which relays between nodes. Both return
-//! [`Action`]s. A [`Pump`](pump::Pump) is a client with link buffers, but without TLS or storage.
-//!
-//! # Four kinds of methods
-//!
-//! | Kind | Names | Takes the time | On failure |
-//! |---|---|---|---|
-//! | Getters | `status`, `memory`, `poll_timeout` | no | cannot fail |
-//! | Inputs | `handle_…` | yes | pauses or ends the link |
-//! | Commands | `subscribe`, `publish`, … | yes | returns the argument and changes nothing |
-//! | Outputs | `poll_action`, `poll_item`, `poll_transmit` | no | returns `None` when empty |
-//!
-//! Any call order is valid. [`Action::Ready`] announces output on a link or subscription once, and
-//! repeats only after that output was drained. A loop that polls everything on every turn can
-//! ignore it.
-//!
-//! # Clocks
-//!
-//! [`Now::mono`] drives timers, and is clamped if it goes backwards. [`Now::wall`] drives expiry
-//! and displayed times, and may jump. After `handle_timeout` returns [`Turn::Done`] and the outputs
-//! are drained, `poll_timeout` returns `None` or a future time.
-//!
-//! # Limits and back-pressure
-//!
-//! [`ClientLimits`] and [`StationLimits`] bound every table, queue and buffer, and `memory()`
-//! reports their use. Reaching a limit causes a refusal, a notice or back-pressure.
-//!
-//! By default a slow reader delays nobody: one [`Notice::Lagged`] replaces its oldest items. With
-//! [`OnFull::Pause`], the node withholds credit instead, so the backlog stays at the station. The
-//! link pauses ([`Intake::Paused`]) only if the station lacks or ignores credit. A link also pauses
-//! when its peer does not read the answers it asked for.
-//!
-//! A station returns [`Intake::Later`] when a frame over 64 KiB begins while other links use all of
-//! [`StationLimits::read_bytes`]. It may also do so while a publication would overrun a
-//! subscriber.
-//!
-//! # The driver loop
-//!
-//! An [`Endpoint`] runs this loop for a node, and `PollDriver` in `tidings-mio` runs it for a
-//! station on sockets. The driver of a bare [`Station`] or [`Client`] runs it itself. Each turn
-//! handles **input first, then output, then sleeps**:
-//!
-//! 1. Read both clocks once, as a [`Now`].
-//! 2. Pass in what happened: `handle_input`, `handle_link`, `handle_dial_failed`, `handle_timeout`
-//!    or an application's command.
-//! 3. Call `poll_action` until it returns `None`, and carry out each [`Action`].
-//! 4. For each ready link, call `poll_transmit`, write the bytes and call `handle_written`.
-//! 5. For each ready subscription whose reader has room, call `poll_item`.
-//! 6. Repeat from step 3 until no new action appears. Then sleep until a socket is ready, a command
-//!    arrives or the deadline from `poll_timeout` passes.
-//!
-//! [`LinkIo`](pump::LinkIo) provides the buffering for steps 2 and 4. This example connects a
-//! station and two nodes through memory:
+//! With the feature `testbed`, a `Testbed` runs endpoints, stations and the services of a private
+//! realm in memory, on a clock that your test advances. Here, a subscriber is cut off for a minute,
+//! and still gets what was published meanwhile:
 //!
 //! ```
-//! use tidings::crypto::SecretKey;
-//! use tidings::pump::{LinkIo, Machine};
-//! use tidings::{
-//!     Action, Binding, Client, ClientConfig, Entropy, Instant, Item, LinkEvent, Now, Publish,
-//!     RealmId, Seed, Sources, Station, StationConfig, StationRef, Subscribe, WallMs,
-//! };
+//! # #[cfg(feature = "testbed")] {
+//! use tidings::testbed::Testbed;
+//! use tidings::{Duration, Sources};
 //!
-//! // A real driver reads the system clocks, and gets keys, seeds and entropy from the OS.
-//! let mut now = Now::new(Instant::ORIGIN, WallMs::new(1_790_000_000_000));
-//! let key = |n| SecretKey::from_seed([n; 32]);
-//! let (seed, entropy) = (|n| Seed::new([n; 32]), |n| Entropy::from_os([n; 32]));
+//! let mut bed = Testbed::private("demo/acme");
+//! let (pump, desk) = (bed.invite("pump"), bed.invite("desk"));
+//! bed.with(desk, |node, now| node.read(now, "demo/acme/**", Sources::Invited))?;
 //!
-//! let config = StationConfig::new(key(1)).allow_local(true).build()?;
-//! let mut station = Station::new(config, seed(1), entropy(1), now);
-//! let mut nodes = Vec::new();
-//! for n in [2, 3] {
-//!     let config = ClientConfig::new(key(n)).allow_local(true).station(Some(station.id()));
-//!     nodes.push(Client::new(config.build()?, seed(n), entropy(n), now));
-//! }
+//! bed.cut(desk);
+//! bed.with(pump, |node, now| node.submit(now, "demo/acme/pressure", &7))?;
+//! bed.run_for(Duration::from_secs(60));
+//! bed.restore(desk);
+//! bed.run_for(Duration::from_secs(60));
 //!
-//! // Each node asks to dial its station. The transport here is a pair of buffers.
-//! let mut links = Vec::new();
-//! for node in &mut nodes {
-//!     assert!(matches!(node.poll_action(), Some(Action::Dial { station: StationRef(0) })));
-//!     let up = |dialled| LinkEvent::Up { dialled, binding: Binding::Local };
-//!     let here = node.handle_link(now, up(Some(StationRef(0))))?;
-//!     let there = station.handle_link(now, up(None))?;
-//!     links.push((LinkIo::new(here), LinkIo::new(there)));
-//! }
-//!
-//! type End<'a> = (&'a mut LinkIo, &'a mut dyn Machine);
-//!
-//! // Copies one end's output to the other end's input.
-//! fn transfer(now: Now, from: End<'_>, to: End<'_>) {
-//!     while from.0.fill(from.1) {
-//!         let mut slices: [&[u8]; 8] = [&[]; 8];
-//!         let count = from.0.chunks(&mut slices);
-//!         let bytes = slices[..count].concat();
-//!         from.0.wrote(from.1, now, bytes.len());
-//!         to.0.input().extend_from_slice(&bytes);
-//!         let _intake = to.0.handle_read(to.1, now).expect("valid frames");
-//!     }
-//! }
-//!
-//! let realm = RealmId::of_name("io.example");
-//! let topic = "io.example/acme/shop/orders/placed_v1";
-//! let stream = nodes[0].subscribe(now, Subscribe::new(realm, topic, Sources::Open))?;
-//! for round in 0..20 {
-//!     now = Now::new(Instant::from_millis(round * 20), now.wall.saturating_add(20));
-//!     for (node, (here, there)) in nodes.iter_mut().zip(&mut links) {
-//!         transfer(now, (here, node), (there, &mut station));
-//!         transfer(now, (there, &mut station), (here, node));
-//!     }
-//!     if round == 10 {
-//!         nodes[1].publish(now, Publish::new(realm, topic, "a kettle")?)?;
-//!     }
-//!     // A real driver sleeps until `poll_timeout` instead of checking on every turn.
-//!     while nodes.iter_mut().any(|node| node.handle_timeout(now) == tidings::Turn::More) {}
-//! }
-//!
-//! let Some(Item::Fact(delivery)) = nodes[0].poll_item(stream) else { panic!("the fact") };
-//! assert_eq!(delivery.decode::<&str>()?, "a kettle");
-//! assert_eq!(delivery.publisher(), nodes[1].id());
+//! assert_eq!(bed.facts(desk).len(), 1);
+//! assert!(!bed.notices(desk).iter().any(|notice| notice.is_loss()));
+//! # }
 //! # Ok::<(), Box<dyn core::error::Error>>(())
 //! ```
 //!
-//! # Building blocks
+//! The bed can also cause random faults, run a driver loop of your own, and check that nothing was
+//! lost, repeated or reordered without a notice. The module `testbed` shows how. It hosts only
+//! endpoints, so it cannot run a program that is built on `tidings-tokio` or `tidings-mio`.
 //!
-//! Those types need `alloc`. The modules below also work without a heap. Types that
-//! keep a table take their storage from the caller, as an array or a `Vec` of slots.
+//! # The modules
 //!
-//! | Module | Purpose |
+//! Most programs need only [`endpoint`], `testbed` and the [`manual`], which also has the
+//! [threat model](manual::threats) and the [build settings](manual::build) for fast cryptography.
+//!
+//! | Nodes and stations | |
 //! |---|---|
-//! | [`embedded`] | a whole node in fixed memory, built from the modules below |
+//! | [`endpoint`], [`tls`] | a whole node, and the TLS sessions of its links |
+//! | [`embedded`] | a smaller node in fixed memory |
+//! | [`pump`] | link buffers, for [driving](manual::machines) a bare [`Client`] or [`Station`] |
+//! | [`store`], [`backbone`] | a station's requests to its disk, or to a log that stations share |
+//! | `testbed`, `sim` | realms in memory for your tests, and the simulator for ours |
+//!
+//! | Built on publishing | |
+//! |---|---|
+//! | [`latest`] | the current value of each topic |
+//! | [`call`] | encrypted requests and replies |
+//! | [`presence`] | which members are connected |
+//! | [`tally`] | signed manifests, which prove that a reader has everything |
+//! | [`hub`] | topics and workers within one process |
+//!
+//! | Membership and group keys | |
+//! |---|---|
+//! | [`record`] | signed statements about who belongs to a realm |
+//! | [`grant`], [`pass`] | a member's permission to fetch keys, and a visitor's to read |
+//! | [`distributor`], [`keyring`] | the service that hands out keys, and their rotation at a node |
+//!
+//! | The protocol | |
+//! |---|---|
 //! | [`wire`], [`topic`] | frames, publications, topics and filters |
 //! | [`crypto`] | keys, signatures and payload encryption |
 //! | [`link`] | the handshake and deadlines of one link |
 //! | [`inbound`] | deduplication, publisher admission, ordering and reader queues |
-//! | [`keyring`] | key rotation for a sealed (end-to-end encrypted) group |
+//! | [`code`], [`diagnostic`] | reason codes, fault counters and reports for a log |
+//! | [`collections`] | the bounded containers that the other modules use |
+//!
+//! The last group works without a heap, except for `diagnostic`, and so do `embedded` and
+//! `keyring`. Their tables take storage from the caller, as an array or a `Vec` of slots.
 //!
 //! # Features
 //!
@@ -179,31 +117,6 @@
 //! | `sim` | the simulator, which draws whole systems and their faults from a seed |
 //! | `aes-gcm` | decryption of payloads sealed with AES-256-GCM (scheme 1) |
 //! | `defmt` | `defmt::Format` for the events and refusals of [`embedded`] |
-//!
-//! # Build settings
-//!
-//! Signature verification dominates CPU time. A library cannot select the backends of its
-//! cryptography crates, so put this in your binary's `.cargo/config.toml`:
-//!
-//! ```toml
-//! [target.'cfg(all(target_arch = "x86_64", target_pointer_width = "64"))']
-//! rustflags = [
-//!     "--cfg", 'curve25519_dalek_backend="avx512"',
-//!     "--cfg", 'poly1305_backend="soft"',
-//! ]
-//! ```
-//!
-//! The first flag adds an AVX-512 IFMA backend, which can make verification up to 1.7 times as
-//! fast. The backend is selected at run time, so the binary still runs on processors without IFMA.
-//! That is not true of `-C target-feature=+avx512ifma`. Keep the flag in the target table, because
-//! it fails the build on other architectures.
-//!
-//! The second flag matters little with the feature `aws-lc`, which the native drivers enable.
-//! Without that feature, it makes short sealed payloads decrypt about three times as fast, because
-//! Poly1305's AVX2 backend is not inlined when it is selected at run time. Omit the flag if you
-//! build the whole binary for AVX2, or if most sealed payloads exceed 4 KiB.
-//!
-//! `codegen-units = 1` and thin LTO also help.
 #![no_std]
 
 #[cfg(any(feature = "alloc", feature = "__rustls"))]
@@ -271,6 +184,7 @@ pub mod sim;
 mod station;
 #[cfg(feature = "alloc")]
 pub mod store;
+#[doc(hidden)]
 pub mod table;
 #[cfg(feature = "alloc")]
 pub mod tally;

@@ -1,7 +1,14 @@
-//! Guides: [writing a driver](driver) and the [threat model](threats).
+//! Guides: [writing a driver](driver), [driving a bare client or station](machines),
+//! [build settings](build) and the [threat model](threats).
 
 #[doc = include_str!("manual/driver.md")]
 pub mod driver {}
+
+#[doc = include_str!("manual/machines.md")]
+pub mod machines {}
+
+#[doc = include_str!("manual/build.md")]
+pub mod build {}
 
 #[doc = include_str!("manual/threats.md")]
 pub mod threats {}

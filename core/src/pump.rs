@@ -1,4 +1,4 @@
-//! The lower level of a driver: link buffers, and a client behind one `poll`.
+//! Link buffers, and a client behind one `poll`.
 //!
 //! This is the level below [`Endpoint`](crate::Endpoint), with which a node's driver should start.
 //! A [`Pump`] runs a [`Client`](crate::Client) behind the same kind of `poll`, but has no TLS and
@@ -8,7 +8,8 @@
 //!
 //! # Without a pump
 //!
-//! Such a driver runs the loop of the crate's documentation, and follows these rules.
+//! Such a driver runs [the driver loop](crate::manual::machines#the-driver-loop), and follows these
+//! rules.
 //!
 //! **Turns.** Drain `poll_action` after every input. Limit the work per link and turn, for example
 //! to 64 frames, so that a busy link cannot starve the others. Remember unfinished links, because

@@ -1,6 +1,6 @@
 //! The driver of one of the bed's stations.
 //!
-//! It runs the loop of the crate's documentation. A turn visits only the connections that have news
+//! It runs the loop of `manual::machines`. A turn visits only the connections that have news
 //! or output, and those whose input the station has paused.
 
 mod disk;
