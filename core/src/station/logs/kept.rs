@@ -11,7 +11,8 @@
 //! damaged entry gives its readers a gap. The operator gets a diagnostic in all three cases.
 //!
 //! `log` is where publications and cursors enter, `commit` stores, `readers` reads, and `sources`
-//! copies from peers. `timeline` explains how *stored times* differ from wall times.
+//! copies from peers. `timeline` explains all of the log's dates: stored times, folds, setbacks,
+//! horizons and floors.
 
 mod appends;
 mod commit;

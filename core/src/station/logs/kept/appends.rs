@@ -7,7 +7,7 @@
 //!
 //! If a commit fails, `abandon` returns its entries and all later ones, and the numbering continues
 //! from the store's last entry. There is no limit here: `KeptLog` makes publishers wait when
-//! `open_bytes` is too high. `format.rs` explains holes and horizons.
+//! `open_bytes` is too high. `timeline.rs` explains holes and horizons.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

@@ -9,9 +9,9 @@
 //! The subscriber's position never passes a loss without a report. If an entry that it is owed is
 //! damaged, removed, expired or too long, the reader sends `skipped` before the next event or
 //! `progress`, and continues. It does the same for a *hole*, an entry which records that
-//! publications may be missing. A request for history has a start time, its *floor*, and is not
-//! owed what had expired by then. Where the entries of another start of the station begin, a
-//! `checkpoint` gives the subscriber their run id.
+//! publications may be missing. A request for history is not owed what had expired at its *floor*
+//! (see `timeline.rs`). Where the entries of another start of the station begin, a `checkpoint`
+//! gives the subscriber their run id.
 
 use super::format::{Content, Kind, LOST, OWN, StoredPublication};
 use super::pages::{Fetched, Pages};

@@ -5,10 +5,10 @@
 //! without a loss after a restart, a lost link or a failed commit. For any other peer, the station
 //! falls back to the *feed*, the stream that peers forward from memory.
 //!
-//! Each peer has a *horizon*: everything that it admitted before that time is either in this log or
-//! covered by a *hole*, an entry that gives its readers a gap. A hole is added when the peer cannot
-//! supply something, stays away for longer than both the retention and `MIN_OUTAGE`, is removed
-//! before its log was read to the end, or changes between log and feed.
+//! `Sources` also holds each peer's *horizon* (see `timeline.rs`). It adds a *hole*, an entry that
+//! gives its readers a gap, when the peer cannot supply something, stays away for longer than both
+//! the retention and `MIN_OUTAGE`, is removed before its log was read to the end, or changes
+//! between log and feed.
 //!
 //! A peer is *listed* while it belongs to the mesh, and *former* afterwards. `listing` adds and
 //! removes peers, `frames` handles what they send, and `rounds` tracks whether the copy is current.

@@ -1,16 +1,68 @@
-//! Relates the stored times of a log, which never fall, to a wall clock that can jump.
+//! The dates of a kept log: stored times, folds, setbacks, horizons and floors.
 //!
-//! The store finds and removes entries by their stored times, so those must stay in order.
-//! `Timeline` supplies the time for each new entry, and `Times`, which is stored with the log,
-//! converts in both directions. A time *counts* once the `SettledClock` trusts it.
+//! The store finds and removes entries by their *stored times*, so those must never fall, although
+//! the wall clock can jump. `Timeline` supplies the stored time of each new entry. `Times` is saved
+//! with the log, and converts between stored times and wall times. Expiry does not use the wall
+//! clock directly, but a `SettledClock`, which follows a jump only after an hour.
 //!
-//! An entry that is stored while the clock is far ahead leaves the stored time in the future. When
-//! the clock has returned, a *fold* says that those entries count as stored at its return. Later
-//! entries are stored with that difference added, so they expire on time.
+//! # A clock that was ahead: folds
 //!
-//! If the clock goes back, the stored times do not follow it. A *setback* then records the clock's
-//! earliest reading, so that readers do not claim to have sent everything up to a later time. After
-//! `MAX_FOLDS` folds, entries expire late rather than early.
+//! An entry that is stored while the clock is ahead gets a stored time in the future. Later entries
+//! cannot have a lower one, so they would all expire late. Once the clock is right again, the log
+//! therefore records a *fold*: the entries from the future count as stored now, and later entries
+//! get stored times that are shifted by the difference.
+//!
+//! ```text
+//! entry           1        2                 3
+//! real time     12:00    12:10    12:20    12:30
+//! wall clock    12:00    15:10    12:20    12:30
+//! stored time   12:00    15:10      |      15:20
+//! counts as     12:00    12:20      |      12:30
+//!                                   a fold at 12:20, with a shift of 2:50
+//! ```
+//!
+//! An error of up to five minutes causes no fold. After `MAX_FOLDS` folds, entries expire late
+//! rather than early.
+//!
+//! # A clock that was behind: setbacks
+//!
+//! If the clock goes back, the stored times continue by the monotonic clock. But the earlier time
+//! may be the right one, and a reader must not claim to have sent everything up to a time that is
+//! still to come. So the log records a *setback*: the newest entry that was stored while the clock
+//! was over a minute behind, and the clock's earliest reading. Up to that entry, readers claim no
+//! later time.
+//!
+//! ```text
+//! entry           1        2        3
+//! wall clock    12:00    09:10    12:20
+//! stored time   12:00    12:10    12:20
+//! readers claim 09:10    09:10    12:20    the setback is (entry 2, 09:10)
+//! ```
+//!
+//! # How far a log is complete: horizons
+//!
+//! In a mesh, a peer's publications arrive with a delay. The *horizon of a peer* is the time before
+//! which everything that it has accepted is in this log, or is covered by a *hole*, an entry that
+//! gives its readers a gap. The *horizon of an entry* is the earliest of the peers' horizons, the
+//! holes that are not stored yet, and the wall clock, at the moment when the entry is appended. A
+//! subscriber that has read up to an entry therefore lacks nothing from before its horizon.
+//!
+//! # How far a subscriber has come: floors
+//!
+//! A replay contains publications that have expired since. A subscriber of history therefore judges
+//! expiry not by the present time, but by its *floor*. The floor starts at the time that the
+//! subscriber has asked for, and rises as the station reports its progress (WIRE.md section 9.11).
+//! The station leaves out what had already expired at the requested time.
+//!
+//! A station copies a peer's log as such a subscriber, so it has a floor at each peer. When that
+//! floor passes the peer's horizon, it raises the horizon.
+//!
+//! ```text
+//!  requested time          floor               horizon                 now
+//! -------|-------------------|--------------------|---------------------|-->
+//!          sent to the          in the log, and      a peer may still
+//!          subscriber           not yet sent         have more
+//! ```
 
 use alloc::vec::Vec;
 
@@ -35,7 +87,7 @@ pub(super) struct Fold {
 /// What a log remembers of its clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Times {
-    /// The latest time that has counted, if the newest entry is later than that.
+    /// The latest wall time used for expiry, if the newest entry is later than that.
     pub(super) known: Option<WallMs>,
     /// The newest entry that was stored while the clock was behind, and the clock's earliest time.
     pub(super) setback: Option<(u64, WallMs)>,
@@ -82,7 +134,7 @@ pub(super) struct Timeline {
     /// `known` is always `None` here.
     pub(super) times: Times,
     pub(super) clock: SettledClock,
-    /// The latest time that has counted. No fold lowers a time up to this one.
+    /// The latest wall time used for expiry. No fold lowers a time up to this one.
     known: WallMs,
 }
 

@@ -1,9 +1,9 @@
 //! Moves the station's place in a peer's log with each frame of that log.
 //!
 //! A station copies a kept realm by subscribing to it at a peer, and the coordinator passes the
-//! frames of that subscription here. The place is a position, and a *floor*: the time up to which
-//! the peer has sent everything. An event moves the position only in `finish_event`, after the
-//! coordinator has tried to admit its publication.
+//! frames of that subscription here. The place is a position and a *floor* (see `timeline.rs`). An
+//! event moves the position only in `finish_event`, after the coordinator has tried to admit its
+//! publication.
 //!
 //! A failed resume, a `skipped` or a lost publication leaves a *hole*, which the readers of this
 //! log get as a gap. If the peer refuses for another reason than `draining`, the station falls back
