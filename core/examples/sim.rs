@@ -29,6 +29,9 @@
 //! | `--threads N` | Use N threads. |
 //! | `--no-shrink` | Do not shrink failing seeds. |
 //! | `--allow-absent` | Pass even if some kind of fault or notice never occurred. |
+//!
+//! The options from `--accidents` to `--outbox`, except `--batches`, each select a kind of run. If
+//! you pass several, only one applies, as [`Options`] says.
 
 use std::process::ExitCode;
 use std::sync::Mutex;

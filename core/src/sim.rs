@@ -76,6 +76,10 @@ pub use crate::fakes::{ExternalLog, LogDriver, START, entropy};
 pub use crate::fakes::{FAKE_PROFILE, fake_signer};
 
 /// Settings of one simulated run.
+///
+/// These fields each select a kind of run. If several are set, the first in this list wins:
+/// `latest`, `issuers`, `capacity`, `tallies`, `outbox`, `weeks`, `accidents`, `kept`, `resending`,
+/// `membership`, `backbone`, `mesh`. [`drawn`] describes only a run with none of them.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct Options {
@@ -89,50 +93,44 @@ pub struct Options {
     pub real_keys: bool,
     /// Indices of the acts to omit, in ascending order.
     pub without: Vec<usize>,
-    /// Whether the seed generates a mesh of stations. [`drawn`] does not describe such a run.
+    /// Whether the seed generates a mesh of stations.
     pub mesh: bool,
     /// Whether most hosts use batch signatures. The others behave like peers without the
     /// capability.
     pub batches: bool,
     /// Whether the seed generates revocations, lying stations and restarts of a key distributor.
-    /// Such a run ignores `sabotage`, `mesh`, `backbone` and `batches`, and [`drawn`] does not
-    /// describe it.
+    /// Such a run ignores `sabotage` and `batches`.
     pub membership: bool,
     /// Whether the seed generates stations on an external log that stalls, fails and rolls back.
-    /// Such a run ignores `mesh`, and [`drawn`] does not describe it.
     pub backbone: bool,
     /// Whether the seed generates stations that keep the realm, power cuts and readers of history.
-    /// Only `weeks` and `accidents` win over it, and [`drawn`] does not describe it.
     pub kept: bool,
     /// Whether the seed generates resending publishers, slow readers that pause, and short link
-    /// faults, which must lose nothing. Only `weeks`, `accidents` and `kept` win over it, and
-    /// [`drawn`] does not describe it.
+    /// faults, which must lose nothing.
     pub resending: bool,
     /// Whether all stations lack credit, as those of 0.1.1 do. Credit shows on the wire when a
     /// reader reads, so only such a run has the same trace under every [`Habit`]. The other kinds
     /// of run ignore this.
     pub without_credit: bool,
     /// Whether the seed generates a kept realm whose disks fail or damage entries, and whose clocks
-    /// jump. Only `weeks` wins over it, and [`drawn`] does not describe it.
+    /// jump.
     pub accidents: bool,
     /// Whether the seed generates weeks in a kept realm: quiet publishers, shared keys, and readers
-    /// that return after days. Only `outbox` wins over it, and [`drawn`] does not describe it.
+    /// that return after days.
     pub weeks: bool,
-    /// Whether the seed generates processes that share an outbox, with power cuts, outages and wrong
-    /// clocks. Only `tallies` wins over it, and [`drawn`] does not describe it.
+    /// Whether the seed generates processes that share an outbox, with power cuts, outages and
+    /// wrong clocks.
     pub outbox: bool,
     /// Like `outbox`, with tallies and with readers that check them. In every second seed, the
     /// stations withhold, delay and reorder facts and tallies.
     pub tallies: bool,
     /// Whether the seed generates work for a slow or distant link, or for a slow distributor. The
-    /// work must end in a time that fits their capacity. Only `issuers` wins over it, and [`drawn`]
-    /// does not describe it.
+    /// work must end in a time that fits their capacity.
     pub capacity: bool,
     /// Whether the seed generates a year in which three hosts admit, renew and revoke with one key.
-    /// Only `latest` wins over it, and [`drawn`] does not describe it.
     pub issuers: bool,
     /// Whether the seed generates [views](crate::latest) of topics that several writers set and
-    /// clear. This wins over every other kind of run, and [`drawn`] does not describe it.
+    /// clear.
     pub latest: bool,
 }
 
