@@ -4,6 +4,7 @@ mod application;
 mod bed;
 mod beyond_facts;
 mod checker;
+mod clocks;
 mod clones;
 mod driver;
 mod driving;
@@ -17,6 +18,7 @@ mod random_faults;
 mod script;
 mod sleeping;
 mod valve;
+mod waiting;
 
 /// For `driver`, which a fuzz target also compiles without TLS.
 fn with_tls(setup: tidings::testbed::Setup) -> tidings::testbed::Setup {
