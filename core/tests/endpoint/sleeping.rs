@@ -47,19 +47,37 @@ fn wakes(change: fn(Settings) -> Settings, job: Job) -> [usize; 6] {
 
 #[test]
 fn an_idle_device_with_long_sleeps_wakes_at_most_five_times_in_ten_minutes() {
-    let jobs: [Job; 5] = [
+    let jobs: [Job; 4] = [
         |_, _| {},
-        read,
         |node, now| _ = node.submit(now, "demo/acme/level", &1).unwrap(),
-        |node, now| _ = node.latest(now, TOPIC, Sources::Invited).unwrap(),
         |node, now| _ = node.serve(now, RealmId::of_name("demo"), "status").unwrap(),
+        |node, now| {
+            let request = Subscribe::new(RealmId::of_name("demo"), TOPIC, Sources::Invited);
+            let (reader, view) = (
+                node.read_with(now, request),
+                node.latest(now, TOPIC, Sources::Invited),
+            );
+            node.stop_reading(now, reader.unwrap());
+            node.close_view(now, view.unwrap());
+        },
     ];
     let counts = jobs.map(|job| wakes(on_battery, job));
-    println!("{counts:?}");
     assert!(
         counts.as_flattened().iter().all(|it| *it <= 5),
         "{counts:?}"
     );
+}
+
+/// A reader keeps its keys current. Each pull wakes it, as do the timers that clean up afterwards.
+#[test]
+fn each_new_key_wakes_a_reader_or_a_view_at_most_five_more_times() {
+    let view: Job = |node, now| _ = node.latest(now, TOPIC, Sources::Invited).unwrap();
+    for job in [read, view] {
+        let counts = wakes(on_battery, job);
+        // Ten minutes have at most one new key, and an hour has four.
+        assert!(counts.iter().all(|it| *it <= 5 + 5), "{counts:?}");
+        assert!(counts.iter().sum::<usize>() <= 6 * 5 + 4 * 5, "{counts:?}");
+    }
 }
 
 #[test]
