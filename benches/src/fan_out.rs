@@ -32,7 +32,12 @@ pub struct Read {
 impl FanOut {
     /// Connects the publisher and the subscribers. `key` derives their keys from a number.
     pub fn new(subscribers: usize, key: fn(u64) -> Key) -> Self {
-        let mut station = station(StationConfig::new(key(1)));
+        Self::with_config(StationConfig::new(key(1)), subscribers, key)
+    }
+
+    /// Like [`new`](Self::new), with the station's settings. The publisher has key number 2.
+    pub fn with_config(config: StationConfig, subscribers: usize, key: fn(u64) -> Key) -> Self {
+        let mut station = station(config);
         let publisher = Node::connect(ClientConfig::new(key(2)), &mut station);
         for number in 1000..1000 + subscribers as u64 {
             let mut node = Node::connect(ClientConfig::new(key(number)), &mut station);

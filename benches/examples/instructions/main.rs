@@ -33,11 +33,12 @@ const RECORDED: [(&str, &[&str], f64); 15] = [
     ("no-lookups", &[], 23_318.0),
 ];
 
-/// An attack, the workloads to compare it with, and the greatest ratio to their sum.
-const ATTACKS: [(&str, &[&str], f64); 3] = [
+/// A workload, the workloads to compare it with, and the greatest ratio to their sum.
+const RATIOS: [(&str, &[&str], f64); 4] = [
     ("forged", &["hash", "verify"], 1.05),
     ("unlisted", &["verify"], 0.1),
     ("no-lookups", &["verify"], 0.1),
+    ("own-after-300", &["own"], 1.1),
 ];
 
 fn main() -> ExitCode {
@@ -67,7 +68,7 @@ fn check(names: &[String]) -> Result<(), String> {
         println!("{what:40} {count:9.0}, at most {limit:.0}");
         exceeded.extend((count > limit).then_some(what));
     }
-    for (name, parts, limit) in ATTACKS.into_iter().filter(|row| wanted(row.0)) {
+    for (name, parts, limit) in RATIOS.into_iter().filter(|row| wanted(row.0)) {
         let ratio = counts.of(name)? / counts.sum(parts)?;
         let what = format!("{name} / ({})", parts.join(" + "));
         println!("{what:40} {ratio:9.3}, at most {limit}");

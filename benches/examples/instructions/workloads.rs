@@ -7,13 +7,16 @@
 use std::hint::black_box;
 
 use tidings::crypto::{Profile, PublicKey, Seal, SecretKey, SignError, Signer, Subkey};
+use tidings::record::{RecordDraft, Statement, Subject, Term, key_id};
+use tidings::sim::fake_signer;
 use tidings::wire::{Draft, MAX_BATCH};
-use tidings::{Batches, PublicationHash, Verification};
+use tidings::{AccessRules, Admission, Batches, PublicationHash, StationConfig, Verification};
 use tidings_benches::attack::{Victim, strangers};
+use tidings_benches::fan_out::FanOut;
 use tidings_benches::fixtures::{
-    Facts, Key, TOPIC, after, batched, draft, key, payload, period, resigned, view,
+    Facts, Key, START, TOPIC, after, batched, draft, key, payload, period, realm, resigned, view,
 };
-use tidings_benches::reader::{Reader, Setup};
+use tidings_benches::reader::{PER_READ, Reader, Setup};
 use tidings_tls::NodeKey;
 
 /// Events per workload, with and without Ed25519.
@@ -28,7 +31,7 @@ pub(crate) type Work = Box<dyn FnOnce()>;
 /// A name, the number of events, and the set-up.
 pub(crate) type Workload = (&'static str, usize, fn() -> Work);
 
-pub(crate) const WORKLOADS: [Workload; 18] = [
+pub(crate) const WORKLOADS: [Workload; 20] = [
     ("new", FEW, || new_events(Verification::Here)),
     ("verified-elsewhere", MANY, || {
         new_events(Verification::Asked)
@@ -55,6 +58,8 @@ pub(crate) const WORKLOADS: [Workload; 18] = [
     ("no-lookups", FEW, || {
         unwanted(Victim::without_lookups(Verification::Here))
     }),
+    ("own", PER_READ, || own_topic(0)),
+    ("own-after-300", PER_READ, || own_topic(300)),
 ];
 
 /// A signer that produces cheap, invalid signatures.
@@ -222,6 +227,43 @@ fn forged_verifications() -> Work {
 
 fn unwanted(victim: Victim) -> Work {
     reading(victim.reader, &strangers(TOPIC, FEW), 0, 0)
+}
+
+/// A station admits publications under `own`, from a member whose name has had former holders. Half
+/// of those were revoked, and half were guests. The signatures are fake, because a verification
+/// would hide the cost of the permission.
+fn own_topic(former_holders: u64) -> Work {
+    const HOUR_MS: u64 = 3_600_000;
+    let key = |number| Key::new(fake_signer(number));
+    let sign = |statement, life_ms| {
+        let mut draft = RecordDraft::new(realm(), statement, START.saturating_sub(2 * HOUR_MS));
+        draft.expires_at = draft.issued_at.saturating_add(life_ms);
+        draft.sign(&key(0)).expect("a valid record")
+    };
+    let mut records = Vec::new();
+    for number in (5000..5000 + former_holders).chain([2]) {
+        let node = key(number).node_id();
+        let mut term = Term::new(node);
+        term.name = Some("app".into());
+        records.push(sign(Statement::Term(term), 3 * HOUR_MS));
+        records.push(match number {
+            2 => sign(Statement::Member { node }, 3 * HOUR_MS),
+            _ if number % 2 == 0 => sign(Statement::Member { node }, HOUR_MS),
+            _ => sign(Statement::Tombstone(Subject::Member(node)), 0),
+        });
+    }
+    let rules = AccessRules::default()
+        .trust(realm(), key_id(&key(0)))
+        .may_publish(realm(), "bench/acme/*/**", Admission::Own);
+    let config = StationConfig::new(key(1)).rules(rules);
+    let mut station = FanOut::with_config(config.stored_records(records), 1, key);
+    let mut read = station.next_read();
+    station.publish(&mut read);
+    let mut read = station.next_read();
+    Box::new(move || {
+        station.publish(&mut read);
+        std::mem::forget((station, read));
+    })
 }
 
 fn decodes_and_hashes() -> Work {

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 use tidings::code::{CloseReason, SubscribeRefusal};
 use tidings::presence::{Absence, Obstacle, Status};
-use tidings::record::{RecordDraft, Statement, Subject, key_id};
-use tidings::wire::capability::{PRESENCE, RULES};
-use tidings::wire::{FindPresence, Frame, PresencePage};
+use tidings::record::{RecordDraft, Statement, Subject, Term, key_id};
+use tidings::wire::capability::{PRESENCE, RULES, SLOW_LINKS};
+use tidings::wire::{FindPresence, Frame, Phase, PresencePage};
 use tidings::{
-    AccessRules, Admission, ClientConfig, ClientLimits, LinkError, LinkEvent, NodeId, Station,
+    AccessRules, Admission, ClientConfig, ClientLimits, LinkError, LinkEvent, NodeId, Now, Station,
     StationConfig, StationRef,
 };
 
@@ -233,6 +233,53 @@ fn a_renewal_is_no_change_but_an_expiry_is() {
     assert_eq!(rig.states.len(), 1);
     rig.catch_up();
     assert_eq!(rig.states.len(), 0);
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(32))]
+
+    #[test]
+    fn an_own_topic_belongs_to_the_only_present_holder_of_its_name(
+        steps in prop::collection::vec((0..6, 0..3_usize), 0..40),
+    ) {
+        let mut rig = Rig::new(0, 512);
+        let own = rules().may_subscribe(realm(), "*", Admission::Own);
+        rig.station.set_rules(at(rig.now), own).unwrap();
+        let mut links = [0, 1, 2].map(|number| rig.connect(number));
+        let (mut names, mut ends) = ([None; 3], [0; 3]);
+        for (id, (kind, index)) in (1..).zip(steps) {
+            let number = index as u64;
+            match kind {
+                0 | 1 => {
+                    let life_ms = [5000, 3_600_000][kind as usize];
+                    rig.admit(number, life_ms);
+                    ends[index] = rig.now + life_ms;
+                }
+                2 => {
+                    rig.revoke(number);
+                    ends[index] = 0;
+                }
+                3 | 4 => {
+                    names[index] = Some(if kind == 3 { "pump" } else { "valve" });
+                    let mut term = Term::new(node(number));
+                    term.name = names[index].map(String::from);
+                    rig.state(Statement::Term(term), 3_600_000);
+                }
+                _ => rig.wait(5000),
+            }
+            let holds = |index: &usize| names[*index] == Some("pump") && rig.now < ends[*index];
+            let holders = Vec::from_iter((0..3).filter(holds));
+            for (index, far) in links.iter_mut().enumerate() {
+                let now = at(rig.now);
+                let _open = far.subscribe(&mut rig.station, now, id, "pump").unwrap();
+                let is_accepted = far.read(&mut rig.station, now).iter().any(|body| {
+                    matches!(Frame::decode(body, Phase::Established), Ok(Frame::Subscribed(_)))
+                });
+                prop_assert_eq!(is_accepted, holders == [index]);
+                let _open = far.frame(&mut rig.station, now, &Frame::Unsubscribe(id)).unwrap();
+            }
+        }
+    }
 }
 
 #[test]

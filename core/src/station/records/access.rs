@@ -277,7 +277,7 @@ impl Judge<'_> {
         let (now, table) = (self.evidence.now, self.evidence.table?);
         let realm_key = *self.rules.realm_keys.get(&self.realm)?;
         let mut members = table
-            .named(self.realm, realm_key, name)
+            .named(now.wall, self.realm, realm_key, name)
             .filter(|(_, term)| self.is_endorsed(None, term.node));
         let (record, term) = members.next()?;
         let is_valid = term.stolen_at.is_none() && table.valid_until(now, &record.slot()).is_some();

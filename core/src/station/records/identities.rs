@@ -83,9 +83,10 @@ impl Records {
     }
 
     /// The nodes that may lose a subscription under `own` when the records of `node` change: that
-    /// node, and those that share its name.
+    /// node, and the members that share its name.
     pub(in crate::station) fn owners_affected_by(
         &self,
+        now: Now,
         realm: RealmId,
         node: NodeId,
     ) -> Vec<NodeId> {
@@ -94,7 +95,7 @@ impl Records {
             return Vec::new();
         };
         let name = self.name_of(realm, node).into_iter();
-        let terms = name.flat_map(|name| self.table.named(realm, realm_key, name));
+        let terms = name.flat_map(|name| self.table.named(now.wall, realm, realm_key, name));
         terms.map(|(_, term)| term.node).chain([node]).collect()
     }
 

@@ -53,6 +53,8 @@ pub(super) enum Priority {
 type Fingerprint = [u8; 32];
 /// A realm, the id of an organisation's key or of a distributor, and the record's serial number.
 type Appointment = (RealmId, [u8; 32], u64);
+/// A term's `name_key`, the expiry of its node's member record, and the term's serial number.
+type NameEntry = (u64, WallMs, u64);
 
 #[derive(Debug)]
 struct Entry {
@@ -77,8 +79,9 @@ pub(super) struct Table {
     fingerprints: LargeMap<Fingerprint, u64>,
     /// The directories and the delegations of distributors.
     appointments: BTreeSet<Appointment>,
-    /// The serial of each term that has a name, by `name_key`.
-    names: BTreeSet<(u64, u64)>,
+    /// The named terms whose nodes have a member record. A revocation removes the entry, and a
+    /// lookup starts behind the expired ones, so the former holders of a name cost no time.
+    names: BTreeSet<NameEntry>,
     /// The slots that use the reserved room.
     reserved: BTreeSet<RecordSlot>,
     removals: Deadlines<u64>,
@@ -132,7 +135,6 @@ impl Table {
         self.term_bytes += term_cost(&record);
         self.slots.insert(slot, serial);
         self.appointments.extend(appointment(&record, serial));
-        self.names.extend(name_entry(&record, serial));
         if priority == Priority::Reserved {
             self.reserved.insert(slot);
         }
@@ -148,6 +150,7 @@ impl Table {
                 removal: Some(removal),
             },
         );
+        self.names.extend(self.name_entry(&slot));
         Ok(())
     }
 
@@ -176,6 +179,9 @@ impl Table {
     }
 
     fn remove(&mut self, slot: &RecordSlot) {
+        if let Some(name) = self.name_entry(slot) {
+            self.names.remove(&name);
+        }
         if let Some(serial) = self.slots.remove(slot)
             && let Some(entry) = self.entries.remove(&serial)
         {
@@ -184,13 +190,24 @@ impl Table {
             self.fingerprints
                 .remove(&fingerprint(entry.record.as_bytes()));
             self.removals.cancel(entry.removal, serial);
-            if let Some(name) = name_entry(&entry.record, serial) {
-                self.names.remove(&name);
-            }
             if let Some(appointment) = appointment(&entry.record, serial) {
                 self.appointments.remove(&appointment);
             }
         }
+    }
+
+    /// The entry of `names` that depends on the term or the member record in this slot.
+    fn name_entry(&self, slot: &RecordSlot) -> Option<NameEntry> {
+        let record = self.get(slot)?;
+        let (Subject::Member(node) | Subject::Term(node)) = record.statement().subject() else {
+            return None;
+        };
+        let (realm, signer) = (record.realm(), record.signer());
+        let slot_of = |subject: Subject| record::slot(&subject.key(realm, signer), signer);
+        let serial = self.slots.get(&slot_of(Subject::Term(node)))?;
+        let name = self.record(serial)?.term()?.name.as_deref()?;
+        let member = self.get(&slot_of(Subject::Member(node)))?;
+        (!member.is_tombstone()).then(|| (name_key(signer, name), member.expires_at(), *serial))
     }
 
     fn record(&self, serial: &u64) -> Option<&Record> {
@@ -231,17 +248,19 @@ impl Table {
             .filter_map(|(.., serial)| self.record(serial))
     }
 
-    /// The terms with this name that a key has signed for a realm, each with its record.
+    /// The terms with this name that a key has signed for a realm, each with its record. This omits
+    /// the nodes whose member record is missing, revoked, or expired at `now`.
     pub(super) fn named(
         &self,
+        now: WallMs,
         realm: RealmId,
         signer: KeyId,
         name: &str,
     ) -> impl Iterator<Item = (&Record, &Term)> {
         let key = name_key(signer, name);
         self.names
-            .range((key, 0)..=(key, u64::MAX))
-            .filter_map(move |(_, serial)| {
+            .range((key, now, u64::MAX)..=(key, WallMs::new(u64::MAX), u64::MAX))
+            .filter_map(move |(.., serial)| {
                 let record = self.record(serial)?;
                 let term = record.term()?;
                 let found = (record.realm(), record.signer(), term.name.as_deref()?);
@@ -304,11 +323,6 @@ fn appointment(record: &Record, serial: u64) -> Option<Appointment> {
         _ => return None,
     };
     Some((record.realm(), *id, serial))
-}
-
-fn name_entry(record: &Record, serial: u64) -> Option<(u64, u64)> {
-    let name = record.term()?.name.as_deref()?;
-    Some((name_key(record.signer(), name), serial))
 }
 
 fn name_key(signer: KeyId, name: &str) -> u64 {
