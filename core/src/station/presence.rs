@@ -14,12 +14,13 @@ use core::net::SocketAddr;
 pub(super) use self::roster::{Bookmark, Roster, Row};
 use super::types::Rejection;
 use crate::api::limits::MemoryReport;
+use crate::base::deadlines::Deadlines;
 use crate::base::time::{Instant, Now, soonest};
 use crate::code::{CloseReason, SubscribeRefusal};
 use crate::collections::btree::BTreeMap;
 use crate::link::connection::Ending;
 use crate::wire::Absence;
-use crate::{LinkId, NodeId, RealmId};
+use crate::{LinkError, LinkId, NodeId, RealmId};
 
 /// The shortest time between two rounds of answers.
 const ROUND_MS: u64 = 1_000;
@@ -38,6 +39,9 @@ pub(super) struct Request {
 pub(super) struct Presence {
     /// A roster stays when its realm is no longer trusted, so that its serials never repeat.
     pub(super) rosters: BTreeMap<RealmId, Roster>,
+    /// When each member record becomes valid that a clock has dated too far ahead.
+    starts: BTreeMap<(RealmId, NodeId), Instant>,
+    start_timers: Deadlines<(RealmId, NodeId)>,
     held: BTreeMap<(LinkId, u64), Request>,
     last_round: Option<Instant>,
     next_round: Option<Instant>,
@@ -63,6 +67,23 @@ impl Presence {
         }
     }
 
+    /// Sets or cancels the time at which `next_started` returns a future member.
+    pub(super) fn set_start(&mut self, member: (RealmId, NodeId), start: Option<Instant>) {
+        self.start_timers
+            .cancel(self.starts.remove(&member), member);
+        if let Some(start) = start {
+            self.starts.insert(member, start);
+            self.start_timers.insert(start, member);
+        }
+    }
+
+    /// Returns a node whose member record has become valid, so that the station can list it.
+    pub(super) fn next_started(&mut self, now: Instant) -> Option<(RealmId, NodeId)> {
+        let member = self.start_timers.pop_due(now)?;
+        self.starts.remove(&member);
+        Some(member)
+    }
+
     pub(super) fn handle_renamed(&mut self, now: Instant, (realm, node): (RealmId, NodeId)) {
         let roster = self.rosters.get_mut(&realm);
         if roster.and_then(|roster| roster.change(node)).is_some() {
@@ -74,16 +95,20 @@ impl Presence {
         self.set_state(now, node, None, None);
     }
 
+    /// `was_silent` says that nothing has arrived on the link for a probe interval.
     pub(super) fn handle_last_link_ended(
         &mut self,
         now: Instant,
         node: NodeId,
         ending: Ending,
+        was_silent: bool,
         address: Option<SocketAddr>,
     ) {
         let absence = match ending {
             Ending::Remote(CloseReason::Normal) => Absence::Closed,
             Ending::Remote(_) => Absence::Lost,
+            // A probe that waits behind a backlog is never written, so the write times out instead.
+            Ending::Error(LinkError::WriteStalled) if was_silent => Absence::TimedOut,
             _ if ending.reason() == CloseReason::LivenessLost => Absence::TimedOut,
             _ => Absence::Dropped,
         };
@@ -164,7 +189,7 @@ impl Presence {
 
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let expiries = self.rosters.values().map(|roster| roster.next_expiry);
-        expiries.fold(self.next_round, soonest)
+        expiries.fold(soonest(self.next_round, self.start_timers.next()), soonest)
     }
 
     /// Handles the due timers, and returns the requests that the station must answer now.

@@ -13,7 +13,9 @@ use tidings::{
     StationConfig, StationRef,
 };
 
-use crate::common::{Fact, Far, at, client, id_of, move_to, realm, signer, station};
+use crate::common::{
+    Fact, Far, at, client, id_of, move_to, probing_station, realm, signer, station,
+};
 
 const REALM_KEY: u64 = 1;
 /// The length of a row without a name, and the values of its `state`.
@@ -63,7 +65,17 @@ struct Rig {
 
 impl Rig {
     fn new(members: u64, max_frame: u32) -> Self {
-        let mut station = station(StationConfig::new(signer(2)).rules(rules()));
+        let station = station(StationConfig::new(signer(2)).rules(rules()));
+        Self::of(station, members, max_frame)
+    }
+
+    /// A station that probes at the default interval, and has one member.
+    fn probing() -> Self {
+        let config = StationConfig::new(signer(2)).rules(rules());
+        Self::of(probing_station(config), 1, 512)
+    }
+
+    fn of(mut station: Station, members: u64, max_frame: u32) -> Self {
         let watcher = Far::dial_as(&mut station, at(0), signer(REALM_KEY), |link| {
             (link.capabilities, link.max_frame) = (PRESENCE, max_frame);
         });
@@ -90,8 +102,13 @@ impl Rig {
     }
 
     fn state(&mut self, statement: Statement, life_ms: u64) {
+        self.state_ahead(0, statement, life_ms);
+    }
+
+    /// Signs and stores a record while the wall clock is this far ahead.
+    fn state_ahead(&mut self, ahead_ms: u64, statement: Statement, life_ms: u64) {
         self.wait(1);
-        let now = at(self.now);
+        let now = Now::new(at(self.now).mono, at(self.now + ahead_ms).wall);
         let mut draft = RecordDraft::new(realm(), statement, now.wall);
         draft.expires_at = now.wall.saturating_add(life_ms);
         let record = draft.sign(&signer(REALM_KEY)).unwrap();
@@ -118,6 +135,11 @@ impl Rig {
     fn wait(&mut self, millis: u64) {
         self.now += millis;
         move_to(&mut self.station, at(self.now));
+    }
+
+    /// Why each member is absent, as the operator sees it.
+    fn absences(&self) -> Vec<Option<Absence>> {
+        Vec::from_iter(self.station.members(at(self.now), 0).map(|it| it.reason))
     }
 
     fn ask(&mut self, cursor: &[u8]) {
@@ -209,32 +231,6 @@ proptest! {
     }
 }
 
-#[test]
-fn changes_come_at_most_once_a_second() {
-    let mut rig = Rig::new(50, 65_536);
-    rig.catch_up();
-    let mut pages = 0;
-    for number in 0..50 {
-        rig.connect(number);
-        rig.wait(99);
-        pages += usize::from(rig.read_page());
-    }
-    assert_eq!(pages, 5);
-}
-
-#[test]
-fn a_renewal_is_no_change_but_an_expiry_is() {
-    let mut rig = Rig::new(0, 512);
-    rig.admit(0, 5000);
-    rig.catch_up();
-    rig.admit(0, 10_000);
-    rig.wait(9999);
-    assert!(!rig.read_page());
-    assert_eq!(rig.states.len(), 1);
-    rig.catch_up();
-    assert_eq!(rig.states.len(), 0);
-}
-
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
@@ -280,6 +276,90 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn changes_come_at_most_once_a_second() {
+    let mut rig = Rig::new(50, 65_536);
+    rig.catch_up();
+    let mut pages = 0;
+    for number in 0..50 {
+        rig.connect(number);
+        rig.wait(99);
+        pages += usize::from(rig.read_page());
+    }
+    assert_eq!(pages, 5);
+}
+
+#[test]
+fn a_renewal_is_no_change_but_an_expiry_is() {
+    let mut rig = Rig::new(0, 512);
+    rig.admit(0, 5000);
+    rig.catch_up();
+    rig.admit(0, 10_000);
+    rig.wait(9999);
+    assert!(!rig.read_page());
+    assert_eq!(rig.states.len(), 1);
+    rig.catch_up();
+    assert_eq!(rig.states.len(), 0);
+}
+
+#[test]
+fn a_membership_from_a_clock_that_was_ahead_is_listed_once_it_is_valid() {
+    let mut rig = Rig::new(0, 512);
+    rig.state_ahead(600_000, Statement::Member { node: node(0) }, 3_600_000);
+    let _guest = rig.connect(0);
+    // A record may be dated five minutes ahead.
+    rig.wait(299_999);
+    assert_eq!(rig.absences(), []);
+    rig.wait(1);
+    assert_eq!(rig.absences(), [None]);
+}
+
+/// The bounds are those of `presence.md`. A node states 90 s after a transfer has stalled.
+#[test]
+fn a_dead_member_times_out_within_the_documented_time() {
+    // The node's interval, how long the network still takes output, and the longest time.
+    for (interval_s, takes_output_s, bound_s) in [
+        (30, 999, 90),
+        (30, 0, 120),
+        (30, 45, 150),
+        (90, 999, 270),
+        (90, 135, 270),
+    ] {
+        let mut rig = Rig::probing();
+        let mut far = Far::dial_with(&mut rig.station, at(rig.now), signer(100), SLOW_LINKS);
+        let keepalive = Frame::Keepalive {
+            interval_ms: 1000 * interval_s,
+            wall: at(rig.now).wall,
+        };
+        let _open = far
+            .frame(&mut rig.station, at(rig.now), &keepalive)
+            .unwrap();
+        // The node answers the first probe, and dies.
+        rig.wait(30_000);
+        far.read(&mut rig.station, at(rig.now));
+        far.answers = false;
+        for second in 0..bound_s {
+            assert_eq!(rig.absences(), [None], "{interval_s} {takes_output_s}");
+            if second < takes_output_s {
+                far.read(&mut rig.station, at(rig.now));
+            }
+            rig.wait(1000);
+        }
+        assert_eq!(rig.absences(), [Some(Absence::TimedOut)]);
+    }
+}
+
+#[test]
+fn a_member_that_writes_without_reading_is_dropped() {
+    let mut rig = Rig::probing();
+    let mut far = rig.connect(0);
+    while rig.absences() == [None] {
+        let _open = (far.frame(&mut rig.station, at(rig.now), &Frame::Ping(&[0; 16]))).unwrap();
+        rig.wait(20_000);
+    }
+    assert_eq!(rig.absences(), [Some(Absence::Dropped)]);
 }
 
 #[test]

@@ -13,7 +13,7 @@ use crate::code::SubscribeRefusal;
 use crate::link::connection::Ending;
 use crate::station::presence::{Bookmark, Request, Row};
 use crate::station::status::MemberStatus;
-use crate::station::types::Rejection;
+use crate::station::types::{PeerLinks, Rejection};
 use crate::wire::{FindPresence, Frame, PresencePage};
 use crate::{LinkId, NodeId, RealmId, topic};
 
@@ -80,6 +80,9 @@ impl Station {
     }
 
     pub(super) fn presence_timeout(&mut self, now: Now) {
+        if let Some(member) = self.presence.next_started(now.mono) {
+            return self.list_member(now, member);
+        }
         for request in self.presence.handle_timeout(now.mono) {
             self.serve_watcher(now, request, true);
         }
@@ -144,8 +147,9 @@ impl Station {
         self.presence.remove_link(link);
         if let Some(node) = self.links.remove_from_node(link) {
             let address = self.link_address(link);
+            let was_silent = self.links.silence(now.mono, link) >= self.config.probe_every;
             self.presence
-                .handle_last_link_ended(now.mono, node, ending, address);
+                .handle_last_link_ended(now.mono, node, ending, was_silent, address);
         }
     }
 
@@ -167,5 +171,7 @@ impl Station {
         let has_link = self.links.of_node(node).next().is_some();
         self.presence
             .set_member(now.mono, (realm, node), expires, has_link);
+        let start = self.records.member_from(now, realm, node);
+        self.presence.set_start((realm, node), start);
     }
 }

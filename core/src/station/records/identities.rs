@@ -6,8 +6,10 @@
 use alloc::vec::Vec;
 
 use super::Records;
+use super::table::instant_of;
 use crate::link::Peer;
 use crate::record::{self, Record, RecordSlot, Statement, Subject, Term};
+use crate::wire::SKEW_MS;
 use crate::{Instant, KeyId, LinkId, NodeId, Now, RealmId};
 
 impl Records {
@@ -76,6 +78,18 @@ impl Records {
     ) -> Option<Instant> {
         let slot = self.realm_slot(realm, &Subject::Member(node))?;
         Some(self.table.valid_until(now, &slot)?.mono)
+    }
+
+    /// When a node's member record becomes valid, if it is dated too far ahead to be valid now.
+    pub(in crate::station) fn member_from(
+        &self,
+        now: Now,
+        realm: RealmId,
+        node: NodeId,
+    ) -> Option<Instant> {
+        let slot = self.realm_slot(realm, &Subject::Member(node))?;
+        let start = self.table.get(&slot)?.issued_at().saturating_sub(SKEW_MS);
+        (now.wall < start).then(|| instant_of(now, start))
     }
 
     pub(in crate::station) fn name_of(&self, realm: RealmId, node: NodeId) -> Option<&str> {
