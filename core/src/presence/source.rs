@@ -2,8 +2,9 @@
 //!
 //! A source has at most one open request, which has no deadline, because a station answers only
 //! when something has changed. A new list replaces the claims only when it is complete. The claims
-//! outlast the link, so that the view knows which members it can no longer see. After a refusal,
-//! the source asks again with a growing pause.
+//! outlast the link, so that the view knows which members it can no longer see. The source forgets
+//! such a claim once another station has later news of that member. After a refusal, the source
+//! asks again with a growing pause.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -11,11 +12,14 @@ use core::cmp::Reverse;
 
 use super::types::Obstacle;
 use crate::collections::btree::BTreeMap;
+use crate::link::PROBE_EVERY;
 use crate::wire::{Absence, PresencePage, PresenceRow};
-use crate::{Instant, LinkId, NodeId, Now, WallMs};
+use crate::{Duration, Instant, LinkId, NodeId, Now};
 
 /// How long a member has to replace a link that broke.
 const GRACE_MS: u64 = 10_000;
+/// How long a member may have been silent when its link times out.
+const SILENCE: Duration = PROBE_EVERY.saturating_mul(3);
 /// How long the news of a new link may take, because a station sends changes once a second.
 const NEWS_MS: u64 = 1_300;
 /// The shortest and the longest pause after a refusal.
@@ -38,7 +42,7 @@ pub(crate) enum Reach {
 pub(super) struct Claim {
     pub(super) name: Option<String>,
     pub(super) absence: Option<Absence>,
-    pub(super) since: WallMs,
+    pub(super) since: Now,
     /// Until then, an absent member may be about to return, here or at another station.
     pub(super) grace_ends: Instant,
 }
@@ -54,7 +58,7 @@ impl Claim {
         Self {
             name: row.name.map(String::from),
             absence: row.absence,
-            since: now.wall.saturating_sub(row.age_ms),
+            since: now.before(Duration::from_millis(row.age_ms)),
             grace_ends: (now.mono).saturating_add_millis(grace.saturating_sub(row.age_ms)),
         }
     }
@@ -71,8 +75,8 @@ impl Claim {
     /// Among the claims about a member, the greatest decides: the oldest link, or else one within
     /// its grace, or else the one that ended last.
     pub(super) fn rank(&self, now: Instant) -> impl Ord {
-        let link = self.absence.is_none().then_some(Reverse(self.since));
-        (link, self.is_linked(now), self.was_seen(), self.since)
+        let link = self.absence.is_none().then_some(Reverse(self.since.wall));
+        (link, self.is_linked(now), self.was_seen(), self.since.wall)
     }
 }
 
@@ -151,6 +155,27 @@ impl Source {
     /// Whether the station has sent its list, or has shown that it will send none.
     pub(super) fn has_answered(&self) -> bool {
         self.is_current || self.obstacle.is_some()
+    }
+
+    /// Learns that a member's last link to another station ended at `ended`, and forgets the link
+    /// that it had to this one if that news is the later.
+    ///
+    /// A node that closes ends all its links. Any other end may be a part of the outage that hides
+    /// this station, so it counts only if the member was still heard well after that had begun.
+    pub(super) fn handle_end_elsewhere(&mut self, id: NodeId, absence: Absence, ended: Now) {
+        let Some((lost_at, claim)) = self.lost_at.zip(self.claims.get(&id)) else {
+            return;
+        };
+        let settled_at = lost_at.saturating_add_millis(GRACE_MS);
+        let is_outdated = match absence {
+            Absence::NotSeen => false,
+            Absence::Closed => claim.since.wall < ended.wall,
+            Absence::Lost | Absence::Dropped => settled_at < ended.mono,
+            Absence::TimedOut => settled_at.saturating_add(SILENCE) < ended.mono,
+        };
+        if is_outdated {
+            self.claims.remove(&id);
+        }
     }
 
     /// Whether a member had a link to the station when the source stopped following that.

@@ -43,7 +43,8 @@ pub enum State {
     Online,
     /// It has no link to any station that answers.
     Offline,
-    /// It had a link to a station that no longer answers, or that has just restarted.
+    /// It had a link to a station that no longer answers, or that has just restarted, and no other
+    /// station has seen it leave since.
     Unknown,
 }
 

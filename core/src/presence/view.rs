@@ -1,7 +1,8 @@
 //! Combines the claims of a node's stations into one state for each member.
 //!
 //! A member is online while any station has a link of it, and during the grace after that link's
-//! end. It is unknown if a station that had it no longer answers. Only otherwise is it offline.
+//! end. It is unknown if a station that had it no longer answers, unless another station has
+//! seen it leave since. Only otherwise is it offline.
 //!
 //! One station's list alone would show the members of the others as offline. So after the first
 //! answer, the view waits for the stations that are still connecting or sending their lists. If
@@ -211,6 +212,7 @@ impl View {
     }
 
     fn judge(&mut self, now: Now, id: NodeId) {
+        self.forget_outdated_links(id);
         let old = self.members.get(&id);
         let Some(claim) = self.claims(id).max_by_key(|claim| claim.rank(now.mono)) else {
             if self.status == Status::Live {
@@ -227,11 +229,11 @@ impl View {
         };
         let may_return = self.grace_end(id) > Some(now.mono);
         let (state, since, reason) = if claim.is_linked(now.mono) {
-            (State::Online, claim.since, None)
+            (State::Online, claim.since.wall, None)
         } else if may_return || self.sources.iter().any(|source| source.has_lost(&id)) {
             (State::Unknown, now.wall, None)
         } else {
-            (State::Offline, claim.since, claim.absence)
+            (State::Offline, claim.since.wall, claim.absence)
         };
         let name = self.claims(id).find_map(|claim| claim.name.clone());
         self.members.set(Member {
@@ -243,6 +245,20 @@ impl View {
         });
         if let Some(end) = self.grace_end(id).filter(|end| now.mono < *end) {
             self.graces.insert(end, id);
+        }
+    }
+
+    /// Tells the sources that the view no longer follows how a member's other links have ended.
+    fn forget_outdated_links(&mut self, id: NodeId) {
+        if self.sources.iter().any(|source| source.has_lost(&id)) {
+            let ends = self
+                .claims(id)
+                .filter_map(|it| Some((it.absence?, it.since)));
+            for (absence, ended) in Vec::from_iter(ends) {
+                for source in &mut self.sources {
+                    source.handle_end_elsewhere(id, absence, ended);
+                }
+            }
         }
     }
 

@@ -182,6 +182,46 @@ fn the_members_of_an_unreachable_station_are_unknown() {
 }
 
 #[test]
+fn an_old_and_a_new_view_agree_on_a_member_that_leaves_while_a_station_is_down() {
+    for reason in [Absence::Closed, Absence::Lost, Absence::TimedOut] {
+        let mut scene = Scene::new(3);
+        scene.bed.stop(scene.bed.station(2));
+        assert_eq!(scene.states(secs(60)), []);
+        match reason {
+            Absence::Closed => scene.close_pump(),
+            Absence::Lost => scene.bed.stop(scene.pump),
+            _ => scene.bed.suspend(scene.pump),
+        }
+        assert_eq!(scene.states(secs(100)), [Offline], "{reason:?}");
+        let followed = scene.pump();
+        assert_eq!(followed.reason, Some(reason));
+        scene.open_another_view();
+        scene.states(secs(10));
+        assert_eq!(scene.pump(), followed);
+    }
+}
+
+#[test]
+fn a_member_that_closes_before_a_silent_station_is_given_up_is_offline() {
+    let mut scene = Scene::new(2);
+    scene.bed.suspend(scene.bed.station(1));
+    scene.close_pump();
+    assert_eq!(scene.states(secs(120)), [Offline]);
+}
+
+#[test]
+fn a_member_that_has_closed_here_and_moved_to_an_unreachable_station_is_unknown() {
+    let mut scene = Scene::new(2);
+    scene.close_pump();
+    assert_eq!(scene.states(secs(5)), [Offline]);
+    scene.bed.cut((scene.pump, scene.bed.station(0)));
+    scene.bed.restart(scene.pump);
+    assert_eq!(scene.states(secs(15)), [Online]);
+    scene.bed.cut((scene.desk, scene.bed.station(1)));
+    assert_eq!(scene.states(secs(120)), [Unknown]);
+}
+
+#[test]
 fn a_new_view_waits_for_the_list_of_a_distant_station() {
     let mut scene = Scene::new(2);
     scene.bed.cut((scene.pump, scene.bed.station(0)));
