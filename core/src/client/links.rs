@@ -497,6 +497,7 @@ impl Links {
                 last_end: configured.last_end,
                 last_error: configured.last_error,
                 dial_failure: configured.dial_failure,
+                is_resolving: configured.is_resolving,
             }
         })
     }

@@ -65,6 +65,9 @@ pub struct LinkStatus {
     pub last_error: Option<LinkError>,
     /// The driver's reason why the last dial failed. A successful dial clears it.
     pub dial_failure: Option<&'static str>,
+    /// Whether the present dial waits for the lookup of the station's name, if the driver says so.
+    #[doc(hidden)]
+    pub is_resolving: bool,
 }
 
 /// A snapshot of a client.
