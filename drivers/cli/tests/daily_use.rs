@@ -20,6 +20,7 @@ mod many_members;
 mod membership;
 mod mesh;
 mod monitoring;
+mod name_lookup;
 mod outbox;
 mod own_drivers;
 mod partial_lines;

@@ -215,6 +215,7 @@ pub(crate) async fn wait_for_station(
     args: &NodeArgs,
     timeout: Option<Duration>,
 ) -> Result<(), Failure> {
+    let start = tokio::time::Instant::now();
     if timeout.is_none() {
         node.until(first_link_while_advancing(node, CONNECT_TIMEOUT))
             .await;
@@ -222,12 +223,8 @@ pub(crate) async fn wait_for_station(
     let why = match node.connected(1, timeout.unwrap_or_default()).await {
         Ok(_) => return Ok(()),
         Err(WaitError::TimedOut { .. }) => failure_cause(node, args).unwrap_or_else(|| {
-            format!(
-                "nothing answered within {}. start a station with {} station{}",
-                format::duration(timeout.unwrap_or(CONNECT_TIMEOUT)),
-                format::program(),
-                args.wait.map_or(", or wait longer with --wait", |_| "")
-            )
+            let elapsed = Duration::from_secs(start.elapsed().as_secs());
+            explain_silence(node, args, timeout.unwrap_or(elapsed))
         }),
         Err(other) => format!("{other}. try again"),
     };
@@ -235,6 +232,19 @@ pub(crate) async fn wait_for_station(
         Exit::NoStation,
         format!("cannot reach {}: {why}", addresses(&args.stations)),
     ))
+}
+
+/// Says what has not answered, and the next step.
+fn explain_silence(node: &Node, args: &NodeArgs, waited: Duration) -> String {
+    let waited = format::duration(waited);
+    let longer = args.wait.map_or(", or wait longer with --wait", |_| "");
+    if node.status().links.iter().any(|link| link.is_resolving) {
+        return format!(
+            "the lookup of its name got no answer within {waited}. check this host's name servers, or use its IP address{longer}"
+        );
+    }
+    let program = format::program();
+    format!("nothing answered within {waited}. start a station with {program} station{longer}")
 }
 
 /// The cause of a failed connection attempt and the next step, if the cause is known.
@@ -253,7 +263,8 @@ fn failure_cause(node: &Node, args: &NodeArgs) -> Option<String> {
         .iter()
         .any(|link| link.dial_failure == Some("unknown_host"))
     {
-        let cause = "its name does not resolve here. check it, or use its IP address";
+        let cause =
+            "its name does not resolve here. check it and the name servers, or use its IP address";
         return Some(cause.to_owned());
     }
     let reason = links.iter().find_map(|link| {

@@ -100,7 +100,12 @@ impl NodeError {
             return Self::Unreachable(TlsFault::TlsRequired.text());
         }
         let failure = status.links.iter().find_map(link_failure);
-        Self::Unreachable(failure.unwrap_or("connect_timeout"))
+        let is_resolving = status.links.iter().any(|link| link.is_resolving);
+        Self::Unreachable(match failure {
+            Some(code) => code,
+            None if is_resolving => "unknown_host",
+            None => "connect_timeout",
+        })
     }
 
     /// For drivers: explains why a subscription was not accepted. Consumes its queued notices.
@@ -134,6 +139,9 @@ impl fmt::Display for NodeError {
                 let advice = reason.explain().advice;
                 write!(f, "the station refused the subscription: {reason}; {advice}")
             }
+            Self::Unreachable("unknown_host") => f.write_str(
+                "cannot connect: unknown_host; check the station's name and this host's name servers",
+            ),
             Self::Unreachable(code) => match TlsFault::from_text(code) {
                 Some(fault) => write!(f, "cannot connect: {fault}"),
                 None => write!(

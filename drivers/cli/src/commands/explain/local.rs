@@ -264,8 +264,8 @@ const STATION: &[Row] = &[
 const CONNECTIONS: &[Row] = &[
     [
         "unknown_host",
-        "the station's host name does not resolve",
-        "correct --station, or use an IP address",
+        "the station's host name does not resolve, or no name server answers",
+        "correct --station, check the name servers, or use an IP address",
     ],
     [
         "connection_refused",
