@@ -2,7 +2,6 @@
 
 import json
 import re
-import time
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -98,7 +97,7 @@ def check_saved_terms(writer: Path, reader: Path) -> None:
         former = scene.run(writer, "id pump/node.key").strip()
         scene.run(writer, "invite team --revoke pump")
         scene.run(writer, "invite team next")
-        verify = f"verify export --require {former} --complete={int(time.time() * 1000)}"
+        verify = f"verify export --require {former} --complete"
         scene.run(writer, f"pub {member('next')} -m more --outbox next/outbox --tally 15m")
         sub = f"sub demo/acme/** {DESK} {EXPORT} --complete --json --signed"
         scene.write("export", scene.run(writer, sub))

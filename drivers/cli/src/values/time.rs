@@ -23,6 +23,7 @@ pub(crate) fn parse_until(text: &str, now: u64) -> Result<WallMs, String> {
 /// `advice` begins the message for a text that is neither an age nor a time.
 fn parse_past(text: &str, now: u64, advice: &str) -> Result<WallMs, String> {
     let text = text.trim().to_ascii_uppercase();
+    refuse_unix_time(&text)?;
     let age = parse::long_duration(&text).map(|age| {
         // A start at 0 would not report what the retention has removed.
         now.saturating_sub(age.as_millis().try_into().unwrap_or(u64::MAX))
@@ -40,6 +41,7 @@ fn parse_past(text: &str, now: u64, advice: &str) -> Result<WallMs, String> {
 /// Reads a delay or a time that is not before `now`, in Unix milliseconds.
 pub(crate) fn parse_future(text: &str, now: u64) -> Result<WallMs, String> {
     let text = text.trim().to_ascii_uppercase();
+    refuse_unix_time(&text)?;
     let delay = parse::long_duration(&text).ok();
     let later =
         delay.map(|delay| now.saturating_add(delay.as_millis().try_into().unwrap_or(u64::MAX)));
@@ -47,6 +49,20 @@ pub(crate) fn parse_future(text: &str, now: u64) -> Result<WallMs, String> {
         Some(time) if time >= now => Ok(WallMs::new(time)),
         Some(_) => Err("that is in the past. a time without an offset is in UTC".into()),
         None => Err("write a delay such as 1h, or a time such as 2026-12-01T08:00:00Z".into()),
+    }
+}
+
+/// Refuses what looks like a Unix time from 2001 to 2096, in seconds, milliseconds or microseconds.
+/// A bare number counts seconds from now, so such a time would silently mean another one.
+fn refuse_unix_time(text: &str) -> Result<(), String> {
+    let is_unix_time = |number: f64| {
+        [1.0, 1e3, 1e6]
+            .iter()
+            .any(|per_second| (1e9..4e9).contains(&(number / per_second)))
+    };
+    match text.parse().is_ok_and(is_unix_time) {
+        true => Err("that looks like a Unix time. write it as 2026-12-01T08:00:00Z".into()),
+        false => Ok(()),
     }
 }
 
@@ -90,6 +106,23 @@ mod tests {
         ] {
             let time = WallMs::new(NOON - minutes_ago * 60_000);
             assert_eq!(parse_since(text, NOON), Ok(Start::Time(time)), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_unix_time_is_not_taken_for_seconds_from_now() {
+        for text in [
+            "1796039000",
+            "1796039000.25",
+            " 1796039000000",
+            "1796039000000000",
+        ] {
+            assert!(parse_since(text, NOON).is_err(), "{text}");
+            assert!(parse_until(text, NOON).is_err(), "{text}");
+            assert!(parse_future(text, NOON).is_err(), "{text}");
+        }
+        for (text, time) in [("90", NOON - 90_000), ("9999999999", 1)] {
+            assert_eq!(parse_until(text, NOON), Ok(WallMs::new(time)), "{text}");
         }
     }
 
