@@ -93,3 +93,11 @@ impl Streams {
         self.replace(&claim, settings).await
     }
 }
+
+#[doc(hidden)]
+impl Upload {
+    /// Whether the history has batch signatures, so that its stations must allow them.
+    pub fn has_batches(&self) -> bool {
+        self.writer.has_batches()
+    }
+}

@@ -136,7 +136,7 @@ pub struct Upload {
     stream: Stream,
     /// Only this upload knows it, so nobody else's message gets between its own.
     subject: String,
-    writer: StreamWriter,
+    pub(crate) writer: StreamWriter,
     settings: Settings,
     stored: u64,
 }
@@ -168,11 +168,6 @@ impl Upload {
         self.send(&entries)
             .await
             .map_err(TransferError::at(&self.stream))
-    }
-
-    /// Whether the history has batch signatures, so that its stations must allow them.
-    pub fn has_batches(&self) -> bool {
-        self.writer.has_batches()
     }
 
     async fn send(&mut self, entries: &[Entry]) -> Attempt<()> {
