@@ -46,7 +46,17 @@ pub(crate) async fn realm(command: RealmCommand) -> Result<Exit, Failure> {
             who,
             life,
             delivery,
-        } => issue::run(&Issuer::open_realm(&file)?, who, life, delivery).await,
+        } => {
+            let issuer = Issuer::open_realm(&file)?;
+            if let Some(terms) = Terms::of(&issuer) {
+                let nodes = who.iter().filter_map(|statement| match statement {
+                    Statement::Member { node } => Some(*node),
+                    _ => None,
+                });
+                terms.check_returning(&Vec::from_iter(nodes), &[])?;
+            }
+            issue::run(&issuer, who, life, delivery).await
+        }
         RealmCommand::Revoke {
             file,
             who,

@@ -71,6 +71,11 @@ impl Invitations<'_> {
                 Err(why) => return Err(names::bad_line(file, line.number, why)),
             }
         }
+        if let Some(terms) = Terms::of(&self.realm.issuer) {
+            let names = Vec::from_iter(new.iter().map(|(line, _)| (line.name.as_str(), line.id)));
+            let nodes = Vec::from_iter(new.iter().filter_map(|(line, _)| line.id));
+            terms.check_returning(&nodes, &names)?;
+        }
 
         let (invited, skipped) = (count(new.len() as u64), count(present.len() as u64));
         let exit = self.invite(&new).await?.max(self.resend(present).await?);

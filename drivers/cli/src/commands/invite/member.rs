@@ -99,9 +99,11 @@ impl Member {
         if is_taken(id)? {
             return Err(self.refuse("invite", "that node is already a member. check the --id"));
         }
-        id.map_or(Ok(()), |node| {
-            self.realm.issuer.rules().check_admissible(node)
-        })
+        if let Some((node, terms)) = id.zip(Terms::of(&self.realm.issuer)) {
+            self.realm.issuer.rules().check_admissible(node)?;
+            terms.check_returning(&[node], &[])?;
+        }
+        Ok(())
     }
 
     pub(super) async fn print_invitation(

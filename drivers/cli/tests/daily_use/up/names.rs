@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-use super::{publish, realm};
+use super::{publish, realm, up};
+use crate::common::wait_until;
 use crate::daily_use::site::{Process, Site, is_available};
 
 fn invite(site: &Site, line: &str) -> Process {
@@ -46,6 +47,53 @@ fn a_key_that_is_invited_again_keeps_its_name() {
     assert_eq!(authors(&site), "ann\n");
     invite(&site, "--revoke ben");
     assert_eq!(state(&site, &ann), "revoked");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_former_key_cannot_return_while_another_member_has_its_name() {
+    let (site, _up) = realm(&["lap"]);
+    let [first, second] = replace_lap(&site);
+    for line in [
+        format!("invite team spare --id {first}"),
+        format!("invite team --json --id {first}"),
+        format!("realm admit team/realm.key {first} --config team/operator.toml"),
+    ] {
+        site.start(&line).exits(2).logged("its first name lap");
+    }
+    assert_eq!(state(&site, &first), "revoked");
+    assert!(!site.folder.join("spare").exists());
+    assert!(!site.folder.join("team/members/spare.id").exists());
+
+    invite(&site, "--revoke lap");
+    let both = format!("realm admit team/realm.key {first} {second} --config team/operator.toml");
+    site.start(&both).exits(2).logged("its first name lap");
+    invite(&site, &format!("spare --id {first}"));
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_list_cannot_give_a_name_to_a_new_key_and_to_its_former_guest() {
+    let (site, _up) = realm(&["ann --json --for 1s"]);
+    let ann = id(&site, "ann");
+    wait_until(|| state(&site, &ann) == "ended");
+    site.write("list", format!("ann\nben {ann}\n"));
+    site.start("invite team --names list")
+        .exits(2)
+        .logged("its first name ann");
+    site.write("list", format!("ann {ann}\n"));
+    invite(&site, "--names list");
+}
+
+#[test]
+#[ignore = "slow"]
+fn a_key_that_returns_under_another_name_is_told_its_own_topics() {
+    let site = Site::new();
+    let _up = up(&site, "--may-publish demo/sensors/*/**=own");
+    invite(&site, "valve");
+    invite(&site, "--revoke valve");
+    invite(&site, &format!("boiler --id {}", id(&site, "valve")))
+        .logged("own gives it demo/sensors/valve/**, and no topics of boiler");
 }
 
 #[test]
