@@ -6,8 +6,10 @@
 use alloc::vec::Vec;
 
 use super::Records;
+use super::table::instant_of;
 use crate::link::Peer;
 use crate::record::{self, Record, RecordSlot, Statement, Subject, Term};
+use crate::wire::SKEW_MS;
 use crate::{Instant, KeyId, LinkId, NodeId, Now, RealmId};
 
 impl Records {
@@ -78,14 +80,27 @@ impl Records {
         Some(self.table.valid_until(now, &slot)?.mono)
     }
 
+    /// When a node's member record becomes valid, if it is dated too far ahead to be valid now.
+    pub(in crate::station) fn member_from(
+        &self,
+        now: Now,
+        realm: RealmId,
+        node: NodeId,
+    ) -> Option<Instant> {
+        let slot = self.realm_slot(realm, &Subject::Member(node))?;
+        let start = self.table.get(&slot)?.issued_at().saturating_sub(SKEW_MS);
+        (now.wall < start).then(|| instant_of(now, start))
+    }
+
     pub(in crate::station) fn name_of(&self, realm: RealmId, node: NodeId) -> Option<&str> {
         self.term_of(realm, node)?.name.as_deref()
     }
 
     /// The nodes that may lose a subscription under `own` when the records of `node` change: that
-    /// node, and those that share its name.
+    /// node, and the members that share its name.
     pub(in crate::station) fn owners_affected_by(
         &self,
+        now: Now,
         realm: RealmId,
         node: NodeId,
     ) -> Vec<NodeId> {
@@ -94,7 +109,7 @@ impl Records {
             return Vec::new();
         };
         let name = self.name_of(realm, node).into_iter();
-        let terms = name.flat_map(|name| self.table.named(realm, realm_key, name));
+        let terms = name.flat_map(|name| self.table.named(now.wall, realm, realm_key, name));
         terms.map(|(_, term)| term.node).chain([node]).collect()
     }
 
