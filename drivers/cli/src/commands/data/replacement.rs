@@ -13,8 +13,7 @@ use tidings_nats::internal::{
 };
 
 use super::saves::Saves;
-use super::sending;
-use super::upload::{Fallible, now};
+use super::sending::{self, Fallible, now};
 use crate::startup::backbone::past::upload_name;
 use crate::terminal::stderr::log;
 

@@ -1,21 +1,26 @@
 //! Sends a log into its new stream, followed by the saves of later publications.
 
 use std::collections::BTreeSet;
+use std::error::Error;
 use std::ops::ControlFlow;
 use std::path::Path;
 
-use tidings::PublicationHash;
 use tidings::crypto::Profile;
 use tidings::internal::backbone::{LogReader, Piece};
 use tidings::store::{Event, Request};
 use tidings::wire::Publication;
+use tidings::{PublicationHash, WallMs};
 use tidings_common::LogStore;
 use tidings_nats::internal::{Size, Upload};
 
 use super::progress::show_progress;
 use super::saves::Save;
-use super::upload::{Fallible, INTERRUPTED, now};
+use crate::terminal::format;
 use crate::terminal::stderr::log;
+
+pub(super) const INTERRUPTED: &str = "it was interrupted. run it again";
+
+pub(super) type Fallible<T> = Result<T, Box<dyn Error>>;
 
 /// Counts a log towards the `size` of its stream.
 pub(super) fn measure(store: &mut LogStore, size: &mut Size) -> Fallible<()> {
@@ -130,4 +135,8 @@ impl<'a> Pages<'a> {
         flow.continue_value().ok_or(INTERRUPTED)?;
         Ok(Some(pieces))
     }
+}
+
+pub(super) fn now() -> WallMs {
+    WallMs::new(format::now())
 }

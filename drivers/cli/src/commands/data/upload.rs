@@ -10,12 +10,11 @@
 //! publications are saved first, and follow that gap.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::error::Error;
 use std::path::{Path, PathBuf};
 
 use tidings::record::Record;
 use tidings::store::Retention;
-use tidings::{KeyId, RealmId, WallMs};
+use tidings::{KeyId, RealmId};
 use tidings_common::data;
 use tidings_common::internal::logs::{realms_in, values_beyond_log};
 use tidings_common::internal::{INCOMPLETE_BACKUP_FILE, RECORDS_FILE};
@@ -25,6 +24,7 @@ use tidings_nats::internal::{Settings, Streams, Upload};
 
 use super::progress::show_progress;
 use super::replacement::{Replacement, Wishes};
+use super::sending::{Fallible, INTERRUPTED, now};
 use super::source::BackboneArgs;
 use super::{UploadFlags, lacks};
 use crate::commands::membership::{Issuer, Terms};
@@ -35,13 +35,9 @@ use crate::settings::station::StationPart;
 use crate::startup::backbone::past::Bookmarks;
 use crate::startup::logs::how_long;
 use crate::terminal::exit::{Exit, Failure};
-use crate::terminal::format::{self, count, program};
+use crate::terminal::format::{count, program};
 use crate::terminal::signals::Shutdown;
 use crate::terminal::stderr::log;
-
-pub(super) const INTERRUPTED: &str = "it was interrupted. run it again";
-
-pub(super) type Fallible<T> = Result<T, Box<dyn Error>>;
 
 /// Runs `tidings data upload`.
 pub(crate) async fn run(
@@ -329,8 +325,4 @@ fn wishes(realm: RealmId, station: &StationPart, size: Option<u64>) -> Wishes {
         batch_signatures: station.backbone.batch_signatures,
     };
     Wishes { settings, size }
-}
-
-pub(super) fn now() -> WallMs {
-    WallMs::new(format::now())
 }
