@@ -14,11 +14,11 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use crate::api::{Api, retry};
-use crate::batches::{self, Batches};
+use crate::batches;
 use crate::bookmark::{self, Past};
 use crate::connection::{Connection, parse_server};
 use crate::demand::Demand;
-use crate::layout::{Age, Layout, MAX_AGE};
+use crate::layout::{Age, Batches, Layout, MAX_AGE};
 use crate::link::Link;
 use crate::login::Login;
 use crate::loss::LossWatch;

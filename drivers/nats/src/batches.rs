@@ -4,10 +4,6 @@
 //! although its operator has never asked for them. The stations then follow the stream, even while
 //! they run. Nothing here turns them off, because nobody could read the batches afterwards.
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::SeqCst;
-
 use async_nats::jetstream::stream::Config;
 use serde_json::json;
 use tidings::internal::backbone::allow_batch_signatures;
@@ -15,30 +11,6 @@ use tidings_tokio::StationHandle;
 
 use crate::layout::Description;
 use crate::stream::Stream;
-
-/// Whether a station allows batch signatures. Clones share the answer.
-#[derive(Clone, Debug)]
-pub(crate) struct Batches {
-    is_configured: bool,
-    is_on: Arc<AtomicBool>,
-}
-
-impl Batches {
-    pub(crate) fn new(is_configured: bool) -> Self {
-        Self {
-            is_configured,
-            is_on: Arc::new(is_configured.into()),
-        }
-    }
-
-    pub(crate) fn is_on(&self) -> bool {
-        self.is_on.load(SeqCst)
-    }
-
-    pub(crate) fn turn_on(&self) {
-        self.is_on.store(true, SeqCst);
-    }
-}
 
 /// Whether a station must turn batch signatures on for this stream. A host of `up` also does that
 /// without an upload, because another host may have created the stream in place of a lost one.

@@ -14,11 +14,11 @@ use tidings::{RealmId, WallMs};
 use tokio::time::sleep;
 
 use crate::api::retry;
-use crate::fault::{Attempt, Fault, Kind};
+use crate::fault::{Attempt, Fault, Kind, taken_over};
 use crate::stream::{DELETION_PAUSE, Stream};
-use crate::survey::{Settings, Target, inspect_replicas};
+use crate::survey::{Target, inspect_replicas};
 use crate::transfer::{Streams, TransferError, inspect};
-use crate::unfinished::Unfinished;
+use crate::unfinished::{Settings, Unfinished};
 use crate::upload::{Size, Upload};
 use crate::{setup, state};
 
@@ -268,8 +268,4 @@ fn no_room(fault: Fault, limit: u64, needed: u64) -> Fault {
         )),
         _ => fault,
     }
-}
-
-pub(crate) fn taken_over() -> Fault {
-    Fault::lasting("a station or another upload has replaced it; stop that, and try again")
 }

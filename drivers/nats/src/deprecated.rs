@@ -4,10 +4,12 @@ use tidings::store::Retention;
 use tidings::{RealmId, WallMs};
 
 use crate::bookmark::Bookmark;
-use crate::claim::{Claim, save_name, taken_over};
+use crate::claim::{Claim, save_name};
 use crate::download::LogDownload;
-use crate::survey::{Settings, Target};
+use crate::fault::taken_over;
+use crate::survey::Target;
 use crate::transfer::{Streams, TransferError};
+use crate::unfinished::Settings;
 use crate::upload::Upload;
 
 /// The end of a log after which no stream can have begun.

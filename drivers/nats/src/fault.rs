@@ -72,6 +72,11 @@ impl From<jetstream::Error> for Fault {
     }
 }
 
+/// The fault of an upload whose stream somebody else has replaced.
+pub(crate) fn taken_over() -> Fault {
+    Fault::lasting("a station or another upload has replaced it; stop that, and try again")
+}
+
 /// The status alone does not tell: JetStream also answers 503 for a full store.
 fn sort(error: &jetstream::Error) -> (Kind, &'static str) {
     const FULL: (Kind, &str) = (

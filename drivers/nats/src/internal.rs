@@ -6,8 +6,9 @@ pub use crate::bookmark::{Bookmark, Lack, LocalLog, Past, RealmPast, restore_nam
 pub use crate::claim::{Claim, save_name};
 pub use crate::deprecated::Closed;
 pub use crate::download::{Download, LogDownload};
-pub use crate::survey::{Settings, Target};
+pub use crate::survey::Target;
 pub use crate::transfer::{Streams, TransferError};
+pub use crate::unfinished::Settings;
 pub use crate::upload::{Size, Upload};
 use crate::{Backbone, BackboneError};
 

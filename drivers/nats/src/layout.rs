@@ -74,6 +74,9 @@
 //! written the latest one back.
 
 use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use async_nats::jetstream::ErrorCode;
@@ -84,7 +87,6 @@ use bytes::Bytes;
 use tidings::backbone::Entry;
 use tidings::{RealmId, WallMs, topic};
 
-use crate::batches::Batches;
 use crate::size;
 
 /// The start of a new stream's description. Any change to the stored data needs a new number.
@@ -112,6 +114,30 @@ pub(crate) struct Layout {
     /// Whether a log with more room than `keep_bytes` keeps it.
     pub(crate) only_grows: bool,
     pub(crate) refuses_when_full: Option<bool>,
+}
+
+/// Whether a station allows batch signatures. Clones share the answer.
+#[derive(Clone, Debug)]
+pub(crate) struct Batches {
+    pub(crate) is_configured: bool,
+    is_on: Arc<AtomicBool>,
+}
+
+impl Batches {
+    pub(crate) fn new(is_configured: bool) -> Self {
+        Self {
+            is_configured,
+            is_on: Arc::new(is_configured.into()),
+        }
+    }
+
+    pub(crate) fn is_on(&self) -> bool {
+        self.is_on.load(SeqCst)
+    }
+
+    pub(crate) fn turn_on(&self) {
+        self.is_on.store(true, SeqCst);
+    }
 }
 
 /// What the description of a usable stream says.

@@ -3,11 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use async_nats::jetstream::stream::{Config, Info, PeerInfo};
+use async_nats::jetstream::stream::{Info, PeerInfo};
 use tidings::crypto::Profile;
 use tidings::internal::backbone::StreamReader;
 use tidings::record::{Record, Subject};
-use tidings::store::Retention;
 use tidings::{KeyId, RealmId, WallMs};
 use tokio::time::{Instant, sleep};
 
@@ -18,7 +17,7 @@ use crate::layout::Description;
 use crate::state;
 use crate::stream::{LONG_PAUSE, Stream};
 use crate::transfer::{Streams, TransferError, inspect};
-use crate::unfinished::Unfinished;
+use crate::unfinished::{Settings, Unfinished};
 
 /// How long the replicas of a stream have to answer its leader, which asks them every second.
 const REPLICA_TIMEOUT: Duration = Duration::from_secs(8);
@@ -35,25 +34,6 @@ pub enum Target {
     Later,
     /// A finished upload of the same log, and what has been published since.
     Uploaded,
-}
-
-/// What a stream keeps, and what it allows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Settings {
-    /// Its age, its size and its policy when full.
-    pub limits: Retention,
-    /// Whether its entries may have batch signatures.
-    pub batch_signatures: bool,
-}
-
-impl Settings {
-    pub(crate) fn of(config: &Config) -> Self {
-        let finished = || Self {
-            limits: state::retention(config),
-            batch_signatures: Description::of(config).is_some_and(|it| it.batch_signatures),
-        };
-        Unfinished::of(config).map_or_else(finished, |found| found.settings)
-    }
 }
 
 impl Streams {

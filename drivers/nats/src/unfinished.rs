@@ -12,14 +12,33 @@ use std::fmt;
 use std::time::Duration;
 
 use async_nats::jetstream::stream::Config;
+use tidings::store::Retention;
 
-use crate::layout::{BATCH_SUFFIX, MAX_AGE};
+use crate::layout::{BATCH_SUFFIX, Description, MAX_AGE};
 use crate::state;
-use crate::survey::Settings;
 
 const START: &str = "tidings layout 2, unfinished upload";
 const REFUSE: &str = ", refuse";
 const WITH_SAVE: &str = " with the save ";
+
+/// What a stream keeps, and what it allows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Settings {
+    /// Its age, its size and its policy when full.
+    pub limits: Retention,
+    /// Whether its entries may have batch signatures.
+    pub batch_signatures: bool,
+}
+
+impl Settings {
+    pub(crate) fn of(config: &Config) -> Self {
+        let finished = || Self {
+            limits: state::retention(config),
+            batch_signatures: Description::of(config).is_some_and(|it| it.batch_signatures),
+        };
+        Unfinished::of(config).map_or_else(finished, |found| found.settings)
+    }
+}
 
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Unfinished {

@@ -13,14 +13,13 @@ use tidings::record::Record;
 use tidings::{RealmId, RunId, WallMs};
 
 use crate::api::{Api, retry};
-use crate::claim::taken_over;
-use crate::fault::{Attempt, Fault, Kind};
+use crate::fault::{Attempt, Fault, Kind, taken_over};
 use crate::layout::{self, DATE_BYTES, Description, MAX_AGE};
 use crate::records::stream_of;
 use crate::setup;
 use crate::stream::Stream;
-use crate::survey::Settings;
 use crate::transfer::{Streams, TransferError, inspect};
+use crate::unfinished::Settings;
 
 /// The most messages that wait for their acknowledgement.
 const WINDOW: usize = 512;
