@@ -38,7 +38,7 @@ pub use files::checkpoint_file::{CheckpointFile, CheckpointFileError};
 pub use files::epoch::{EpochFile, EpochFileError};
 #[cfg(feature = "files")]
 pub use files::invite::{PassOptions, invite};
-pub use files::removed_file::RemovedFile;
+pub use files::removed_file::{DistributorError, RemovedFile};
 pub use files::state_file::{StateFile, StateFileError, StateFileLock};
 pub use net::address::{AddressError, ListenAddress, StationAddress};
 pub use net::connection_limits::{
@@ -48,10 +48,10 @@ pub use net::connection_limits::{
 pub use net::counters::IoCounters;
 pub use net::peers::{PeerAddress, PeerError};
 pub use node::calls::IncomingCall;
+pub use node::distributor::Distributor;
 #[cfg(feature = "files")]
 #[doc(hidden)]
 pub use node::distributor::writer::KeyWriter;
-pub use node::distributor::{Distributor, DistributorError};
 pub use node::error::NodeError;
 pub use node::handlers::Handlers;
 pub use node::resolver::{NoResolver, Reply, Resolver};

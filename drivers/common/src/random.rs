@@ -31,11 +31,6 @@ pub(crate) fn top_up(mix: impl FnOnce(&[u8; 32])) {
     }
 }
 
-/// A random number, or 0 if the operating system has no randomness.
-pub(crate) fn number() -> u64 {
-    getrandom::u64().unwrap_or(0)
-}
-
 /// Fresh bytes for an endpoint.
 #[cfg(feature = "files")]
 pub(crate) fn fresh_bytes() -> Option<[u8; 32]> {

@@ -15,8 +15,7 @@ pub use tidings::internal::node::epochs::BLOCK;
 use tidings::internal::node::epochs::{self, LIMIT};
 use tidings::{Publish, Refusal, Refused, WallMs};
 
-use crate::requests::NodeHandle;
-use crate::{Clock, StateFile, StateFileError, random};
+use crate::{Clock, StateFile, StateFileError};
 
 /// Microseconds reserved for a client that takes each epoch from its clock, and not from a block.
 const AHEAD: u64 = 10_000_000;
@@ -105,13 +104,6 @@ pub struct EpochFailure {
 impl fmt::Display for EpochFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
-    }
-}
-
-#[cfg(feature = "files")]
-impl From<EpochFailure> for crate::NodeError {
-    fn from(failure: EpochFailure) -> Self {
-        Self::File(crate::files::FileError::new(failure.message).caused_by(failure.io_kind))
     }
 }
 
@@ -246,7 +238,7 @@ impl EpochFile {
         Ok(file)
     }
 
-    /// A file that is not touched before [`claim_late`](Self::claim_late).
+    /// A file that is not touched before [`claim_with`](Self::claim_with).
     pub(crate) fn unclaimed(path: PathBuf, late: LateClaim) -> Self {
         Self {
             path,
@@ -256,13 +248,7 @@ impl EpochFile {
         }
     }
 
-    /// Claims the file for a running node, unless that has been done.
-    #[inline]
-    pub(crate) fn claim_late(&self, node: &impl NodeHandle) -> Result<(), EpochFailure> {
-        self.claim_with(|kept| node.with_client(|client, _| client.skip_epochs(kept)))
-    }
-
-    /// Like [`claim_late`](Self::claim_late). `skip` must pass the stored epoch to the client.
+    /// Claims the file, unless that has been done. `skip` must pass the stored epoch to the client.
     #[inline]
     pub(crate) fn claim_with(&self, skip: impl FnOnce(u64)) -> Result<(), EpochFailure> {
         let is_due = |late: &&LateClaim| !late.is_done.load(Ordering::Acquire);
@@ -307,7 +293,7 @@ impl EpochFile {
 
 /// Returns the end of a new block, which begins after `stored` and no earlier than `needed`.
 pub fn next_block(stored: u64, needed: u64, wall: WallMs) -> u64 {
-    epochs::next_block(stored, needed, wall, random::number())
+    epochs::next_block(stored, needed, wall, getrandom::u64().unwrap_or(0))
 }
 
 fn read(path: &Path) -> Result<u64, EpochFileError> {

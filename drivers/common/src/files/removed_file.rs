@@ -1,17 +1,18 @@
 //! The file that lists the nodes to which a distributor gives no keys.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::fs::File;
-use std::io::Read;
+use std::io::{ErrorKind, Read};
 use std::path::PathBuf;
 use std::time::Duration;
 
-use tidings::NodeId;
+use tidings::{ConfigError, NodeId};
 
-use crate::{DistributorError, StateFile, StateFileError};
+use crate::{StateFile, StateFileError};
 
 /// The first line. It also keeps an emptied file from restoring every node.
-pub(crate) const HEADER: &str = "tidings-removed-v1";
+const HEADER: &str = "tidings-removed-v1";
 const MAX_BYTES: usize = 16 << 20;
 const LOCK_WAIT: Duration = Duration::from_secs(5);
 
@@ -120,3 +121,62 @@ fn parse(content: &[u8]) -> Result<BTreeSet<NodeId>, DistributorError> {
         .map(|(entry, line)| NodeId::from_hex(entry).or(Err(DistributorError::BadLine(line))))
         .collect()
 }
+
+/// Why a distributor cannot start, or cannot use its [`RemovedFile`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum DistributorError {
+    /// The line with this number is not a node id.
+    BadLine(usize),
+    /// A setting is invalid.
+    Config(ConfigError),
+    /// The file does not begin with the name of its format.
+    NoHeader,
+    /// The file cannot be read.
+    Read(ErrorKind),
+    /// The key store cannot be read, or belongs to another distributor.
+    #[cfg(feature = "files")]
+    Store(crate::files::FileError),
+    /// The file exceeds 16 MiB.
+    TooLarge,
+    /// The file cannot be locked or replaced.
+    Write(StateFileError),
+}
+
+impl DistributorError {
+    /// The kind of the I/O error that has caused this one, if there is such a cause.
+    pub fn io_kind(&self) -> Option<ErrorKind> {
+        match self {
+            Self::Read(kind) => Some(*kind),
+            #[cfg(feature = "files")]
+            Self::Store(error) => error.io_kind(),
+            Self::Write(error) => error.io_kind(),
+            _ => None,
+        }
+    }
+}
+
+impl fmt::Display for DistributorError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::BadLine(line) => write!(
+                f,
+                "line {line} is not a node id; write 64 hex digits, or start a comment with #"
+            ),
+            Self::Config(error) => error.fmt(f),
+            Self::NoHeader => write!(
+                f,
+                "its first line is not {HEADER}; check that it is the right file, saved as UTF-8"
+            ),
+            Self::Read(kind) => write!(f, "{kind}; check the path and its permissions"),
+            #[cfg(feature = "files")]
+            Self::Store(error) => error.fmt(f),
+            Self::TooLarge => {
+                f.write_str("it exceeds 16 MiB; delete the nodes whose grants have expired")
+            }
+            Self::Write(error) => error.fmt(f),
+        }
+    }
+}
+
+impl core::error::Error for DistributorError {}

@@ -10,14 +10,11 @@
 pub(crate) mod writer;
 
 use std::collections::BTreeSet;
-use std::fmt;
-use std::io::ErrorKind;
 
 use tidings::distributor::{DistributorConfig, DistributorSecret, DistributorStatus};
 use tidings::{Client, ConfigError, NodeId, Now};
 
-use crate::files::removed_file::HEADER;
-use crate::{ClientRef, RemovedFile, StateFileError};
+use crate::{ClientRef, DistributorError, RemovedFile};
 
 /// A key distributor that runs on a node. Dropping the handle stops it and wipes its keys.
 ///
@@ -131,62 +128,3 @@ impl Drop for Distributor {
         self.client.with(Client::stop_distributor);
     }
 }
-
-/// Why a distributor cannot start, or cannot use its [`RemovedFile`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum DistributorError {
-    /// The line with this number is not a node id.
-    BadLine(usize),
-    /// A setting is invalid.
-    Config(ConfigError),
-    /// The file does not begin with the name of its format.
-    NoHeader,
-    /// The file cannot be read.
-    Read(ErrorKind),
-    /// The key store cannot be read, or belongs to another distributor.
-    #[cfg(feature = "files")]
-    Store(crate::files::FileError),
-    /// The file exceeds 16 MiB.
-    TooLarge,
-    /// The file cannot be locked or replaced.
-    Write(StateFileError),
-}
-
-impl DistributorError {
-    /// The kind of the I/O error that has caused this one, if there is such a cause.
-    pub fn io_kind(&self) -> Option<ErrorKind> {
-        match self {
-            Self::Read(kind) => Some(*kind),
-            #[cfg(feature = "files")]
-            Self::Store(error) => error.io_kind(),
-            Self::Write(error) => error.io_kind(),
-            _ => None,
-        }
-    }
-}
-
-impl fmt::Display for DistributorError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::BadLine(line) => write!(
-                f,
-                "line {line} is not a node id; write 64 hex digits, or start a comment with #"
-            ),
-            Self::Config(error) => error.fmt(f),
-            Self::NoHeader => write!(
-                f,
-                "its first line is not {HEADER}; check that it is the right file, saved as UTF-8"
-            ),
-            Self::Read(kind) => write!(f, "{kind}; check the path and its permissions"),
-            #[cfg(feature = "files")]
-            Self::Store(error) => error.fmt(f),
-            Self::TooLarge => {
-                f.write_str("it exceeds 16 MiB; delete the nodes whose grants have expired")
-            }
-            Self::Write(error) => error.fmt(f),
-        }
-    }
-}
-
-impl core::error::Error for DistributorError {}

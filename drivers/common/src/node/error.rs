@@ -232,6 +232,13 @@ impl<T> From<Refused<T>> for NodeError {
     }
 }
 
+#[cfg(feature = "files")]
+impl From<crate::files::epoch::EpochFailure> for NodeError {
+    fn from(failure: crate::files::epoch::EpochFailure) -> Self {
+        Self::File(crate::files::FileError::new(failure.message).caused_by(failure.io_kind))
+    }
+}
+
 impl From<NotAccepted> for NodeError {
     fn from(error: NotAccepted) -> Self {
         Self::NotAccepted(error)

@@ -168,12 +168,18 @@ pub fn publish_with_epochs<T>(
     request: Publish,
     attempt: impl FnMut(Publish, Option<u64>) -> Result<T, Refused<Publish>>,
 ) -> Result<T, Refused<Publish>> {
-    if let Some(Err(failure)) = epochs.map(|epochs| epochs.claim_late(node)) {
+    if let Some(Err(failure)) = epochs.map(|epochs| claim_late(node, epochs)) {
         log_refusal(&failure);
         let reason = Refusal::EpochNotKept { epoch: 0 };
         return Err(Refused { reason, request });
     }
     EpochFile::publish(epochs, request, attempt)
+}
+
+/// Claims the epoch file of a running node, unless that has been done.
+#[inline]
+pub(crate) fn claim_late(node: &impl NodeHandle, file: &EpochFile) -> Result<(), EpochFailure> {
+    file.claim_with(|kept| node.with_client(|client, _| client.skip_epochs(kept)))
 }
 
 /// Stores a block of epochs after the client has refused `epoch`, and lets the client use it. This

@@ -228,7 +228,9 @@ pub(super) fn epoch_error(
 ) -> NodeError {
     let cause = epochs.and_then(|epochs| {
         let unwritable = || epochs.check().map_err(|error| epochs.describe(error));
-        epochs.claim_late(node).and_then(|()| unwritable()).err()
+        requests::claim_late(node, epochs)
+            .and_then(|()| unwritable())
+            .err()
     });
     cause.map_or(NodeError::Refused(refusal), NodeError::from)
 }
