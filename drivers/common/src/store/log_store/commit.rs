@@ -14,6 +14,7 @@ use tidings::store::Commit;
 use super::kept::{Changes, Kept};
 use super::last_values::LastValues;
 use super::meta::{self, Meta};
+use super::tables::Need;
 use super::{entries, file, journal, packing, retention, spans};
 use crate::store::sqlite::failure::is_damage;
 use crate::store::sqlite::rows::{PAGE_BYTES, Rows, Write};
@@ -40,17 +41,6 @@ pub(super) fn is_valid(commit: &Commit, last: u64) -> bool {
 pub(super) fn size(commit: &Commit) -> u64 {
     let entries = commit.entries.iter();
     entries.map(|(entry, _)| packing::size(entry)).sum()
-}
-
-/// What a commit does when damage stops a write.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Need {
-    /// It fails.
-    Required,
-    /// It omits the write, and records that the last values are in doubt.
-    LastValues,
-    /// It omits the write, which costs only space or speed.
-    Optional,
 }
 
 /// What the store knows of its file between two commits.
@@ -85,7 +75,13 @@ impl Plan {
         state: Option<&Bytes>,
     ) -> rusqlite::Result<Option<Self>> {
         let (old, mut meta) = (before.meta, before.meta);
-        let mut index = last_values.append(rows, &mut meta, commit, (kept, changes))?;
+        let mut index = last_values.append(rows, &mut meta, commit, kept, |entry, is_last| {
+            if is_last {
+                changes.delete(kept, &entry.topic);
+            } else {
+                changes.add_late(kept, entry);
+            }
+        })?;
         let (packed, appended) = packing::pack(&commit.entries);
         let freed = retention::advance(rows, &mut meta, commit, before.bytes, appended)?;
         // The records of the entries that go must not be void yet.

@@ -18,7 +18,7 @@ use tidings::store::{Commit, Entry, Rank};
 use super::buckets::{Buckets, Hasher, Record};
 use super::entries;
 use super::journal::{self, Change, Found};
-use super::kept::{Changes, Kept};
+use super::kept::Kept;
 use super::marks::{BLOCK, Marks};
 use super::meta::Meta;
 use crate::store::sqlite::rows::{Rows, Write};
@@ -115,14 +115,16 @@ impl LastValues {
         Ok(())
     }
 
-    /// Takes the entries of a commit, and returns the writes that cannot wait. `meta` is still that
-    /// from before the commit.
+    /// Processes the entries of a commit, and returns the writes that cannot wait. `meta` must
+    /// still describe the log before the commit. `on_entry` gets each entry, and whether it has
+    /// become the last value of its topic.
     pub(super) fn append(
         &mut self,
         rows: &Rows,
         meta: &mut Meta,
         commit: &Commit,
-        (kept, changes): (&Kept, &mut Changes),
+        kept: &Kept,
+        mut on_entry: impl FnMut(&Entry, bool),
     ) -> Result<Vec<Write>> {
         let mut writes = Vec::new();
         for (entry, rank) in &commit.entries {
@@ -135,12 +137,12 @@ impl LastValues {
                         self.buckets.put(rows, meta, record)?;
                     }
                     self.mark(rows, meta, change)?;
-                    changes.delete(kept, &entry.topic);
+                    on_entry(entry, true);
                 }
                 None => {
                     // A torn copy may have a mark for this number.
                     self.marks.set(rows, entry.number, false)?;
-                    changes.add_late(kept, entry);
+                    on_entry(entry, false);
                 }
             }
         }

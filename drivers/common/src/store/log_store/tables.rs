@@ -26,3 +26,14 @@ pub(super) const KEEPING_LAYOUT: Layout = Layout {
     tables: &[LISTINGS, VALUES],
     ..LAYOUT
 };
+
+/// What a commit does when damage stops a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Need {
+    /// It fails.
+    Required,
+    /// It omits the write, and records that the last values are in doubt.
+    LastValues,
+    /// It omits the write, which costs only space or speed.
+    Optional,
+}

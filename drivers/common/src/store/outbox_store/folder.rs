@@ -7,7 +7,7 @@
 //! facts as a loss. Opening fails if the database has a damaged header or belongs to another node.
 
 use std::fs::{DirBuilder, File, TryLockError};
-use std::io;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -18,7 +18,6 @@ use super::books::Books;
 use super::header::{self, Busy};
 use super::layout::{LAYOUT, Totals, aside_row};
 use super::reserve::Reserve;
-use super::sync::{mark_synced, synced_count};
 use super::{Cause, OutboxStore};
 use crate::StateFile;
 use crate::formats::FileError;
@@ -253,5 +252,25 @@ pub(super) fn try_lock(file: &File) -> io::Result<bool> {
         Ok(()) => Ok(true),
         Err(TryLockError::WouldBlock) => Ok(false),
         Err(TryLockError::Error(error)) => Err(error),
+    }
+}
+
+/// Records how many facts have been synced. The file with that count is not synced itself, and a
+/// failed write is ignored, because an outdated count can only miss a loss.
+pub(super) fn mark_synced(folder: &Folder, stored: u64) {
+    let count = stored.to_be_bytes();
+    let content = [&count[..], &crc32fast::hash(&count).to_be_bytes()].concat();
+    let file = Folder::open_file(&folder.synced());
+    file.and_then(|mut file| file.write_all(&content)).ok();
+}
+
+/// How many facts are known to have been stored and synced.
+fn synced_count(folder: &Folder) -> u64 {
+    let content = std::fs::read(folder.synced()).unwrap_or_default();
+    match content.split_first_chunk() {
+        Some((count, checksum)) if checksum == crc32fast::hash(count).to_be_bytes() => {
+            u64::from_be_bytes(*count)
+        }
+        _ => 0,
     }
 }

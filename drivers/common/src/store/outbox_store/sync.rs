@@ -3,10 +3,10 @@
 //! A commit is in the write-ahead log, or else a checkpoint has synced it into the database. So a
 //! sync of that log covers the commits of all processes.
 
-use std::fs::{self, File};
-use std::io::Write;
+use std::fs::File;
 
-use super::{Cause, Folder, OutboxStore};
+use super::folder::mark_synced;
+use super::{Cause, OutboxStore};
 use crate::store::sqlite::file::{sync_folder, wal_path};
 
 impl OutboxStore {
@@ -41,24 +41,5 @@ impl OutboxStore {
             }
         };
         Ok(wal.sync_data()?)
-    }
-}
-
-/// The file is never synced, and a failure is ignored. An outdated count only proves less.
-pub(super) fn mark_synced(folder: &Folder, stored: u64) {
-    let count = stored.to_be_bytes();
-    let content = [&count[..], &crc32fast::hash(&count).to_be_bytes()].concat();
-    let file = Folder::open_file(&folder.synced());
-    file.and_then(|mut file| file.write_all(&content)).ok();
-}
-
-/// How many facts are known to have been stored and synced.
-pub(super) fn synced_count(folder: &Folder) -> u64 {
-    let content = fs::read(folder.synced()).unwrap_or_default();
-    match content.split_first_chunk() {
-        Some((count, checksum)) if checksum == crc32fast::hash(count).to_be_bytes() => {
-            u64::from_be_bytes(*count)
-        }
-        _ => 0,
     }
 }

@@ -307,7 +307,7 @@ fn a_peek_declines_an_outbox_that_is_open_or_needs_recovery() {
     assert_eq!(peek(), None, "only the journal has the fact");
     drop(open(folder.path()));
     assert_eq!(peek().unwrap().waiting(), 1);
-    sync::mark_synced(&Folder::new(folder.path()), 2);
+    folder::mark_synced(&Folder::new(folder.path()), 2);
     assert_eq!(peek(), None, "a synced fact is missing");
 }
 

@@ -17,10 +17,9 @@ use tidings::store::Entry;
 
 use super::Kept;
 use super::layout::{Listing, Summary};
-use crate::store::log_store::commit::Need;
 use crate::store::log_store::last_values::LastValues;
 use crate::store::log_store::meta::Meta;
-use crate::store::log_store::tables::{LISTINGS, VALUES};
+use crate::store::log_store::tables::{LISTINGS, Need, VALUES};
 use crate::store::log_store::{entries, spans};
 use crate::store::sqlite::rows::{Rows, Write};
 

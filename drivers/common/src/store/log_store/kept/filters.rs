@@ -9,9 +9,9 @@ use tidings::topic;
 
 use super::Changes;
 use super::layout::Summary;
-use crate::store::log_store::commit::{Need, Plan};
+use crate::store::log_store::commit::Plan;
 use crate::store::log_store::file::OPEN_FORMAT;
-use crate::store::log_store::tables::KEEPING_LAYOUT;
+use crate::store::log_store::tables::{KEEPING_LAYOUT, Need};
 use crate::store::log_store::{LogStore, LogStoreError};
 use crate::store::sqlite::rows::Write;
 
