@@ -10,10 +10,11 @@ use super::Report;
 use super::chains::{Context, Pieces};
 use super::error::VerifyError;
 use super::findings::{Faults, Remark};
+use super::requirements::Requirements;
 use super::sequences::Sequences;
 use super::tallies::Tallies;
 use super::terms::Terms;
-use super::verdict::{Requirements, Verdict};
+use super::verdict::Verdict;
 
 pub(super) struct Proofs {
     filter: String,

@@ -21,7 +21,7 @@ use super::error::VerifyError;
 use super::findings::Remark;
 use super::line::Line;
 use super::lookups::Lookups;
-use super::verdict::Requirements;
+use super::requirements::Requirements;
 use crate::object::Object;
 use crate::term::put_printed;
 

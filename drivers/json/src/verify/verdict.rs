@@ -3,26 +3,18 @@
 //! A station can cut a chain back to any of its tallies, and only a demanded time reveals that. The
 //! end of a chain that was given up is therefore unproved, and the auditor must accept it by name.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 
 use tidings::code::UnprovenReason;
-use tidings::tally::{Demand, Proof};
+use tidings::tally::Proof;
 use tidings::{NodeId, WallMs, topic};
 
 use super::Report;
 use super::chains::Chain;
 use super::findings::{Fault, Faults, Remark};
+use super::requirements::Requirements;
 use super::sequences::Sequences;
-
-#[derive(Default)]
-pub(super) struct Requirements {
-    pub(super) demand: Demand,
-    /// The publishers that need a proof even if the file has nothing of them.
-    pub(super) publishers: BTreeSet<NodeId>,
-    /// The publishers that may have given up an outbox.
-    pub(super) new_outboxes: BTreeSet<NodeId>,
-}
 
 pub(super) struct Verdict<'a> {
     pub(super) required: &'a Requirements,
