@@ -162,6 +162,15 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// Fails if the configured group can never have keys.
+fn check_keys(context: &Context) -> Result<(), NodeError> {
+    let text = "cannot seal: node.group has no keys. add node.grant or node.keys";
+    match context.lacks_keys {
+        true => Err(FileError::new(text).into()),
+        false => Ok(()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -29,7 +29,7 @@ use self::files::Files;
 pub use self::files::{after_fork, before_fork};
 use self::host::Host;
 use self::shared::Shared;
-use super::sending::check_keys;
+use super::check_keys;
 use super::wait::Wait;
 use super::{Log, Subject};
 use crate::files::FileError;

@@ -25,8 +25,7 @@ use tidings::reader::PATIENCE;
 use tidings::{Accepted, GroupId, Outcome, Publish, RealmId, Refusal, Refused, internal};
 
 use super::wait::{self, Wait};
-use super::{Context, Driver, Outbox, Subject};
-use crate::files::FileError;
+use super::{Driver, Outbox, Subject, check_keys};
 use crate::formats::times;
 use crate::{EpochFile, NodeError, requests};
 
@@ -311,15 +310,6 @@ fn log_key_wait(node: &impl Driver, refusal: Refusal, limit: Duration) {
     let limit = times::duration(limit);
     let text = format_args!("waiting up to {limit} for the group's keys ({reason})");
     node.context().log.warn(Subject::Keys, text);
-}
-
-/// Fails if the configured group can never have keys.
-pub(super) fn check_keys(context: &Context) -> Result<(), NodeError> {
-    let text = "cannot seal: node.group has no keys. add node.grant or node.keys";
-    match context.lacks_keys {
-        true => Err(FileError::new(text).into()),
-        false => Ok(()),
-    }
 }
 
 /// The step that waits for the outcomes of everything submitted so far. Each has its own deadline.
