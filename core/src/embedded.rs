@@ -41,7 +41,7 @@
 //! - A publication that waits for its key delays the whole link, for up to 15 s per key request.
 //! - A call is refused beyond `SUBSCRIPTIONS`, `TOPICS` or four unsettled publications, and if its
 //!   topic or frame is too long.
-//! - While the node resends, a passing refusal pauses all its topics.
+//! - While the node resends, a transient refusal pauses all its topics.
 //! - Anycast publications take a separate lane, and are not replayed.
 //! - A checkpoint holds up to two epochs of a lane.
 //! - A gap's window can start early by about one keepalive interval.

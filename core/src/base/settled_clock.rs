@@ -1,30 +1,30 @@
-//! The time by which stored data may be deleted.
+//! A wall clock that distrusts sudden jumps, so that a wrong time cannot expire stored data early.
 //!
-//! A wall clock that has jumped may be wrong, and a wrong clock at a start looks like a long stop.
-//! So a new time counts only when it has held for one running hour. Until then, the earlier time
-//! goes on by the monotonic clock.
+//! A wall clock that has jumped may be wrong, and a wrong clock at startup looks like a long
+//! downtime. A new time is therefore *trusted* only after it has run steadily for an hour. Until
+//! then, `SettledClock` continues the last trusted time with the monotonic clock.
 
 use crate::base::time::{Duration, Instant, Now, WallMs};
 
-/// The reason of the diagnostic which says that the clock alone would have deleted something.
+/// The reason in the diagnostic which reports that an untrusted time has postponed an expiry.
 pub(crate) const EXPIRY_HELD: &str = "expiry_held";
 
 const SETTLE_AFTER: Duration = Duration::from_secs(3600);
-/// A smaller step of the wall clock counts at once, in milliseconds.
+/// A step of the wall clock up to this size is trusted at once, in milliseconds.
 const TOLERANCE_MS: u64 = 10_000;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SettledClock {
-    /// The time that counts, as of the last reading.
+    /// The trusted time at the last reading.
     settled: Now,
-    /// The last reading.
+    /// The wall clock at the last reading.
     wall: WallMs,
-    /// When the wall clock will have held for an hour. `None` while it shows the time that counts.
+    /// When the wall clock will be trusted again, unless it jumps. `None` while it is trusted.
     settles_at: Option<Instant>,
 }
 
 impl SettledClock {
-    /// `known` is a time that has certainly come, such as the last one that counted before a stop.
+    /// `known` is a time that has certainly passed, such as the last trusted one before a restart.
     pub(crate) fn new(now: Now, known: WallMs) -> Self {
         let mut clock = Self {
             settled: Now::new(now.mono, known),
@@ -38,7 +38,7 @@ impl SettledClock {
     /// Takes a reading of both clocks. The hour starts at the first reading that shows a jump.
     #[inline]
     pub(crate) fn advance(&mut self, now: Now) {
-        // Whole milliseconds of each instant, so that frequent readings lose no fractions.
+        // Round each instant instead of their difference, so that frequent readings lose no time.
         let millis = |at: Instant| at.as_micros() / 1000;
         let elapsed = millis(now.mono).saturating_sub(millis(self.settled.mono));
         let continues = |earlier: WallMs| {
@@ -57,17 +57,18 @@ impl SettledClock {
         (self.settled, self.wall) = (Now::new(now.mono, wall), now.wall);
     }
 
-    /// Whether the wall clock shows the time that counts.
+    /// Whether the wall clock is trusted.
     pub(crate) fn is_settled(&self) -> bool {
         self.settles_at.is_none()
     }
 
-    /// The time that counts.
+    /// The trusted time.
     pub(crate) fn time(&self) -> WallMs {
         self.settled.wall
     }
 
-    /// The time that has come, whether the wall clock is right or not. Delete by this one.
+    /// The earlier of the trusted time and the wall clock. It has passed whichever of them is
+    /// right, so use it to decide what to delete.
     pub(crate) fn passed(&self) -> WallMs {
         self.settled.wall.min(self.wall)
     }

@@ -150,7 +150,7 @@ impl ClientConfig {
     /// Resends each publication for up to `duration`, until a station accepts it or refuses it for
     /// good. A publication's time to live also ends its resending. Default: no resending.
     ///
-    /// A lost link, a missing answer and a passing refusal such as `draining` are then not final.
+    /// A lost link, a missing answer and a transient refusal such as `draining` are then not final.
     /// The client resends the oldest publication of a topic first, and before any new one.
     /// Without a link, `publish` queues up to `ClientLimits::publish_window` publications and then
     /// returns `WouldBlock`. An anycast waits for a link too, but is never sent twice.

@@ -7,11 +7,11 @@
 //! client closes. Without any answer by the deadline, the outcome is `Unknown`. When the tickets or
 //! a link's window are used up, a new request is refused with `WouldBlock`.
 //!
-//! A client with `resend_for` is *resending*: it also retries after a *passing* refusal, which is a
-//! temporary one such as `draining`, and it keeps each sequence in order while it does.
+//! A client with `resend_for` is *resending*: it also retries after a transient refusal, such as
+//! `draining`, and it keeps each sequence in order while it does.
 //!
 //! `send` takes a request up to the links, and this file follows the answers. `reassign` finds
-//! another link after a lost link or a passing refusal. `stored` serves the outbox.
+//! another link after a lost link or a transient refusal. `stored` serves the outbox.
 
 mod buffers;
 mod carriers;
@@ -150,12 +150,12 @@ impl Publishing {
             self.pauses.forgive(link);
         }
         if let Some(unsettled) = self.unsettled.get_mut(ticket) {
-            let is_passing = unsettled.handle_answer(link, outcome);
+            let is_transient = unsettled.handle_answer(link, outcome);
             while let Some(holding) = unsettled.owed_return() {
                 unsettled.add_link(holding);
                 cx.send(holding, ticket, unsettled);
             }
-            if is_passing {
+            if is_transient {
                 let epoch = unsettled.outgoing.epoch;
                 self.pauses.handle_refused(cx.now.mono, link, epoch);
                 self.request_link(ticket);

@@ -140,7 +140,7 @@ pub(super) struct Upstream {
     events: VecDeque<(UpstreamId, UpstreamEvent)>,
     /// The number of configured stations.
     stations: usize,
-    /// The longest wait after a passing refusal.
+    /// The longest wait after a transient refusal.
     max_retry_wait: Duration,
     jitter: Rng,
 }

@@ -2,7 +2,7 @@
 //!
 //! Each publication gets exactly one `Event::Settled`, in the order of publishing. It takes one of
 //! the `WINDOW` places until the application has polled that event. With `resend_for`, it is sent
-//! again after a lost link or a *passing* (temporary) refusal, until its time is up.
+//! again after a lost link or a transient refusal, until its time is up.
 //!
 //! A publication whose link ended before the answer is *in doubt*, because the station may have
 //! routed it. Unless a later attempt is accepted, its outcome is `Unknown`, and never `Refused`. If
@@ -87,7 +87,7 @@ pub(super) struct Window<'a> {
     resend_for: Option<Duration>,
     /// The bytes of `pending`, end to end.
     buffer: &'a mut [u8],
-    /// The end of the pause after a passing refusal.
+    /// The end of the pause after a transient refusal.
     retry_at: Option<Instant>,
 }
 
@@ -176,7 +176,7 @@ impl<'a> Window<'a> {
         };
         pending.refusal = answer.reason;
         match answer.reason {
-            Some(reason) if resends && resend::is_passing(reason, pending.is_in_doubt) => {
+            Some(reason) if resends && resend::is_transient(reason, pending.is_in_doubt) => {
                 pending.retry(clock.now);
                 self.retry_at = Some(clock.now.saturating_add(RETRY_AFTER));
             }

@@ -73,7 +73,7 @@ pub struct Sender {
     pace: Pace,
     /// The bytes of the window that count against the budget of `pace`.
     in_transit: usize,
-    /// Whether stations have put off the whole window with passing refusals, and no row has
+    /// Whether stations have put off the whole window with transient refusals, and no row has
     /// had its outcome since.
     is_put_off: bool,
     holds: Holds,

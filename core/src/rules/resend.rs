@@ -1,13 +1,13 @@
 //! The rules of resending that `Client` and the embedded node share (WIRE.md section 9.9).
 //!
-//! A *passing* refusal is a temporary one, after which the publisher may send the same bytes again.
+//! A *transient* refusal is one after which the publisher may send the same bytes again.
 
 use core::time::Duration;
 
 use crate::code::PublishRefusal;
 use crate::wire::DEFAULT_TTL_MS;
 
-/// How long a publisher waits after a passing refusal before it tries that link again.
+/// How long a publisher waits after a transient refusal before it tries that link again.
 pub(crate) const RETRY_AFTER: Duration = Duration::from_millis(500);
 
 /// How long a publication is resent. Its time to live limits the configured duration.
@@ -20,7 +20,7 @@ pub(crate) fn duration(resend_for: Duration, ttl_ms: Option<u32>) -> Duration {
 ///
 /// `in_doubt` means that an earlier attempt got no answer. `dedup_full` can then mean that the
 /// station admitted that attempt and has forgotten it.
-pub(crate) fn is_passing(reason: PublishRefusal, in_doubt: bool) -> bool {
+pub(crate) fn is_transient(reason: PublishRefusal, in_doubt: bool) -> bool {
     use PublishRefusal::{DedupFull, Draining, NotStored, TopicsFull, WindowFull};
     matches!(reason, Draining | NotStored | TopicsFull | WindowFull)
         || reason == DedupFull && !in_doubt

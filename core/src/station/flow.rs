@@ -1,21 +1,21 @@
-//! Flow control: which publishers wait, for what, and for how long.
+//! Flow control: slows publishers down so that slow readers do not lose publications.
 //!
-//! A *queue* is the ring of a topic or the feed of a peer. It overwrites its oldest publications,
-//! so a fast publisher could make a reader lose some. Publishers therefore slow down to the pace of
-//! the slowest live reader in two steps:
+//! A *queue* is the ring buffer of a topic, or the feed to a peer station. A full queue overwrites
+//! its oldest publications, even if a reader has not received them. The station therefore slows
+//! publishers down to the pace of the slowest live reader, in two steps:
 //!
 //! 1. While a reader is more than half a ring behind, answers are *delayed*. Publishers then stop
 //!    when their windows are full.
 //! 2. The windows together can exceed the ring. A publication that would overwrite an unsent one
 //!    is therefore *deferred*.
 //!
-//! Both steps have time limits, which `patience` lists. If a reader stalls, the queue is *exempt*
-//! from them for a while. The operator then gets a warning, and that reader learns what it has
-//! lost.
+//! Both steps have timeouts, which are defined in `patience.rs`. If one expires, the reader has
+//! *stalled*, and its queue is *exempt* from flow control for a while. The operator gets a warning,
+//! and the reader is told what it loses.
 //!
-//! [`Wait`] lists everything else that a publication can wait for, and each link has at most one
-//! wait. A waiting publication is *parked* here, or it stays in the read buffer of its link. `Flow`
-//! sends nothing itself: it returns the links to retry and the answers to send.
+//! [`Wait`] lists all reasons for which a publication can wait. Each link has at most one wait. A
+//! waiting publication is either copied into `Flow` (*parked*), or stays in its link's read buffer.
+//! `Flow` sends nothing itself, but returns the links to retry and the answers to send.
 
 mod congestion;
 mod fences;
@@ -49,7 +49,7 @@ use crate::{LinkId, StationRef};
 /// The default publish window of a client.
 const CLIENT_WINDOW: usize = 256;
 
-/// The links whose publications to try again, and the answers to send now.
+/// The links that the station must retry, and the answers that it must send now.
 #[derive(Debug, Default)]
 pub(super) struct Released {
     pub(super) links: Vec<LinkId>,
@@ -58,7 +58,7 @@ pub(super) struct Released {
     pub(super) stalled: Option<Queue>,
 }
 
-/// What has a deadline or an exemption. Equal deadlines are handled in the listed order.
+/// The owner of a deadline or an exemption. Equal deadlines are handled in the listed order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Subject {
     Queue(Queue),
@@ -76,8 +76,8 @@ pub(super) struct Flow {
     waiters: Waiters,
     congestions: BTreeMap<Queue, Congestion>,
     exempt_until: BTreeMap<Subject, Instant>,
-    /// Since when no anycast of a peer has found room. They share one deadline, so that a stalled
-    /// subscriber pauses the peer's link once, and not for each of them.
+    /// For each peer, the time since which no subscriber has had room for its anycasts. They share
+    /// one deadline, so that a stalled subscriber pauses the peer's link only once.
     unqueued_since: BTreeMap<StationRef, Instant>,
     pub(super) parked: Parked,
     pub(super) requests: HeldRequests,
@@ -100,9 +100,9 @@ impl Flow {
 
     /// Whether a publication of `length` bytes must wait for the readers of a queue.
     ///
-    /// A link without `flow_control` times its whole window from the moment it published, so
-    /// repeated deferrals would make it time out. Such a link is deferred only if its window fits
-    /// into the ring and other publishers compete for the ring.
+    /// A publisher without the capability `flow_control` starts each timeout when it publishes, so
+    /// repeated deferrals would make it time out. Its link is therefore deferred only if its
+    /// publish window fits into the ring and other publishers compete for that ring.
     pub(super) fn must_defer(
         &self,
         now: Instant,
@@ -154,7 +154,8 @@ impl Flow {
         Some(wait)
     }
 
-    /// Lets a peer's anycast wait for room if possible, and returns whether it waits.
+    /// Makes a peer's anycast wait for a subscriber with room, unless its timeout has expired or
+    /// the peer's feed lags too far. Returns whether the anycast waits.
     pub(super) fn wait_for_peer(
         &mut self,
         now: Instant,
@@ -170,7 +171,7 @@ impl Flow {
         waits
     }
 
-    /// Gives the next anycast of a peer the whole time to wait.
+    /// Resets this peer's anycast timeout.
     pub(super) fn reset_peer(&mut self, peer: StationRef) {
         self.unqueued_since.remove(&peer);
     }
@@ -190,10 +191,10 @@ impl Flow {
         Some((wait, since))
     }
 
-    /// Ends the deferral of a link that is paused for another reason. It could not use its turn, so
-    /// other links must not wait for it.
+    /// Ends the deferral of a link that the station has stopped reading for another reason. Such a
+    /// link cannot publish in its turn, so other links must not wait for it.
     pub(super) fn handle_unread(&mut self, link: LinkId) {
-        if !self.parked.has_line(link) && self.waiters.deferred_since(link).is_some() {
+        if !self.parked.has_link(link) && self.waiters.deferred_since(link).is_some() {
             self.end_wait(link);
         }
     }
@@ -206,12 +207,13 @@ impl Flow {
         publish: (&Publish<'_>, &Publication<'_>),
         verified: bool,
     ) -> bool {
-        // Without room, the driver tries the paused link again at this deadline.
+        // If there is no room, the link pauses, and the driver retries it at this deadline.
         self.schedule_parked(now);
         self.parked.push(link, publish, verified)
     }
 
-    /// Delays an answer if necessary, and returns whether it did.
+    /// Delays the answer to a publisher if the queue is congested, or if earlier answers still
+    /// wait. Returns whether it is delayed.
     pub(super) fn delay(
         &mut self,
         now: Instant,
@@ -230,7 +232,7 @@ impl Flow {
         is_delayed
     }
 
-    /// Records that a queue slows a link down.
+    /// Records that `link` is one of the publishers that wait for `queue`.
     fn join(
         &mut self,
         queue: Queue,
@@ -246,22 +248,23 @@ impl Flow {
         congestion
     }
 
-    /// Whether reading this queue can release publishers.
+    /// Whether any publisher waits for the readers of this queue.
     #[inline]
     pub(super) fn is_awaited(&self, queue: Queue) -> bool {
         self.congestions.contains_key(&queue) || self.waiters.count(Wait::Paced(queue)) > 0
     }
 
-    /// Releases the publishers of a queue if its readers are close enough again.
+    /// Releases the publishers of a queue if its readers have caught up far enough.
     ///
-    /// Parked publications are tried in any case, because that needs no call from the driver.
+    /// Parked publications are retried even if the queue is still congested, because the station
+    /// can do that without involving the driver.
     pub(super) fn release_queue(&mut self, queue: Queue, lag: &mut impl SubscriberLag) -> Released {
-        self.wake_lines(queue);
+        self.wake_parked(queue);
         let congestion = self.congestions.get_mut(&queue);
         let Some(congestion) = congestion.filter(|_| !lag.is_congested(queue)) else {
             return Released::default();
         };
-        // A deferred link keeps its rank until it has published.
+        // A deferred link keeps its wait, and thus its priority, until it has published.
         match self.waiters.count(Wait::Readers(queue)) {
             0 => self.end_congestion(queue),
             _ => Released {
@@ -272,7 +275,7 @@ impl Flow {
         }
     }
 
-    /// The links that wait for a worker or a log, to try again because there may be room.
+    /// Returns the links with this wait, which the station retries because there may now be room.
     #[inline]
     pub(super) fn release(&mut self, wait: Wait) -> Vec<LinkId> {
         let mut links: Vec<_> = self.waiters.links(wait).collect();
@@ -286,11 +289,12 @@ impl Flow {
 
     /// Forgets a queue and releases its publishers.
     pub(super) fn remove_queue(&mut self, queue: Queue) -> Released {
-        self.wake_lines(queue);
+        self.wake_parked(queue);
         self.end_congestion(queue)
     }
 
-    fn wake_lines(&mut self, queue: Queue) {
+    /// Schedules a retry of the parked publications that wait for this queue.
+    fn wake_parked(&mut self, queue: Queue) {
         for wait in [Wait::Paced(queue), Wait::Readers(queue)] {
             for link in self.waiters.links(wait) {
                 self.parked.wake(link);

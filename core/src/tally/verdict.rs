@@ -1,11 +1,13 @@
-//! Decides whether the losses of a stream matter to a reader that demands a span of time.
+//! Decides whether a subscription's losses fall within the span of time that its reader must prove
+//! complete. `tidings sub --complete-from` takes its exit code from the result.
 //!
-//! A subscription reports each loss at once, often before the tally that dates it. A reader that
-//! ends can wait for that tally, and so pass over the losses that precede the demanded time.
+//! A loss notice names sequence numbers, but not when they were published. That shows only in a
+//! *tally*, the publisher's signed list of what it has sent, which often arrives later. So
+//! `Verdict` collects both, and the reader asks it at the end of its run.
 //!
-//! For each sequence, the verdict compares the highest lost number with the highest one that a
-//! tally from before that time lists. If it cannot date a loss, also because a table is full, the
-//! loss counts. `tidings sub --complete-from` takes its exit code from the result.
+//! A lost number is excused if a tally from before the required time lists that number or a higher
+//! one of the same sequence. A loss that cannot be dated, for example because a table is full, is
+//! never excused.
 
 use alloc::string::String;
 
@@ -15,7 +17,7 @@ use crate::code::UnprovenReason;
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::{Delivery, NodeId, Notice, SequenceId};
 
-/// The most sequences whose losses can be dated. Any loss of a further one counts.
+/// The most sequences that are tracked. A loss in a further one is never excused.
 const MAX_SEQUENCES: usize = room_for(SEQUENCES);
 
 /// Follows the tallies and the notices of one subscription.
@@ -23,11 +25,12 @@ const MAX_SEQUENCES: usize = room_for(SEQUENCES);
 pub struct Verdict {
     demand: Demand,
     has_proof: bool,
-    /// Whether something may be missing that no tally can date before the demanded time.
+    /// Whether there is a loss that no tally can excuse.
     has_recent_loss: bool,
     /// The greatest id among each publisher's tallies.
     heads: BTreeMap<NodeId, Id>,
-    /// The publishers whose chain has broken, until their proof starts again in time.
+    /// The publishers whose chain of tallies is broken, until a new proof covers the required
+    /// start.
     broken: BTreeSet<NodeId>,
     sequences: BTreeMap<(NodeId, u64, String), Highest>,
 }
@@ -36,7 +39,7 @@ pub struct Verdict {
 #[derive(Debug, Default)]
 struct Highest {
     lost: u64,
-    /// Only the tallies that precede the demanded time count here.
+    /// The highest number in the tallies from before the required time.
     listed: u64,
 }
 
@@ -68,7 +71,8 @@ impl Verdict {
         let head = self.heads.entry(publisher).or_default();
         *head = signed.id.max(*head);
         if !self.demand.starts_after(signed.date) {
-            // A second outbox still runs, and the subscription ignores its lower ids.
+            // A lower epoch means that a second outbox is still publishing with this key. The
+            // subscription ignores that outbox's tallies, so its losses could go unnoticed.
             self.has_recent_loss |= signed.id.0 < head.0;
             return;
         }

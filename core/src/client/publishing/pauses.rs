@@ -1,9 +1,9 @@
 //! Makes a resending client wait before it retries a link that has refused a publication.
 //!
-//! After a *passing* refusal, which is a temporary one such as `draining`, that sequence is paused
-//! on that link. Other sequences and other links continue. All pauses share one timer of
-//! `RETRY_AFTER`. A pause outlasts the timer while the link still owes answers in the sequence, so
-//! that the retry starts with the oldest publication.
+//! After a transient refusal, such as `draining`, that sequence is paused on that link. Other
+//! sequences and other links continue. All pauses share one timer of `RETRY_AFTER`. A pause
+//! outlasts the timer while the link still owes answers in the sequence, so that the retry starts
+//! with the oldest publication.
 //!
 //! The link also ranks behind the others until it accepts a publication or ends. Nothing here gives
 //! up: a publication that is refused again and again settles at its own deadline.
@@ -25,8 +25,8 @@ pub(super) struct Pauses {
     /// Each entry stems from a refused publication, and lasts until the next retry at least.
     paused: BTreeSet<Pause>,
     retry_at: Option<Instant>,
-    /// The links that have accepted nothing since their last passing refusal. The one that refused
-    /// most recently is last.
+    /// The links that have accepted nothing since their last transient refusal. The one that
+    /// refused most recently is last.
     refusing: Vec<LinkId>,
 }
 

@@ -4,7 +4,7 @@
 //! answers into the most informative one. From that state, `Publishing` learns whether to find
 //! another link, to extend the deadline, or to report the outcome.
 //!
-//! If the client resends, a *passing* (temporary) refusal leads to a retry, and any other answer
+//! If the client resends, a transient refusal leads to a retry, and any other answer
 //! *decides* the publication, which ends resending. Such a client reports `Unknown` instead of a
 //! refusal if an unanswered attempt may have been delivered. An anycast is not sent again after any
 //! refusal, or if it may have arrived.
@@ -36,9 +36,9 @@ struct Attempt {
     link: LinkId,
     is_written: bool,
     owes_answer: bool,
-    /// The link's last answer, if that was a passing refusal.
+    /// The link's last answer, if that was a transient refusal.
     refusal: Option<PublishRefusal>,
-    /// Whether the link has got the publication again after a passing refusal.
+    /// Whether the link has got the publication again after a transient refusal.
     has_returned: bool,
 }
 
@@ -83,7 +83,7 @@ pub(super) struct Unsettled {
     pub(super) is_repeat: bool,
     /// The number of transports that have accepted all its bytes.
     written: u8,
-    /// The most informative answer so far, apart from passing refusals.
+    /// The most informative answer so far, apart from transient refusals.
     pub(super) outcome: Outcome,
     created: Instant,
     pub(super) deadline: Instant,
@@ -177,8 +177,8 @@ impl Unsettled {
     }
 
     /// A link that must get the publication once more, although resending has ended. Its station
-    /// gave a passing refusal, and refuses the rest of the sequence until this publication returns
-    /// (WIRE.md section 9.9).
+    /// gave a transient refusal, and refuses the rest of the sequence until this publication
+    /// returns (WIRE.md section 9.9).
     pub(super) fn owed_return(&self) -> Option<LinkId> {
         let is_owed = |attempt: &&Attempt| attempt.refusal.is_some() && !attempt.has_returned;
         let attempt = self.is_decided.then(|| self.attempts().find(is_owed))??;
@@ -208,23 +208,23 @@ impl Unsettled {
         Some(self.written)
     }
 
-    /// Records a link's answer. Returns whether it is a passing refusal that calls for a resend.
+    /// Records a link's answer. Returns whether it is a transient refusal that calls for a resend.
     pub(super) fn handle_answer(&mut self, link: LinkId, outcome: Outcome) -> bool {
-        let passing = match outcome {
+        let transient = match outcome {
             Outcome::Refused(reason) if self.is_ordered() => {
                 use PublishRefusal::{Draining, NotStored};
                 self.may_be_logged |= matches!(reason, Draining | NotStored);
-                resend::is_passing(reason, self.is_in_doubt || self.is_repeat).then_some(reason)
+                resend::is_transient(reason, self.is_in_doubt || self.is_repeat).then_some(reason)
             }
             _ => None,
         };
         if let Some(attempt) = self.attempt(link) {
-            (attempt.owes_answer, attempt.refusal) = (false, passing);
+            (attempt.owes_answer, attempt.refusal) = (false, transient);
         }
-        if passing.is_none() {
+        if transient.is_none() {
             self.decide(outcome);
         }
-        passing.is_some()
+        transient.is_some()
     }
 
     /// Ends resending, and keeps the more informative outcome.
@@ -305,8 +305,8 @@ impl Unsettled {
     }
 
     fn best_answer(&self) -> Outcome {
-        let passing = self.attempts().filter_map(|attempt| attempt.refusal);
-        let answers = passing.map(Outcome::Refused).chain([self.outcome]);
+        let transient = self.attempts().filter_map(|attempt| attempt.refusal);
+        let answers = transient.map(Outcome::Refused).chain([self.outcome]);
         answers.max_by_key(precedence).unwrap_or(self.outcome)
     }
 

@@ -4,8 +4,9 @@
 //! the subscription unless another of its stations is that peer, or has that part.
 //!
 //! A history without that part would be incomplete, so `has_served` holds `CaughtUp` back until it
-//! has arrived. The wait has no timeout here. After `LASTING`, the readers get an `Outstanding`
-//! notice, which repeats while `CaughtUp` waits, so that the application can decide to give up.
+//! has arrived. The wait has no timeout here. After `REPORT_AFTER`, the readers get an
+//! `Outstanding` notice, which repeats while `CaughtUp` waits, so that the application can decide
+//! to give up.
 
 use alloc::vec::Vec;
 
@@ -20,7 +21,7 @@ use crate::wire::{History, Outstanding};
 use crate::{LinkId, NodeId, SubscriptionId};
 
 /// A shorter wait is not reported. Every request for history waits a round trip between stations.
-const LASTING: Duration = Duration::from_secs(2);
+const REPORT_AFTER: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Copy, Debug)]
 struct Wait {
@@ -110,7 +111,7 @@ impl Upstream {
         let subscription = self.subscriptions.get_mut(id)?;
         let new = Wait {
             since: now.mono,
-            due: Some(now.mono.saturating_add(LASTING)),
+            due: Some(now.mono.saturating_add(REPORT_AFTER)),
         };
         let requests = subscription.requests.values();
         let peers = requests.flat_map(|of| subscription.lacks(of, |other| other.pending.is_none()));
@@ -133,7 +134,7 @@ impl Upstream {
             }
             // The station's next list may be waiting for credit.
             if subscription.pacing.is_starved {
-                wait.due = Some(now.mono.saturating_add(LASTING));
+                wait.due = Some(now.mono.saturating_add(REPORT_AFTER));
                 continue;
             }
             let waited = now.mono.saturating_since(wait.since);

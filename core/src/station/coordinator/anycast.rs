@@ -1,10 +1,10 @@
 //! Chooses the one recipient of an anycast publication, much as a NATS queue group does.
 //!
-//! The candidates are the *workers*, which are the matching subscriptions that may take anycast,
-//! and the peers that have a subscriber. They take turns, and a candidate without room is passed
-//! over. If none has room, the station refuses the publication as `queue_full`, in some cases after
-//! a short wait. An anycast from a peer goes only to a worker. On a backbone, the driver first
-//! chooses a station through the `Relay`.
+//! The candidates are the matching local subscriptions that accept anycast (*workers*), and the
+//! peer stations that have a subscriber. The station chooses among them in round-robin order, and
+//! skips those without room. If none has room, it refuses the publication as `queue_full`, in some
+//! cases after a short wait. An anycast from a peer goes only to a local worker. On a backbone, the
+//! driver first carries the publication to one of the stations, through the `Relay`.
 //!
 //! Calls travel as anycast too. If the target of a call is here but has no credit, the station
 //! holds the request in `flow/requests.rs` instead of refusing it, as long as there is room there.
@@ -20,6 +20,29 @@ use crate::station::types::{CursorId, Origin, PeerLinks};
 use crate::wire::{Publication, Via, capability};
 use crate::{LinkId, NodeId, StationRef, call};
 
+/// What has become of an anycast that the driver has carried over a backbone.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum RelayOutcome {
+    /// A station has queued it for a subscriber.
+    Routed,
+    NoSubscriber,
+    Refused(PublishRefusal),
+    /// No station has answered, so a subscriber may or may not have received it.
+    Unanswered,
+}
+
+impl RelayOutcome {
+    /// Interprets the `result` of the driver's `Event::Forwarded`.
+    pub(super) fn from_result(result: Option<Result<bool, PublishRefusal>>) -> Self {
+        match result {
+            Some(Ok(true)) => Self::Routed,
+            Some(Ok(false)) => Self::NoSubscriber,
+            Some(Err(refusal)) => Self::Refused(refusal),
+            None => Self::Unanswered,
+        }
+    }
+}
+
 impl Station {
     /// Whether calls to `node` have queued here for so long that the operator should know.
     pub(crate) fn is_slow_responder(&self, now: Now, node: NodeId) -> bool {
@@ -27,7 +50,8 @@ impl Station {
         slow.any(|link| self.links.remote_id(link) == Some(node))
     }
 
-    /// If the relay must carry this anycast, returns the `publish` to answer afterwards.
+    /// If this anycast must go through the relay, returns the `publish` frame that awaits the
+    /// outcome.
     pub(super) fn relay_origin(&self, input: &Submission<'_>) -> Option<Origin> {
         let publication = &input.publication;
         input
@@ -35,7 +59,7 @@ impl Station {
             .filter(|_| publication.one && self.relay.carries(&publication.realm))
     }
 
-    /// Finds out whether the relay is full, or all subscribers of a node's anycast lack room.
+    /// Returns what a node's anycast must wait for, if the relay is full or no subscriber has room.
     ///
     /// A call never makes its link wait, so that one slow caller cannot delay the replies to
     /// others.
@@ -66,7 +90,7 @@ impl Station {
         cursors
     }
 
-    /// The workers that have received `subscribed`.
+    /// The workers whose subscription the station has confirmed with `subscribed`.
     pub(super) fn accepted_subscribers(&self, publication: &Publication<'_>) -> Vec<CursorId> {
         let mut cursors = self.workers(publication);
         cursors.retain(|cursor| self.subscriptions.is_accepted(*cursor));
@@ -117,7 +141,8 @@ impl Station {
 
     /// Sends the held requests for which the target on a link has room, and drops expired ones.
     ///
-    /// This follows every write to the link, `progress` included, so expiry needs no timer.
+    /// The station calls this after every write to the link. Those include the periodic `progress`
+    /// frames, so expiry needs no timer of its own.
     pub(super) fn pass_on_requests(&mut self, link: LinkId) {
         for inbox @ (_, id) in Vec::from_iter(self.flow.requests.inboxes(link)) {
             let cursor = self.links.cursor(link, id);
@@ -164,8 +189,8 @@ impl Station {
         let local = self.answered_subscribers(now, input)?;
         let mut peers: Vec<_> = input.active_peers().collect();
         if call::is_call_topic(publication.topic) {
-            // This station lets only the target subscribe to its calls, but it cannot check who is
-            // behind a peer's claim. A local subscriber therefore wins.
+            // This station lets only the target subscribe to its calls, but cannot check who has
+            // subscribed at a peer. It therefore prefers a local subscriber.
             peers.retain(|peer| local.is_empty() && self.may_guard_calls(*peer));
             // Without the absent peers, the answer can be `no_subscriber` instead of `queue_full`.
             // The caller then turns to another target.
@@ -213,15 +238,15 @@ impl Station {
         can_wait.then_some(Destination::Anycast(cursor.link, cursor.id))
     }
 
-    /// Whether a peer's link has the capability `calls`, or the peer has no link to judge by.
-    /// Without that capability, a peer lets any node subscribe to the calls for another.
+    /// Whether calls may be routed to a peer. A peer without the capability `calls` lets any node
+    /// subscribe to another node's calls. Without a link, the capability is unknown and is assumed.
     fn may_guard_calls(&self, peer: StationRef) -> bool {
         let link = self.mesh.link(peer);
         link.is_none_or(|link| self.links.connections.supports(link, capability::CALLS))
     }
 
-    /// The subscriptions that can take an anycast. If a peer has sent it and all of them still wait
-    /// for `subscribed`, this may answer one early.
+    /// The confirmed subscriptions that can take an anycast. If it comes from a peer and all
+    /// workers still wait for `subscribed`, this may confirm one of them early.
     fn answered_subscribers(&mut self, now: Now, input: &Submission<'_>) -> Checked<Vec<CursorId>> {
         let mut cursors = self.workers(&input.publication);
         if input.publication.batch.is_some() {
@@ -239,10 +264,11 @@ impl Station {
         Ok(cursors)
     }
 
-    /// Answers the waiting subscription whose claim attracted a peer's anycast.
+    /// Confirms a pending subscription whose filter has made a peer send an anycast here.
     ///
-    /// If another peer lacks the claim, the answer would cause a gap, so the anycast waits if it
-    /// can. It never waits for its own sender, whose `interest_ack` would be stuck behind it.
+    /// If another peer has not acknowledged that filter yet, confirming would cause a gap, so the
+    /// anycast waits if it can. It never waits for the peer that has sent it, because that peer's
+    /// `interest_ack` would be stuck behind it on the same link.
     fn answer_for_anycast(
         &mut self,
         now: Now,

@@ -8,6 +8,7 @@
 use alloc::vec::Vec;
 
 use super::Station;
+use super::anycast::RelayOutcome;
 use super::publish::Admitted;
 use super::submission::Submission;
 use crate::backbone::{Event, Request};
@@ -107,44 +108,46 @@ impl Station {
             }
             Event::Forwarded { id, result } => {
                 let (origin, object) = self.relay.settle(id)?;
-                self.answer_anycast(now, origin, &object, result);
+                self.answer_anycast(now, origin, &object, RelayOutcome::from_result(result));
             }
         }
         None
     }
 
-    /// Answers the publisher of a relayed anycast. `result` says whether a subscriber took it, and
-    /// is `None` if no station answered.
+    /// Answers the publisher of a relayed anycast.
     fn answer_anycast(
         &mut self,
         now: Now,
         (link, id): Origin,
         object: &[u8],
-        result: Option<Result<bool, PublishRefusal>>,
+        outcome: RelayOutcome,
     ) {
-        if result.is_some_and(|result| result != Ok(true)) {
-            self.counts.anycasts_unrouted += 1;
-        }
         let profile = self.config.signer.0.profile();
         let parse = || Publication::parse(object, profile).ok();
-        if result == Some(Ok(false))
-            && let Some(publication) = parse()
-        {
-            let sender = self.links.remote_id(link).unwrap_or(publication.publisher);
-            self.add_dead_letter(now, &self.submission(sender, Via::Direct, publication));
-        }
-        match result {
-            Some(result) => {
-                let decided = result.map(u64::from).map_err(Rejection::from);
-                self.answer_decided(now, (link, id), decided);
+        let subscribers = match outcome {
+            RelayOutcome::Routed => Ok(1),
+            RelayOutcome::NoSubscriber => {
+                self.counts.anycasts_unrouted += 1;
+                if let Some(publication) = parse() {
+                    let sender = self.links.remote_id(link).unwrap_or(publication.publisher);
+                    self.add_dead_letter(now, &self.submission(sender, Via::Direct, publication));
+                }
+                Ok(0)
+            }
+            RelayOutcome::Refused(refusal) => {
+                self.counts.anycasts_unrouted += 1;
+                Err(Rejection::from(refusal))
             }
             // Closing the link would keep a caller from trying another target. The station reports
             // the call as routed instead, and leaves a loss to the caller's deadline.
-            None if parse().is_some_and(|sent| call::is_call_topic(sent.topic)) => {
-                self.answer_decided(now, (link, id), Ok(1));
+            RelayOutcome::Unanswered
+                if parse().is_some_and(|sent| call::is_call_topic(sent.topic)) =>
+            {
+                Ok(1)
             }
-            None => self.close_undecided(now, link),
-        }
+            RelayOutcome::Unanswered => return self.close_undecided(now, link),
+        };
+        self.answer_decided(now, (link, id), subscribers);
     }
 
     /// Verifies an anycast publication from the [backbone](crate::backbone), and queues it for one

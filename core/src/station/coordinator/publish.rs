@@ -74,7 +74,7 @@ impl Station {
             return Intake::Paused;
         }
         let checked = self.check_publish(now, link, sender, (frame, proof), verified);
-        let place = match self.flow.parked.has_line(link) {
+        let place = match self.flow.parked.has_link(link) {
             true => Place::Behind,
             false => Place::First,
         };
@@ -145,7 +145,7 @@ impl Station {
     ) -> Option<Wait> {
         let input = checked.as_ref().ok();
         if place == Place::Behind && input.is_some_and(|input| self.must_follow(now, link, input)) {
-            return Some(Wait::Line);
+            return Some(Wait::Parked);
         }
         let fence = input.and_then(|input| self.check_fences(link, input));
         if place == Place::First

@@ -73,7 +73,7 @@ impl Station {
                 .flow
                 .must_defer(now.mono, publisher, queue, length, lag),
             // Behind parked publications, only a lack of room counts. `must_defer` decides when
-            // this one has reached the front of the line.
+            // this one has reached the front of its link's queue.
             Place::Behind => lag.would_overrun(queue, length),
         });
         match full {

@@ -1,13 +1,14 @@
-//! Publications that wait while the station keeps reading their links (WIRE.md section 9.10).
+//! Holds publications that must wait, so that the station can keep reading their links (WIRE.md
+//! section 9.10).
 //!
-//! Pausing a link for one slow topic would also hold up its other topics and its `credit` frames.
-//! The station therefore *parks* a copy of the unanswered publication here. Each link has one
-//! *line*, and only its first publication is tried. When room appears, the lines take turns with
-//! one publication each. A new publication may overtake the line only if none of its topic is
-//! parked there.
+//! Pausing a link for one slow topic would also block its other topics and its `credit` frames. The
+//! station therefore *parks* a copy of the unanswered publication here. Each link has one FIFO
+//! queue, and the station retries only the first publication in it. When there is room again, the
+//! links take turns with one publication each. A new publication may bypass its link's queue only
+//! if nothing of the same topic is parked there.
 //!
-//! All lines share `max_bytes`. Beyond that, `push` fails and the station pauses the link after
-//! all. When a link ends, its line is dropped without answers.
+//! All queues share `max_bytes`. Beyond that, `push` fails and the station pauses the link. When a
+//! link ends, its parked publications are dropped without an answer.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -17,7 +18,7 @@ use crate::api::limits::MemoryReport;
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::wire::{InterestEntry, Publication, Publish, Route};
 
-/// What a publication costs besides its own bytes.
+/// The memory that a parked publication needs in addition to its own bytes.
 const OVERHEAD: usize = 256;
 
 type TopicKey = [u8; 16];
@@ -48,18 +49,18 @@ impl Waiting {
 }
 
 #[derive(Debug, Default)]
-struct Line {
+struct LinkQueue {
     waiting: VecDeque<Waiting>,
     /// The number of publications of each topic.
     topics: BTreeMap<TopicKey, usize>,
-    /// Rises whenever the line has had its turn.
+    /// The order of turns, lowest first. It rises each time that the queue has had its turn.
     rank: u64,
 }
 
 #[derive(Debug, Default)]
 pub(in crate::station) struct Parked {
-    lines: BTreeMap<LinkId, Line>,
-    /// The lines to try, by rank.
+    queues: BTreeMap<LinkId, LinkQueue>,
+    /// The queues that are due for a retry, ordered by rank.
     due: BTreeSet<(u64, LinkId)>,
     turns: u64,
     bytes: usize,
@@ -74,9 +75,10 @@ impl Parked {
         }
     }
 
+    /// Whether a link has parked publications.
     #[inline]
-    pub(in crate::station) fn has_line(&self, link: LinkId) -> bool {
-        self.lines.contains_key(&link)
+    pub(in crate::station) fn has_link(&self, link: LinkId) -> bool {
+        self.queues.contains_key(&link)
     }
 
     /// Whether a publication would overtake an earlier one of its topic.
@@ -85,11 +87,11 @@ impl Parked {
         link: LinkId,
         publication: &Publication<'_>,
     ) -> bool {
-        let line = self.lines.get(&link);
-        line.is_some_and(|line| line.topics.contains_key(&topic_key(publication)))
+        let queue = self.queues.get(&link);
+        queue.is_some_and(|queue| queue.topics.contains_key(&topic_key(publication)))
     }
 
-    /// Appends a publication to the line of its link. Returns `false` if there is no room for it.
+    /// Appends a publication to the queue of its link. Returns `false` if there is no room for it.
     pub(super) fn push(
         &mut self,
         link: LinkId,
@@ -107,76 +109,76 @@ impl Parked {
             verified,
         };
         self.bytes += waiting.weight();
-        let line = self.lines.entry(link).or_default();
-        *line.topics.entry(waiting.topic).or_default() += 1;
-        line.waiting.push_back(waiting);
-        if line.waiting.len() == 1 {
-            line.rank = self.turns;
+        let queue = self.queues.entry(link).or_default();
+        *queue.topics.entry(waiting.topic).or_default() += 1;
+        queue.waiting.push_back(waiting);
+        if queue.waiting.len() == 1 {
+            queue.rank = self.turns;
         }
         true
     }
 
-    /// Makes the line of a link due. Returns `false` if the link has none.
+    /// Schedules a retry of a link's queue. Returns `false` if the link has none.
     pub(in crate::station) fn wake(&mut self, link: LinkId) -> bool {
-        let turn = self.lines.get(&link).map(|line| (line.rank, link));
+        let turn = self.queues.get(&link).map(|queue| (queue.rank, link));
         self.due.extend(turn);
         turn.is_some()
     }
 
-    /// Makes every line due. Returns `false` if there is none.
+    /// Schedules a retry of every queue. Returns `false` if there are none.
     pub(super) fn wake_all(&mut self) -> bool {
-        let lines = self.lines.iter();
+        let queues = self.queues.iter();
         self.due
-            .extend(lines.map(|(link, line)| (line.rank, *link)));
-        !self.lines.is_empty()
+            .extend(queues.map(|(link, queue)| (queue.rank, *link)));
+        !self.queues.is_empty()
     }
 
-    /// Takes the first publication of a due line. Pass it to `finish` or `put_back`.
+    /// Takes the first publication of a due queue. Pass it to `finish` or `put_back`.
     #[inline]
     pub(in crate::station) fn pop_due(&mut self) -> Option<(LinkId, Waiting)> {
         loop {
             let (_, link) = self.due.pop_first()?;
-            let line = self.lines.get_mut(&link);
-            if let Some(waiting) = line.and_then(|line| line.waiting.pop_front()) {
+            let queue = self.queues.get_mut(&link);
+            if let Some(waiting) = queue.and_then(|queue| queue.waiting.pop_front()) {
                 return Some((link, waiting));
             }
         }
     }
 
-    /// Returns a publication that must wait further.
+    /// Puts a publication that must wait longer back at the front of its queue.
     pub(in crate::station) fn put_back(&mut self, link: LinkId, waiting: Waiting) {
-        match self.lines.get_mut(&link) {
-            Some(line) => line.waiting.push_front(waiting),
+        match self.queues.get_mut(&link) {
+            Some(queue) => queue.waiting.push_front(waiting),
             None => self.bytes -= waiting.weight(),
         }
     }
 
-    /// Frees a publication that was admitted or refused. The rest of its line is due next.
+    /// Frees a publication that was admitted or refused, and schedules a retry of the next one.
     pub(in crate::station) fn finish(&mut self, link: LinkId, waiting: &Waiting) {
         self.bytes -= waiting.weight();
-        let Some(line) = self.lines.get_mut(&link) else {
+        let Some(queue) = self.queues.get_mut(&link) else {
             return;
         };
-        if line.waiting.is_empty() {
+        if queue.waiting.is_empty() {
             return self.remove_link(link);
         }
-        match line.topics.get_mut(&waiting.topic) {
+        match queue.topics.get_mut(&waiting.topic) {
             Some(count @ 2..) => *count -= 1,
-            _ => drop(line.topics.remove(&waiting.topic)),
+            _ => drop(queue.topics.remove(&waiting.topic)),
         }
         self.turns += 1;
-        line.rank = self.turns;
+        queue.rank = self.turns;
         self.wake(link);
     }
 
     pub(super) fn remove_link(&mut self, link: LinkId) {
-        if let Some(line) = self.lines.remove(&link) {
-            self.bytes -= line.waiting.iter().map(Waiting::weight).sum::<usize>();
+        if let Some(queue) = self.queues.remove(&link) {
+            self.bytes -= queue.waiting.iter().map(Waiting::weight).sum::<usize>();
         }
     }
 
     pub(in crate::station) fn report_memory(&self, report: &mut MemoryReport) {
-        let bytes = self.bytes + self.lines.len() * 256;
+        let bytes = self.bytes + self.queues.len() * 256;
         report.add("parked_bytes", self.bytes, self.max_bytes, bytes);
     }
 }

@@ -1,8 +1,9 @@
-//! How long a station lets publishers wait for a reader.
+//! The timeouts of flow control, which limit how long publishers wait for a slow reader.
 //!
-//! These are the time limits of flow control. The station *delays* the answer to a publication that
-//! it has admitted, and *defers* a publication that it cannot admit yet. A *paced* subscriber
-//! grants credit, which shows that it is still reading, so publishers can wait longer for it.
+//! The station slows a publisher down in two ways. It *delays* the answer to a publication that it
+//! has admitted, and it *defers* a publication that it cannot admit yet. A *paced* subscriber is
+//! one that grants credit. Its credit shows that it is still reading, so publishers wait longer for
+//! it.
 
 use crate::base::time::{Duration, Instant};
 
@@ -10,30 +11,33 @@ use crate::base::time::{Duration, Instant};
 pub(super) const MAX_DELAY: Duration = Duration::from_secs(1);
 /// The longest deferral. With [`MAX_DELAY`], it stays below a publisher's timeout of 5 s.
 pub(super) const MAX_DEFERRAL: Duration = Duration::from_secs(3);
-/// A link gives way to one that has been deferred for this much longer.
+/// A link must let another publish first if that has been deferred for this much longer.
 pub(super) const FAIRNESS_MARGIN: Duration = Duration::from_millis(500);
 /// How long publishers wait for a paced subscriber that shows no sign of reading.
 const MAX_SILENCE: Duration = Duration::from_secs(10);
-/// How late a link's next report of received bytes may be. They come every [`MAX_SILENCE`].
+/// The tolerance for a link's reports of received bytes, which are due every [`MAX_SILENCE`].
 pub(in crate::station) const REPORT_SLACK: Duration = Duration::from_secs(2);
-/// A link with fewer bytes in transit does not hold its subscribers up.
+/// With fewer bytes than this in transit, a slow link does not explain a subscriber's silence.
 pub(in crate::station) const MIN_IN_TRANSIT: u64 = 1000;
-/// The silence after which the station names a paced subscriber for which publishers wait.
+/// If publishers wait for a paced subscriber that is silent for this long, the station reports it.
 const REPORTED_SILENCE: Duration = Duration::from_secs(2);
-/// The longest wait of a node's anycast. One read can contain more publications than a subscriber's
-/// queue, so even an idle worker needs a moment.
+/// How long a node's anycast waits for a subscriber with room. One read from a socket can contain
+/// more publications than fit into a subscriber's queue, so even an idle one needs a moment.
 pub(super) const MAX_ANYCAST_WAIT: Duration = Duration::from_secs(1);
 /// The longest wait of a peer's anycast.
 pub(super) const MAX_PEER_ANYCAST_WAIT: Duration = Duration::from_secs(3);
-/// A held request is late once less than this is left of its life, and less than half.
+/// A held request is late once its remaining time to live is below both this margin and half of the
+/// original one.
 pub(super) const REPLY_MARGIN: Duration = Duration::from_secs(15);
-/// How long requests wait for a target without a break before the station names it.
+/// If requests have been queued for a target for this long, the station reports it as slow.
 pub(super) const REPORTED_BACKLOG: Duration = Duration::from_secs(15);
 /// The lag at which a peer's feed stops waiting for slow subscribers.
 const MAX_FEED_LAG: Duration = Duration::from_secs(10);
-/// How long a queue, or the anycasts of a link, cause no wait after one has run out.
+/// After a wait has timed out, the same queue, or the same link's anycasts, cause no further wait
+/// for this long.
 pub(super) const EXEMPTION: Duration = Duration::from_secs(30);
-/// The interval at which waiting publications are tried, because a wait can also end with time.
+/// The interval at which waiting publications are retried. Time alone can end a wait, so the
+/// station cannot rely on events.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Whether publishers wait for a paced subscriber that was last seen to read at `read_at`.

@@ -1,11 +1,12 @@
-//! The requests of calls that wait until their target grants credit (WIRE.md section 13.1).
+//! Queues the requests of calls until their target grants credit (WIRE.md section 13.1).
 //!
-//! A refusal would make every caller try again, which adds load where there is too much already.
-//! The station therefore holds a request for up to its time to live.
+//! If the station refused requests for a busy target, every caller would retry and add to the
+//! overload. It therefore holds each request for up to its time to live.
 //!
-//! The earliest deadline goes first. Both messages of a call have the same deadline, so a caller
-//! queues only once. Under a lasting overload, that order alone would spend the target's time on
-//! calls that are about to end. A request that has become *late* therefore gives way to all others.
+//! The request with the earliest deadline is sent first. A caller's request for the target's key
+//! has the same deadline as the call that follows, so the caller waits only once. Under sustained
+//! overload, however, that order would spend the target's time on calls that are about to expire. A
+//! request that is close to its deadline is therefore *late*, and is sent only after all others.
 //!
 //! All requests share `max_bytes`. If `has_room` fails, the station refuses the request as
 //! `queue_full`. A held request that expires, or whose target unsubscribes, is dropped and counted,
@@ -22,7 +23,7 @@ use crate::collections::btree::BTreeMap;
 use crate::wire::{Publication, Via};
 use crate::{LinkId, NodeId};
 
-/// What a request costs besides its own bytes.
+/// The memory that a held request needs in addition to its own bytes.
 const OVERHEAD: usize = 128;
 
 /// The subscription of a target: its link, and the id of its `subscribe_paced`.
@@ -72,13 +73,13 @@ impl Load {
 struct Backlog {
     timely: BTreeMap<Rank, Request>,
     late: BTreeMap<Rank, Request>,
-    /// Since when requests have waited without a break.
+    /// The time since which this backlog has not been empty.
     since: Instant,
     is_reported: bool,
 }
 
 impl Backlog {
-    fn is_lasting(&self, now: Instant) -> bool {
+    fn is_overdue(&self, now: Instant) -> bool {
         now.saturating_since(self.since) >= REPORTED_BACKLOG
     }
 }
@@ -100,7 +101,8 @@ impl HeldRequests {
         }
     }
 
-    /// A caller gets no more room once it holds as much as is left for all others.
+    /// Whether a request can be held. To keep one caller from taking all the memory, it is refused
+    /// once its own requests take as many bytes as remain free.
     pub(in crate::station) fn has_room(&self, request: &Publication<'_>) -> bool {
         let free = self.max_bytes.saturating_sub(self.load.total);
         let own = self.load.by_caller.get(&request.publisher);
@@ -137,7 +139,8 @@ impl HeldRequests {
             .insert((now.saturating_add(ttl), self.arrivals), request);
     }
 
-    /// Drops the expired requests of an inbox, and takes the next one if its length `fits`.
+    /// Drops the expired requests of an inbox, and returns the next one if `fits` accepts its
+    /// length.
     pub(in crate::station) fn pop(
         &mut self,
         now: Instant,
@@ -191,17 +194,17 @@ impl HeldRequests {
     /// The links of the targets that have been behind for so long that the operator should know.
     pub(in crate::station) fn slow_links(&self, now: Instant) -> impl Iterator<Item = LinkId> {
         let all = self.backlogs.iter();
-        all.filter_map(move |((link, _), backlog)| backlog.is_lasting(now).then_some(*link))
+        all.filter_map(move |((link, _), backlog)| backlog.is_overdue(now).then_some(*link))
     }
 
     /// Whether the backlog of an inbox has lasted for `REPORTED_BACKLOG`. Returns `true` only once
     /// for each backlog.
     pub(in crate::station) fn take_slow(&mut self, now: Instant, inbox: Inbox) -> bool {
-        let lasting = self
+        let overdue = self
             .backlogs
             .get_mut(&inbox)
-            .filter(|own| own.is_lasting(now));
-        lasting.is_some_and(|backlog| !core::mem::replace(&mut backlog.is_reported, true))
+            .filter(|own| own.is_overdue(now));
+        overdue.is_some_and(|backlog| !core::mem::replace(&mut backlog.is_reported, true))
     }
 
     /// The number of requests that have expired here, or whose subscription has ended.

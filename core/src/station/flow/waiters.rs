@@ -26,8 +26,8 @@ pub(in crate::station) enum Wait {
     Log,
     /// The relay, which must first settle earlier anycasts.
     Relay,
-    /// The parked publications of its link.
-    Line,
+    /// The earlier publications of the same link, which are parked.
+    Parked,
 }
 
 impl Wait {

@@ -1,11 +1,15 @@
-//! What a station stores in a kept log: the bytes of an entry, and the state.
+//! The byte layout of what a station stores in a kept (persistent) log: its entries and its state.
 //!
-//! An entry is a publication or a *hole*, which records that publications may be missing. Its
-//! *horizon* is a time before which neither it nor a later entry entered the mesh. The state has
-//! the run id of each start of the station (`run_ids.rs`), a *source* for each peer (`sources.rs`),
-//! and *notes* on the retention and the clock (`timeline.rs`). The parsers return `None` for bytes
-//! that they cannot read. Such an entry gives its readers a gap, and such a state makes the station
-//! refuse the store.
+//! The store treats both as opaque bytes. An entry is either a publication or a *hole*, which
+//! records that publications may be missing. Each entry has a *horizon*: neither it nor any later
+//! entry entered the mesh before that time.
+//!
+//! The state is what the station must remember across restarts. It lists the run id of each start
+//! (`run_ids.rs`), a *source* for each peer, which says how far that peer has been copied
+//! (`sources.rs`), and *notes* about the retention and the clock (`timeline.rs`).
+//!
+//! The parsers return `None` for invalid bytes. Readers then get a gap for an invalid entry, and
+//! the station refuses a store whose state is invalid.
 //!
 //! Numbers are big-endian, and times are Unix ms. Formats 1 and 2 of the disk log share these
 //! layouts.
@@ -14,34 +18,41 @@
 //! publication = kind (1) ‖ horizon (8) ‖ expires_at (8) ‖ object
 //! hole        = 04       ‖ horizon (8) ‖ from (8) ‖ peer (32)
 //! state       = count (4) ‖ { first number (8) ‖ run (8) } ‖ { source | note }
-//! source      = peer (32) ‖ horizon (8) ‖ way (1) ‖ run (8) ‖ offset (8) ‖ floor (8)
-//! note        = 0 (31) ‖ tag (1) ‖ first (8) ‖ need (1) ‖ 0 (16) ‖ second (8)
+//! source      = peer (32) ‖ horizon (8) ‖ origin (1) ‖ run (8) ‖ offset (8) ‖ floor (8)
+//! note        = 0 (31) ‖ tag (1) ‖ first (8) ‖ critical (1) ‖ 0 (16) ‖ second (8)
 //! ```
 //!
-//! Bit 0 of `kind` marks a publication from a peer, and bit 1 a batch signature. `way` is 0 while
-//! it is unknown, 1 for the peer's feed and 2 for its log. The fields after it are zero except for
-//! 2.
+//! Bit 0 of `kind` is set if the publication came from a peer, and bit 1 if it has a batch
+//! signature. `origin` is 0 if the peer has never answered, 1 if the station receives its live
+//! feed, and 2 if the station copies its log. `run`, `offset` and `floor` are zero unless `origin`
+//! is 2.
 //!
-//! The horizon of a publication from a peer is rounded down to an even number, and its bit 0 marks
-//! *backlog* (WIRE.md section 9.12). Only the commit of the entry needs that mark, and a release
-//! that does not know it reads a horizon that is at most 1 ms off.
+//! For a publication from a peer, bit 0 of the horizon is a flag instead of a part of the time. It
+//! marks *backlog*, which arrived while the station was catching up with the peer (WIRE.md section
+//! 9.12). Only the commit of the entry uses the flag. A release that does not know it reads a
+//! horizon that is at most 1 ms off.
 //!
-//! A note has the layout of a source. `need` is 0 if a station may ignore the note, and 3 if it
-//! must refuse a log with a tag that it does not know. Release 0.1.2 takes the former for a past
-//! peer, and drops it with its first commit. It refuses the latter as an invalid `way`.
+//! A note has the same length as a source, and its `critical` takes the place of `origin`. If a
+//! station does not know a note's tag, it ignores the note if `critical` is 0, and refuses the log
+//! if it is 3. Release 0.1.2 knows no notes, but has the same result. It reads the first kind as a
+//! past peer, which it drops with its first commit, and refuses the second kind as an invalid
+//! `origin`.
 //!
-//! | Tag | Need | First | Second |
-//! |---|---|---|---|
-//! | 1 | 0 | The latest time that has counted | 0 |
-//! | 2 | 0 | The entry of a setback | Its earliest time |
-//! | 3 | 3 | The time of a fold | Its shift |
-//! | 4 | 0 | The retention's age in ms, or 2^64−1 | Its size |
-//! | 5 | 3 | 0: a station has run on the folder without keeping the realm | 0 |
-//! | 6 | 0 | The newest entry from the source before it | 0 listed, 1 former, or when it ended |
-//! | 7 | 0 | 0: the retention before it refuses publications at its size | 0 |
+//! | Tag | Critical | Meaning | `first` | `second` |
+//! |---|---|---|---|---|
+//! | 1 | 0 | The latest wall time used for expiry | That time | 0 |
+//! | 2 | 0 | The clock went back (a *setback*) | The last affected entry | The earliest reading |
+//! | 3 | 3 | The clock ran ahead and returned (a *fold*) | When it returned | The shift in ms |
+//! | 4 | 0 | The retention | Its age in ms, or 2^64−1 | Its size |
+//! | 5 | 3 | A station ran on the folder without keeping the realm | 0 | 0 |
+//! | 6 | 0 | Extends the preceding source | The newest entry from that peer | Its `Standing` |
+//! | 7 | 0 | The preceding retention refuses publications when full | 0 | 0 |
 //!
-//! The next station that keeps the realm replaces note 5 by a hole whose peer is zero. A hole whose
-//! peer is all ones stands for entries that this log has lost, and that a peer had read.
+//! In note 6, `second` is 0 for a peer that belongs to the mesh, 1 for a former peer, and otherwise
+//! the time at which the peer sent `log_end`.
+//!
+//! The next station that keeps the realm replaces note 5 by a hole whose `peer` is zero. A hole
+//! whose `peer` is all ones stands for entries that this log has lost after a peer had read them.
 
 use alloc::vec::Vec;
 
@@ -57,11 +68,11 @@ use crate::{Duration, NodeId, RunId, WallMs};
 const FROM_PEER: u8 = 1;
 const BATCH_SIGNED: u8 = 2;
 const HOLE: u8 = 4;
-/// A bit of the horizon.
+/// The bit of `horizon` that marks backlog.
 const BACKLOG: u64 = 1;
 pub(super) const HEADER_BYTES: usize = 17;
 
-/// The tag and the need of each note.
+/// The `tag` and the `critical` byte of each note.
 const KNOWN_TIME: (u8, u8) = (1, 0);
 const SETBACK: (u8, u8) = (2, 0);
 const FOLD: (u8, u8) = (3, 3);
@@ -70,10 +81,10 @@ const UNKEPT: (u8, u8) = (5, 3);
 const STANDING: (u8, u8) = (6, 0);
 const REFUSES: (u8, u8) = (7, 0);
 
-/// The peer of a hole in the station's own publications.
+/// The `peer` of a hole in the publications of this station's own nodes.
 pub(super) const OWN: NodeId = NodeId::new([0; 32]);
 
-/// The peer of a hole for entries that the log has lost.
+/// The `peer` of a hole that stands for entries which this log has lost.
 pub(super) const LOST: NodeId = NodeId::new([0xff; 32]);
 
 /// The contents of an entry.
@@ -126,13 +137,14 @@ impl<'a> Content<'a> {
     }
 }
 
-/// Encodes the contents of entries. Short ones share an allocation, because they leave in order.
+/// Encodes the contents of entries. Short entries share an allocation, which is cheap because the
+/// log frees them in order.
 #[derive(Debug, Default)]
 pub(super) struct Encoder(BytesMut);
 
 impl Encoder {
     const SHARED_BYTES: usize = 32 << 10;
-    /// This bounds the part of a shared allocation that stays unused.
+    /// The longest entry that shares an allocation. This limits the unused space at its end.
     const MAX_SHORT: usize = Self::SHARED_BYTES / 16;
 
     pub(super) fn publication(
@@ -174,12 +186,12 @@ impl Encoder {
     }
 }
 
-/// What a station has of one peer's publications.
+/// How far a station has received the publications of one peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Source {
-    /// Everything that the peer admitted before this time is in the log, or in one of its holes.
+    /// Everything that the peer admitted before this time is in the log, or is covered by a hole.
     pub(super) horizon: WallMs,
-    pub(super) way: Way,
+    pub(super) origin: PeerOrigin,
     /// No entry above this number came from the peer's log.
     pub(super) newest: u64,
     pub(super) standing: Standing,
@@ -189,18 +201,20 @@ pub(super) struct Source {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Standing {
     Listed,
-    /// It is listed, sent `log_end` at this time, and has had no link since.
+    /// The peer belongs to the mesh, but sent `log_end` at this time and has not connected since.
     Ended(WallMs),
     Former,
 }
 
 /// How the publications of a peer arrive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Way {
+pub(super) enum PeerOrigin {
     /// The peer has never answered.
     Unknown,
+    /// The peer forwards them from memory as they arrive.
     Feed,
-    /// The place in the peer's log, and the floor of the publications after it.
+    /// The station copies the peer's log, and has reached this position. The time is the *floor*,
+    /// up to which the peer has sent everything.
     Log(Position, WallMs),
 }
 
@@ -212,11 +226,11 @@ pub(super) struct Notes {
     pub(super) was_unkept: bool,
 }
 
-fn put_note(bytes: &mut Vec<u8>, (tag, need): (u8, u8), first: u64, second: u64) {
+fn put_note(bytes: &mut Vec<u8>, (tag, critical): (u8, u8), first: u64, second: u64) {
     bytes.put_bytes(0, 31);
     bytes.put_u8(tag);
     bytes.put_u64(first);
-    bytes.put_u8(need);
+    bytes.put_u8(critical);
     bytes.put_bytes(0, 16);
     bytes.put_u64(second);
 }
@@ -292,12 +306,12 @@ impl State {
         for (peer, source) in &self.sources {
             bytes.put_slice(peer.as_bytes());
             bytes.put_u64(source.horizon.as_millis());
-            let (way, run, offset, floor) = match source.way {
-                Way::Unknown => (0, [0; 8], 0, 0),
-                Way::Feed => (1, [0; 8], 0, 0),
-                Way::Log(at, floor) => (2, *at.run.as_bytes(), at.offset, floor.as_millis()),
+            let (origin, run, offset, floor) = match source.origin {
+                PeerOrigin::Unknown => (0, [0; 8], 0, 0),
+                PeerOrigin::Feed => (1, [0; 8], 0, 0),
+                PeerOrigin::Log(at, floor) => (2, *at.run.as_bytes(), at.offset, floor.as_millis()),
             };
-            bytes.put_u8(way);
+            bytes.put_u8(origin);
             bytes.put_slice(&run);
             bytes.put_u64(offset);
             bytes.put_u64(floor);
@@ -317,7 +331,7 @@ impl State {
         if bytes.is_empty() {
             return Some(state);
         }
-        // Each iteration consumes bytes, so a false count cannot make the loop long.
+        // Each iteration consumes bytes, so the input limits the loop even if the count is corrupt.
         for _ in 0..bytes.try_get_u32().ok()? {
             let first = number(bytes)?;
             state.run_ids.push((first, RunId::new(array(bytes)?)));
@@ -325,12 +339,12 @@ impl State {
         let mut latest = OWN;
         while !bytes.is_empty() {
             let (peer, horizon) = (NodeId::new(array(bytes)?), wall(bytes)?);
-            let (way, run) = (bytes.try_get_u8().ok()?, RunId::new(array(bytes)?));
+            let (origin, run) = (bytes.try_get_u8().ok()?, RunId::new(array(bytes)?));
             let (offset, floor) = (number(bytes)?, wall(bytes)?);
             if let Some(&[tag]) = peer.as_bytes().strip_prefix(&[0; 31]) {
                 let (first, second) = (horizon.as_millis(), floor.as_millis());
                 match state.sources.get_mut(&latest) {
-                    Some(source) if (tag, way) == STANDING => {
+                    Some(source) if (tag, origin) == STANDING => {
                         source.newest = first;
                         source.standing = match second {
                             0 => Standing::Listed,
@@ -338,21 +352,25 @@ impl State {
                             _ => Standing::Ended(floor),
                         };
                     }
-                    _ => state.notes.add((tag, way), first, second)?,
+                    _ => state.notes.add((tag, origin), first, second)?,
                 }
                 continue;
             }
-            let way = match way {
-                0 => Way::Unknown,
-                1 => Way::Feed,
-                2 => Way::Log(Position { run, offset }, floor),
+            let origin = match origin {
+                0 => PeerOrigin::Unknown,
+                1 => PeerOrigin::Feed,
+                2 => PeerOrigin::Log(Position { run, offset }, floor),
                 _ => return None,
             };
             let source = Source {
                 horizon,
-                way,
+                origin,
                 // Release 0.1.2 wrote no note, so any entry may be from this peer.
-                newest: if way == Way::Unknown { 0 } else { u64::MAX },
+                newest: if origin == PeerOrigin::Unknown {
+                    0
+                } else {
+                    u64::MAX
+                },
                 standing: Standing::Listed,
             };
             state.sources.insert(peer, source);

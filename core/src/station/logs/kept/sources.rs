@@ -1,17 +1,19 @@
-//! How a kept log gets the publications of each peer (WIRE.md section 9.12).
+//! Tracks how far a kept log has copied the publications of each peer station (WIRE.md section
+//! 9.12).
 //!
 //! If a peer keeps the realm too, the station subscribes to that peer's log. `Sources` holds the
-//! place in each such log, which is stored in the same commit as the entries. So the copy continues
-//! without a loss after a restart, a lost link or a failed commit. For any other peer, the station
-//! falls back to the *feed*, the stream that peers forward from memory.
+//! position in each such log, and stores it in the same commit as the entries. Copying therefore
+//! resumes without a loss after a restart, a lost link or a failed commit. For any other peer, the
+//! station falls back to the *feed*, the live stream that peers forward from memory.
 //!
-//! Each peer has a *horizon*: everything that it admitted before that time is either in this log or
-//! covered by a *hole*, an entry that gives its readers a gap. A hole is added when the peer cannot
-//! supply something, stays away for longer than both the retention and `MIN_OUTAGE`, is removed
-//! before its log was read to the end, or changes between log and feed.
+//! Each peer has a *horizon*. Everything that the peer admitted before that time is either in this
+//! log or covered by a *hole*, an entry that readers receive as a gap. The station adds a hole if
+//! the peer cannot supply something, is absent for longer than both the retention and `MIN_OUTAGE`,
+//! is removed before its log was read to the end, or switches between log and feed.
 //!
-//! A peer is *listed* while it belongs to the mesh, and *former* afterwards. `listing` adds and
-//! removes peers, `frames` handles what they send, and `rounds` tracks whether the copy is current.
+//! A peer is *listed* while it belongs to the mesh, and *former* afterwards. A *round* is a request
+//! that the peers confirm once they have sent everything that they had stored by then. `listing`
+//! adds and removes peers, `frames` handles what they send, and `rounds` tracks their answers.
 
 mod frames;
 mod listing;
@@ -23,7 +25,7 @@ use alloc::vec::Vec;
 pub(in crate::station) use self::frames::FrameResult;
 use self::rounds::{ALL, Rounds};
 pub(super) use self::watch::Watch;
-use super::format::{Source, Standing, Way};
+use super::format::{PeerOrigin, Source, Standing};
 use crate::base::time::{Duration, Instant, Now, soonest};
 use crate::collections::btree::BTreeMap;
 use crate::station::cursor::Cursor;
@@ -37,7 +39,8 @@ const MIN_OUTAGE: Duration = Duration::from_secs(120);
 /// After a restart, a stored peer counts as removed unless the program adds it within this time.
 const RELIST_WITHIN: Duration = Duration::from_secs(5);
 
-/// The `since` of a first request. Unlike 0, it makes the peer report what it has removed.
+/// The `since` of the first request to a peer. Unlike 0, it makes the peer report the entries that
+/// it has already removed.
 pub(super) const EVERYTHING: WallMs = WallMs::new(1);
 
 #[derive(Debug)]
@@ -45,16 +48,17 @@ struct Peer {
     source: Source,
     /// The link and the id of the station's request.
     request: Option<(LinkId, u64)>,
-    /// Since when no link has carried the peer's log. `None` while one does.
+    /// The time since which the station has not been receiving the peer's log. `None` while it is.
     absent_since: Option<Instant>,
-    /// Whether the feed has carried the realm since the start, and the log has not replaced it.
+    /// Whether the station has fallen back to the peer's feed in this run, and still uses it.
     uses_feed: bool,
-    /// The earliest hole in the feed while it was not known to carry the realm.
+    /// The earliest loss in the feed before the fallback. It becomes a hole if the fallback
+    /// happens.
     feed_hole: Option<WallMs>,
     /// Whether the station has listed the peer since its start.
     is_known: bool,
     rounds: Rounds,
-    /// The round after which the peer's removal leaves no hole.
+    /// The round that the peer must answer, so that its removal leaves no hole.
     last_round: Option<u64>,
 }
 
@@ -83,7 +87,7 @@ impl Peer {
         self.request.take()
     }
 
-    /// When the log is reported as interrupted, unless the peer returns.
+    /// When the peer's absence causes a hole, unless it returns before.
     fn overdue_at(&self, outage: Duration) -> Option<Instant> {
         let is_expected = self.is_known && !self.uses_feed && !self.is_former();
         let since = self.absent_since.filter(|_| is_expected)?;
@@ -92,7 +96,7 @@ impl Peer {
 }
 
 impl Source {
-    /// Forgets a `log_end`, because the peer has been heard since. Returns whether there was one.
+    /// Marks the peer as listed, because it has been heard again. Returns whether that is a change.
     fn resume_listing(&mut self) -> bool {
         core::mem::replace(&mut self.standing, Standing::Listed) != Standing::Listed
     }
@@ -100,15 +104,15 @@ impl Source {
     /// The time before which no publication of the peer can still arrive. While the station copies
     /// an added peer's history, that lies before the horizon.
     fn complete_until(&self) -> WallMs {
-        match self.way {
-            Way::Unknown => WallMs::new(0),
-            Way::Feed => self.horizon,
-            Way::Log(_, floor) => floor.min(self.horizon),
+        match self.origin {
+            PeerOrigin::Unknown => WallMs::new(0),
+            PeerOrigin::Feed => self.horizon,
+            PeerOrigin::Log(_, floor) => floor.min(self.horizon),
         }
     }
 }
 
-/// The holes that are not entries yet: for each peer, the earliest start.
+/// The holes that the next commit must store, with the earliest start for each peer.
 #[derive(Debug, Default)]
 pub(super) struct Holes(pub(super) BTreeMap<NodeId, WallMs>);
 
@@ -127,9 +131,10 @@ impl Holes {
 
 #[derive(Debug)]
 pub(in crate::station) struct Sources {
-    /// The listed peers, those from before the restart, and former ones whose entries the log has.
+    /// The listed peers, those that were stored before the restart, and the former peers from which
+    /// the log still has entries.
     peers: BTreeMap<NodeId, Peer>,
-    /// What the store has.
+    /// The sources as of the last successful commit.
     committed: BTreeMap<NodeId, Source>,
     /// What the commit in flight stores, if that differs from `committed`.
     in_flight: Option<BTreeMap<NodeId, Source>>,
@@ -175,20 +180,21 @@ impl Sources {
         }
     }
 
-    /// Whether a former peer has brought an entry above this number.
+    /// Whether the log has an entry from a former peer with a number above `removed`.
     pub(super) fn has_entries_of_former(&self, removed: u64) -> bool {
         let mut peers = self.peers.values();
         peers.any(|peer| peer.is_former() && peer.source.newest > removed)
     }
 
-    /// The `resume` and the `since` for a peer that has a link. `None` if it has a request already.
+    /// The `resume` and the `since` with which to request a peer's log. `None` if the peer is
+    /// unknown, or if its log has been requested already.
     pub(in crate::station) fn place(&mut self, id: NodeId) -> Option<(Option<Position>, WallMs)> {
         let peer = self.peers.get_mut(&id);
         let source = &mut peer.filter(|peer| peer.request.is_none())?.source;
         self.is_dirty |= source.resume_listing();
-        Some(match source.way {
-            Way::Log(position, floor) => (Some(position), floor),
-            Way::Unknown | Way::Feed => (None, EVERYTHING),
+        Some(match source.origin {
+            PeerOrigin::Log(position, floor) => (Some(position), floor),
+            PeerOrigin::Unknown | PeerOrigin::Feed => (None, EVERYTHING),
         })
     }
 
@@ -269,7 +275,7 @@ impl Sources {
         }
     }
 
-    /// Takes the realm from the feed of a peer. Returns whether that is new since the start.
+    /// Switches from a peer's log to its feed. Returns `false` if the feed is in use already.
     pub(in crate::station) fn fall_back(&mut self, id: NodeId) -> bool {
         let Some(peer) = self.peers.get_mut(&id) else {
             return false;
@@ -278,11 +284,12 @@ impl Sources {
         if core::mem::replace(&mut peer.uses_feed, true) {
             return false;
         }
-        // A feed does not reach back past a restart, or to the end of a log.
-        let earlier = (peer.source.way != Way::Unknown).then_some(peer.source.horizon);
+        // A feed replays nothing from before a restart, or from before the switch, so that time is
+        // a hole.
+        let earlier = (peer.source.origin != PeerOrigin::Unknown).then_some(peer.source.horizon);
         let hole = earlier.into_iter().chain(peer.feed_hole.take()).min();
         self.holes.add(id, hole);
-        (peer.source.way, self.is_dirty) = (Way::Feed, true);
+        (peer.source.origin, self.is_dirty) = (PeerOrigin::Feed, true);
         peer.source.resume_listing();
         true
     }
@@ -301,7 +308,7 @@ impl Sources {
         }
     }
 
-    /// Takes over the horizons of the feeds that carry the realm.
+    /// Copies the horizon of each feed that is in use.
     pub(in crate::station) fn follow_feeds(&mut self, horizon: impl Fn(NodeId) -> Option<WallMs>) {
         for (id, peer) in self.peers.iter_mut().filter(|(_, peer)| peer.uses_feed) {
             peer.source.horizon = horizon(*id).unwrap_or(peer.source.horizon);
@@ -328,7 +335,8 @@ impl Sources {
     ) -> Option<&BTreeMap<NodeId, Source>> {
         self.peers.retain(|_, peer| {
             peer.rounds.committing = peer.rounds.answered;
-            // Any entry may be from a feed. The commit that ends its use fixes the number.
+            // While a feed is in use, any entry may have come from it. The first commit after that
+            // records the real bound.
             if peer.uses_feed {
                 peer.source.newest = u64::MAX;
             } else if peer.source.newest == u64::MAX {
@@ -357,8 +365,8 @@ impl Sources {
         }
     }
 
-    /// Returns to the stored places after a failed commit, and returns the requests to end. What
-    /// the feeds have brought since `lost_since` is gone.
+    /// Rolls back to the stored positions after a failed commit, and returns the requests to
+    /// cancel. Feeds cannot replay, so what they have delivered since `lost_since` becomes a hole.
     pub(super) fn abandon(
         &mut self,
         now: Instant,
@@ -375,13 +383,13 @@ impl Sources {
                 continue;
             }
             let unknown = Source {
-                way: Way::Unknown,
+                origin: PeerOrigin::Unknown,
                 ..peer.source
             };
             let stored = self.committed.get(id).copied().unwrap_or(unknown);
             let read = core::mem::replace(&mut peer.source, stored);
-            let is_behind = match (stored.way, read.way) {
-                (Way::Log(stored, _), Way::Log(read, _)) => stored != read,
+            let is_behind = match (stored.origin, read.origin) {
+                (PeerOrigin::Log(stored, _), PeerOrigin::Log(read, _)) => stored != read,
                 (stored, read) => stored != read,
             };
             peer.source.standing = read.standing;
@@ -399,8 +407,8 @@ impl Sources {
         requests
     }
 
-    /// When a peer that may keep the realm has been away for longer than its log reaches back, or
-    /// when the peers from before the restart count as removed.
+    /// The next deadline: either an absent peer causes a hole, or the stored peers that the program
+    /// has not added again count as removed.
     pub(super) fn poll_timeout(&self) -> Option<Instant> {
         let peers = self.peers.values();
         let overdue = peers.filter_map(|peer| peer.overdue_at(self.outage)).min();

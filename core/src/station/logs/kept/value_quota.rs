@@ -1,14 +1,16 @@
-//! Limits the room of the last values that a store keeps beyond its log.
+//! Limits the disk space of the last values that a store keeps after their log entries are gone.
 //!
 //! A topic's *last value* is its newest publication. For the configured filters, the store keeps it
 //! after the retention has removed its entry, unless the publisher has given it a time to live.
 //!
-//! No retention ever removes such a value, so the station must refuse it before it is stored. The
-//! quota therefore counts a value from its admission on, and not only once the log has removed it.
-//! Only the store knows whether an entry replaces its topic's value. Until the commit says so, the
-//! topic counts with the larger of the two. At the limit, the station refuses new topics of its own
-//! nodes, but it still takes clearings and all that its peers have accepted. It takes replacements
-//! too, although one that grows must fit a second, higher limit.
+//! Nothing removes such a value later, so the station must enforce the limit before it accepts the
+//! publication. The quota therefore counts each value from its admission. Only the commit shows
+//! whether a new entry replaces its topic's value, so until then the topic counts with the larger
+//! of the two sizes.
+//!
+//! At the limit, the station refuses new topics from its own nodes. It still accepts publications
+//! that clear a value, and everything that its peers have accepted. It also accepts replacements,
+//! although one that is larger than the old value must fit within a second, higher limit.
 //!
 //! A refused publisher gets `not_stored`. The operator gets a warning once a commit finds the
 //! values near the limit.
@@ -25,19 +27,19 @@ use crate::wire::Publication;
 /// The station and its store each have the topics in memory, so their number has a limit too.
 const MAX_TOPICS: usize = 500_000;
 
-/// The bytes of one topic.
+/// The bytes that one topic takes from the quota.
 #[derive(Clone, Copy, Debug, Default)]
-struct Room {
+struct TopicUsage {
     stored: u64,
     /// The number of the entry that has this stored size.
     number: u64,
-    /// The largest of its entries since it last had none that waited for a commit.
+    /// The size of its largest entry since the last time that all its entries were committed.
     reserved: u64,
     /// The number of its entries that wait for a commit.
     waiting: usize,
 }
 
-impl Room {
+impl TopicUsage {
     fn bytes(self) -> u64 {
         self.stored.max(self.reserved)
     }
@@ -47,7 +49,7 @@ impl Room {
 struct Waiting {
     number: u64,
     topic: Arc<str>,
-    /// 0 for an entry that ends with the log.
+    /// 0 if the entry will not be kept beyond the log's retention.
     size: u64,
 }
 
@@ -56,7 +58,7 @@ pub(super) struct ValueQuota {
     filters: Vec<Arc<str>>,
     /// The size limit of the whole log.
     log_bytes: u64,
-    topics: LargeMap<Arc<str>, Room>,
+    topics: LargeMap<Arc<str>, TopicUsage>,
     /// The bytes of all topics.
     bytes: u64,
     waiting: VecDeque<Waiting>,
@@ -66,12 +68,12 @@ pub(super) struct ValueQuota {
 impl ValueQuota {
     pub(super) fn new(values: &KeptValues, log_bytes: u64) -> Self {
         let topics = values.topics.iter().map(|(topic, &(number, stored))| {
-            let room = Room {
+            let usage = TopicUsage {
                 stored,
                 number,
-                ..Room::default()
+                ..TopicUsage::default()
             };
-            (Arc::clone(topic), room)
+            (Arc::clone(topic), usage)
         });
         Self {
             filters: values.filters.clone(),
@@ -97,8 +99,8 @@ impl ValueQuota {
 
     /// Whether a value is older than a log that has `removed` the entries up to this number.
     pub(super) fn has_values_beyond(&self, removed: u64) -> bool {
-        let mut rooms = self.topics.values();
-        rooms.any(|room| room.stored > 0 && room.number <= removed)
+        let mut usages = self.topics.values();
+        usages.any(|usage| usage.stored > 0 && usage.number <= removed)
     }
 
     /// The bytes beyond which new topics are refused.
@@ -113,10 +115,11 @@ impl ValueQuota {
         let Some(size) = size else {
             return true;
         };
-        let room = self.topics.get(publication.topic);
-        match room.map_or(0, |room| room.bytes()) {
+        let usage = self.topics.get(publication.topic);
+        match usage.map_or(0, |usage| usage.bytes()) {
             0 => self.topics.len() < MAX_TOPICS && self.bytes + size <= self.limit(),
-            // A setting must stay changeable at the limit, but its growth must not fill the disk.
+            // An existing value must remain replaceable at the limit, but must not grow until the
+            // disk is full.
             old => size <= old || self.bytes - old + size <= self.log_bytes / 3,
         }
     }
@@ -129,9 +132,9 @@ impl ValueQuota {
         }
         let topic = Arc::from(publication.topic);
         let size = kept_size(publication).unwrap_or(0);
-        self.change(&topic, |room| {
-            room.reserved = room.reserved.max(size);
-            room.waiting += 1;
+        self.change(&topic, |usage| {
+            usage.reserved = usage.reserved.max(size);
+            usage.waiting += 1;
         });
         self.waiting.push_back(Waiting {
             number,
@@ -140,7 +143,8 @@ impl ValueQuota {
         });
     }
 
-    /// Ends a commit of the entries up to `last`. The ascending `late` ones replaced no value.
+    /// Accounts for a successful commit of the entries up to `last`. `late` lists those that have
+    /// not become last values, in ascending order.
     pub(super) fn finish(&mut self, last: u64, late: &[u64]) {
         while let Some(entry) = self.waiting.pop_front_if(|entry| entry.number <= last) {
             let is_last_value = late.binary_search(&entry.number).is_err();
@@ -148,32 +152,32 @@ impl ValueQuota {
         }
     }
 
-    /// Gives up all waiting entries after a failed commit.
+    /// Releases the reservations of all waiting entries after a failed commit.
     pub(super) fn abandon(&mut self) {
         while let Some(entry) = self.waiting.pop_front() {
             self.release(&entry, false);
         }
     }
 
-    /// Ends the wait of one entry.
+    /// Releases the reservation of one entry.
     fn release(&mut self, entry: &Waiting, is_last_value: bool) {
-        self.change(&entry.topic, |room| {
+        self.change(&entry.topic, |usage| {
             if is_last_value {
-                (room.stored, room.number) = (entry.size, entry.number);
+                (usage.stored, usage.number) = (entry.size, entry.number);
             }
-            room.waiting -= 1;
-            if room.waiting == 0 {
-                room.reserved = 0;
+            usage.waiting -= 1;
+            if usage.waiting == 0 {
+                usage.reserved = 0;
             }
         });
     }
 
-    fn change(&mut self, topic: &Arc<str>, change: impl FnOnce(&mut Room)) {
-        let room = self.topics.entry(Arc::clone(topic)).or_default();
-        self.bytes -= room.bytes();
-        change(room);
-        self.bytes += room.bytes();
-        if room.bytes() == 0 && room.waiting == 0 {
+    fn change(&mut self, topic: &Arc<str>, change: impl FnOnce(&mut TopicUsage)) {
+        let usage = self.topics.entry(Arc::clone(topic)).or_default();
+        self.bytes -= usage.bytes();
+        change(usage);
+        self.bytes += usage.bytes();
+        if usage.bytes() == 0 && usage.waiting == 0 {
             self.topics.remove(topic);
         }
     }
@@ -188,7 +192,7 @@ impl ValueQuota {
     }
 
     pub(super) fn memory(&self) -> usize {
-        self.topics.len() * 2 * size_of::<(Arc<str>, Room)>()
+        self.topics.len() * 2 * size_of::<(Arc<str>, TopicUsage)>()
             + self.waiting.capacity() * size_of::<Waiting>()
     }
 }

@@ -13,7 +13,7 @@ use super::{Peer, Sources};
 use crate::api::error::LinkError;
 use crate::base::time::Now;
 use crate::code::SubscribeRefusal;
-use crate::station::logs::kept::format::{Source, Standing, Way};
+use crate::station::logs::kept::format::{PeerOrigin, Source, Standing};
 use crate::wire::{Frame, Freshness, ResumeOutcome};
 use crate::{NodeId, WallMs};
 
@@ -44,9 +44,11 @@ impl Sources {
     ) -> Result<FrameResult, LinkError> {
         let peer = self.peers.get_mut(&id).ok_or(LinkError::UnexpectedFrame)?;
         let since = peer.source.complete_until();
-        let Source { horizon, way, .. } = &mut peer.source;
+        let Source {
+            horizon, origin, ..
+        } = &mut peer.source;
         // `absent_since` is `Some` until the peer has answered with `subscribed`.
-        match (*frame, peer.absent_since, &mut *way) {
+        match (*frame, peer.absent_since, &mut *origin) {
             (Frame::Refused(refused), ..) => {
                 peer.end_request(now.mono);
                 self.has_news = true;
@@ -56,18 +58,22 @@ impl Sources {
             }
             (Frame::Subscribed(answer), Some(_), before) => {
                 let (position, floor, is_complete) = match (answer.resume, *before) {
-                    (ResumeOutcome::Resumed { .. }, Way::Log(position, floor)) => {
+                    (ResumeOutcome::Resumed { .. }, PeerOrigin::Log(position, floor)) => {
                         (position, floor, true)
                     }
-                    (_, Way::Log(_, floor)) => (answer.position, floor, false),
-                    (_, before) => (answer.position, WallMs::new(0), before == Way::Unknown),
+                    (_, PeerOrigin::Log(_, floor)) => (answer.position, floor, false),
+                    (_, before) => (
+                        answer.position,
+                        WallMs::new(0),
+                        before == PeerOrigin::Unknown,
+                    ),
                 };
                 self.holes.add(id, (!is_complete).then_some(since));
-                self.is_dirty |= *way != Way::Log(position, floor);
-                *way = Way::Log(position, floor);
+                self.is_dirty |= *origin != PeerOrigin::Log(position, floor);
+                *origin = PeerOrigin::Log(position, floor);
                 (peer.absent_since, peer.uses_feed, peer.feed_hole) = (None, false, None);
             }
-            (Frame::Event(event), None, Way::Log(position, floor)) => {
+            (Frame::Event(event), None, PeerOrigin::Log(position, floor)) => {
                 if event.offset <= position.offset {
                     return Err(LinkError::BadField);
                 }
@@ -77,7 +83,7 @@ impl Sources {
                     is_backlog: peer.rounds.answered == 0 || lags,
                 });
             }
-            (Frame::Progress(progress), None, Way::Log(position, floor)) => {
+            (Frame::Progress(progress), None, PeerOrigin::Log(position, floor)) => {
                 self.is_dirty |= progress.offset > position.offset;
                 position.offset = position.offset.max(progress.offset);
                 // A time in the future comes from a clock that was wrong.
@@ -88,11 +94,11 @@ impl Sources {
                 *floor = raise(*floor, sent_after.saturating_sub(progress.behind_ms));
                 *horizon = raise(*horizon, *floor);
             }
-            (Frame::Checkpoint(checkpoint), None, Way::Log(position, _)) => {
+            (Frame::Checkpoint(checkpoint), None, PeerOrigin::Log(position, _)) => {
                 (*position, self.is_dirty) = (checkpoint.position, true);
             }
             // What the peer had removed before it was added here is no hole.
-            (Frame::Skipped(skipped), None, Way::Log(_, floor))
+            (Frame::Skipped(skipped), None, PeerOrigin::Log(_, floor))
                 if *floor == WallMs::new(0) && now.wall.saturating_sub(skipped.to) < *horizon => {}
             (Frame::Skipped(_), None, _) => self.holes.add(id, Some(since)),
             (Frame::Replayed(_), None, _) => {
@@ -118,7 +124,7 @@ impl Sources {
         is_lost: bool,
     ) {
         if let Some(Peer { source, .. }) = self.peers.get_mut(&id)
-            && let Way::Log(position, _) = &mut source.way
+            && let PeerOrigin::Log(position, _) = &mut source.origin
         {
             (position.offset, self.is_dirty) = (offset, true);
             source.newest = entry.unwrap_or(source.newest);

@@ -9,7 +9,7 @@
 use super::rounds::ALL;
 use super::{Peer, Sources};
 use crate::base::time::Now;
-use crate::station::logs::kept::format::{Source, Standing, Way};
+use crate::station::logs::kept::format::{PeerOrigin, Source, Standing};
 use crate::{NodeId, WallMs};
 
 /// How long a `log_end` counts, in ms. The peer may have run again without reaching this station.
@@ -22,7 +22,7 @@ impl Sources {
     pub(in crate::station) fn add(&mut self, now: Now, id: NodeId) {
         let unknown = Source {
             horizon: now.wall,
-            way: Way::Unknown,
+            origin: PeerOrigin::Unknown,
             newest: 0,
             standing: Standing::Listed,
         };
