@@ -1,4 +1,8 @@
-//! Carries anycast publications, and with them calls, as NATS requests to one station.
+//! Carries anycast publications, including calls, between the stations of a backbone.
+//!
+//! An anycast must reach only one subscriber, so it cannot use the shared stream. `forward` sends
+//! it as a NATS request to a queue group. Each station with a matching subscriber runs `serve`, and
+//! replies with the outcome.
 
 use std::time::Duration;
 
@@ -14,46 +18,77 @@ use crate::link::Link;
 
 /// NATS delivers a message to one member of a queue group, even across different filters.
 pub(crate) const QUEUE_GROUP: &str = "stations";
-/// Stays below the 5 s for which a publisher waits.
+/// The time for all attempts together. It is below the publisher's own timeout of 5 s.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
 /// The pauses before further attempts, in ms. Each may reach another station.
 const RETRY_PAUSES: [u64; 6] = [1, 4, 16, 64, 128, 256];
 const ROUTED: &str = "routed";
 const NO_SUBSCRIBER: &str = "no_subscriber";
 
-/// Offers a publication until a station takes it. Without an answer, it is never sent again.
-pub(crate) async fn forward(
-    link: &Link,
-    subject: String,
-    bytes: Bytes,
-) -> Option<Result<bool, PublishRefusal>> {
+/// What has become of a forwarded publication.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Outcome {
+    /// A station has queued it for a subscriber.
+    Routed,
+    NoSubscriber,
+    Refused(PublishRefusal),
+    /// No valid answer has arrived, so a subscriber may or may not have received it.
+    Unanswered,
+}
+
+impl Outcome {
+    /// Reads the reply of a station.
+    fn parse(reply: &[u8]) -> Self {
+        match str::from_utf8(reply) {
+            Ok(ROUTED) => Self::Routed,
+            Ok(NO_SUBSCRIBER) => Self::NoSubscriber,
+            Ok(text) => PublishRefusal::from_text(text).map_or(Self::Unanswered, Self::Refused),
+            Err(_) => Self::Unanswered,
+        }
+    }
+
+    /// The form that the core's `Event::Forwarded` takes.
+    pub(crate) fn into_result(self) -> Option<Result<bool, PublishRefusal>> {
+        match self {
+            Self::Routed => Some(Ok(true)),
+            Self::NoSubscriber => Some(Ok(false)),
+            Self::Refused(refusal) => Some(Err(refusal)),
+            Self::Unanswered => None,
+        }
+    }
+}
+
+/// Sends a publication to one of the stations, and retries a few times if that cannot route it. An
+/// unanswered request is never repeated, because the publication could then be handled twice.
+pub(crate) async fn forward(link: &Link, subject: String, bytes: Bytes) -> Outcome {
     let (client, len) = (&link.client, bytes.len());
     if len > link.payload.get() {
-        return Some(Err(PublishRefusal::TooLarge));
+        return Outcome::Refused(PublishRefusal::TooLarge);
     }
     let attempts = async {
         let mut pauses = RETRY_PAUSES.into_iter();
         loop {
-            let answer = match client.request(subject.clone(), bytes.clone()).await {
-                Ok(reply) => match str::from_utf8(&reply.payload).ok()? {
-                    ROUTED => return Some(Ok(true)),
-                    NO_SUBSCRIBER => Ok(false),
-                    refusal => Err(PublishRefusal::from_text(refusal)?),
-                },
-                Err(error) => {
-                    return (error.kind() == RequestErrorKind::NoResponders).then_some(Ok(false));
+            let outcome = match client.request(subject.clone(), bytes.clone()).await {
+                Ok(reply) => Outcome::parse(&reply.payload),
+                Err(error) if error.kind() == RequestErrorKind::NoResponders => {
+                    return Outcome::NoSubscriber;
                 }
+                Err(_) => return Outcome::Unanswered,
             };
-            match pauses.next() {
-                Some(pause) => sleep(Duration::from_millis(pause)).await,
-                None => return Some(answer),
+            match (outcome, pauses.next()) {
+                (Outcome::NoSubscriber | Outcome::Refused(_), Some(pause)) => {
+                    sleep(Duration::from_millis(pause)).await;
+                }
+                _ => return outcome,
             }
         }
     };
     let attempts = timeout(ANSWER_TIMEOUT, attempts);
     match link.payload.learn_from(len, attempts).await {
-        Ok(answer) => answer,
-        Err(_) => (len > link.payload.get()).then_some(Err(PublishRefusal::TooLarge)),
+        Ok(outcome) => outcome,
+        // The failure may have revealed that NATS accepts less than it has announced.
+        Err(_) if len > link.payload.get() => Outcome::Refused(PublishRefusal::TooLarge),
+        Err(_) => Outcome::Unanswered,
     }
 }
 

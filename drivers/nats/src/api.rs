@@ -21,8 +21,8 @@ use crate::link::Link;
 
 /// The time that JetStream has for an answer.
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a step of a backup or an upload waits out passing faults, such as an election.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+/// How long a step of a backup or an upload waits out transient faults, such as an election.
+pub(crate) const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The interval at which an unanswered request is repeated, if that does no harm.
 const REPEAT_INTERVAL: Duration = Duration::from_millis(250);
 /// The repeats fill the time of the first request.
@@ -67,7 +67,7 @@ impl Api {
             match self.context.request(subject, body).await {
                 Ok(response) => into_result(response),
                 Err(error) if error.kind() == RequestErrorKind::NoResponders => Err(self.absent()),
-                Err(error) => Err(Fault::passing(error)),
+                Err(error) => Err(Fault::transient(error)),
             }
         };
         self.link.within(REQUEST_TIMEOUT, request).await
@@ -83,11 +83,11 @@ impl Api {
         let server = self.link.client.server_info();
         let text = "JetStream does not answer; check that JetStream is enabled for this user, and that its disk is not full";
         match &self.domain {
-            Some(domain) => Fault::passing(format_args!(
+            Some(domain) => Fault::transient(format_args!(
                 "JetStream does not answer in the domain {domain}; check that name and the leaf node's connection"
             )),
-            None if server.jetstream || server.cluster.is_some() => Fault::passing(text),
-            None => Fault::lasting(text),
+            None if server.jetstream || server.cluster.is_some() => Fault::transient(text),
+            None => Fault::permanent(text),
         }
     }
 
@@ -96,8 +96,8 @@ impl Api {
         let (link, len) = (&self.link, bytes.len());
         let request = async {
             let reply = link.client.request(subject, bytes).await;
-            let response = serde_json::from_slice(&reply.map_err(Fault::passing)?.payload);
-            into_result::<PublishAck>(response.map_err(Fault::passing)?).map(drop)
+            let response = serde_json::from_slice(&reply.map_err(Fault::transient)?.payload);
+            into_result::<PublishAck>(response.map_err(Fault::transient)?).map(drop)
         };
         let request = link.within(REQUEST_TIMEOUT, request);
         link.payload.learn_from(len, request).await
@@ -121,7 +121,7 @@ impl Api {
         let sent = self.publish_window(subject, last, rest);
         let sent = link.payload.learn_from(longest, sent).await;
         sent.map_err(|fault| match longest > link.payload.get() {
-            true => Fault::lasting(format_args!(
+            true => Fault::permanent(format_args!(
                 "a message has {longest} bytes; raise max_payload"
             )),
             false => fault,
@@ -134,24 +134,24 @@ impl Api {
             let mut replies = client
                 .subscribe(inbox.clone())
                 .await
-                .map_err(Fault::passing)?;
+                .map_err(Fault::transient)?;
             for bytes in messages {
                 let sent =
                     client.publish_with_reply(subject.to_owned(), inbox.clone(), bytes.clone());
-                sent.await.map_err(Fault::passing)?;
+                sent.await.map_err(Fault::transient)?;
             }
             for expected in (last + 1..).take(messages.len()) {
                 let reply = replies.next().await;
                 let reply = reply.filter(|reply| reply.status != Some(StatusCode::NO_RESPONDERS));
-                let reply = reply.ok_or_else(|| Fault::passing("it does not answer"))?;
-                let response = serde_json::from_slice(&reply.payload).map_err(Fault::passing)?;
+                let reply = reply.ok_or_else(|| Fault::transient("it does not answer"))?;
+                let response = serde_json::from_slice(&reply.payload).map_err(Fault::transient)?;
                 if into_result::<PublishAck>(response)?.sequence != expected {
-                    return Err(Fault::lasting("a message is out of order; try again"));
+                    return Err(Fault::permanent("a message is out of order; try again"));
                 }
             }
             Ok(())
         };
-        self.link.within(PATIENCE, window).await
+        self.link.within(RETRY_TIMEOUT, window).await
     }
 
     /// The names of all streams that store `subject`, in any domain that is connected.
@@ -163,9 +163,9 @@ impl Api {
         headers.insert(NATS_EXPECTED_STREAM, "no stream");
         let census = async {
             let replies = client.subscribe(inbox.clone()).await;
-            let mut replies = replies.map_err(Fault::passing)?;
+            let mut replies = replies.map_err(Fault::transient)?;
             let sent = client.publish_with_reply_and_headers(subject, inbox, headers, Bytes::new());
-            sent.await.map_err(Fault::passing)?;
+            sent.await.map_err(Fault::transient)?;
             let mut names = Vec::new();
             while let Ok(Some(reply)) = timeout(CENSUS_TIMEOUT, replies.next()).await
                 && let Ok(reply) = serde_json::from_slice::<Value>(&reply.payload)
@@ -197,7 +197,7 @@ where
     }
 }
 
-/// Repeats an operation after passing faults, for up to [`PATIENCE`].
+/// Repeats an operation after transient faults, for up to [`RETRY_TIMEOUT`].
 pub(crate) async fn retry<T, F>(operation: impl Fn() -> F) -> Attempt<T>
 where
     F: Future<Output = Attempt<T>>,
@@ -205,7 +205,7 @@ where
     let started = Instant::now();
     loop {
         match operation().await {
-            Err(fault) if fault.passes() && started.elapsed() < PATIENCE => {}
+            Err(fault) if fault.is_transient() && started.elapsed() < RETRY_TIMEOUT => {}
             result => return result,
         }
         sleep(REPEAT_INTERVAL).await;
@@ -233,7 +233,7 @@ mod tests {
                 return std::future::pending().await;
             };
             sleep(REPEAT_INTERVAL * *delay).await;
-            answer.map(String::from).map_err(Fault::passing)
+            answer.map(String::from).map_err(Fault::transient)
         };
         insist(request).await.map_err(|fault| fault.to_string())
     }

@@ -163,7 +163,7 @@ impl Backbone {
         self
     }
 
-    /// Records the lasting problems of the running backbone in `health`.
+    /// Records the permanent problems of the running backbone in `health`.
     pub fn report_to(mut self, health: Health) -> Self {
         self.health = health;
         self
@@ -354,7 +354,7 @@ impl Backbone {
             if let Some(past) = past.realms.get_mut(&realm) {
                 let reconciled = loop {
                     match retry(|| bookmark::reconcile(&stream, past)).await {
-                        Err(fault) if fault.passes() && self.waits => {
+                        Err(fault) if fault.is_transient() && self.waits => {
                             let (cause, stream) = (fault.to_string(), stream.name());
                             tracing::warn!(cause, stream, "waiting for JetStream");
                         }

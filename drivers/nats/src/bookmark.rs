@@ -1,10 +1,15 @@
-//! Notices that a stream lacks history which a folder knows of, and tells its readers.
+//! Detects at startup that a realm's stream lacks history, and gives its readers a gap.
 //!
-//! A stream of layout 1 has no id. A folder therefore remembers the number and the time of one
-//! message. A stream that ends before that number, or has given it out later, is another one.
+//! NATS may have lost or rolled back the stream while the station was down, and a stream of layout
+//! 1 has no id that would show this. The station's folder therefore stores a *bookmark*: the
+//! sequence number and the time of one message. If the stream ends before that number, or has
+//! assigned it at a later time, history is missing. `reconcile` then appends a *marker*, which
+//! readers receive as a gap. It does the same if the folder has a local log that was never
+//! uploaded.
 //!
-//! An upload that ends with a marker says so in its name, as `LOG restored`. If it has also kept
-//! the publications of the stream that it replaced, the name of their save follows.
+//! An upload that restores a backup appends that marker itself, and shows this by the name `LOG
+//! restored`. If it has also kept the publications of the stream that it replaced, the name of that
+//! copy (its *save*) follows.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +30,7 @@ use crate::stream::Stream;
 const CLOCK_SLACK_MS: u64 = 1000;
 const RESTORED: &str = " restored";
 
-/// The name of an upload of `log` that marks the log's end, and continues with a `save`.
+/// The name of an upload that restores `log`, appends a marker, and then sends `save`, if any.
 pub fn restore_name(log: &str, save: Option<&str>) -> String {
     match save {
         Some(save) => format!("{log}{RESTORED} {save}"),
@@ -33,7 +38,7 @@ pub fn restore_name(log: &str, save: Option<&str>) -> String {
     }
 }
 
-/// What a folder knows when its station starts.
+/// What a station's folder has stored from earlier runs.
 #[derive(Debug, Default)]
 pub struct Past {
     /// The kept realms.
@@ -42,14 +47,14 @@ pub struct Past {
     pub records: Vec<Record>,
 }
 
-/// What a folder knows of one realm's history.
+/// What a station's folder has stored about the history of one realm.
 #[derive(Debug, Default)]
 pub struct RealmPast {
-    /// The stream of the last start.
+    /// Identifies the stream that the previous start used.
     pub bookmark: Option<Bookmark>,
     /// The log from before the move to the backbone, if it has entries that are still wanted.
     pub local: Option<LocalLog>,
-    /// Whether this start has marked a gap.
+    /// Whether this start has appended a marker.
     pub is_marked: bool,
 }
 
@@ -71,11 +76,11 @@ pub struct Bookmark {
     stored_at: u64,
     /// The name of the upload with which the stream began.
     pub upload: Option<String>,
-    /// The history before this stream, if the stream does not have it.
+    /// Set if the realm has earlier history that this stream lacks.
     pub lacks: Option<Lack>,
 }
 
-/// Where the history is, or was, that a stream lacks.
+/// Where the history that a stream lacks was stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -87,8 +92,9 @@ pub enum Lack {
 }
 
 impl Past {
-    /// The records with which the station starts. Revocations always count at once. Memberships
-    /// come from the folder only if the streams are new, or else members would be refused.
+    /// Returns the records with which the station starts. It always takes the folder's revocations.
+    /// It takes the other records only if a stream is new, because NATS then lacks the memberships
+    /// too, and the station would refuse its members.
     pub(crate) fn take_records(&mut self) -> Vec<Record> {
         let is_new = self.realms.values().any(|realm| realm.is_marked);
         self.records
@@ -118,7 +124,7 @@ impl Bookmark {
         (self.upload.as_deref()).is_some_and(|name| name.contains(RESTORED))
     }
 
-    /// Whether this is the same stream, and has not been rolled back before the bookmark.
+    /// Whether `info` describes the bookmarked stream, and that still reaches the bookmark.
     pub(crate) fn is_in(&self, info: &Info) -> bool {
         let extent = state::extent(&info.state);
         Self::at_end_of(info).upload == self.upload
@@ -133,13 +139,13 @@ impl Bookmark {
     }
 }
 
-/// Appends a marker if the stream lacks a part of the past. Returns what the folder knows now.
+/// Appends a marker if the stream lacks history that `past` knows of. Returns the updated `past`.
 pub(crate) async fn reconcile(stream: &Stream, past: &RealmPast) -> Attempt<RealmPast> {
     let known = past.bookmark.as_ref().map_or(0, |old| old.sequence);
     let mut info = stream.info_with(known).await?;
     let is_same = past.bookmark.as_ref().is_some_and(|old| old.is_in(&info));
     let mut writer = stream.writer(&info);
-    // An empty stream shows neither a time nor a number. NATS dates the heartbeat.
+    // A bookmark needs a message, so append an empty entry. NATS gives it a number and a time.
     if info.state.messages == 0 {
         append(stream, writer.heartbeat(WallMs::new(0))).await?;
         info = stream.info_with(info.state.last_sequence + 1).await?;
@@ -153,9 +159,10 @@ pub(crate) async fn reconcile(stream: &Stream, past: &RealmPast) -> Attempt<Real
         (Some(old), _) if old.upload == bookmark.upload && !old.precedes(&extent) => {
             Some((Lack::EarlierStream, extent.last_at))
         }
-        // A restore has marked its own end. The upload of a backup from before the move has not.
+        // A restore has appended its own marker. A plain upload of an older backup has not, and is
+        // handled by the next arm.
         (Some(_), _) if bookmark.is_restore() => None,
-        // Each host names the same time, so a reader gets one gap for all their markers.
+        // All hosts use the same time, so a reader gets one gap for all their markers.
         (Some(_), _) => Some((
             Lack::EarlierStream,
             extent.oldest_at.unwrap_or(extent.last_at),

@@ -1,10 +1,14 @@
-//! Takes the stream of a realm away from the stations, and then replaces it or gives it back.
+//! Gives an upload exclusive use of a realm's stream, and then replaces the stream or gives it
+//! back.
 //!
-//! An upload first *closes* the stream, so that nobody appends. If the stream has publications, the
-//! caller saves them on its own disk. The upload then *reserves* the room and the replicas for the
-//! new stream. Up to here, `release` undoes everything. Only `replace` deletes the stream, after
-//! it has written the name of the save into its description. From then on, only an upload that has
-//! the save may replace the stream.
+//! Replacing a stream deletes it, so the steps are ordered to lose nothing if the upload fails.
+//! `claim` *closes* the stream: it changes the subject, so that no station can append. If the
+//! stream has publications, the caller copies them to its own disk, which is called a *save*.
+//! `reserve` then checks that JetStream has the room and the replicas for the new stream. Up to
+//! this point, `release` undoes everything.
+//!
+//! Only `replace` deletes the stream. It first writes the name of the save into the stream's
+//! description, so that from then on only an upload with that save may replace the stream.
 
 use std::time::Duration;
 
@@ -22,16 +26,16 @@ use crate::unfinished::{Settings, Unfinished};
 use crate::upload::{Size, Upload};
 use crate::{setup, state};
 
-/// How long an append that was under way may take to show in a stream that has been closed.
+/// How long an append that was in flight may take to appear in a stream that has been closed.
 const SETTLE: Duration = Duration::from_secs(1);
 
-/// An upload's hold on the stream of one realm.
+/// An upload's exclusive use of the stream of one realm.
 #[derive(Debug)]
 pub struct Claim {
     realm: RealmId,
     /// The stream's subject while this upload holds it. Nobody else knows it.
     subject: String,
-    /// The stream after the last append. `None` if the realm had no stream.
+    /// The state of the stream after it was closed. `None` if the realm had no stream.
     closed: Option<Info>,
     has_publications: bool,
 }
@@ -42,13 +46,15 @@ impl Claim {
         self.closed.as_ref().map(|info| Settings::of(&info.config))
     }
 
-    /// If the stream needs a save, when NATS stored its first entry, and the number of its last.
+    /// If the stream has publications to save, returns the time of its first entry and the number
+    /// of its last.
     pub fn unsaved(&self) -> Option<(WallMs, u64)> {
         let info = self.closed.as_ref().filter(|_| self.has_publications)?;
         let extent = state::extent(&info.state);
         Some((extent.oldest_at.unwrap_or_default(), extent.last))
     }
 
+    /// Whether the stream still has this claim's subject, so that nobody else has taken it over.
     fn holds(&self, info: &Info) -> bool {
         info.config.subjects == [self.subject.as_str()]
     }
@@ -95,8 +101,9 @@ impl Streams {
         Ok(claim)
     }
 
-    /// Makes sure that JetStream can create the new stream, and has room for a history of this
-    /// `size`. The closed stream takes the new size and replicas for that, and loses no entry.
+    /// Checks that JetStream can create the new stream, and has room for a history of this `size`.
+    /// To find out, it applies the new size and replicas to the closed stream, which loses no
+    /// entry.
     ///
     /// # Errors
     /// JetStream lacks the room or a server, or is unavailable.
@@ -112,7 +119,8 @@ impl Streams {
                 Some(info) => info.clone(),
                 None => self.create(claim, settings).await?,
             };
-            // JetStream reserves nothing for a stream without a limit, so a limit tests the room.
+            // JetStream reserves no room for an unlimited stream, so set a limit briefly to test
+            // for it.
             let is_limited = limit < state::UNLIMITED;
             let room = if is_limited { limit } else { size.bytes() };
             let room = room.max(info.state.bytes).cast_signed();
@@ -135,8 +143,8 @@ impl Streams {
         reserve.await.map_err(TransferError::at(&stream))
     }
 
-    /// Leaves the realm as the claim found it, unless another upload has taken the stream. Returns
-    /// whether the stations can use that stream again. Do not call this after `replace` succeeded.
+    /// Undoes the claim, unless another upload has taken the stream over. Returns whether the
+    /// stations can use the stream again. Do not call this after `replace` has succeeded.
     ///
     /// # Errors
     /// The stream is unavailable. The next upload then finds it closed.
@@ -162,7 +170,7 @@ impl Streams {
         release.await.map_err(TransferError::at(&stream))
     }
 
-    /// Opens a finished stream that a killed upload has left closed.
+    /// Gives the stations back a complete stream that a killed upload has left closed.
     ///
     /// # Errors
     /// The stream is unavailable.
@@ -231,7 +239,7 @@ impl Streams {
     async fn delete(&self, stream: &Stream) -> Attempt<()> {
         let subject = format!("STREAM.DELETE.{}", stream.name());
         let deleted = self.api.request::<Value>(subject, &json!({})).await;
-        // A large stream may take longer than its request.
+        // Deleting a large stream can outlast the request's timeout.
         if deleted.is_err() {
             sleep(DELETION_PAUSE).await;
         }
@@ -258,11 +266,11 @@ impl Streams {
 /// stream without one.
 fn no_room(fault: Fault, limit: u64, needed: u64) -> Fault {
     match (fault.kind, limit) {
-        (Kind::Full, state::UNLIMITED..) => Fault::lasting(format_args!(
+        (Kind::Full, state::UNLIMITED..) => Fault::permanent(format_args!(
             "JetStream has no room for a history of {} MiB; give it more storage",
             needed.div_ceil(1 << 20)
         )),
-        (Kind::Full, _) => Fault::lasting(format_args!(
+        (Kind::Full, _) => Fault::permanent(format_args!(
             "JetStream cannot reserve its size limit of {} MiB; pass a smaller --keep-bytes, or give JetStream more storage",
             limit >> 20
         )),

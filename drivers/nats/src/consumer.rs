@@ -80,10 +80,10 @@ impl Consumer {
             let created = api.context.create_consumer_on_stream(config, stream).await;
             let consumer = created.map_err(|error| match error.kind() {
                 ConsumerErrorKind::JetStream(error) => error.into(),
-                _ => Fault::passing(error),
+                _ => Fault::transient(error),
             })?;
             let messages = api.link.client.subscribe(inbox.clone()).await;
-            Ok((consumer, messages.map_err(Fault::passing)?))
+            Ok((consumer, messages.map_err(Fault::transient)?))
         };
         let (consumer, messages) = api.link.within(REQUEST_TIMEOUT, create).await?;
         Ok(Self {
@@ -116,7 +116,7 @@ impl Consumer {
             // A stored message has a reply subject, whatever its headers claim.
             match message.status.filter(|_| message.reply.is_none()) {
                 None => {
-                    let entry = self.accept(message).map_err(Fault::passing)?;
+                    let entry = self.accept(message).map_err(Fault::transient)?;
                     // A consumer on a replica that is behind starts too early.
                     if entry.sequence >= self.from {
                         self.from = entry.sequence + 1;
@@ -130,7 +130,7 @@ impl Consumer {
                     }
                 }
                 Some(_) if detail.starts_with("Exceeded MaxRequest") => {
-                    return Err(Fault::lasting(format_args!(
+                    return Err(Fault::permanent(format_args!(
                         "NATS refuses to deliver entry {}: {detail}; raise that limit of the server",
                         self.from
                     )));
@@ -139,7 +139,7 @@ impl Consumer {
                 // Newer servers confirm a pull that has delivered all its messages.
                 Some(_) if detail == "Batch Completed" => {}
                 Some(status) => {
-                    return Err(Fault::passing(format_args!(
+                    return Err(Fault::transient(format_args!(
                         "the consumer ended: {status} {detail}"
                     )));
                 }
@@ -154,7 +154,7 @@ impl Consumer {
             return Ok(());
         }
         if self.pull_bytes > MAX_PULL_BYTES {
-            return Err(Fault::lasting(format_args!(
+            return Err(Fault::permanent(format_args!(
                 "entry {} is too long to read; delete that message from the stream",
                 self.from
             )));
@@ -170,7 +170,7 @@ impl Consumer {
                 self.pull().await?;
             }
             let message = self.messages.next().await;
-            message.ok_or_else(|| Fault::passing("the connection has closed"))
+            message.ok_or_else(|| Fault::transient("the connection has closed"))
         };
         link.within(SILENCE, receive).await
     }
@@ -191,7 +191,7 @@ impl Consumer {
             ..BatchConfig::default()
         };
         let sent = self.consumer.request_batch(pull, self.inbox.clone());
-        sent.await.map_err(Fault::passing)
+        sent.await.map_err(Fault::transient)
     }
 
     fn accept(&mut self, message: Message) -> Result<Entry, async_nats::Error> {

@@ -8,7 +8,7 @@ use tidings::store::Retention;
 use tidings::{RealmId, WallMs};
 use tokio::time::{Instant, sleep};
 
-use crate::api::{PATIENCE, REQUEST_TIMEOUT, retry};
+use crate::api::{REQUEST_TIMEOUT, RETRY_TIMEOUT, retry};
 use crate::bookmark::Bookmark;
 use crate::consumer::Consumer;
 use crate::fault::{Attempt, Fault};
@@ -75,10 +75,10 @@ impl Streams {
 
 fn readable(found: Option<Info>) -> Attempt<Info> {
     match found {
-        None => Err(Fault::lasting(
+        None => Err(Fault::permanent(
             "it does not exist; check the backbone's name",
         )),
-        Some(info) if Description::of(&info.config).is_none() => Err(Fault::lasting(
+        Some(info) if Description::of(&info.config).is_none() => Err(Fault::permanent(
             "it has an unfinished upload or an unknown layout; finish the upload, or upgrade",
         )),
         Some(info) => Ok(info),
@@ -125,8 +125,8 @@ impl Download {
                 }
                 // A new consumer repeats the previous message, unless the stream has changed.
                 Ok(entry) if Some(&entry) == self.previous.as_ref() => {}
-                Ok(_) => return Err(Fault::passing("it was replaced meanwhile")),
-                Err(fault) if fault.passes() && started.elapsed() < PATIENCE => {
+                Ok(_) => return Err(Fault::transient("it was replaced meanwhile")),
+                Err(fault) if fault.is_transient() && started.elapsed() < RETRY_TIMEOUT => {
                     self.consumer = None;
                     sleep(LONG_PAUSE).await;
                 }
@@ -144,7 +144,7 @@ impl Download {
             none => none.insert(self.stream.consumer(from).await?),
         };
         let entry = consumer.next(REQUEST_TIMEOUT).await?;
-        entry.ok_or_else(|| Fault::passing("the consumer stopped early"))
+        entry.ok_or_else(|| Fault::transient("the consumer stopped early"))
     }
 
     pub(crate) async fn close(&mut self) {

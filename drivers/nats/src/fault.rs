@@ -1,4 +1,7 @@
-//! Sorts the errors of NATS into those that pass and those that need an operator.
+//! Classifies the errors of NATS as transient or permanent.
+//!
+//! A retry can get past a transient fault, such as a leader election. A permanent one needs the
+//! operator, so its message names the next step.
 
 use std::fmt;
 
@@ -10,11 +13,11 @@ pub(crate) type Attempt<T> = Result<T, Fault>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// A retry can succeed, as after an election or a restart.
-    Passing,
+    Transient,
     /// The store has no room.
     Full,
-    /// A setting or a limit is in the way.
-    Lasting,
+    /// A setting or a limit prevents the operation until the operator changes it.
+    Permanent,
 }
 
 #[derive(Clone, Debug)]
@@ -22,23 +25,23 @@ pub(crate) struct Fault {
     pub(crate) kind: Kind,
     /// JetStream's number for the error, if it sent one.
     pub(crate) code: Option<ErrorCode>,
-    /// The cause. Unless the fault passes, the next step follows it.
+    /// The cause, followed by the next step if the operator must act.
     text: String,
 }
 
 impl Fault {
-    pub(crate) fn passing(cause: impl fmt::Display) -> Self {
+    pub(crate) fn transient(cause: impl fmt::Display) -> Self {
         Self {
-            kind: Kind::Passing,
+            kind: Kind::Transient,
             code: None,
             text: cause.to_string().replace(char::is_control, " "),
         }
     }
 
-    pub(crate) fn lasting(text: impl fmt::Display) -> Self {
+    pub(crate) fn permanent(text: impl fmt::Display) -> Self {
         Self {
-            kind: Kind::Lasting,
-            ..Self::passing(text)
+            kind: Kind::Permanent,
+            ..Self::transient(text)
         }
     }
 
@@ -46,8 +49,8 @@ impl Fault {
         Self { kind, ..self }
     }
 
-    pub(crate) fn passes(&self) -> bool {
-        self.kind == Kind::Passing
+    pub(crate) fn is_transient(&self) -> bool {
+        self.kind == Kind::Transient
     }
 }
 
@@ -59,10 +62,10 @@ impl fmt::Display for Fault {
 
 impl From<jetstream::Error> for Fault {
     fn from(error: jetstream::Error) -> Self {
-        let (kind, next_step) = sort(&error);
+        let (kind, next_step) = classify(&error);
         let fault = match next_step {
-            "" => Self::passing(&error),
-            _ => Self::passing(format_args!("{error}; {next_step}")),
+            "" => Self::transient(&error),
+            _ => Self::transient(format_args!("{error}; {next_step}")),
         };
         Self {
             kind,
@@ -74,11 +77,12 @@ impl From<jetstream::Error> for Fault {
 
 /// The fault of an upload whose stream somebody else has replaced.
 pub(crate) fn taken_over() -> Fault {
-    Fault::lasting("a station or another upload has replaced it; stop that, and try again")
+    Fault::permanent("a station or another upload has replaced it; stop that, and try again")
 }
 
-/// The status alone does not tell: JetStream also answers 503 for a full store.
-fn sort(error: &jetstream::Error) -> (Kind, &'static str) {
+/// Returns the kind of an error, and the next step. The status code alone is not enough, because
+/// JetStream answers 503 both when it is unavailable and when it is full.
+fn classify(error: &jetstream::Error) -> (Kind, &'static str) {
     const FULL: (Kind, &str) = (
         Kind::Full,
         "give JetStream more storage, or set a keep_bytes that fits into it",
@@ -91,10 +95,10 @@ fn sort(error: &jetstream::Error) -> (Kind, &'static str) {
         ErrorCode::STREAM_STORE_FAILED if !error.to_string().contains("closed") => return FULL,
         ErrorCode::CLUSTER_NO_PEERS => {
             let next_step = "check that the cluster has a server with room for each replica";
-            return (Kind::Passing, next_step);
+            return (Kind::Transient, next_step);
         }
         // Another station has just created the stream.
-        ErrorCode::STREAM_NAME_EXIST => return (Kind::Passing, ""),
+        ErrorCode::STREAM_NAME_EXIST => return (Kind::Transient, ""),
         ErrorCode::JETSTREAM_NOT_ENABLED | ErrorCode::JETSTREAM_NOT_ENABLED_FOR_ACCOUNT => {
             "check that JetStream is enabled for this user"
         }
@@ -112,7 +116,7 @@ fn sort(error: &jetstream::Error) -> (Kind, &'static str) {
         code if code == ErrorCode::STREAM_INVALID_CONFIG || error.code() == 400 => {
             "check the limits of the stream and of the NATS account"
         }
-        _ => return (Kind::Passing, ""),
+        _ => return (Kind::Transient, ""),
     };
-    (Kind::Lasting, next_step)
+    (Kind::Permanent, next_step)
 }

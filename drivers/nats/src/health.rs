@@ -1,4 +1,4 @@
-//! The lasting problems of a backbone.
+//! The permanent problems of a backbone.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -95,7 +95,7 @@ impl Link {
         tokio::select! {
             biased;
             result = request => result,
-            _ = state.changed() => Err(Fault::passing("the connection to NATS broke")),
+            _ = state.changed() => Err(Fault::transient("the connection to NATS broke")),
             cause = deadline => Err(self.unanswered(cause)),
         }
     }
@@ -106,7 +106,7 @@ impl Link {
 
     fn unanswered(&self, cause: &str) -> Fault {
         let problem = self.health.connection_problem();
-        problem.map_or_else(|| Fault::passing(cause), Fault::lasting)
+        problem.map_or_else(|| Fault::transient(cause), Fault::permanent)
     }
 
     /// Returns when all that was queued in either direction has arrived.
@@ -136,7 +136,7 @@ impl Link {
 }
 
 fn handle_event(event: &Event, is_connected: &watch::Sender<bool>, health: &Health) {
-    if let Some((source, text, life)) = lasting_problem(event) {
+    if let Some((source, text, life)) = permanent_problem(event) {
         if health.raise(source, text.clone(), life) {
             tracing::error!("{text}");
         }
@@ -164,7 +164,7 @@ fn handle_event(event: &Event, is_connected: &watch::Sender<bool>, health: &Heal
 }
 
 /// NATS reports these errors for the connection, and does not answer the request that caused them.
-fn lasting_problem(event: &Event) -> Option<(Source, String, Option<Duration>)> {
+fn permanent_problem(event: &Event) -> Option<(Source, String, Option<Duration>)> {
     let refusal = match event {
         Event::ServerError(ServerError::Other(text)) => text.replace(char::is_control, " "),
         Event::ClientError(ClientError::Other(text)) => {

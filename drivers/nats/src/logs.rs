@@ -92,7 +92,7 @@ pub(crate) async fn watch_subject(stream: Stream) {
         sleep(CENSUS_INTERVAL).await;
         match stream.check_alone().await {
             Ok(()) => stream.succeeded("rely on"),
-            Err(fault) if fault.passes() => {}
+            Err(fault) if fault.is_transient() => {}
             Err(fault) => stream.pause_after("rely on", &fault).await,
         }
     }

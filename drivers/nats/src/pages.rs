@@ -11,8 +11,8 @@ use crate::consumer::{Consumer, INACTIVE};
 use crate::fault::{Attempt, Fault};
 use crate::stream::Stream;
 
-/// How long a read is retried against lasting faults. Any abandoned consumer expires before that.
-const PATIENCE: Duration = INACTIVE.saturating_add(Duration::from_secs(1));
+/// How long a read is retried against permanent faults. Any abandoned consumer expires before that.
+const READ_TIMEOUT: Duration = INACTIVE.saturating_add(Duration::from_secs(1));
 const PAGE_BYTES: usize = 1 << 20;
 /// A search, or a replay that skips, needs little at each place. So the first page of a consumer is
 /// about as long as one block of the station's summary.
@@ -45,7 +45,7 @@ impl Pages {
                 }
                 Err(fault) => fault,
             };
-            if fault.passes() {
+            if fault.is_transient() {
                 since = Instant::now();
             } else if !self.parked.is_empty() {
                 // These consumers and their subscriptions count towards the account's limits.
@@ -53,7 +53,7 @@ impl Pages {
                     parked.consumer.close().await;
                 }
                 continue;
-            } else if since.elapsed() > PATIENCE {
+            } else if since.elapsed() > READ_TIMEOUT {
                 return Vec::new();
             }
             stream.pause_after("read", &fault).await;
@@ -85,7 +85,7 @@ impl Pages {
                 (true, _) => wanted.saturating_sub(bytes) * page.len() / bytes + 1,
             });
             let last = consumer.next(REQUEST_TIMEOUT).await?;
-            let last = last.ok_or_else(|| Fault::passing("the consumer stopped early"))?;
+            let last = last.ok_or_else(|| Fault::transient("the consumer stopped early"))?;
             bytes += last.bytes.len();
             page.push(last.clone());
             let is_full = page.len() >= 2 && bytes >= wanted || page.len() == PAGE_ENTRIES;

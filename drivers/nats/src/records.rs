@@ -1,10 +1,13 @@
-//! Shares membership records through three streams.
+//! Shares membership records between the stations of a backbone, through three NATS streams.
 //!
-//! Stations only append, and each merges what it reads by the records' own precedence. A station
-//! that is out of date therefore cannot overwrite a tombstone.
+//! Stations only append to the streams. When a station reads two versions of a record, their
+//! contents decide which one wins, and not their order. An outdated station therefore cannot
+//! overwrite a revocation (a *tombstone*).
 //!
-//! JetStream can lose a record. After any doubt, a station therefore reads the whole stream again,
-//! and writes back the records that it holds and did not find.
+//! JetStream can lose messages. Whenever a stream looks inconsistent, and also at regular
+//! intervals, a station reads it again from the start, and writes back the records that it holds
+//! but did not find. A station that is not up to date with every stream stops answering from its
+//! records.
 
 use std::time::Duration;
 
@@ -28,7 +31,8 @@ use crate::terms::{Failed, TermStream, is_term};
 
 /// The interval at which the state of a stream is compared with what the station has read.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// The interval at which a stream is read again without a cause. Its state does not show damage.
+/// The interval at which a stream is read again even if it looks consistent, because its state does
+/// not reveal damaged messages.
 const AUDIT_INTERVAL: Duration = Duration::from_mins(10);
 /// A station stops answering from its records if it has been unable to update them for this long.
 const MAX_STALENESS: Duration = Duration::from_secs(20);
@@ -56,7 +60,7 @@ pub(crate) struct Records {
 struct Progress {
     index: usize,
     current_at: Instant,
-    /// The holes at the last complete reading, if there was one.
+    /// The number of unreadable messages in the last complete audit, if there was one.
     holes: Option<u64>,
 }
 
@@ -67,10 +71,12 @@ impl Records {
             self.follow(0),
             self.follow(LONG),
             self.follow(TERMS),
-            self.consult()
+            self.sync_with_others()
         );
     }
 
+    /// Appends the station's new records to their streams. If an append fails, it sends the record
+    /// directly to the other stations.
     async fn write(&self) {
         let mut failed = Failed::default();
         while let Some(mut writes) = self.station.next(Station::poll_record_writes).await {
@@ -91,7 +97,8 @@ impl Records {
             let stored = !join_all(appends).await.contains(&false);
             self.station.with(|station, now| {
                 station.handle_records_written(now, stored);
-                // While the stream is missing, its first reading will find the left-out terms.
+                // If the stream does not exist yet, its first audit will find the terms that were
+                // left out.
                 if self.terms.exists() {
                     station.handle_records_lost(&left_out, 0);
                 } else if !stored {
@@ -101,8 +108,9 @@ impl Records {
         }
     }
 
-    /// Asks the other stations for what the streams may lack, and then serves them in turn.
-    async fn consult(&self) {
+    /// Asks the other stations for the tombstones that the streams may lack, and then answers their
+    /// requests for the same.
+    async fn sync_with_others(&self) {
         let mut changes = self.current.subscribe();
         let has_read = changes.wait_for(|current| !current[..OTHERS].contains(&false));
         has_read.await.ok();
@@ -110,7 +118,7 @@ impl Records {
             let is_long = |record| stream_of(record) == LONG;
             station.has_realm_key() || station.stored_records().any(is_long)
         });
-        let consulted = async {
+        let synced = async {
             let wait = if has_members { GRACE } else { Duration::ZERO };
             self.others.ask(wait).await?;
             // A term is announced only once, so the station listens before it is ready.
@@ -119,7 +127,7 @@ impl Records {
             self.others.serve(messages, || self.terms.doubt()).await;
             Ok::<_, async_nats::Error>(())
         };
-        if let Err(error) = consulted.await {
+        if let Err(error) = synced.await {
             tracing::error!(%error, "cannot reach the other stations; restart this one");
         }
     }
@@ -169,7 +177,7 @@ impl Records {
         Ok(())
     }
 
-    /// Reads the whole stream, and then follows it until it is in doubt.
+    /// Audits the whole stream, and then follows it until it needs another audit.
     async fn follow_once(&self, progress: &mut Progress) -> Attempt<()> {
         let (index, is_first) = (progress.index, progress.holes.is_none());
         let stream = &self.streams[index];
@@ -190,7 +198,8 @@ impl Records {
         }
         stream.succeeded("follow");
         if index == LONG {
-            // This reading may follow a time without a connection, and thus without announcements.
+            // The connection may have been down before this audit, so the station may have missed
+            // the announcement that the stream of the terms exists.
             self.terms.doubt();
         }
         self.read_on(progress, &mut consumer, state, read).await?;
@@ -198,7 +207,7 @@ impl Records {
         Ok(())
     }
 
-    /// Reads to the end of an audit. Returns the number of the last entry.
+    /// Reads the stream up to `audit.end`. Returns the number of the last entry.
     async fn read_all(
         &self,
         audit: &mut Audit,
@@ -208,7 +217,7 @@ impl Records {
         let mut read = 0;
         while read < audit.end {
             let entry = consumer.next(CHECK_INTERVAL).await?;
-            let entry = entry.ok_or_else(|| Fault::passing("the consumer stopped early"))?;
+            let entry = entry.ok_or_else(|| Fault::transient("the consumer stopped early"))?;
             if entry.sequence > read + 1 {
                 // The oldest messages may have expired since the audit began.
                 let first = stream.state().await?.first_sequence;
@@ -221,6 +230,7 @@ impl Records {
         Ok(read)
     }
 
+    /// Makes the station write back the records that an audit has found missing, and logs the loss.
     fn repair(&self, progress: &mut Progress, audit: Audit) {
         let known = progress.holes.replace(audit.holes).unwrap_or(0);
         let (holes, lost) = (audit.holes.saturating_sub(known), audit.into_lost());
@@ -244,7 +254,8 @@ impl Records {
         }
     }
 
-    /// Follows a stream that had `state` and was read up to `read`, until it is in doubt.
+    /// Follows a stream that had `state` and was read up to `read`. Returns when the stream looks
+    /// inconsistent, when another station asks for an audit, or after `AUDIT_INTERVAL`.
     async fn read_on(
         &self,
         progress: &mut Progress,

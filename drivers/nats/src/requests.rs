@@ -100,7 +100,7 @@ impl Requests {
                     self.layout.anycast_subject(realm, &topic),
                 );
                 self.answer(async move {
-                    let result = anycast::forward(&link, subject, bytes).await;
+                    let result = anycast::forward(&link, subject, bytes).await.into_result();
                     Event::Forwarded { id, result }
                 });
             }

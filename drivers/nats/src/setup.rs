@@ -56,7 +56,7 @@ pub(crate) async fn check_alone(api: &Api, wanted: &Wanted) -> Attempt<()> {
 
 fn shared_subject(wanted: &Wanted, other: &str) -> Fault {
     let subject = wanted.subject();
-    Fault::lasting(match other == wanted.config.name {
+    Fault::permanent(match other == wanted.config.name {
         true => format!(
             "a stream in another JetStream domain stores {subject}; give all stations the same domain, and keep the stream only there"
         ),

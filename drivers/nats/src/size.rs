@@ -18,7 +18,7 @@ pub(crate) fn evicts(config: &Config) -> bool {
 pub(crate) fn refusal(info: &Info, len: usize) -> Option<Fault> {
     let is_refused = info.config.discard == DiscardPolicy::New && !has_room(info, len);
     is_refused.then(|| {
-        Fault::lasting("it is full, and refuses publications; raise keep_bytes, or lower the age")
+        Fault::permanent("it is full, and refuses publications; raise keep_bytes, or lower the age")
             .of_kind(Kind::Full)
     })
 }

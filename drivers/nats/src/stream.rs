@@ -22,9 +22,9 @@ use crate::layout::{self, Wanted};
 use crate::size::{self, MESSAGE_OVERHEAD};
 use crate::{BackboneError, setup, state};
 
-/// The pause after a passing fault.
+/// The pause after a transient fault.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
-/// The pause after a lasting fault, and between the attempts of a starting station.
+/// The pause after a permanent fault, and between the attempts of a starting station.
 pub(crate) const LONG_PAUSE: Duration = Duration::from_millis(500);
 /// How long a starting station waits for a cluster to elect its leaders.
 const START_TIMEOUT: Duration = Duration::from_secs(20);
@@ -35,7 +35,7 @@ const LEADER_CATCH_UP: Duration = Duration::from_secs(5);
 /// because it cannot tell a deleted stream from one that never existed.
 pub(crate) const DELETION_PAUSE: Duration = Duration::from_secs(2);
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
-/// How long a lasting fault counts after the last attempt that met it.
+/// How long a permanent fault counts after the last attempt that met it.
 const PROBLEM_LIFE: Duration = Duration::from_secs(30);
 const ONE_REPLICA: &str =
     "a kept realm has one replica, so one lost disk erases it; raise the stream's replicas to 3";
@@ -87,7 +87,7 @@ impl Stream {
         }
     }
 
-    /// Finds or creates a stream. With `waits`, only a lasting fault ends the attempts.
+    /// Finds or creates a stream. With `waits`, only a permanent fault ends the attempts.
     pub(crate) async fn open(
         api: &Api,
         wanted: Wanted,
@@ -110,7 +110,9 @@ impl Stream {
                 Err(fault) => fault,
             };
             let cause = fault.to_string();
-            if !fault.passes() || !(waits || is_clustered && started.elapsed() < START_TIMEOUT) {
+            if !fault.is_transient()
+                || !(waits || is_clustered && started.elapsed() < START_TIMEOUT)
+            {
                 return Err(BackboneError::Stream { name, cause });
             }
             if stream.warnings.is_due() {
@@ -126,7 +128,7 @@ impl Stream {
         }
         let info = setup::apply_limits(&self.api, &self.wanted, info).await?;
         match self.api.link.health.connection_problem() {
-            Some(problem) => Err(Fault::lasting(problem)),
+            Some(problem) => Err(Fault::permanent(problem)),
             None => {
                 if self.wanted.evicts_despite_forever(&info.config) {
                     tracing::warn!(stream = self.name(), "{NOT_FOREVER}");
@@ -171,11 +173,11 @@ impl Stream {
         let request = async {
             let stream = self.api.context.get_stream_no_info(self.name()).await;
             let message = stream
-                .map_err(Fault::passing)?
+                .map_err(Fault::transient)?
                 .get_raw_message(sequence)
                 .await;
             Ok(layout::original_time(
-                &message.map_err(Fault::passing)?.payload,
+                &message.map_err(Fault::transient)?.payload,
             ))
         };
         self.api.link.within(REQUEST_TIMEOUT, request).await
@@ -235,7 +237,7 @@ impl Stream {
             }
         };
         match self.wanted.conflict(&info.config) {
-            Some(conflict) => Err(Fault::lasting(format_args!("it {conflict}"))),
+            Some(conflict) => Err(Fault::permanent(format_args!("it {conflict}"))),
             None => Ok(info),
         }
     }
@@ -260,7 +262,7 @@ impl Stream {
             let info = self.info().await?;
             let is_replicated = info.config.num_replicas > 1;
             if !state::is_reliable(&info) {
-                return Err(Fault::passing("the stream has no leader"));
+                return Err(Fault::transient("the stream has no leader"));
             }
             let may_be_behind = is_replicated && started.elapsed() < LEADER_CATCH_UP;
             if info.state.last_sequence >= known || !may_be_behind {
@@ -292,7 +294,7 @@ impl Stream {
     pub(crate) async fn append(&self, bytes: Bytes) -> Attempt<()> {
         let limit = self.api.link.payload.get();
         if bytes.len() > limit {
-            return Err(Fault::lasting(format_args!(
+            return Err(Fault::permanent(format_args!(
                 "a message exceeds {limit} bytes; raise max_payload, and restart the station"
             )));
         }
@@ -337,7 +339,8 @@ impl Stream {
         let text = format!("cannot {operation} the stream {}: {fault}", self.name);
         let health = &self.api.link.health;
         // The problem of a connection is reported already, and ends with its cause.
-        let is_own = !fault.passes() && health.connection_problem() != Some(fault.to_string());
+        let is_own =
+            !fault.is_transient() && health.connection_problem() != Some(fault.to_string());
         if is_own && self.raise(operation, text.clone(), PROBLEM_LIFE) {
             tracing::error!("{text}");
         } else if self.warnings.is_due() {
@@ -345,7 +348,7 @@ impl Stream {
         } else {
             tracing::debug!("{text}; retrying");
         }
-        sleep(if fault.passes() {
+        sleep(if fault.is_transient() {
             RETRY_PAUSE
         } else {
             LONG_PAUSE

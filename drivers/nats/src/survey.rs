@@ -1,4 +1,9 @@
-//! Finds out whether an upload may replace the stream of a realm, and what it must keep of it.
+//! Checks, before an upload, whether it may replace a realm's stream.
+//!
+//! An upload must not destroy publications. It is allowed if the stream has none, if they are all
+//! later than the uploaded log, or if the stream began with the same log. In the last two cases,
+//! the caller first copies the publications to its disk, which is called a *save*. This file also
+//! checks that all replicas are online, and that the realm on NATS belongs to the same key.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -22,13 +27,14 @@ use crate::unfinished::{Settings, Unfinished};
 /// How long the replicas of a stream have to answer its leader, which asks them every second.
 const REPLICA_TIMEOUT: Duration = Duration::from_secs(8);
 
-/// What an upload finds in the place of its stream.
+/// The state of the stream that an upload would replace.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Target {
-    /// No stream, an unfinished upload, or only heartbeats and markers.
+    /// There is no stream, or an unfinished upload, or a stream without publications.
     Empty,
-    /// The stream that directly followed the folder's log. It has never had a publication.
+    /// The stations created the stream when they left the folder's log, and it has never had a
+    /// publication.
     Unused,
     /// A stream whose publications all came after the log's end.
     Later,
@@ -66,9 +72,9 @@ impl Streams {
             }
         };
         let target = target.await;
-        // A killed upload may have closed the stream just after a publication that prevents every
-        // later one.
-        if target.as_ref().is_err_and(|fault| !fault.passes()) {
+        // A killed upload may have closed the stream just after a publication that now makes every
+        // upload fail. Reopen it, or the stations could never use it again.
+        if target.as_ref().is_err_and(|fault| !fault.is_transient()) {
             self.reopen(realm).await?;
         }
         target.map_err(TransferError::at(&stream))
@@ -84,7 +90,7 @@ impl Streams {
         if let Some(Unfinished { save, .. }) = Unfinished::of(&info.config) {
             return match save.is_none_or(|save| self.saves.contains(&(realm, save))) {
                 true => Ok(Target::Empty),
-                false => Err(Fault::lasting(
+                false => Err(Fault::permanent(
                     "another upload has saved its publications, and has not ended; repeat that upload from its folder, or choose another backbone name",
                 )),
             };
@@ -102,7 +108,7 @@ impl Streams {
         } else if Bookmark::at_end_of(info).began_with(name) {
             Ok(Target::Uploaded)
         } else {
-            Err(Fault::lasting(
+            Err(Fault::permanent(
                 "it has publications, and did not begin after this log's end; to serve this log instead, choose another backbone name",
             ))
         }
@@ -118,8 +124,9 @@ impl Streams {
         Ok(info.map(|info| Settings::of(&info.config)))
     }
 
-    /// Checks that each realm either has no member records, or one by any of its `signers`. A realm
-    /// is known only by its name, which an earlier trial with other keys may have had too.
+    /// Checks that each realm either has no member records on NATS, or has one from any of its
+    /// `signers`. A realm is identified only by its name, so an earlier installation with other
+    /// keys may have used the same streams.
     ///
     /// # Errors
     /// A realm belongs to another key, or the records are unavailable.
@@ -149,7 +156,7 @@ impl Streams {
             }
             download.close().await;
             match signers.keys().find(|realm| with_members.contains(realm)) {
-                Some(realm) => Err(Fault::lasting(format_args!(
+                Some(realm) => Err(Fault::permanent(format_args!(
                     "another key than this folder's has admitted the members of realm {:.16}; name a backup of that realm, or choose another backbone name",
                     realm.to_string()
                 ))),
@@ -160,9 +167,9 @@ impl Streams {
     }
 }
 
-/// Like `inspect`, but waits until every replica has answered the leader again. A cluster deletes a
-/// stream while a server is down, but may refuse to create it again. It also takes a while to
-/// report that server as offline.
+/// Like `inspect`, but waits until every replica has answered the leader again. While a server is
+/// down, a cluster can delete a stream but may refuse to create it again. The flag `offline` alone
+/// is not enough, because the cluster sets it only after a while.
 pub(crate) async fn inspect_replicas(stream: &Stream) -> Attempt<Option<Info>> {
     let started = Instant::now();
     loop {
@@ -182,7 +189,7 @@ pub(crate) async fn inspect_replicas(stream: &Stream) -> Attempt<Option<Info>> {
             return Ok(Some(info));
         }
         if waited > REPLICA_TIMEOUT {
-            return Err(Fault::lasting(format_args!(
+            return Err(Fault::permanent(format_args!(
                 "only {online} of its {all} replicas are online; start all NATS servers, and try again"
             )));
         }
@@ -190,10 +197,10 @@ pub(crate) async fn inspect_replicas(stream: &Stream) -> Attempt<Option<Info>> {
     }
 }
 
-/// Whether a stream has only heartbeats and markers.
+/// Whether a stream has no publications, but at most empty entries and markers of gaps.
 async fn is_blank(stream: &Stream, info: &Info) -> Attempt<bool> {
     if Description::of(&info.config).is_none() {
-        return Err(Fault::lasting(
+        return Err(Fault::permanent(
             "it has an unknown layout; upgrade, or choose another backbone name",
         ));
     }

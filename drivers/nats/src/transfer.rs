@@ -51,7 +51,7 @@ impl Streams {
 pub(crate) async fn inspect(stream: &Stream) -> Attempt<Option<Info>> {
     retry(|| async {
         match stream.find().await? {
-            Some(info) if !state::is_reliable(&info) => Err(Fault::passing("it has no leader")),
+            Some(info) if !state::is_reliable(&info) => Err(Fault::transient("it has no leader")),
             found => Ok(found),
         }
     })
@@ -66,7 +66,7 @@ impl TransferError {
     pub(crate) fn at(stream: &Stream) -> impl Fn(Fault) -> Self + use<> {
         let name = stream.name().to_owned();
         move |fault| {
-            let next_step = if fault.passes() {
+            let next_step = if fault.is_transient() {
                 "; check NATS, and try again"
             } else {
                 ""

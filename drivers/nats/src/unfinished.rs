@@ -1,12 +1,13 @@
-//! The description of a stream whose upload has not ended. No station accepts it.
+//! The description that marks a stream as an unfinished upload, so that no station uses it.
 //!
 //! ```text
 //! tidings layout 2, unfinished upload[, N ms][, refuse][, batch signatures][ with the save NAME]
 //! ```
 //!
-//! Such a stream has no age and refuses entries at its size, so that nothing leaves it early. The
-//! description therefore carries the final settings over to the upload that follows a killed one.
-//! Releases up to 0.1.6 wrote only the save.
+//! During the upload, the stream has no age limit and refuses entries when it is full, so that it
+//! removes nothing. The description therefore holds the final settings, from which a new upload
+//! recovers them if this one is killed. Releases up to 0.1.6 wrote only the name of the *save*,
+//! which is the upload's copy of the publications in the replaced stream.
 
 use std::fmt;
 use std::time::Duration;
@@ -21,7 +22,7 @@ const START: &str = "tidings layout 2, unfinished upload";
 const REFUSE: &str = ", refuse";
 const WITH_SAVE: &str = " with the save ";
 
-/// What a stream keeps, and what it allows.
+/// The retention of a stream, and whether it allows batch signatures.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// Its age, its size and its policy when full.

@@ -124,7 +124,7 @@ impl Size {
         } else {
             return Ok(());
         };
-        Err(TransferError::at(&self.stream)(Fault::lasting(why)))
+        Err(TransferError::at(&self.stream)(Fault::permanent(why)))
     }
 }
 
@@ -182,7 +182,7 @@ impl Upload {
                 .publish_all(&self.subject, self.stored, &messages)
                 .await;
             sent.map_err(|fault| match fault.kind {
-                Kind::Full => Fault::lasting(TOO_SMALL),
+                Kind::Full => Fault::permanent(TOO_SMALL),
                 _ => fault,
             })?;
             self.stored += window.len() as u64;
@@ -213,7 +213,7 @@ impl Upload {
         self.send(&heartbeat).await?;
         let info = self.inspect().await?;
         if info.state.messages != self.stored {
-            return Err(Fault::lasting(TOO_SMALL));
+            return Err(Fault::permanent(TOO_SMALL));
         }
         if self.writer.is_cut() {
             retry(|| self.delete_first()).await?;

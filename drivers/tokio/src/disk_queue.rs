@@ -1,13 +1,13 @@
 //! Keeps a node's calls in order while some of them wait for the disk.
 //!
 //! A call hands its blocking work to the queue as a *job*, and one blocking thread runs the jobs in
-//! order. Meanwhile the runtime polls later calls, which must not overtake the first. So a call
-//! that finds the queue in use takes a *place* in a line, and waits for its turn. While the queue
-//! is clear, a call only reads one flag.
+//! order. Meanwhile the runtime polls later calls, which must not overtake it. So a call that finds
+//! the queue in use takes a *place* in a waiting line. While the queue is unused, a call only reads
+//! one atomic flag.
 //!
-//! A program may stop polling a future that has a place, and then await another call. That would
-//! never end behind a fair mutex. Here, a call passes the places before it once the line has stood
-//! still for `STALL` without a job.
+//! A fair mutex would deadlock if a program stopped polling a future that waits for it, and then
+//! awaited another call. Here, a call overtakes the earlier places once the line has not moved for
+//! `STALL` while no job was running.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,16 +20,17 @@ use tokio::time::timeout;
 
 use crate::blocking;
 
+/// How long the line may stand still without a job before a later call overtakes it.
 const STALL: Duration = Duration::from_secs(1);
-/// How long a call itself watches a stalled line. A busy runtime then has time to poll its head.
+/// The least that a call waits before it overtakes, so that a busy runtime can poll the first one.
 const GRACE: Duration = Duration::from_millis(10);
-/// The most jobs that `run` lets wait. Further calls wait in the line, and can leave it.
+/// The most jobs that `run` queues. Further calls wait in the line, where they can be cancelled.
 #[cfg(feature = "files")]
 const MAX_JOBS: usize = 256;
 
 pub(crate) struct DiskQueue {
     runtime: Handle,
-    /// Whether there is neither a job nor a place.
+    /// Whether no job is unfinished and no call is waiting.
     is_clear: AtomicBool,
     state: Mutex<State>,
 }
@@ -156,7 +157,7 @@ impl Place<'_> {
                 let head = state.line.keys().next().copied();
                 (head, state.unfinished, state.moved_at)
             };
-            // A place that was passed is no longer in the line.
+            // A place that was overtaken is no longer in the line, and may proceed too.
             if head.is_none_or(|head| head >= self.number) && unfinished <= max_jobs {
                 return;
             }
@@ -164,11 +165,11 @@ impl Place<'_> {
                 self.wake.notified().await;
                 continue;
             }
-            let patience = match unfinished {
+            let limit = match unfinished {
                 0 => STALL.saturating_sub(moved_at.elapsed()).max(GRACE),
                 _ => STALL,
             };
-            if timeout(patience, self.wake.notified()).await.is_err() {
+            if timeout(limit, self.wake.notified()).await.is_err() {
                 self.pass_if_stalled(moved_at);
             }
         }

@@ -11,10 +11,10 @@ mod history;
 mod journal;
 mod missing;
 mod output;
-mod patience;
 mod position;
 mod print;
 mod reader;
+mod station_timeout;
 mod template;
 
 use tidings::{RealmId, Refusal, Sources, Subscribe, topic};

@@ -115,7 +115,7 @@ pub(crate) struct OutboxStore {
     lock: SharedLock,
     journal: Journal,
     /// How long a call waits for other connections.
-    patience: Duration,
+    lock_timeout: Duration,
     folder: Folder,
     appended_at: Option<Instant>,
     /// Whether the journal may have facts of this process that are not committed.
@@ -136,10 +136,10 @@ impl Drop for OutboxStore {
 }
 
 impl OutboxStore {
-    /// Connects to a folder whose [`Locks`] this process holds. A call waits `patience` for other
-    /// connections, and then fails with [`Cause::InUse`].
-    pub(crate) fn connect(folder: &Folder, patience: Duration) -> Result<Self, Cause> {
-        let mut store = Self::connect_with(folder, patience, "NORMAL")?;
+    /// Connects to a folder whose [`Locks`] this process holds. A call waits `lock_timeout` for
+    /// other connections, and then fails with [`Cause::InUse`].
+    pub(crate) fn connect(folder: &Folder, lock_timeout: Duration) -> Result<Self, Cause> {
+        let mut store = Self::connect_with(folder, lock_timeout, "NORMAL")?;
         // SQLite attaches to its shared memory with the first read.
         store.rows.pragma("PRAGMA schema_version")?;
         store.lock = SharedLock::take(store.rows.path())?;
@@ -152,7 +152,7 @@ impl OutboxStore {
         Self::connect_with(folder, Duration::ZERO, "EXCLUSIVE")
     }
 
-    fn connect_with(folder: &Folder, patience: Duration, locking: &str) -> Result<Self, Cause> {
+    fn connect_with(folder: &Folder, lock_timeout: Duration, locking: &str) -> Result<Self, Cause> {
         let path = folder.database();
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let mut connection = Connection::open_with_flags(&path, flags)?;
@@ -162,7 +162,7 @@ impl OutboxStore {
                 began = Instant::now();
             }
             std::thread::sleep(BUSY_PAUSE);
-            began.elapsed() < patience
+            began.elapsed() < lock_timeout
         }))?;
         let settings = format!("PRAGMA locking_mode = {locking}; {SETTINGS}");
         diagnose(|| connection.execute_batch(&settings))?;
@@ -180,7 +180,7 @@ impl OutboxStore {
             rows: Rows::new(connection, &path),
             journal: Journal(Folder::open_file(&folder.path().join("outbox.journal"))?),
             lock: SharedLock::default(),
-            patience,
+            lock_timeout,
             folder: folder.clone(),
             appended_at: None,
             may_be_behind: true,

@@ -1,11 +1,12 @@
-//! Divides the sorted tallies of a file into chains, and runs the core's checker on each.
+//! Groups the tallies of an export by the outbox that made them, and checks each group.
 //!
-//! A *piece* is a series of tallies of which each names the one before it. A *chain* has the pieces
-//! of one outbox. A piece without `prev` begins a chain. Any other piece follows a missing tally or
-//! a fork, and continues the chain before it, whose checker reports that loss. If the two overlap
-//! in time, however, they come from two outboxes, and a shared proof would be true of neither.
+//! A *tally* is a publisher's signed list of what it has sent, and names the tally before it in
+//! `prev`. A *piece* is an unbroken series of tallies, and a *chain* consists of the pieces of one
+//! outbox. A piece without `prev` begins a new chain. Any other piece follows a missing tally or a
+//! fork. It continues the preceding chain, whose checker then reports the loss. If the two overlap
+//! in time, however, they come from different outboxes, and are checked separately.
 //!
-//! Only later tallies show where a piece ends, so the tallies are read twice.
+//! Only later tallies show where a piece ends, so the sorted tallies are read twice.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -31,18 +32,22 @@ pub(super) struct Chain {
     pub(super) began: WallMs,
     pub(super) ended: WallMs,
     /// How long the tally after its last one may take, in ms.
-    pub(super) patience: u64,
+    pub(super) tally_timeout: u64,
     /// Whether it reveals a loss before the demanded time.
     pub(super) has_earlier_loss: bool,
 }
 
 impl Chain {
-    /// The dates of the facts that its next tally could still list in time.
+    /// The dates of the facts whose tally may still be to come, so that they are not overdue.
     pub(super) fn pending(&self) -> RangeInclusive<WallMs> {
-        let start = self.proof.until.as_millis().saturating_sub(self.patience);
-        // A chain whose proof has no end yet must not vouch for all the time before it.
-        let start = start.max(self.began.as_millis().saturating_sub(self.patience));
-        WallMs::new(start)..=self.ended.saturating_add(self.patience)
+        let start = self
+            .proof
+            .until
+            .as_millis()
+            .saturating_sub(self.tally_timeout);
+        // If the proof has no end yet, the range must not extend back to the beginning of time.
+        let start = start.max(self.began.as_millis().saturating_sub(self.tally_timeout));
+        WallMs::new(start)..=self.ended.saturating_add(self.tally_timeout)
     }
 }
 
@@ -59,7 +64,7 @@ struct Piece {
     is_continued: bool,
 }
 
-/// Numbers the pieces in the order of their first tallies.
+/// Assigns each tally to a piece. It numbers the pieces in the order of their first tallies.
 #[derive(Default)]
 struct Linker {
     publisher: Option<NodeId>,
@@ -89,7 +94,7 @@ pub(super) struct Pieces {
 }
 
 impl Pieces {
-    /// Takes the next tally of the first reading.
+    /// Adds the next tally during the first pass.
     pub(super) fn add(&mut self, signed: &Signed) -> Result<(), VerifyError> {
         let index = self.linker.piece_of(signed);
         if let Some(piece) = self.pieces.get_mut(index) {
@@ -114,7 +119,7 @@ impl Pieces {
         Ok(())
     }
 
-    /// Reads the same tallies again, and returns each publisher's chains by their first dates.
+    /// Makes the second pass, and returns each publisher's chains, sorted by their first dates.
     pub(super) fn check(
         mut self,
         mut tallies: Sorted<'_>,
@@ -139,7 +144,7 @@ impl Pieces {
                 has_beginning: !first.has_prev,
                 began: first.began,
                 ended: piece.ended,
-                patience: signed.tally.patience(),
+                tally_timeout: signed.tally.patience(),
                 has_earlier_loss: check.has_earlier_loss,
             });
             chains.entry(piece.publisher).or_default().extend(chain);
@@ -150,7 +155,8 @@ impl Pieces {
         Ok(chains)
     }
 
-    /// Appends each piece with a `prev` to the chain with the next lower id, if that had ended.
+    /// Joins each piece that has a `prev` to the chain with the next lower id, if that chain had
+    /// ended before the piece began.
     fn join(&mut self) {
         let mut ends = BTreeMap::<_, usize>::new();
         for index in 0..self.pieces.len() {
@@ -187,7 +193,8 @@ pub(super) struct Context<'a> {
 /// The check of one chain.
 struct Check {
     checker: Checker,
-    /// Whether the tallies behind the checker's present debts precede the demanded time.
+    /// Whether the tallies that the checker is working on precede the required time. Their losses
+    /// then do not fail the check.
     is_earlier: bool,
     has_earlier_loss: bool,
 }
@@ -211,6 +218,7 @@ impl Check {
         self.collect(cx);
     }
 
+    /// Makes the checker report everything that is still missing as lost.
     fn give_up(&mut self, cx: &mut Context<'_>) {
         self.checker.review(true, None);
         self.collect(cx);

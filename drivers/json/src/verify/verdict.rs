@@ -1,7 +1,10 @@
-//! Decides whether the chains of a file meet what its auditor requires.
+//! Decides whether the tallies of an export prove it complete for the required publishers and
+//! times.
 //!
-//! A station can cut a chain back to any of its tallies, and only a demanded time reveals that. The
-//! end of a chain that was given up is therefore unproved, and the auditor must accept it by name.
+//! A *chain* is the series of tallies, or signed manifests, from one outbox of a publisher. A
+//! station could withhold the end of a chain, which shows only if the caller requires the proof to
+//! reach a certain time. If a publisher has switched to a new outbox, nothing proves the end of its
+//! old chain. The check then fails, unless the caller has allowed that switch for this publisher.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -32,7 +35,8 @@ struct Unlisted {
 }
 
 impl Verdict<'_> {
-    /// `left_at` is the end of the publisher's membership, if that is certain.
+    /// Checks all chains of one publisher. `left_at` is the end of its membership, if that is
+    /// certain.
     pub(super) fn judge_publisher(&mut self, publisher: NodeId, left_at: Option<WallMs>) {
         let chains = self.chains.get(&publisher).map_or(&[][..], Vec::as_slice);
         let reach = |at: &usize| (chains[*at].proof.until, chains[*at].ended);
@@ -63,12 +67,12 @@ impl Verdict<'_> {
         }
         let proof = reported_proof(chains, current);
         if starts_in_time && Some(proof.until) < self.required.demand.until {
-            self.judge_early_end(proof, chains[current].patience, left_at);
+            self.judge_early_end(proof, chains[current].tally_timeout, left_at);
         }
     }
 
-    /// Judges a publisher without a tally. It needs none if it had left before the demanded time,
-    /// but the file must still prove something.
+    /// Checks a publisher that has no tally. That is acceptable only if it left before the required
+    /// time, and the file has a chain of another publisher.
     fn judge_absent(&mut self, publisher: NodeId, left_at: Option<WallMs>) {
         match left_at {
             Some(at) if self.required.demand.starts_after(at) && !self.chains.is_empty() => {
@@ -78,7 +82,7 @@ impl Verdict<'_> {
         }
     }
 
-    /// Returns whether the chain's proof starts in time.
+    /// Checks the start of a chain, and returns whether its proof starts early enough.
     fn judge_start(&mut self, chain: &Chain, is_first: bool) -> bool {
         let (demand, proof) = (self.required.demand, chain.proof);
         let unproven = |reason| Fault::unproven(proof.publisher, reason, Some(proof));
@@ -92,8 +96,9 @@ impl Verdict<'_> {
         !is_late
     }
 
-    /// Judges a proof that ends before the demanded time, as only a former member's may.
-    fn judge_early_end(&mut self, proof: Proof, patience: u64, left_at: Option<WallMs>) {
+    /// Checks a proof that ends before the required time, which is acceptable only for a former
+    /// member.
+    fn judge_early_end(&mut self, proof: Proof, tally_timeout: u64, left_at: Option<WallMs>) {
         let (demand, publisher) = (self.required.demand, proof.publisher);
         let Some(at) = left_at.filter(|at| Some(*at) <= demand.until) else {
             return self.faults.push(Fault::unproven(
@@ -102,15 +107,16 @@ impl Verdict<'_> {
                 Some(proof),
             ));
         };
-        let is_met = demand.accepts_end(proof, patience, at);
+        let is_met = demand.accepts_end(proof, tally_timeout, at);
         match is_met || self.required.new_outboxes.contains(&publisher) {
             true => self.report.remarks.push(Remark::Left { publisher, at }),
             false => self.faults.push(Fault::LeftUnproved { proof, at }),
         }
     }
 
-    /// A station could hide the key that has replaced a former one. Unless the auditor has named
-    /// publishers, some proof must therefore reach the demanded time.
+    /// If a new key has replaced a former member's, a station could hide everything from the new
+    /// one. So unless the caller has named the publishers, at least one proof must reach the
+    /// required time.
     pub(super) fn judge_succession(&mut self) {
         let last = self.report.proofs.iter().max_by_key(|proof| proof.until);
         if let Some(last) = last.filter(|last| Some(last.until) < self.required.demand.until)
@@ -121,8 +127,9 @@ impl Verdict<'_> {
         }
     }
 
-    /// Counts the facts that no tally lists. The verifier has no clock, so the tally of a fact is
-    /// overdue unless one of its publisher's chains ends at about its date.
+    /// Counts the facts that no tally lists. The verifier has no clock, so it accepts such a fact
+    /// only if one of its publisher's chains ends at about the fact's date. Otherwise its tally is
+    /// overdue.
     pub(super) fn judge_unlisted(
         &mut self,
         filter: &str,
@@ -160,7 +167,8 @@ impl Verdict<'_> {
     }
 }
 
-/// The beginning of a later outbox is not the publisher's beginning, so its proof starts at a date.
+/// The proof to report for a chain. A later outbox proves nothing about the time before it began,
+/// so its proof starts at its first tally.
 fn reported_proof(chains: &[Chain], index: usize) -> Proof {
     let Chain {
         mut proof, began, ..

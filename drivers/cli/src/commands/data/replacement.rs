@@ -1,7 +1,10 @@
-//! The replacement of one realm's stream by a log and its saves.
+//! The steps with which `tidings data upload` replaces one realm's NATS stream by a local log.
 //!
-//! `plan` only reads. `prepare` closes the stream, saves it and reserves the room, all of which
-//! `abandon` undoes. Only `begin` deletes the stream.
+//! If the stream already has publications, the upload copies them to disk (a *save*) and sends them
+//! again after the log. The steps are separate so that the upload can prepare every realm before it
+//! deletes anything. `plan` checks that the upload is possible. `prepare` closes the stream to the
+//! stations, saves it and reserves the room, all of which `abandon` undoes. Only `begin` deletes
+//! the stream. `send` and `finish` then fill the new one and open it.
 
 use std::path::Path;
 
@@ -17,12 +20,12 @@ use super::sending::{self, Fallible, now};
 use crate::startup::backbone::past::upload_name;
 use crate::terminal::stderr::log;
 
-/// What the operator has asked of the new stream.
+/// The settings that the operator has requested for the new stream.
 #[derive(Clone, Copy)]
-pub(super) struct Wishes {
-    /// The least that the station's settings demand.
+pub(super) struct Requested {
+    /// The station's settings. The new stream keeps at least this much.
     pub(super) settings: Settings,
-    /// `--keep-bytes`, which alone can make the stream keep less.
+    /// The value of `--keep-bytes`, which is the only way to make the stream smaller.
     pub(super) size: Option<u64>,
 }
 
@@ -30,9 +33,10 @@ pub(super) struct Replacement {
     store: LogStore,
     saves: Saves,
     target: Target,
-    /// Whether the realm has been on a backbone since the log's end, so that more may be lost.
+    /// Whether the realm has run on a backbone since the log ended. Later publications may then be
+    /// lost, so readers get a gap after the log.
     is_restore: bool,
-    /// The widest limits so far of the wishes, the log, the saves and the stream.
+    /// The most generous limits among those of the request, the log, the saves and the old stream.
     settings: Settings,
     exact_size: Option<u64>,
     size: Size,
@@ -47,7 +51,7 @@ impl Replacement {
         store: LogStore,
         base: &Path,
         bookmark: Option<&Bookmark>,
-        wishes: Wishes,
+        requested: Requested,
     ) -> Fallible<Option<Self>> {
         let realm = store.realm();
         let saves = Saves::find(base, &streams.log_name(realm), realm)?;
@@ -59,8 +63,8 @@ impl Replacement {
             saves,
             target,
             is_restore: bookmark.is_some() && target != Target::Unused,
-            settings: wishes.settings,
-            exact_size: wishes.size,
+            settings: requested.settings,
+            exact_size: requested.size,
             size: streams.size(realm),
             claim: None,
         };
@@ -95,7 +99,7 @@ impl Replacement {
         sending::measure(&mut store, &mut self.size)
     }
 
-    /// Keeps the settings of the `stream`, and checks that the history fits the resulting size.
+    /// Widens the settings to those of the old `stream`, and checks that the history fits.
     fn fit(&mut self, stream: Option<Settings>) -> Fallible<()> {
         if let Some(stream) = stream {
             self.widen(stream.limits);

@@ -23,7 +23,7 @@ use tidings_nats::Backbone;
 use tidings_nats::internal::{Settings, Streams, Upload};
 
 use super::progress::show_progress;
-use super::replacement::{Replacement, Wishes};
+use super::replacement::{Replacement, Requested};
 use super::sending::{Fallible, INTERRUPTED, now};
 use super::source::BackboneArgs;
 use super::{UploadFlags, lacks};
@@ -101,8 +101,8 @@ async fn upload(
     let (mut plans, base) = (Vec::new(), is_writable.then(|| folder.path()));
     for store in stores {
         let (realm, base) = (store.realm(), base.unwrap_or_else(|| Path::new(".")));
-        let wishes = wishes(realm, settings, flags.keep_bytes);
-        match Replacement::plan(&mut streams, store, base, bookmarks.get(realm), wishes).await? {
+        let requested = requested(realm, settings, flags.keep_bytes);
+        match Replacement::plan(&mut streams, store, base, bookmarks.get(realm), requested).await? {
             Some(plan) => plans.push(plan),
             None => log(format_args!(
                 "realm {} is uploaded already",
@@ -314,7 +314,7 @@ fn label(realm: RealmId, settings: &StationPart) -> String {
     }
 }
 
-fn wishes(realm: RealmId, station: &StationPart, size: Option<u64>) -> Wishes {
+fn requested(realm: RealmId, station: &StationPart, size: Option<u64>) -> Requested {
     let (keep, mut limits) = (&station.keep, Retention::default());
     let age = kept_name(realm, station).and_then(|name| keep.realms()[name]);
     limits.age = age.unwrap_or_default();
@@ -324,5 +324,5 @@ fn wishes(realm: RealmId, station: &StationPart, size: Option<u64>) -> Wishes {
         limits,
         batch_signatures: station.backbone.batch_signatures,
     };
-    Wishes { settings, size }
+    Requested { settings, size }
 }

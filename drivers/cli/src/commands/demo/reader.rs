@@ -72,14 +72,14 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn a_slow_reader_records_what_has_arrived_but_not_its_own_close() {
-        let (key, patience) = (|| keyfile::throwaway().unwrap(), Duration::from_secs(60));
+        let (key, limit) = (|| keyfile::throwaway().unwrap(), Duration::from_secs(60));
         let station = faults::station(key(), "127.0.0.1:0", Duration::ZERO).await;
         let station = station.unwrap();
         let node = Node::builder(key()).station(&station.address()).unwrap();
         let (node, realm) = (node.start().unwrap(), RealmId::of_name("demo"));
         let request = Subscribe::new(realm, "demo/a", Sources::Open);
         let mut subscription = node.subscribe(request).unwrap();
-        subscription.wait_accepted(1, patience).await.unwrap();
+        subscription.wait_accepted(1, limit).await.unwrap();
         let fact = Publish::new(realm, "demo/a", "text").unwrap();
         node.publish(fact).await.unwrap().accepted().unwrap();
 

@@ -28,9 +28,9 @@ use super::args::SubArgs;
 use super::audit::Audit;
 use super::history::Progress;
 use super::output::Output;
-use super::patience::{Patience, is_locked_out};
 use super::position::Position;
 use super::print::Printer;
+use super::station_timeout::{StationTimeout, is_locked_out};
 use crate::startup::node::{self, ready};
 use crate::terminal::exit::{Exit, Failure, output_failed};
 use crate::terminal::format::count;
@@ -65,7 +65,7 @@ pub(super) struct Reader<'a> {
     is_caught_up: bool,
     /// How long facts had waited for a key or a lookup at the last notice, while they still wait.
     delayed_for: Option<(Duration, &'static str)>,
-    patience: Patience,
+    station_timeout: StationTimeout,
     progress: Progress,
     advice: Advice,
 }
@@ -93,7 +93,7 @@ impl<'a> Reader<'a> {
             not_kept: BTreeSet::new(),
             is_caught_up: false,
             delayed_for: None,
-            patience: Patience::default(),
+            station_timeout: StationTimeout::default(),
             progress: Progress::new(args.history.is_given() || args.resume.is_some()),
             advice: Advice::default(),
         }
@@ -238,7 +238,8 @@ impl<'a> Reader<'a> {
             );
             return Err(Failure::new(Exit::Lost, line));
         }
-        self.patience.check(&status, &self.node, &self.args.node)
+        self.station_timeout
+            .check(&status, &self.node, &self.args.node)
     }
 
     fn handle(&mut self, item: Item) {

@@ -1,13 +1,13 @@
-//! Decides which entries are last values, and when the buckets and the marks on disk follow.
+//! Tracks the newest entry of each topic, its *last value*, and updates the indexes for it on disk.
 //!
-//! A commit appends its changes to the journal, and rewrites buckets of about the same size. So the
-//! bytes written for an entry do not depend on the number of topics. When the sweep has been round
-//! the table, the changes from before that round are needless.
+//! An entry does not become the last value if it arrived out of its publisher's order, or in a
+//! peer's outdated backlog. Two indexes find the last values. The *buckets* are a hash table by
+//! topic, and the *marks* have one bit for each entry.
 //!
-//! A topic's *last value* is its newest entry, apart from those that arrived out of their
-//! publisher's order, and from a peer's outdated backlog. The *buckets* are a hash table that finds
-//! it by topic, and the *marks* have one bit for each entry. The *journal* has the changes that
-//! those two may still lack on disk, and the *sweep* is the rewriting of the buckets in turn.
+//! Rewriting both for every commit would be slow with many topics. So a commit appends its changes
+//! to a *journal*, and rewrites only a few buckets. This *sweep* visits the buckets in turn, at a
+//! rate that follows the number of changes. Once it has completed a round of the whole table, the
+//! journal can drop the changes from before that round.
 
 use std::ops::{ControlFlow, RangeInclusive};
 
@@ -23,26 +23,27 @@ use super::marks::{BLOCK, Marks};
 use super::meta::Meta;
 use crate::store::sqlite::rows::{Rows, Write};
 
-/// Fewer changes than this wait beside the metadata, where they fill up to half of the page.
+/// Fewer changes than this are stored beside the metadata, where they fill up to half a page.
 const MAX_RECENT: usize = 32;
 /// The sweep writes one bucket for this many changes, and a few more in each step.
 const CHANGES_PER_BUCKET: usize = 16;
 const EXTRA_BUCKETS: usize = 2;
 /// The marks are written at the end of a round, or when this many blocks have changed.
 const MAX_CHANGED_BLOCKS: usize = 2048;
-/// A start applies up to this many records of the journal at once. They take 10 MiB.
+/// When the store opens, it applies the journal in batches of this many records, or 10 MiB.
 const MAX_RESTORED: usize = 1 << 18;
 
-/// The state in memory. A commit changes it while it is planned, so a failed commit discards it.
+/// The indexes in memory. Planning a commit already changes them, so the store must discard them if
+/// the commit fails.
 #[derive(Debug)]
 pub(super) struct LastValues {
     pub(super) marks: Marks,
     pub(super) buckets: Buckets,
     max_buckets: usize,
     hasher: Hasher,
-    /// The changes of the entries after `meta.sealed`.
+    /// The changes after `meta.sealed`, which are not yet in a final (*sealed*) row of the journal.
     recent: Vec<Change>,
-    /// The end of the sealed changes when the sweep began its round.
+    /// The value of `meta.sealed` when the sweep began its current round.
     round_start: u64,
 }
 
@@ -76,8 +77,8 @@ impl LastValues {
         Ok(values)
     }
 
-    /// Derives lost changes from their entries. Those have no ranks, so the latest entry of each
-    /// topic becomes its last value, and readers get a notice.
+    /// Rebuilds lost changes from their entries. Stored entries lack their publisher's order, so
+    /// the latest entry of each topic becomes its last value, and readers get a notice.
     fn rebuild(&mut self, rows: &Rows, meta: &mut Meta, lost: RangeInclusive<u64>) -> Result<()> {
         rows.warn(&"the journal of last values is incomplete");
         meta.doubt_last_values();
@@ -140,7 +141,8 @@ impl LastValues {
                     on_entry(entry, true);
                 }
                 None => {
-                    // A torn copy may have a mark for this number.
+                    // If the file was copied during a write, it may already have a mark for this
+                    // number.
                     self.marks.set(rows, entry.number, false)?;
                     on_entry(entry, false);
                 }
@@ -188,15 +190,15 @@ impl LastValues {
         }
         Ok(Some(Change {
             number: entry.number,
-            // Only a torn copy has a record of a later entry.
+            // A record of a later entry exists only if the file was copied during a write.
             replaced: replaced.filter(|old| *old < entry.number).unwrap_or(0),
             topic,
             ranked,
         }))
     }
 
-    /// Whether an entry of the log is the last value of its topic. The buckets and the marks both
-    /// say so, and each stands in if the other is damaged. If both are, it errs towards yes.
+    /// Whether an entry of the log is the last value of its topic. If the buckets are damaged, the
+    /// marks decide. If both are damaged, it returns `true`, so that no value is lost.
     pub(super) fn is_last(
         &mut self,
         rows: &Rows,
@@ -258,7 +260,7 @@ impl LastValues {
         self.buckets.evict(self.max_buckets);
     }
 
-    /// Adds the writes of up to `count` buckets. If those are all, the journal becomes empty.
+    /// Adds the writes of up to `count` changed buckets. If none remains, it empties the journal.
     pub(super) fn sweep(&mut self, meta: &mut Meta, count: usize, writes: &mut Vec<Write>) {
         let has_ended_round = self.buckets.sweep(meta, count, writes);
         let is_complete = self.buckets.changed() == 0;

@@ -25,7 +25,7 @@ use crate::formats::parse::grouped;
 use crate::store::sqlite::file::wal_bytes;
 
 /// How long opening waits for other processes.
-const OPEN_PATIENCE: Duration = Duration::from_secs(30);
+const OPEN_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Folder(PathBuf);
@@ -78,7 +78,7 @@ impl Folder {
         std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
         builder.recursive(true).create(&self.0)?;
         // One process at a time finds out whether it is alone, and acts on that.
-        let _opening = StateFile::new(&path)?.lock(OPEN_PATIENCE)?;
+        let _opening = StateFile::new(&path)?.lock(OPEN_TIMEOUT)?;
         let open = Self::open_file(&self.0.join("open.lock"))?;
         let send = Self::open_file(&self.0.join("send.lock"))?;
         let is_alone = try_lock(&open)?;
@@ -90,7 +90,7 @@ impl Folder {
             };
             LAYOUT.prepare(&path, first_rows)?;
         }
-        let store = OutboxStore::connect(self, OPEN_PATIENCE)?;
+        let store = OutboxStore::connect(self, OPEN_TIMEOUT)?;
         // Closing must not write to a file that turns out to be unusable.
         let keeps_log = |keeps| {
             let setting = DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;

@@ -14,7 +14,7 @@ impl OutboxStore {
     pub(super) fn in_turn<T>(&self, write: impl FnOnce() -> Result<T, Cause>) -> Result<T, Cause> {
         let began = Instant::now();
         while cfg!(unix) && !try_lock(&self.journal.0)? {
-            if began.elapsed() >= self.patience {
+            if began.elapsed() >= self.lock_timeout {
                 return Err(Cause::InUse);
             }
             std::thread::sleep(BUSY_PAUSE);

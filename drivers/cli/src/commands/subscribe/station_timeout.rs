@@ -1,7 +1,8 @@
-//! Ends `sub --until-now` or `sub --until` when no station has served it for the time of `--wait`,
-//! or when a peer's part has been outstanding for that long.
+//! Ends `sub --until-now` or `sub --until` with an error if the history does not arrive.
 //!
-//! A run without those flags has no end to wait for, so it keeps asking.
+//! The run fails if no station has served the subscription for the time of `--wait`, or if its
+//! station has lacked a peer's publications for that long. Without those flags, `sub` has no end to
+//! reach, and retries indefinitely.
 
 use tidings::SubscriptionStatus;
 use tidings::code::SubscribeRefusal;
@@ -17,14 +18,14 @@ use crate::terminal::format;
 
 /// Measures how long a subscription has had nothing to read and no station.
 #[derive(Debug, Default)]
-pub(super) struct Patience {
+pub(super) struct StationTimeout {
     unserved_since: Option<Instant>,
     was_served: bool,
     outstanding_since: Option<Instant>,
 }
 
-impl Patience {
-    /// Fails once the wait is over.
+impl StationTimeout {
+    /// Returns an error once the timeout has expired and no received facts remain to be printed.
     pub(super) fn check(
         &mut self,
         status: &SubscriptionStatus,
@@ -90,7 +91,7 @@ impl Patience {
     }
 }
 
-/// Whether no station carries the subscription, and the last one refused it by its rules.
+/// Whether no station serves the subscription, and the last refusal was for a lack of permission.
 pub(super) fn is_locked_out(status: &SubscriptionStatus) -> bool {
     use SubscribeRefusal::{NotAllowed, NotPermitted};
     status.carriers == 0 && matches!(status.refused, Some(NotAllowed | NotPermitted))
