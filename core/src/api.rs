@@ -1,4 +1,7 @@
-//! What callers pass to a client or a station, and what they get back.
+//! The public types that callers pass to a client or a station, and those that they get back.
+//!
+//! They are plain values that several parts of the core share: requests, deliveries, notices,
+//! outcomes, errors and limits.
 
 #[cfg(feature = "alloc")]
 pub(crate) mod action;

@@ -1,4 +1,7 @@
 //! Bounded containers that the state machines are built on.
+//!
+//! They take the place of the standard ones where the core needs a fixed limit, a repeatable order,
+//! less generated code, or storage without an allocator.
 
 #[cfg(feature = "alloc")]
 pub(crate) mod arena;

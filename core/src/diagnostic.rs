@@ -1,4 +1,7 @@
-//! Fault counters, rate-limited diagnostic reports, and reports of single frames.
+//! The reports and counters through which the core tells an operator about faults.
+//!
+//! The core cannot log, so it returns diagnostics to its driver. They are rate-limited, because a
+//! fault can recur with every frame. Single frames can be reported too, for debugging.
 
 use core::fmt;
 

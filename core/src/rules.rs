@@ -1,4 +1,7 @@
-//! Rules that several machines share. Each has one home here, so that they cannot drift apart.
+//! Protocol rules that several state machines share, such as credit, numbering and resending.
+//!
+//! Each rule is implemented only here, so that the client, the embedded node and the station cannot
+//! drift apart.
 
 #[cfg(feature = "alloc")]
 pub(crate) mod credit;

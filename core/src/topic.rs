@@ -1,4 +1,7 @@
-//! Topics, filters and structured topic names (WIRE.md section 7).
+//! Validates topics and filters, and matches them against each other (WIRE.md section 7).
+//!
+//! A topic is a name with segments that are separated by `/`. In a filter, `*` matches one segment
+//! and a final `**` matches one or more. The module also builds and parses structured topic names.
 
 #[cfg(feature = "alloc")]
 pub(crate) mod filter_trie;

@@ -1,7 +1,9 @@
-//! Requests from a client or station to its driver, and the driver's answers.
+//! The actions that a client or a station asks its driver to carry out, and the driver's answers.
 //!
-//! The action queue holds at most one `Ready` per link and subscription, one `Settle` per ticket
-//! and one `Dial` per station. Reports are rate-limited. `ClientLimits` bounds the open questions.
+//! The core does no I/O, so it queues an action when it needs a connection, has output or has a
+//! result for the application. The queue is bounded: it holds at most one `Ready` per link and
+//! subscription, one `Settle` per ticket and one `Dial` per station. Reports are rate-limited, and
+//! `ClientLimits` bounds the questions that await an answer.
 
 use alloc::boxed::Box;
 use alloc::string::String;

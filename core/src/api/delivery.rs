@@ -1,4 +1,7 @@
-//! A delivered publication: the received bytes and views into them.
+//! `Delivery`, the verified publication that a subscriber's program receives.
+//!
+//! It keeps the bytes as they arrived, and its methods return parts of them. Cloning it for several
+//! subscriptions therefore copies no payload.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

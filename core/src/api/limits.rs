@@ -1,4 +1,7 @@
 //! The configurable limits of clients and stations, and reports of their memory use.
+//!
+//! Every table and queue has a limit, so that no peer can exhaust the memory. The submodules define
+//! the limits, and `MemoryReport` shows how much each table currently uses.
 
 mod client;
 mod station;

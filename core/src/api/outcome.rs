@@ -1,4 +1,5 @@
-//! What has become of a publication.
+//! The results that a publisher gets: whether a station has accepted a publication, has refused it,
+//! or has not answered.
 
 use core::fmt;
 

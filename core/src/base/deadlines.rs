@@ -1,4 +1,7 @@
-//! An ordered set of deadlines, for parts that time many objects.
+//! A set of timers, ordered by their deadlines.
+//!
+//! A state machine gives its driver only one timeout. A part that times many objects keeps their
+//! deadlines here, to find the earliest one and those that are due.
 
 use crate::base::time::{Instant, soonest};
 use crate::collections::btree::BTreeSet;

@@ -1,4 +1,4 @@
-//! Two separate sources of randomness.
+//! Two separate sources of randomness, which the driver seeds because the core does no I/O.
 //!
 //! [`Seed`] drives jitter and hash keys, and makes runs repeatable. [`Entropy`] produces nonces and
 //! run ids. It is not `Clone`, and its `Debug` output hides its state.

@@ -1,8 +1,8 @@
-//! The distributor that a client hosts, and the calls of its own key pulls.
+//! Remembers which of a client's calls and services belong to the distribution of group keys.
 //!
-//! A distributor serves group keys, and a member *pulls* them by calling it. This file only records
-//! which services and calls belong to those two roles, so that the coordinator can tell them from
-//! the application's. `coordinator/distribution.rs` and `coordinator/pulls.rs` do the work.
+//! A *distributor* serves group keys, and a member fetches them with a call, which is called a
+//! *pull*. The coordinator must tell those services and calls from the application's own.
+//! `coordinator/distribution.rs` and `coordinator/pulls.rs` do the work.
 
 use alloc::boxed::Box;
 

@@ -1,4 +1,4 @@
-//! The ordered map and set of the machines.
+//! An ordered map and set that compile to less code than the standard ones.
 //!
 //! The core has more than a hundred types of tree. With the standard B-tree, they would be half of
 //! its generated code, and each would add about a kilobyte to a page's compressed download. The

@@ -1,4 +1,5 @@
-//! Maps each sequence (publisher, topic and epoch) to a 32-bit tag that dedup entries can store.
+//! Gives each sequence (publisher, topic and epoch) a 32-bit tag, so that the entries of the
+//! duplicate table need not store the whole name.
 //!
 //! A tag consists of a slot number and the slot's generation, so an old tag never resolves to
 //! another sequence. A slot in its last generation is not reused until all its tags have expired.

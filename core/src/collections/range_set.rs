@@ -1,4 +1,7 @@
-//! A bounded set of numbers, stored as inclusive ranges.
+//! A set of numbers that is stored as a fixed number of inclusive ranges.
+//!
+//! Sequence numbers mostly come in consecutive runs, so a few ranges can describe many of them
+//! without an allocator.
 
 /// At most `N` disjoint inclusive ranges above a floor.
 ///

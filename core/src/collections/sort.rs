@@ -1,7 +1,7 @@
-//! Sorting for a client.
+//! A sort that compiles to little code, for the client.
 //!
-//! The standard sort adds about three kilobytes of code for each call. Where the amount of code
-//! matters most, all calls therefore share one instance, which sorts indices.
+//! The standard sort adds about three kilobytes of code for each call, which matters in a browser
+//! and in firmware. The calls here all share one instance, which sorts indices.
 
 use alloc::vec::Vec;
 use core::cmp::Ordering;

@@ -1,4 +1,4 @@
-//! Stores similar byte strings as their differences from a template.
+//! Saves memory for many similar byte strings, by storing only how each differs from a template.
 //!
 //! The first string of each length becomes the template for that length. This suits the records of
 //! one issuer, which have the same field names, realm and signer at the same offsets. A string that

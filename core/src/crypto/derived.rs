@@ -1,4 +1,6 @@
-//! Derives the key of a period from a lasting secret (WIRE.md section 13.5).
+//! Derives a group's key for one period from a long-term secret (WIRE.md section 13.5).
+//!
+//! Whoever has the secret can compute the same keys again, so they need not be stored.
 
 use hkdf::Hkdf;
 use sha2::Sha384;

@@ -1,4 +1,7 @@
-//! Public keys, secret keys and the [`Signer`] trait.
+//! The Ed25519 keys with which nodes and stations sign and are identified.
+//!
+//! The [`Signer`] trait lets an application keep its secret key elsewhere, such as in a secure
+//! element.
 
 use core::fmt;
 

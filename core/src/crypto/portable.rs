@@ -1,4 +1,4 @@
-//! The cipher of the seal in builds without AWS-LC.
+//! Encrypts and decrypts payloads with ChaCha20-Poly1305 in pure Rust, for builds without AWS-LC.
 
 use chacha20poly1305::aead::AeadInOut;
 use chacha20poly1305::{ChaCha20Poly1305, KeyInit};

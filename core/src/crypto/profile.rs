@@ -1,4 +1,6 @@
-//! Signature profiles.
+//! Names the signature scheme that a node or a station uses.
+//!
+//! Peers cannot negotiate it, so all parties of a deployment must have the same profile.
 
 use core::fmt;
 

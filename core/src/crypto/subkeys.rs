@@ -1,4 +1,7 @@
-//! Caches the subkeys of the event seal, so that each is derived once.
+//! Caches the keys with which sealed payloads are encrypted and decrypted.
+//!
+//! Each publisher has its own *subkey*, which is derived from the group's key for a period. The
+//! cache saves deriving it again for every publication.
 
 use core::fmt;
 

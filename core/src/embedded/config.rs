@@ -1,4 +1,5 @@
-//! The settings and the memory of a node.
+//! The settings of an embedded node, and the fixed buffers and tables that it uses instead of a
+//! heap.
 
 use core::fmt;
 

@@ -1,4 +1,5 @@
-//! The outputs of a node.
+//! The events that an embedded node returns when it is polled: tasks for its driver, and facts,
+//! notices and outcomes for the application.
 
 use core::convert::Infallible;
 use core::fmt;

@@ -1,4 +1,5 @@
-//! The `defmt` form of a node's outputs. A fact's payload stays out of the log.
+//! Formats an embedded node's events for `defmt`, the logger of microcontrollers. A fact's payload
+//! stays out of the log.
 
 use defmt::{Debug2Format, Display2Format, Format, Formatter, write};
 

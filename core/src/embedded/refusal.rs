@@ -1,4 +1,5 @@
-//! The reasons for which a node refuses a command.
+//! The errors that an embedded node returns when it refuses a call, such as `publish` or
+//! `subscribe`.
 
 use core::fmt;
 

@@ -1,4 +1,5 @@
-//! The interface for storing a topic's queues outside the built-in ring.
+//! The traits with which an application stores the queues of an in-process topic itself, instead of
+//! using the built-in ring buffer.
 
 use alloc::boxed::Box;
 

@@ -1,4 +1,4 @@
-//! The hub's errors.
+//! The errors of creating an in-process topic, publishing to it and receiving from it.
 
 use alloc::string::String;
 use core::fmt;

@@ -1,4 +1,7 @@
-//! A balanced group: its queue, its unacknowledged deliveries and their retries.
+//! A balanced group of an in-process topic, whose workers share one queue as in a NATS queue group.
+//!
+//! Each message goes to one worker. The group tracks it until the worker acknowledges it, and
+//! delivers it again after a failure.
 
 use alloc::collections::VecDeque;
 use alloc::string::String;

@@ -1,4 +1,6 @@
-//! The notices that a subscriber has not read. They do not count towards a queue's capacity.
+//! Holds the notices that a subscriber of an in-process topic has not read yet.
+//!
+//! They are kept apart from the messages, so that they do not count towards a queue's capacity.
 
 use alloc::collections::VecDeque;
 use alloc::sync::Arc;

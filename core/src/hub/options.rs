@@ -1,4 +1,5 @@
-//! The settings of topics and tracked publishers.
+//! The settings of an in-process topic, such as its capacity and its policy for slow subscribers,
+//! and those of publishers that wait for acknowledgements.
 
 use alloc::string::String;
 

@@ -1,4 +1,6 @@
-//! A bounded queue of messages with consecutive ids.
+//! The bounded queue that holds an in-process topic's messages under consecutive ids.
+//!
+//! It gives the built-in ring buffer and an application's own backend the same interface.
 
 use alloc::boxed::Box;
 

@@ -1,4 +1,8 @@
-//! The state machine of one topic.
+//! The state machine of one in-process topic.
+//!
+//! It passes each message to every broadcast subscriber and to one worker of each balanced group,
+//! and handles their acknowledgements. No call waits: the crate `tidings-hub` adds the locks and
+//! the waiting.
 
 use alloc::string::String;
 use alloc::sync::Arc;

@@ -1,4 +1,7 @@
-//! Tracked publishers and their open receipts.
+//! Tells the publishers of an in-process topic whether their messages were acknowledged.
+//!
+//! A *tracked* publisher gets a *receipt* for each message. The tracker counts the consumers'
+//! answers, and resolves the receipt when they decide the outcome or when it times out.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! The values that a topic returns.
+//! The values that an in-process topic returns: ids, messages, outcomes and status snapshots.
 
 use alloc::string::String;
 use alloc::sync::Arc;

@@ -1,4 +1,5 @@
-//! How long a reader waits for the history of a station's peers.
+//! How long a reader that ends after the history waits for publications that its station has yet to
+//! copy from a peer.
 
 use crate::rules::patience::{PATIENCE, PEER_PATIENCE};
 use crate::{Client, Duration};

@@ -1,4 +1,7 @@
-//! The part of a term that lets a member sign passes (WIRE.md section 16.1).
+//! The permission that lets a member sign *passes*, with which non-members can read for a short
+//! time (WIRE.md section 16.1).
+//!
+//! It is a part of the member's term, and limits the filters that the member may pass on.
 
 use alloc::string::String;
 use alloc::vec::Vec;

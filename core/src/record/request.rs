@@ -1,4 +1,5 @@
-//! A node's requests to find and store records, and their results.
+//! The types with which a node looks up membership records at its stations or submits them, and the
+//! errors that it can get.
 
 use alloc::string::String;
 use alloc::vec::Vec;

@@ -1,4 +1,5 @@
-//! What records state, and about whom.
+//! The contents of a membership record: what it states, such as a membership or a revocation, and
+//! which node or organisation it is about.
 
 use alloc::string::String;
 

@@ -1,4 +1,5 @@
-//! How a term follows a node's records, and how two terms become one (WIRE.md section 12.4).
+//! Updates a node's term after an admission or a revocation, and merges two versions of a term
+//! (WIRE.md section 12.4).
 //!
 //! A term says when a node was a member, as a sorted list of *spans* of time. The time between two
 //! spans is a *pause*. A term is *lasting* if its issuer renews the membership, so that the last

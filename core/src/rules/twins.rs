@@ -1,4 +1,7 @@
-//! When two signed copies of one number are the same fact.
+//! Decides whether two different publications with the same sequence number may be the same fact.
+//!
+//! An outbox signs a fact again if its signature has expired. Readers must accept such *twins*
+//! instead of reporting a conflict.
 
 use core::ops::RangeInclusive;
 

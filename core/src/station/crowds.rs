@@ -1,4 +1,4 @@
-//! Who holds the subscriptions of a crowded filter, so that one user cannot shut the others out.
+//! Shares a filter's limited subscriptions fairly, so that one user cannot shut the others out.
 //!
 //! A filter has at most `subscribers_per_topic` subscriptions. Once it has `threshold` of them, it
 //! is *crowded*, and each one is charged to its user. When the filter is full, `giving_way` chooses

@@ -1,4 +1,7 @@
-//! The snapshots that a station returns for monitoring, from `status`, `realms` and `topics`.
+//! The snapshots that a station returns for monitoring: its counters, links, peers, members, realms
+//! and topics.
+//!
+//! They are plain public values, from which the command builds its status page and its metrics.
 
 use alloc::string::String;
 use alloc::vec::Vec;

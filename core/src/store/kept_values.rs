@@ -1,7 +1,10 @@
-//! What a store tells its station of the last values and the counts that it keeps beyond its log.
+//! Extensions of the store interface, for last values that outlive their log entries and for quota
+//! counts.
 //!
-//! Such a store serves a read of last values from any number on, even below its removed entries.
-//! It also names the late entries of each commit, with `Event::CommittedWithLate`.
+//! A store that keeps such values declares them to its station at the start. It must serve a read
+//! of last values from any number on, even below its removed entries. With
+//! `Event::CommittedWithLate`, it also names the entries of each commit that have not become last
+//! values.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;

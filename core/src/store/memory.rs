@@ -1,4 +1,6 @@
-//! The store of a kept realm, in memory.
+//! A store for a kept realm that holds its log in memory.
+//!
+//! Tests use it in place of the store on disk, and can make it report damaged entries.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

@@ -1,4 +1,6 @@
-//! The CBOR of a tally, and of the parts that stored state shares with it.
+//! Encodes and decodes a tally, the publisher's signed list of what it has sent, as CBOR.
+//!
+//! The stored state of publishers and readers uses the same helpers for ids, numbers and times.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,5 @@
-//! Implements `Cipher` for the TLS session that needs `std`.
+//! Adapts the TLS session that needs `std` to the trait `Cipher`, through which an endpoint
+//! encrypts its links.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

@@ -1,4 +1,7 @@
-//! The rustls configuration of the side that dials.
+//! Builds the rustls configuration of the side that dials.
+//!
+//! There are no certificate authorities, so each connection can be pinned to the key of the
+//! expected station.
 
 use alloc::sync::Arc;
 use alloc::vec;

@@ -1,4 +1,5 @@
-//! The TLS configuration of a node, from which its sessions are made.
+//! `Tls`, the configuration that a node or a station builds once from its key, and then uses to
+//! dial or accept each TLS session.
 
 use alloc::boxed::Box;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Selects the TLS session of an endpoint by the crate's features.
+//! Selects the TLS implementation with which an endpoint dials, according to the crate's features.
 
 core::cfg_select! {
     any(feature = "tls-aws-lc", all(feature = "tls", feature = "__rustls-std")) => {

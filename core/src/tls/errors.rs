@@ -1,4 +1,5 @@
-//! Converts between the errors of rustls and [`TlsFault`].
+//! Converts between the errors of rustls and [`TlsFault`], so that the public interface does not
+//! depend on rustls's types.
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage, PeerIncompatible};
 

@@ -1,4 +1,5 @@
-//! TLS failures and their counters.
+//! The reasons for which TLS cannot be set up or a connection fails, and counters of them for
+//! monitoring.
 
 use core::fmt;
 

@@ -1,4 +1,7 @@
-//! A node's signer, which the core and TLS share.
+//! `NodeKey`, a shared handle to a node's signing key.
+//!
+//! The core signs publications with the same key that TLS authenticates with, and the handle lets
+//! both use it without copying the secret.
 
 use alloc::sync::Arc;
 use core::fmt;

@@ -1,4 +1,5 @@
-//! Lets rustls sign with a [`NodeKey`], and encodes raw public keys.
+//! Lets rustls authenticate with a [`NodeKey`] instead of a certificate, by encoding it as a raw
+//! public key (RFC 7250).
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;

@@ -1,4 +1,8 @@
-//! The side that answers. The dialler's `client_hello` decides how it presents its key.
+//! The station's side of a TLS handshake.
+//!
+//! The station shows a raw public key if the dialler's `client_hello` offers that, and otherwise a
+//! self-signed certificate. It therefore reads the hello first, and then chooses one of two rustls
+//! configurations.
 
 use alloc::vec;
 use std::fmt;

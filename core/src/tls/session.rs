@@ -1,4 +1,8 @@
-//! One TLS session, without I/O.
+//! One TLS connection, without I/O.
+//!
+//! The driver passes in the bytes from its socket and writes out what the session produces. After
+//! the handshake, the session yields the peer's identity and the channel binding that the core
+//! needs.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

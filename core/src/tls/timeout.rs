@@ -1,4 +1,4 @@
-//! The limit of a TLS handshake, for both sides.
+//! The timeout of a TLS handshake, which the dialling and the accepting side share.
 
 use crate::Duration;
 

@@ -1,4 +1,8 @@
-//! Checks that the peer's key is well formed, matches the pin and signed the handshake.
+//! Authenticates the peer of a TLS handshake by its key, because there are no certificate
+//! authorities.
+//!
+//! The key must be well formed, must be the expected one if the dialler has pinned it, and must
+//! have signed the handshake.
 
 use alloc::vec;
 use alloc::vec::Vec;

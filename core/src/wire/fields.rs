@@ -1,4 +1,5 @@
-//! Type and range checks for frame fields.
+//! Reads the single fields of a frame, and checks their types and ranges. The decoders of all
+//! frames share these functions.
 
 use super::batch::is_batch_size;
 use super::cbor::Value;

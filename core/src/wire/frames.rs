@@ -1,4 +1,6 @@
-//! Frame types (WIRE.md sections 8 and 9).
+//! The frames that nodes and stations exchange on a link, as Rust types (WIRE.md sections 8 and 9).
+//!
+//! The submodules `decode` and `encode` convert them from and to bytes.
 
 mod decode;
 mod encode;

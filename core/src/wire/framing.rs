@@ -1,4 +1,5 @@
-//! Length-prefixed framing (WIRE.md section 1). The body of a frame is a CBOR map.
+//! Splits a link's byte stream into frames, and writes their length prefixes (WIRE.md section 1).
+//! The body of a frame is a CBOR map.
 
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;

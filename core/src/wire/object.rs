@@ -1,4 +1,8 @@
-//! Signed objects and their domain separation labels (WIRE.md section 5).
+//! Signs and verifies *objects*, the envelope of publications, records and other signed data
+//! (WIRE.md section 5).
+//!
+//! An object has a public key, the bytes to be signed (`tbs`) and a signature. Each kind is signed
+//! under its own label, so that a signature for one kind is never valid for another.
 
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;

@@ -1,4 +1,5 @@
-//! Frames that stand for several others (WIRE.md section 9.13).
+//! *Runs*: frames that pack several `publish`, `published` or `event` frames into one, to save
+//! bytes (WIRE.md section 9.13).
 //!
 //! A run carries members of one batch. It has their key and signature once, and only the hashes
 //! that a receiver cannot compute. The receiver rebuilds each object with its full path.

@@ -1,4 +1,7 @@
-//! The exported functions. C sees `Option<&mut T>` as a pointer that may be NULL.
+//! The functions of the C interface. Each checks its arguments and calls the endpoint in
+//! `state.rs`.
+//!
+//! C sees `Option<&mut T>` as a pointer that may be NULL.
 
 use std::ffi::c_char;
 use std::mem::MaybeUninit;

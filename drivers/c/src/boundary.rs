@@ -1,4 +1,7 @@
-//! Checks pointers, and turns errors and panics into status codes.
+//! Guards the boundary between C and Rust.
+//!
+//! It checks the caller's pointers, and turns errors and panics into status codes, because a panic
+//! must not unwind into C.
 
 use std::alloc::Layout;
 use std::borrow::Cow;

@@ -1,4 +1,4 @@
-//! The errors of the exported functions.
+//! The error of an exported function: a status code for C, and a message for `tidings_last_error`.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,5 @@
-//! An endpoint, with integer ids for its links, subscriptions and tickets.
+//! The state behind a C client: an endpoint, and the integer ids by which C refers to its links,
+//! subscriptions and tickets.
 
 use std::collections::BTreeMap;
 use std::mem::MaybeUninit;

@@ -1,4 +1,5 @@
-//! One subscription, between the client and the caller's buffers.
+//! One subscription of a C client. It subscribes, and copies facts, notices and positions into the
+//! caller's buffers.
 
 use std::borrow::Cow;
 use std::mem::MaybeUninit;

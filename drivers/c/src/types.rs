@@ -1,4 +1,5 @@
-//! The values that cross the interface.
+//! The structs and enums that C programs pass and receive. Their comments become those of
+//! `tidings.h`.
 
 use std::ffi::c_char;
 

@@ -1,4 +1,5 @@
-//! What flags and the configuration file say about a node or station. Nothing here starts one.
+//! Reads the settings of a node or a station from flags and from the configuration file. `startup`
+//! then starts them.
 
 pub(crate) mod admission;
 pub(crate) mod backbone;

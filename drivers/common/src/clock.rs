@@ -1,4 +1,5 @@
-//! The operating system's clocks, as the core takes them.
+//! Reads the operating system's monotonic and wall clocks. The core reads no clock itself, so
+//! drivers pass it these values with each call.
 
 use std::time::Duration;
 

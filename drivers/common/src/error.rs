@@ -1,4 +1,5 @@
-//! Errors of the drivers.
+//! The errors that all drivers return when a node or a station cannot start, or when waiting for
+//! stations fails.
 
 use core::fmt;
 use std::io;

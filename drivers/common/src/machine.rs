@@ -1,4 +1,7 @@
-//! Calls that a driver makes on a client or station, beyond link I/O.
+//! `Hosted`, the trait through which a driver runs either a client or a station with the same code.
+//!
+//! It covers the calls that do not concern a link's bytes. A few helpers that the drivers share are
+//! here too.
 
 use std::time::Duration;
 

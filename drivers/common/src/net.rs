@@ -1,4 +1,5 @@
-//! Addresses, sockets and connections: what moves a link's bytes.
+//! The network code that the drivers share: addresses, sockets, connection setup, and moving a
+//! link's bytes between its socket and the core.
 
 pub(crate) mod address;
 pub(crate) mod connecting;

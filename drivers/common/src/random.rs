@@ -1,4 +1,5 @@
-//! Keys, seeds and entropy from the operating system.
+//! Draws keys and seeds from the operating system's random source. The core has no source of its
+//! own, so the drivers supply these.
 
 use tidings::crypto::SecretKey;
 use tidings::{Entropy, Seed};

@@ -1,4 +1,7 @@
-//! Node and station settings shared by all drivers.
+//! The settings from which the tokio and mio drivers start a node or a station.
+//!
+//! They combine the core's configuration with what only a driver needs, such as addresses, files
+//! and callbacks.
 
 #[cfg(feature = "files")]
 pub(crate) mod endpoint;

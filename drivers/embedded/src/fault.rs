@@ -1,4 +1,5 @@
-//! Why a connection has ended.
+//! The reasons for which the driver's connection can fail. They are meant for the log, because the
+//! driver dials again by itself.
 
 use core::fmt;
 

@@ -1,4 +1,5 @@
-//! What a device supplies.
+//! The traits that firmware implements for the driver: a byte stream to the station, and the
+//! device's clocks and timer.
 
 #![allow(
     async_fn_in_trait,

@@ -1,4 +1,5 @@
-//! The channel that runs a session of `tidings_tls::embedded`.
+//! Encrypts an embedded node's link with TLS, by placing a session of `tidings_tls::embedded`
+//! between the transport and the node.
 
 use tidings::embedded::{AsSigner, Node};
 use tidings::{Instant, NodeId, Now};

@@ -1,4 +1,5 @@
-//! The backend of `getrandom`, from which TLS draws its secrets.
+//! Supplies the crate `getrandom` with random bytes on this board, because TLS draws its secrets
+//! from there.
 
 use crate::host;
 

@@ -1,4 +1,5 @@
-//! The answer to one message, apart from its subscription.
+//! `Acker`, a handle that acknowledges or rejects one message. A worker can pass it to another task
+//! or thread without its subscription.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! Fair admission of tracked and untracked messages, with or without waiting.
+//! Publishes to a topic that may be full. Publishers that wait for room are served in order, and a
+//! new one cannot take their place.
 
 use std::future::poll_fn;
 use std::task::{Poll, Waker};

@@ -1,4 +1,5 @@
-//! Aliases, which let a component use a topic without knowing its name or policies.
+//! `Binding`, a topic together with one component's settings. A configuration hands these out, so
+//! the component need not know the topic's name or policies.
 
 use std::collections::BTreeMap;
 

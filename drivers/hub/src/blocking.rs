@@ -1,4 +1,5 @@
-//! Runs the async implementation on a plain thread.
+//! Polls a future on a plain thread, which sleeps between polls. The `blocking_` methods use this,
+//! and so need no async runtime.
 
 use std::sync::Arc;
 use std::task::{Poll, Wake, Waker};

@@ -1,4 +1,5 @@
-//! The shared map from names to topics.
+//! `Hub`, the thread-safe registry in which a program creates its in-process topics and finds them
+//! by name.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

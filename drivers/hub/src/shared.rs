@@ -1,4 +1,7 @@
-//! A topic behind its lock, with the tasks that wait for it.
+//! The state that all handles of one topic share.
+//!
+//! The core's topic never waits, so this file puts it behind a lock, and wakes the tasks that wait
+//! for a message, for room or for an outcome.
 
 use std::cell::Cell;
 use std::sync::{Arc, PoisonError};

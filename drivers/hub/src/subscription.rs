@@ -1,4 +1,5 @@
-//! The handle of a worker or a broadcast subscriber.
+//! `Subscription`, through which a worker or a broadcast subscriber receives a topic's messages and
+//! acknowledges them.
 
 use std::future::poll_fn;
 use std::pin::Pin;

@@ -1,4 +1,5 @@
-//! The process-wide timer thread. Each topic has at most one alarm.
+//! The one timer thread of the process, which runs the timeouts of all topics. The hub therefore
+//! needs no timer from an async runtime. Each topic has at most one alarm.
 
 use std::collections::BTreeMap;
 use std::io;

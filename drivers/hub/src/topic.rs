@@ -1,4 +1,5 @@
-//! The handle of a topic.
+//! `Topic`, the cloneable handle through which tasks and threads publish and subscribe to one
+//! in-process topic.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Tracked publishers and their receipts.
+//! Publishing with acknowledgements. A `TrackedPublisher` returns a `Receipt` for each message,
+//! which resolves to its outcome.
 
 use std::pin::Pin;
 use std::sync::Arc;

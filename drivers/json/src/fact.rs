@@ -1,4 +1,5 @@
-//! The JSON form of a fact.
+//! Writes a received fact as one line of JSON, as `tidings sub --json` prints it. The line can
+//! include the signed bytes, for later verification.
 
 use tidings::{Delivery, NodeId, Notice, SequenceId, WallMs};
 

@@ -1,4 +1,5 @@
-//! The JSON form of a notice.
+//! Writes a notice, such as a gap or an interruption, as one line of JSON, as `tidings sub --json`
+//! prints it.
 
 use tidings::tally::Proof;
 use tidings::{Notice, SequenceId, StationRef, WallMs};

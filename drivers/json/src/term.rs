@@ -1,4 +1,7 @@
-//! The lines that carry the publishers' terms in a signed export.
+//! Writes a signed export: the facts, and lines with each publisher's *term*, the signed record of
+//! when it was a member.
+//!
+//! A verifier needs the terms to check, without a network, that each fact came from a member.
 
 use std::collections::BTreeMap;
 

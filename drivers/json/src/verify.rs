@@ -1,4 +1,8 @@
-//! Checks saved lines: their signatures, their printed fields, their numbers and their terms.
+//! Verifies a *signed export*, the file of facts that `tidings sub --json --signed` writes.
+//!
+//! An auditor can thus check a history without trusting the station or the subscriber. `Verifier`
+//! checks each line's signature and printed fields, that no sequence number is missing, and
+//! optionally that each publisher was a member.
 
 mod chains;
 mod digest;

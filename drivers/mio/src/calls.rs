@@ -1,4 +1,5 @@
-//! Calls between nodes, and the key distributor.
+//! Blocking request and reply between nodes: calling a procedure, serving one, and starting the
+//! distributor of group keys, which is such a service.
 
 use std::time::Duration;
 

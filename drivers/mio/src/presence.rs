@@ -1,4 +1,5 @@
-//! Which members are connected. [`tidings::presence`] has the rules, and this file waits.
+//! A blocking view of which members of a realm are connected. [`tidings::presence`] has the rules,
+//! and this file adds the waiting.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
-//! Reading facts. `tidings_common::node` has the rules, and this file blocks for the items.
+//! `Reader`, the blocking interface with which a program reads facts and commits its position.
+//!
+//! The rules are shared with the other drivers in `tidings_common::node`, and this file adds the
+//! waiting.
 
 use std::time::Duration;
 

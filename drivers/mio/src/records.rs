@@ -1,4 +1,4 @@
-//! Finding and storing records.
+//! Blocking calls that look up membership records at a node's stations, and submit new ones.
 
 use std::time::Duration;
 

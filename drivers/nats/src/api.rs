@@ -1,4 +1,5 @@
-//! Requests to JetStream.
+//! Sends requests to the JetStream API and publishes to streams, with timeouts and with retries
+//! after transient faults.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,7 @@
-//! The settings of a backbone, and the start of a station on it.
+//! `Backbone`, the builder that holds the NATS settings and starts a station with them.
+//!
+//! Starting connects to NATS, finds or creates the streams, and runs the tasks that connect them to
+//! the station.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;

@@ -1,4 +1,5 @@
-//! Connects to NATS.
+//! Opens the connection to NATS from the configured servers and credentials, and explains a failure
+//! without quoting a password.
 
 use std::future::ready;
 use std::path::PathBuf;

@@ -1,7 +1,7 @@
-//! Tells the followers whether anybody waits for new entries.
+//! Tells the tasks that read the streams whether anybody at this station waits for new entries.
 //!
-//! Waking up for each entry is most of the work of a station that serves nobody. Such a station
-//! therefore lets the entries gather, and takes them together.
+//! An idle station would spend most of its CPU time waking up for each entry. It therefore lets
+//! entries accumulate, and reads them together.
 
 use std::pin::pin;
 use std::time::Duration;

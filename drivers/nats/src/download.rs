@@ -1,4 +1,5 @@
-//! Reads a whole stream, up to the end that it had when the reading began.
+//! Downloads a whole stream for a backup or an upload, up to the end that it had when the download
+//! began.
 
 use std::fmt;
 

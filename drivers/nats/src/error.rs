@@ -1,4 +1,4 @@
-//! Why a station cannot use a backbone.
+//! The error that a program gets if its station cannot start on a NATS backbone.
 
 use std::fmt;
 

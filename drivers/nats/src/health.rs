@@ -1,4 +1,5 @@
-//! The permanent problems of a backbone.
+//! Records the NATS problems that need an operator, so that a program can show them in its health
+//! check.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

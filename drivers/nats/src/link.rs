@@ -1,4 +1,7 @@
-//! The connection to NATS while it is in use: its state, its errors, and the deadlines of requests.
+//! Watches the open connection to NATS.
+//!
+//! It tracks whether the connection is up, reports the errors that NATS sends for the connection as
+//! a whole, and applies timeouts to requests.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;

@@ -1,4 +1,5 @@
-//! Follows the stream of a realm for the station, and appends to it.
+//! Connects a realm's log to its NATS stream: passes every new entry to the station, and appends
+//! the station's own entries.
 
 use std::time::Duration;
 

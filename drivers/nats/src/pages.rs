@@ -1,4 +1,5 @@
-//! Reads earlier parts of a stream, for subscribers that are behind.
+//! Reads older entries of a stream one page at a time, for subscribers that need what the station
+//! no longer has in memory.
 
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The longest message that NATS takes from this station.
+//! Finds out the size of the longest message that NATS accepts from this station.
 //!
 //! An account's `max_payload` may be below the server's. NATS announces it in a second `INFO`,
 //! which async-nats ignores, and closes a connection that exceeds it. So the station measures the

@@ -1,4 +1,7 @@
-//! Carries out the requests of a station.
+//! The main loop of a station on a backbone.
+//!
+//! The core does no I/O, but asks for appends, reads and anycasts. This loop starts a task for each
+//! request, and passes the result back to the station.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

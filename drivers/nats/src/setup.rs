@@ -1,4 +1,5 @@
-//! Finds or creates a stream, and brings it in line with the settings.
+//! Finds or creates a JetStream stream when a station needs it, and applies the configured limits
+//! to one that exists.
 
 use std::time::Duration;
 

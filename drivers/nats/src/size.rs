@@ -1,4 +1,5 @@
-//! What the stream of a realm does at its `max_bytes`: it evicts entries, or it refuses them.
+//! Detects the effects of a stream's `max_bytes`, so that the station can report them: evicted
+//! entries, or refused appends.
 
 use async_nats::jetstream::stream::{Config, DiscardPolicy, Info, State};
 

@@ -1,4 +1,5 @@
-//! Translates what JetStream says about a stream into the terms of the core.
+//! Converts JetStream's stream configuration and state into the core's types for the retention and
+//! the extent of a log.
 
 use std::time::Duration;
 

@@ -1,4 +1,7 @@
-//! One JetStream stream.
+//! A handle to one JetStream stream, for a realm's log or for membership records.
+//!
+//! It opens the stream, appends to it, queries its state and creates its consumers. After a fault,
+//! it logs the cause and pauses before the next attempt.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize};

@@ -1,4 +1,5 @@
-//! Creates the stream of the terms when the first term needs it.
+//! Creates the stream for *terms*, the records of when each node was a member, only when the first
+//! one must be stored.
 //!
 //! A backbone without terms therefore needs nothing more from its NATS account than it did with
 //! release 0.1.3. If the account has no room for the stream, the running stations keep the terms in

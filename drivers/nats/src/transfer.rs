@@ -1,4 +1,5 @@
-//! A connection to a backbone's streams without a station, for backups and uploads.
+//! Connects to a backbone's streams without starting a station, so that backups can read them and
+//! uploads can replace them.
 
 use std::fmt;
 

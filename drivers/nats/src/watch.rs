@@ -1,4 +1,5 @@
-//! Keeps the station informed of the state of a realm's stream.
+//! Polls the limits and the size of a realm's stream, and reports them to the station for its
+//! status and its warnings.
 
 use std::time::Duration;
 

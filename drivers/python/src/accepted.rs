@@ -1,4 +1,5 @@
-//! The result of `send` as a Python object.
+//! The Python object that `send` returns. It says how a station or the outbox has accepted the
+//! publication.
 
 use pyo3::prelude::*;
 

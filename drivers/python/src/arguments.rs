@@ -1,4 +1,5 @@
-//! Converts the arguments that several calls take.
+//! Converts the Python arguments that several calls share, such as durations, node ids and sources,
+//! and raises an error for invalid ones.
 
 use std::time::Duration;
 

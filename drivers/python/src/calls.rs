@@ -1,4 +1,4 @@
-//! Calls and services.
+//! Request and reply for Python: calling a procedure of another node, and serving one.
 
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;

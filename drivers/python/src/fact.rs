@@ -1,4 +1,5 @@
-//! A fact as a Python object.
+//! The Python class `Fact`, which wraps a received publication and exposes its topic, publisher and
+//! payload.
 
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;

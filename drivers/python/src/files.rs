@@ -1,4 +1,4 @@
-//! The command's key files.
+//! Python functions that create and read the same key files as the `tidings` command.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Passes for nodes that only read.
+//! The Python function `invite`, with which a member lets a non-member, such as a browser, read
+//! some topics for a short time.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,7 @@
-//! Opening a node, sending and closing. `tidings_common::node` has the steps.
+//! The native half of Python's `Node`: opening, sending and closing.
+//!
+//! It wraps the mio driver. Each call that can wait returns a `Step` for Python to poll, and the
+//! rules of those steps are in `tidings_common::node`.
 
 use std::future::poll_fn;
 use std::path::PathBuf;

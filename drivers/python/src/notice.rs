@@ -1,4 +1,5 @@
-//! A notice as a Python object.
+//! Converts a notice, such as a gap, into a Python object with the fields that `tidings sub --json`
+//! prints.
 
 use pyo3::prelude::*;
 use tidings_mio::json;

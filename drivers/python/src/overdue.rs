@@ -1,4 +1,4 @@
-//! What the timeout of a call means for its caller.
+//! Chooses the error that a Python call raises when its timeout expires.
 //!
 //! Python keeps the timeout, and gives the call up when it expires. The call's `Awaited` then
 //! chooses the message of `TimedOut`, and its `may_arrive`, which tells the program whether sending

@@ -1,4 +1,7 @@
-//! A handle that belongs to the process that made it.
+//! Guards a handle against use after `fork`.
+//!
+//! A forked child has a copy of the handle but none of its threads, and the sockets and files are
+//! still the parent's.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

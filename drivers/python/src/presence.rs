@@ -1,4 +1,5 @@
-//! A view of which members are connected. The core has its rules.
+//! The native half of Python's `Presence`, a live view of which members are connected. The core has
+//! its rules.
 
 use pyo3::prelude::*;
 use tidings::presence::{self, Absence, Status};

@@ -1,4 +1,4 @@
-//! A station for a program's tests.
+//! Runs a station inside the Python process, so that a program's tests need no separate server.
 
 use pyo3::prelude::*;
 use tempfile::TempDir;

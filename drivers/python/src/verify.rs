@@ -1,4 +1,6 @@
-//! The check of a signed export. `tidings_common::node::audit` has the steps.
+//! The Python function `verify`, which checks a signed export as `tidings verify` does.
+//!
+//! This file converts the arguments and the report. `tidings_common::node::audit` runs the check.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read};

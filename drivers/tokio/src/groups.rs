@@ -1,4 +1,5 @@
-//! Joining and leaving sealed groups.
+//! The calls with which a node joins and leaves a *sealed group*, a set of topics whose payloads
+//! are encrypted with a shared key.
 
 use tidings::{Group, GroupId, GroupStatus, Misuse, Refused};
 

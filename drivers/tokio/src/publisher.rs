@@ -1,4 +1,5 @@
-//! Publications that are announced and cancelled together.
+//! `Publisher`, a handle that groups publications, so that the application can cancel them together
+//! and subscribers can see when the set starts and completes.
 
 use std::fmt;
 

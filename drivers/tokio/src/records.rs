@@ -1,4 +1,4 @@
-//! Finding and storing records.
+//! Async calls that look up membership records at a node's stations, and submit new ones.
 
 use tidings::record::{Found, Query, Record, RecordError, Stored};
 use tidings::{KeyId, RealmId};

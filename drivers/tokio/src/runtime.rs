@@ -1,4 +1,5 @@
-//! Checks that the current tokio runtime can run a node or a station.
+//! Checks that there is a tokio runtime with timers and I/O, so that a node or a station fails to
+//! start with a clear error otherwise.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;

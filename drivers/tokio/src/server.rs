@@ -1,4 +1,8 @@
-//! A station server: the core's `Station` with a listening socket.
+//! Runs a station on tokio.
+//!
+//! The core's `Station` does no I/O. `StationServerBuilder` collects its settings, and starts it
+//! with a listening socket and its stores. `StationServer` is the handle that inspects and closes
+//! it.
 
 mod accept;
 mod handle;

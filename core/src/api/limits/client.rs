@@ -1,4 +1,6 @@
-//! The limits of a client, and the memory that they allow.
+//! The size limits of a client's tables and queues, and the most memory that they allow.
+//!
+//! Each field says what happens when its limit is reached.
 
 use super::fleet::{SEQUENCES, room_for};
 use super::{DEDUP_COUNTERS, FLOOR, TOPIC, sum};

@@ -1,7 +1,7 @@
-//! The fleet that clients and stations serve with their default limits.
+//! The size of the deployment, or *fleet*, that the default limits are designed for.
 //!
-//! Each limit that a fleet can reach derives its default from these sizes, so that no table fills
-//! long before the others.
+//! The defaults of clients and stations are derived from these numbers, so that no table fills long
+//! before the others as a deployment grows.
 
 /// The members of a realm.
 pub(crate) const MEMBERS: usize = 50_000;

@@ -1,4 +1,5 @@
-//! The sources of each subscription, and the lookups that each realm may still start.
+//! Stores which publishers each subscription accepts, and rate-limits each realm's membership
+//! lookups.
 //!
 //! `Admission` consults a subscription's `Policy` for each incoming publication. A subscription
 //! that accepts every publisher has none. Subscriptions with the same realm and source have the

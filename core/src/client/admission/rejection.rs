@@ -1,4 +1,4 @@
-//! Why a subscription does not get a publication, and how often that has happened.
+//! The reasons for which a subscription rejects a publisher's publication, and their counters.
 //!
 //! `Admission` turns the decisions of its verdict cache into a `Rejection`. The counts appear in
 //! the client's `SourceStatus`.

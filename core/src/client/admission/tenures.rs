@@ -1,4 +1,4 @@
-//! Caches the terms of the publishers that the source `invited` has admitted.
+//! Caches when each admitted publisher was a member, for subscriptions with the source `invited`.
 //!
 //! A *term* records when a node was a member. A cached verdict says only that a publisher has one,
 //! but each fact's date must also lie within it, so `Admission` keeps the term here as a `Tenure`.

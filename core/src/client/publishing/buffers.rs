@@ -1,9 +1,9 @@
-//! Reuses the buffers of large batches.
+//! Reuses the buffers in which a publisher encodes large batches.
 //!
-//! Allocators return large blocks to the system, so each new one costs a page fault per page.
-//!
-//! `PendingBatch` writes all objects of a batch into one buffer. The oldest buffer is reused once
-//! no publication refers to it any more. Until then, each batch allocates a new one.
+//! Allocators return large blocks to the operating system, so each new buffer would cost a page
+//! fault per page. `PendingBatch` writes all publications of a batch into one buffer from here. The
+//! oldest buffer is reused once no publication refers to it any more. Until then, each batch
+//! allocates a new one.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! The order in which a resending client prefers its links.
+//! Chooses the stations to which a resending client sends its publications, by ranking its links.
 //!
 //! The first `replication_factor` links are the *carriers*. Each carrier gets every publication
 //! that still lacks a final answer, oldest first. A link keeps its place until it fails, because a

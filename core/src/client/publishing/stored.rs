@@ -1,5 +1,7 @@
-//! Publications from an outbox. They bring their numbers, and are signed before they are sent,
-//! because the outbox stores their bytes in between.
+//! Signs and sends the publications that come from an outbox, the publisher's queue on disk.
+//!
+//! They differ from other publications in two ways. They already have their sequence numbers, and
+//! signing is a separate step, because the outbox stores the signed bytes before they are sent.
 //!
 //! The outbox first has a series of facts signed by `Signing`, which returns the bytes or a refusal
 //! for each. It later passes the bytes to `send_stored`, and collects the results from

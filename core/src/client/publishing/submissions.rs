@@ -1,4 +1,5 @@
-//! The publications whose outcomes the application collects together, with a flush.
+//! Tracks the publications from `submit`, so that `flush` can wait for them and report their
+//! failures.
 //!
 //! Each submission gets a rising number. A flush notes `count` when it begins, and is ready once
 //! all submissions up to that number have settled, so later ones cannot delay it. Failures merge

@@ -1,6 +1,6 @@
-//! The deadlines of unsettled publications.
+//! The deadlines of the publications that still await their outcome.
 //!
-//! Publications mostly settle in order, so a sorted queue is cheaper than a tree.
+//! Stations mostly answer in the order of publishing, so a sorted queue is cheaper than a tree.
 
 use alloc::collections::VecDeque;
 

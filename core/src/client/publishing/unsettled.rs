@@ -4,10 +4,10 @@
 //! answers into the most informative one. From that state, `Publishing` learns whether to find
 //! another link, to extend the deadline, or to report the outcome.
 //!
-//! If the client resends, a transient refusal leads to a retry, and any other answer
-//! *decides* the publication, which ends resending. Such a client reports `Unknown` instead of a
-//! refusal if an unanswered attempt may have been delivered. An anycast is not sent again after any
-//! refusal, or if it may have arrived.
+//! If the client resends, a transient refusal leads to a retry, and any other answer *decides* the
+//! publication, which ends resending. Such a client reports `Unknown` instead of a refusal if an
+//! unanswered attempt may have been delivered. An anycast is not sent again after any refusal, or
+//! if it may have arrived.
 //!
 //! The deadline is extended while a link makes progress or resending lasts. After that, the outcome
 //! is the best answer so far, or `Unknown` without one.

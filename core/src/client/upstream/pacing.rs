@@ -1,4 +1,4 @@
-//! The credit that a subscription grants to each of its stations.
+//! Flow control for subscriptions: decides how much credit to grant to each station.
 //!
 //! Credit limits the events and bytes that a station may send, so that a slow reader's backlog
 //! stays at the station and does not block the link. The coordinator computes the readers' `Room`,

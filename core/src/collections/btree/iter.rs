@@ -1,4 +1,7 @@
-//! The iterators of the map. They need less code than the standard adapters would generate.
+//! The iterators of the core's compact `BTreeMap` and `BTreeSet`.
+//!
+//! They are written out because the standard adapters would generate more code for each type of
+//! key.
 
 use alloc::vec::{self, Vec};
 use core::{fmt, slice};

@@ -1,4 +1,5 @@
-//! The set that goes with the small map.
+//! An ordered set on top of the core's compact `BTreeMap`. It replaces the standard set, because it
+//! compiles to less code.
 
 use core::borrow::Borrow;
 use core::fmt;

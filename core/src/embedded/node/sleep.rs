@@ -1,4 +1,6 @@
-//! Saving a subscription's position, and resuming from it in a new node.
+//! Saves a subscription's position, and resumes from it in a new node.
+//!
+//! A device can thus power down or reboot, and afterwards ask for what it has missed.
 
 use super::Node;
 use crate::embedded::{AsSigner, Refusal, Sources, SubscriptionId, checkpoint};

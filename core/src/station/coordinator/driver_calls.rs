@@ -1,5 +1,7 @@
-//! The calls of a station that only this project's drivers make. They are functions rather than
-//! methods, so that they stay out of the public interface.
+//! Operations on a station that only this project's own drivers need.
+//!
+//! They are free functions rather than methods of `Station`, so that they stay out of the public
+//! interface.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;

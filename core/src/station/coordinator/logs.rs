@@ -1,5 +1,5 @@
-//! Appends publications to their logs, serves the driver's stores, and carries out the logs'
-//! effects.
+//! Connects a station to its logs: appends publications, exchanges requests with the driver's
+//! stores, and acts on the results.
 //!
 //! In memory, a topic gets a ring with the first publication that a filter wants. At
 //! `limits.topics`, the station tries to close other rings, and otherwise refuses the publication

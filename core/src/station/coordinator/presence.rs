@@ -1,4 +1,5 @@
-//! Keeps the rosters of `Presence` in step with the records and the links, and answers watchers.
+//! Answers the nodes that watch which members are connected, and updates `Presence` when links or
+//! records change.
 //!
 //! The station checks a watcher's access when a request arrives, before it sends a page, and
 //! whenever it reviews that node's subscriptions. A watcher that has lost its access therefore does

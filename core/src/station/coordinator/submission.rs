@@ -1,4 +1,4 @@
-//! A publication on its way through the station.
+//! `Submission`, the form that every publication has while the station checks and routes it.
 //!
 //! Publications from nodes, from peers and from the station itself all become a `Submission`, so
 //! that the steps of `publish.rs` share one lookup of the log, the ring and the *claimants*. Those

@@ -1,4 +1,5 @@
-//! When a publication waits, where it waits, and how it continues.
+//! Decides when a publication must wait at the station, where it is kept meanwhile, and when it is
+//! retried.
 //!
 //! `obstacle` finds the reason to wait: a slow reader that would lose a publication, a log or a
 //! relay with too much unfinished work, or an anycast without a free subscriber. The part `Flow`

@@ -1,4 +1,5 @@
-//! One queue whose readers slow publishers down: its delayed answers, and whether it has stalled.
+//! The state of one queue whose slow readers hold publishers up: its delayed answers, and whether
+//! it has stalled.
 //!
 //! `Flow` creates a `Congestion` when a topic's ring or a peer's feed first makes a publisher wait.
 //! Answers leave it in their original order, each after at most `MAX_DELAY`. At each deadline,

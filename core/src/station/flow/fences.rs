@@ -1,4 +1,5 @@
-//! Keeps a sequence in order while one of its publications is back at the publisher.
+//! Keeps a sequence in order while the station waits for the publisher to resend one of its
+//! publications.
 //!
 //! A station sends a publication back to get a single signature (WIRE.md section 9.7), or with a
 //! temporary refusal (section 9.9). Later publications are already in flight, and would overtake

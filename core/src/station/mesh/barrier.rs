@@ -1,4 +1,5 @@
-//! Finds the point in a peer's feed after which a claim gets only single signatures.
+//! Delays a subscription until a peer has stopped forwarding batch-signed publications that its
+//! subscriber could not verify.
 //!
 //! When a subscriber cannot read batch signatures, the station asks its peers for single ones in
 //! the *claim* of that filter. A peer's `interest_ack` overtakes its feed, so batch-signed

@@ -1,4 +1,5 @@
-//! Implements `Cipher` for the `no_std` TLS session.
+//! Adapts the `no_std` TLS session to the trait `Cipher`, through which an endpoint encrypts its
+//! links.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

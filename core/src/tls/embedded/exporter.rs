@@ -1,5 +1,7 @@
-//! The exporter of RFC 8446 section 7.5. The unbuffered API of rustls has none, but its key log
-//! receives the secret.
+//! Computes the TLS exporter (RFC 8446 section 7.5), which binds a link's handshake to its session.
+//!
+//! The `no_std` API of rustls has no exporter, so this file captures the secret through the key log
+//! and derives the value itself.
 
 use core::fmt;
 use core::sync::atomic::{AtomicBool, AtomicU8, Ordering::SeqCst};

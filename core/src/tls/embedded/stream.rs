@@ -1,4 +1,6 @@
-//! The buffers around an unbuffered rustls connection.
+//! Adds input and output buffers to a rustls connection.
+//!
+//! Without `std`, rustls offers only its unbuffered API, which leaves all buffering to the caller.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,5 @@
-//! The client's side of X25519 and X25519MLKEM768.
+//! The key exchanges X25519 and X25519MLKEM768 for the pure-Rust TLS provider. Only the client's
+//! side is implemented.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

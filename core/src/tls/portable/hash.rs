@@ -1,4 +1,5 @@
-//! The transcript hash, and the HMAC of the key schedule.
+//! Gives rustls SHA-256 for its transcript hash and HMAC for its key schedule, as a part of the
+//! pure-Rust TLS provider.
 
 use alloc::boxed::Box;
 

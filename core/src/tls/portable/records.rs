@@ -1,4 +1,5 @@
-//! Record protection with ChaCha20-Poly1305 (RFC 8446 section 5.2).
+//! Encrypts and decrypts TLS records with ChaCha20-Poly1305 (RFC 8446 section 5.2), as a part of
+//! the pure-Rust TLS provider.
 
 use alloc::boxed::Box;
 

@@ -1,4 +1,5 @@
-//! Reuses node hashes between the paths of neighbouring publications.
+//! Caches the hashes of a batch's Merkle tree, so that neighbouring publications are verified with
+//! less hashing.
 //!
 //! A publisher signs the Merkle root of a batch, and each member carries its path to that root.
 //! The verifier keeps one memo for the members that arrive in frames of their own. It needs none

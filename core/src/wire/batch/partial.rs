@@ -1,4 +1,7 @@
-//! The tree of a batch, built from some of its leaves and the hashes between them.
+//! Rebuilds the Merkle tree of a batch from some of its leaves and the hashes between them.
+//!
+//! A frame with several publications of one batch omits the hashes that the receiver can compute.
+//! This tree restores the full path of each publication.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,7 @@
-//! Building and signing the Merkle tree of a batch.
+//! Builds and signs the Merkle tree of a batch, so that one signature covers many publications.
+//!
+//! Each publication then gets the signature and its own path to the root, and can be verified
+//! alone.
 
 use alloc::vec::Vec;
 

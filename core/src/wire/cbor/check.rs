@@ -1,4 +1,6 @@
-//! Validation of canonical CBOR, without recursion or allocation.
+//! Checks that untrusted bytes are canonical CBOR, before anything else reads them.
+//!
+//! It neither recurses nor allocates, so hostile input cannot exhaust the stack or the heap.
 
 use super::major::{ARRAY, BYTES, MAP, NEGATIVE, OTHER, TAG, TEXT, UNSIGNED};
 use super::{CborFault, MAX_DEPTH, MAX_ITEMS};

@@ -1,4 +1,7 @@
-//! Frame decoding. Errors are reported in the order of WIRE.md section 3.
+//! Decodes and validates a frame from a peer.
+//!
+//! If a frame breaks several rules, the error follows the order of WIRE.md section 3, so that all
+//! implementations report the same one.
 
 use super::presence::{FindPresence, PresencePage, read_cursor, read_rows};
 use super::{

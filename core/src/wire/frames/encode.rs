@@ -1,4 +1,5 @@
-//! Frame encoding, with keys in canonical order. Values are not validated.
+//! Encodes frames as canonical CBOR, by writing their keys in sorted order. The caller must supply
+//! valid values.
 
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;

@@ -1,4 +1,5 @@
-//! The entries of an `interest` frame.
+//! The entries of an `interest` frame, with which a station tells a peer which topics and filters
+//! its subscribers want.
 
 use sha2::{Digest, Sha256};
 

@@ -1,4 +1,5 @@
-//! The frames that store and find records (WIRE.md section 12.2).
+//! The frames with which a node submits membership records to a station and looks them up, and the
+//! station's answers (WIRE.md section 12.2).
 
 use crate::code::RecordRefusal;
 

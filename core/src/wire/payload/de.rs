@@ -1,4 +1,7 @@
-//! A serde deserialiser for validated payloads. Validation limits recursion to 63 levels.
+//! Decodes a payload into an application's type, as a serde deserialiser.
+//!
+//! It tries serde's compact forms first, and then the human-readable ones. The payload has been
+//! validated before, which limits the recursion to 63 levels.
 
 use core::marker::PhantomData;
 use core::mem;

@@ -1,4 +1,5 @@
-//! The error of encoding and decoding, which is `Copy` and quotes nothing from the payload.
+//! The error of encoding or decoding a payload. It quotes nothing from the payload, so it is safe
+//! to log.
 
 use core::fmt::{self, Display};
 

@@ -1,4 +1,5 @@
-//! The wrapper that selects serde's human-readable forms.
+//! A wrapper that encodes a payload in serde's human-readable forms, as JSON would, for types whose
+//! compact form is unsuitable.
 
 use core::fmt;
 use core::marker::PhantomData;

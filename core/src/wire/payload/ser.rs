@@ -1,4 +1,7 @@
-//! A serde serialiser that sorts map keys and enforces the payload limits.
+//! Encodes an application's value as a payload, as a serde serialiser.
+//!
+//! Payloads must be canonical CBOR, so it sorts the keys of maps. It also enforces the limits that
+//! receivers check.
 
 use alloc::vec::Vec;
 use core::mem;

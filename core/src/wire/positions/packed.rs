@@ -1,4 +1,5 @@
-//! The lanes of a position of version 2, which are too many for one CBOR value.
+//! The compact encoding of a saved position (version 2), for a subscriber that follows too many
+//! sequences for one CBOR value.
 //!
 //! Each lane is five values in a row: its publisher, topic, epoch, `seq` and `untold`. A publisher
 //! or a topic is empty if it equals that of the lane before.

@@ -1,4 +1,5 @@
-//! Decoding of a publication's `tbs` (WIRE.md section 6).
+//! Decodes and validates the signed fields of a publication, called its `tbs` ("to be signed",
+//! WIRE.md section 6).
 
 use super::{Body, MAX_TTL_MS, Publication, Sealed};
 use crate::code::ObjectFault;

@@ -1,4 +1,5 @@
-//! Encoding and decryption of sealed publications (WIRE.md section 6.1).
+//! Encodes and decrypts *sealed* publications, whose payload is encrypted for a group so that
+//! stations cannot read it (WIRE.md section 6.1).
 
 #[cfg(feature = "alloc")]
 use alloc::vec::Vec;

@@ -1,4 +1,5 @@
-//! Cuts a `tbs` so that each value that tends to change has a part of its own.
+//! Splits a publication's signed bytes (`tbs`) into parts, so that a run frame can omit those that
+//! repeat the previous publication.
 //!
 //! Any cuts give a correct run. The parts are: the front, `seq`, `epoch`, `realm`, `topic`, the
 //! body, the fields after it, and the date.

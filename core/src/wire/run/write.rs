@@ -1,4 +1,5 @@
-//! Writes consecutive members of one batch as a run.
+//! Encodes consecutive publications of one batch as a single frame, called a *run*, which has their
+//! key and signature only once.
 
 use alloc::vec::Vec;
 use core::ops::Range;

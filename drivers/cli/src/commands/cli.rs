@@ -1,4 +1,7 @@
-//! The list of subcommands, and the parsing of the command line.
+//! Defines the subcommands, and parses the command line.
+//!
+//! It also shortens usage errors to one line, and refuses a secret that was pasted in place of a
+//! path.
 
 use std::path::PathBuf;
 

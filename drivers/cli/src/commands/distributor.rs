@@ -1,4 +1,7 @@
-//! `tidings distributor`: runs a key distributor, and edits its removed set and its secret.
+//! `tidings distributor`: runs the service from which members fetch the keys of a sealed group.
+//!
+//! Its other subcommands edit the list of nodes that get no keys, and the secret from which the
+//! keys are derived.
 
 mod revocations;
 mod secret;

@@ -1,5 +1,7 @@
-//! The HTTP endpoint of a station, with `/metrics`, `/healthz`, `/status` and `/members`, or of a
-//! renewal.
+//! The HTTP server for monitoring.
+//!
+//! A station serves `/metrics`, `/healthz`, `/status` and `/members` with it. The service that
+//! renews membership records uses the same server.
 
 pub(crate) mod meanings;
 pub(crate) mod members;

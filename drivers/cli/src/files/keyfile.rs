@@ -1,4 +1,4 @@
-//! The key of a run, which is in a file or temporary.
+//! Loads the key that a subcommand runs with, or generates a temporary one if there is no key file.
 
 use std::path::Path;
 

@@ -1,4 +1,5 @@
-//! A station's settings for records and admission, as flags and as keys of `[station]`.
+//! The settings that decide who may use a station, and where it stores membership records. They
+//! come from flags and from `[station]`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;

@@ -1,4 +1,5 @@
-//! A station's backbone settings, as flags and as the table `[station.backbone]`.
+//! The settings with which a station keeps its logs in NATS JetStream (a *backbone*). They come
+//! from flags and from `[station.backbone]`.
 
 #[cfg(feature = "backbone")]
 mod nats;

@@ -1,4 +1,6 @@
-//! Settings that the command only passes on to the core.
+//! Collects the settings that the command only passes on to the core.
+//!
+//! Each is stored as a call of the core's setter, so the command needs no field of its own for it.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,4 +1,5 @@
-//! A station's kept realms, as flags and as keys of `[station]`.
+//! The settings for the realms that a station stores on disk: which ones, for how long and up to
+//! what size. They come from flags and from `[station]`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Reads a setting with the parser of its flag.
+//! Reads a value of the configuration file with the parser of its flag, so that both accept the
+//! same forms.
 
 use super::readers::report_error;
 use crate::files::tomlfile::{Context, Section};

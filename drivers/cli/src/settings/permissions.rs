@@ -1,4 +1,5 @@
-//! A station's rules for topics, as flags and as keys of `[station]`.
+//! The rules for who may publish and subscribe on which topics of a station. They come from flags
+//! and from `[station]`.
 
 use clap::Args;
 use tidings::{AccessRules, Admission, RealmId, topic};

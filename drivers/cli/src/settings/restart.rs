@@ -1,4 +1,5 @@
-//! Finds the changed settings that a running station cannot take over.
+//! Finds the settings that have changed in a reloaded configuration but need a restart, so that the
+//! station can warn about them.
 
 use tidings::StationConfig;
 

@@ -1,4 +1,5 @@
-//! The flags that select a sealed group and its keys.
+//! The flags for end-to-end encryption. They select a *sealed group*, whose topics share a key, and
+//! say where its keys come from.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,5 @@
-//! The `[station]` table.
+//! Reads and checks the `[station]` table of the configuration file, and applies it to the builder
+//! of a station.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Starts a station on its backbone.
+//! Starts a station that keeps its logs in NATS JetStream (a *backbone*).
 
 mod limits;
 pub(crate) mod past;

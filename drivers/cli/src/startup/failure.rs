@@ -1,4 +1,5 @@
-//! The message for a node or station that did not start.
+//! Turns the error of a node or a station that could not start into the command's message and exit
+//! code.
 
 use tidings_tokio::StartError;
 

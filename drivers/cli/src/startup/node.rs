@@ -1,4 +1,5 @@
-//! Starts and connects the node of a subcommand.
+//! Starts the node of a subcommand from its flags, waits for its stations, and closes it at the end
+//! of the run.
 
 use std::net::SocketAddr;
 use std::task::{Context, Poll, Waker};

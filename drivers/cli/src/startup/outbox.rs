@@ -1,4 +1,5 @@
-//! Ends the run of a node that has an outbox.
+//! Ends a run that has an outbox: waits while the stored facts are sent, and then syncs and closes
+//! the outbox.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Starts the threads on which nodes and stations run.
+//! Starts the tokio runtime on which the command's nodes and stations run.
 
 use tokio::runtime::{Builder, Runtime};
 

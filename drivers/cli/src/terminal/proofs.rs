@@ -1,4 +1,5 @@
-//! Describes proofs of completeness, for `sub` and `verify`.
+//! Puts into words how far a publisher's facts are proved complete, or why they are not, for `sub`
+//! and `verify`.
 
 use tidings::code::UnprovenReason;
 use tidings::tally::Proof;

@@ -1,4 +1,5 @@
-//! The names that `tidings invite` has given to nodes.
+//! The table of the names that `tidings invite` has given to nodes, so that logs and status pages
+//! can show them beside the ids.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,5 @@
-//! Selects the realm of a run.
+//! Selects the realm of a run, which is the one given by a flag or else the first segment of the
+//! topic. It also merges the keys of `--trust` with those of the file.
 
 use std::collections::BTreeMap;
 

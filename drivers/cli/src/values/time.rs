@@ -1,4 +1,5 @@
-//! Parses times in the past.
+//! Parses the times that flags such as `--since` and `--until` take, which are ages or RFC 3339
+//! dates.
 
 use std::time::UNIX_EPOCH;
 

@@ -1,4 +1,5 @@
-//! Answers an endpoint's requests from the epoch file and the position files.
+//! Stores an endpoint's epochs and reading positions in files, for a custom driver. The endpoint
+//! does no I/O, and only requests these writes.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,5 +1,7 @@
-//! A subscription's checkpoint on disk: one JSON object with the realm, the filter and the core's
-//! positions in hex.
+//! Saves a subscription's position in a file, so that the next run can resume where this one has
+//! stopped.
+//!
+//! The file is one JSON object with the realm, the filter and the core's positions in hex.
 
 use std::borrow::Cow;
 use std::fmt;

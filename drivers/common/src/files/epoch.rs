@@ -1,7 +1,9 @@
-//! The epoch file: one decimal line with the greatest epoch that a key may have used.
+//! The epoch file, which keeps a publisher from reusing sequence numbers after a restart.
 //!
-//! A node reserves a block of epochs when a new topic needs one. Blocks never overlap, so the
-//! processes of one key share no epoch.
+//! Each run numbers its publications under a new *epoch*, which must exceed all earlier ones even
+//! if the clock was set back. The file is one decimal line with the greatest epoch that the key may
+//! have used. A node reserves a block of epochs in it when a new topic needs one. Blocks never
+//! overlap, so processes that share a key share no epoch.
 
 use core::fmt;
 use std::fs::{File, OpenOptions};

@@ -1,4 +1,5 @@
-//! The `[node]` table of a configuration file.
+//! Reads and checks the `[node]` table of a configuration file such as `node.toml`. The libraries
+//! and the command both open nodes from it.
 
 pub(crate) mod settings;
 

@@ -1,4 +1,7 @@
-//! The file that lists the nodes to which a distributor gives no keys.
+//! The file that lists the nodes to which a distributor gives no group keys, so that a removal
+//! survives a restart.
+//!
+//! The distributor's error type is here too, because most of its causes concern this file.
 
 use std::collections::BTreeSet;
 use std::fmt;

@@ -1,4 +1,8 @@
-//! The sources file: TOML that lists each realm's members and the nodes of its organisations.
+//! Reads and writes the sources file, a TOML list of each realm's members and of the nodes of its
+//! organisations.
+//!
+//! A subscriber can use it to decide which publishers it accepts, without looking them up at a
+//! station.
 
 use std::path::Path;
 

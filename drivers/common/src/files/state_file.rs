@@ -1,4 +1,7 @@
-//! Atomic replacement and locking of small files that hold state between runs.
+//! Locks and atomically replaces the small files that hold state between runs, such as epochs and
+//! positions.
+//!
+//! After a crash, such a file has either its old or its new content.
 
 use std::fmt;
 use std::fs::{self, File, TryLockError};

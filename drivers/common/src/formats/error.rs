@@ -1,4 +1,5 @@
-//! The error of every file format.
+//! `FileError`, the error of reading or writing any key, configuration or state file. Its message
+//! names the file, the cause and the next step.
 
 use std::fmt;
 use std::io::ErrorKind;

@@ -1,4 +1,5 @@
-//! Shows the names of members as text.
+//! Escapes invisible characters in a member's name before it is shown, so that one name cannot pass
+//! for another.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,5 @@
-//! The tables `[node.limits]` and `[node.limits.sources]`.
+//! Reads a node's limits from the tables `[node.limits]` and `[node.limits.sources]` of its
+//! configuration file.
 
 use tidings::{ClientLimits, StationLimits};
 

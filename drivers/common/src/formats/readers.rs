@@ -1,4 +1,5 @@
-//! Reads the kinds of values that several tables share.
+//! Helpers that read addresses, paths, trusted keys and limits from a configuration file. The
+//! tables `[node]` and `[station]` share them.
 
 use std::convert::Infallible;
 use std::fmt::Display;

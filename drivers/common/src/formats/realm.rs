@@ -1,4 +1,4 @@
-//! Realm names and their ids.
+//! Parses realm names and `REALM=VALUE` settings, and turns a name into the realm's id.
 
 use std::collections::BTreeMap;
 

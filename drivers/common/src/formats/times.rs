@@ -1,4 +1,4 @@
-//! Times and durations in messages.
+//! Formats times and durations for log and error messages.
 
 use std::time::{Duration, UNIX_EPOCH};
 

@@ -1,4 +1,4 @@
-//! Socket statistics.
+//! Counters of the socket I/O of a node or a station, summed over all its links.
 
 /// Totals over all links of a node or station since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,4 +1,5 @@
-//! The addresses of a station's peers.
+//! Maps the peers of a station in a mesh to the addresses that its driver dials. The core knows
+//! peers only by their ids.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,5 @@
-//! The error of a node's calls that wait.
+//! `NodeError`, which the calls that open a node, send and read return in every driver. Its
+//! messages name the cause and the next step.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};

@@ -1,4 +1,5 @@
-//! Callbacks for the facts and notices of a subscription.
+//! The callbacks that `Subscription::run` calls for facts and notices, for programs that prefer
+//! callbacks to a reading loop.
 
 use std::fmt;
 use std::io::{self, Write};

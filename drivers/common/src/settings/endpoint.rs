@@ -1,4 +1,5 @@
-//! Turns a node's settings into those of an endpoint.
+//! Converts `NodeSettings` into the settings of the core's sans-IO `Endpoint`, for drivers that do
+//! their own I/O.
 
 use tidings::WallMs;
 use tidings_tls::endpoint::Settings;

@@ -1,4 +1,5 @@
-//! Collects every invalid value, reference and combination of a configuration.
+//! Validates a hub's configuration before anything is created, and collects all problems so that
+//! the user can fix them at once.
 
 use tidings::RealmId;
 use tidings::topic::{check_filter, check_topic};

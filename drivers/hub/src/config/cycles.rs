@@ -1,4 +1,5 @@
-//! Finds a cycle of routes, including one that passes through the network.
+//! Finds a cycle among the configured routes, which would forward a message for ever. That includes
+//! a cycle through the network.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Reads a duration such as `1h 30m`.
+//! Parses the durations in a hub's configuration file, such as `1h 30m`.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The error of a configuration.
+//! The error for an invalid hub configuration, which lists every problem on a line of its own.
 
 use std::fmt::{self, Write};
 

@@ -1,4 +1,4 @@
-//! Reads the text of a configuration file.
+//! Reads a hub's configuration file as text, and explains the problem if that fails.
 
 use std::fs::File;
 use std::io::Read;

@@ -1,4 +1,5 @@
-//! Warns about values that are valid, but probably habits from other systems.
+//! Warns about configuration values that are valid, but mean something else in other systems, such
+//! as `>` in a filter.
 
 use tidings::topic::wildcard_hint;
 

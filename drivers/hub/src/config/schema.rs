@@ -1,4 +1,5 @@
-//! The keys of a configuration file and their defaults.
+//! The serde types that mirror a hub's YAML or TOML configuration file, with the default of each
+//! key.
 
 use std::collections::BTreeMap;
 

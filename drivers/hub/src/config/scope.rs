@@ -1,4 +1,5 @@
-//! Name resolution. A group's topic hides a global topic with the same name.
+//! Resolves the topic names in a hub's configuration. Within a group, its own topic hides a global
+//! one with the same name.
 
 use std::collections::BTreeSet;
 

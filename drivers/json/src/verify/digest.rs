@@ -1,4 +1,5 @@
-//! What the verifier keeps of a fact, to judge a later line with the same number.
+//! A fixed-size summary of a verified fact. If a later line has the same sequence number, the
+//! verifier uses it to tell a copy from a conflict.
 
 use std::io::{self, Read};
 use std::ops::RangeInclusive;

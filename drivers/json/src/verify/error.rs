@@ -1,4 +1,4 @@
-//! Why a file did not pass.
+//! The error with which a signed export fails its verification.
 
 use std::{fmt, io};
 

@@ -1,4 +1,5 @@
-//! What the check of a file has found, in more detail than the public types have.
+//! The faults and remarks that the verification of an export collects. They have more detail than
+//! the public types, so that the command can explain them.
 
 use tidings::code::UnprovenReason;
 use tidings::record::Record;

@@ -1,4 +1,4 @@
-//! One line as a list of fields.
+//! Parses one JSON line of an export into fields that can be compared with the signed publication.
 //!
 //! Each value is reduced to a form that ignores spaces, escapes, the order of keys and the notation
 //! of floats. Unlike `serde_json::Value`, that form keeps every entry of a map. A repeated key

@@ -1,4 +1,5 @@
-//! The numbers of one sequence that tallies list.
+//! Collects the numbers of one sequence that the publisher's tallies list as sent, so that the
+//! verifier can find the facts that no tally covers.
 
 use std::ops::Range;
 

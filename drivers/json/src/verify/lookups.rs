@@ -1,4 +1,5 @@
-//! What a verifier may learn from outside its file.
+//! The trait through which a verifier fetches the group keys and the membership terms that its file
+//! lacks. By default, it stays offline.
 
 use tidings::crypto::Subkey;
 use tidings::record::{Record, RecordKey};

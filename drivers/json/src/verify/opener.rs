@@ -1,4 +1,5 @@
-//! Decrypts sealed payloads, and applies a group's policy to unsealed ones.
+//! Decrypts the sealed payloads of an export, so that the verifier can compare them with the
+//! printed ones. It also refuses an unsealed fact if its group requires sealing.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

@@ -1,4 +1,5 @@
-//! Collects the tallies of a file, and checks them against its facts once all lines are read.
+//! Checks that an export is complete. It collects the *tallies*, the publishers' signed lists of
+//! what they have sent, and compares them with the facts once all lines are read.
 
 use std::collections::BTreeSet;
 

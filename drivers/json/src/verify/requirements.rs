@@ -1,4 +1,5 @@
-//! What the caller of a check requires an export to prove, beyond valid signatures.
+//! What the caller requires an export to prove: for which span of time, and for which publishers,
+//! it must be complete.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,5 @@
-//! Verifies publications, and checks the signature of a batch only once.
+//! Verifies the signatures of stored publications. Those of one batch share a signature, which is
+//! checked only once.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

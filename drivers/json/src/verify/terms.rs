@@ -1,4 +1,5 @@
-//! Collects the publishers' terms, and judges the date of each fact by them.
+//! Checks that each fact of an export is dated within its publisher's *term*, the signed record of
+//! when it was a member.
 //!
 //! A later line or a lookup can bring a newer term, so the verdicts come at the end. Until then,
 //! the dates lie in a file, and memory holds one entry for each publisher.

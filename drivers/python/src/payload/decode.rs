@@ -1,4 +1,4 @@
-//! Builds the Python value of a payload.
+//! Decodes a fact's CBOR payload directly into Python objects.
 
 use std::fmt;
 

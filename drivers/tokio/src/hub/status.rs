@@ -1,4 +1,5 @@
-//! The progress of routes.
+//! The counters and the state of each route, which its task updates and the application reads for
+//! monitoring.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

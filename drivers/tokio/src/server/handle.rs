@@ -1,4 +1,7 @@
-//! Access to a running station for code that does its slow work.
+//! `StationHandle`, through which another task does I/O for a running station, such as storing its
+//! records or its logs.
+//!
+//! The task waits for the station's next request, and later passes the result back.
 
 use std::fmt;
 use std::sync::Arc;

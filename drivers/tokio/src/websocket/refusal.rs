@@ -1,4 +1,6 @@
-//! Why an upgrade is refused, as the client and the operator learn it.
+//! The reasons for which a station refuses a WebSocket upgrade, with their HTTP responses.
+//!
+//! A web page cannot see such a response, so the station also logs a warning for the operator.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

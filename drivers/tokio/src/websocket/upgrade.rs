@@ -1,4 +1,7 @@
-//! Decides on an HTTP request, without I/O.
+//! Parses a browser's HTTP request for a WebSocket, and decides whether to accept it.
+//!
+//! It checks the origin, and finds the client's real address behind a trusted proxy. It does no
+//! I/O.
 
 use std::net::{IpAddr, SocketAddr};
 

@@ -1,4 +1,5 @@
-//! Restores the daily counts of an external log's publishers from the entries before a start.
+//! Restores each publisher's daily quota usage after a restart, by counting the entries in the
+//! backbone's log.
 //!
 //! `Scan` reads a log with history once anyway, so this needs no read of its own and stores
 //! nothing. `ExternalLog` counts the entries that it follows, and `Recount` the earlier ones. The

@@ -1,4 +1,5 @@
-//! Which topics each part of an external log has, so that a narrow replay can skip the rest.
+//! An index of which topics occur in each part of a backbone's log, so that a replay can skip the
+//! other parts.
 //!
 //! `Scan` adds every entry. A *block* is a range of consecutive entries, with short hashes of their
 //! topics. The blocks follow one another without a break, and the newest one still grows. A reader

@@ -1,4 +1,5 @@
-//! Cuts an entry's contents where they tend to differ from those of the previous entry.
+//! Splits an entry's bytes into parts, so that the store can omit those that repeat the previous
+//! entry.
 //!
 //! A kept log's store packs consecutive entries into one row, and omits each part that equals that
 //! of the previous entry. The store does not know the wire format, so it calls `Entry::parts`. The

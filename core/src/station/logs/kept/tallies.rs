@@ -1,4 +1,5 @@
-//! Reads the tallies of a kept log beside the topics of a filter.
+//! Adds tallies to what a subscriber reads from a kept log, although its filter does not match
+//! their topic.
 //!
 //! A *tally* is a publisher's signed list of what it has sent, and has a topic of its own. A
 //! subscriber that asks for tallies needs them in log order among its other entries, but a store

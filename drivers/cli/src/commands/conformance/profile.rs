@@ -1,4 +1,5 @@
-//! Which vectors and cases each kind of implementation must pass (WIRE.md, "Profiles").
+//! Selects the test vectors and cases that `tidings conformance` runs for each kind of
+//! implementation (WIRE.md, "Profiles").
 
 use clap::ValueEnum;
 use tidings_live_cases::profiles::{Kind, optional_cases};

@@ -1,4 +1,5 @@
-//! Runs the test vectors and prints one row per family.
+//! Runs the specification's test vectors for `tidings conformance`, and prints one row for each
+//! family of vectors.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! The file in which a backup records that it lacks a part of its backbone.
+//! Records in a backup that some of the data on NATS could not be downloaded.
 //!
 //! Such a copy still has the folder's keys, so the backup succeeds. But it may also have a log and
 //! records from before the move to the backbone, which must not pass for the present ones.

@@ -1,4 +1,4 @@
-//! Shows how far the work on a file has come.
+//! Shows how far `tidings data` has come with a file, and stops the work when a signal arrives.
 
 use std::ops::ControlFlow;
 use std::path::Path;

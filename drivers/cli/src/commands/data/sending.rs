@@ -1,4 +1,7 @@
-//! Sends a log into its new stream, followed by the saves of later publications.
+//! Sends a local log into its new NATS stream, for `tidings data upload`.
+//!
+//! If the replaced stream had later publications, the upload has copied them to disk (as *saves*),
+//! and sends them after the log.
 
 use std::collections::BTreeSet;
 use std::error::Error;

@@ -1,4 +1,5 @@
-//! The flags with which a backup or an upload finds its backbone.
+//! The flags and settings from which `tidings data backup` and `upload` learn how to reach the NATS
+//! backbone.
 
 use std::path::{Path, PathBuf};
 

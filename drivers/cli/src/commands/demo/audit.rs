@@ -1,4 +1,5 @@
-//! The demo's audit log: a station withholds the last facts, and a tally gives that away.
+//! The part of `tidings demo` in which a station withholds the last facts of an audit log, and the
+//! publisher's signed tally reveals that.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The weather records that the demo publishes. `data/README.md` names their source.
+//! The weather records that `tidings demo` publishes as its sample data. `data/README.md` names
+//! their source.
 
 use serde_json::{Value, json};
 

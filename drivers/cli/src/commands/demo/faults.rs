@@ -1,4 +1,5 @@
-//! The demo's faults: a cut link, a suspended node and a station restart.
+//! Injects the faults that `tidings demo` shows: a cut link, a suspended node and a station
+//! restart.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! Compares each subscriber's deliveries and notices with the published data.
+//! Checks the result of `tidings demo`: each subscriber must have received every published record,
+//! or a notice that covers it.
 
 use serde_json::{Value, json};
 use tidings::{Mode, Notice, WallMs};

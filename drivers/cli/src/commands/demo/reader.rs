@@ -1,4 +1,5 @@
-//! A node whose subscription is read into a record by a task.
+//! A subscriber of `tidings demo`. A background task records its facts and notices, so that the
+//! demo can check them later.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 

@@ -1,4 +1,5 @@
-//! The names that have no number in the core's tables.
+//! The texts of `tidings explain` for the names that have no code in the core's tables, such as
+//! reasons in a station's log or the causes of a failed call.
 
 use tidings::LinkError;
 use tidings::wire::cbor::CborFault;

@@ -1,4 +1,5 @@
-//! The flags and settings that help with a code. The core's advice does not know the command.
+//! Adds to `tidings explain` the flags and settings that help with a code. The core's own advice
+//! cannot name them, because it does not know the command.
 
 use tidings::code::CodeInfo;
 

@@ -1,4 +1,5 @@
-//! Describes records and grants, as text or as JSON.
+//! `tidings record list` and `show`: print membership records and grants as text or JSON, so that
+//! an operator can see what has been issued.
 
 use std::ops::Range;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! Shows the progress of work on many members.
+//! Prints progress lines, such as `sent 1,024 of 5,000 records`, while a membership command works
+//! on many members.
 
 use std::time::{Duration, Instant};
 

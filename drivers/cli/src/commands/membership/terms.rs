@@ -1,4 +1,5 @@
-//! The file with the terms of a realm's key.
+//! Reads `KEY.terms`, the file in which a realm's key records when each node was a member, and
+//! under which name.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The members of a station's trusted realms. The JSON form of a page is the body of `/members`.
+//! Builds the JSON of `/members`, which lists the members of a station's realms and their
+//! connections, one page at a time.
 
 use std::net::SocketAddr;
 

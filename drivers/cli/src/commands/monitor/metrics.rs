@@ -1,4 +1,4 @@
-//! A snapshot in the Prometheus text format.
+//! Formats a snapshot of a station for `/metrics`, in the Prometheus text format.
 //!
 //! Label values are reason codes, table names, the version, and configured peers and realms. Nodes
 //! cannot add a series.

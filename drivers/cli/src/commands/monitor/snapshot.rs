@@ -1,4 +1,7 @@
-//! The state of a station at one moment. Its JSON form is the body of `/status`.
+//! Collects the state of a station at one moment, for monitoring.
+//!
+//! Its JSON form is the body of `/status`, which `tidings top` reads. `/metrics` is made from it
+//! too.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

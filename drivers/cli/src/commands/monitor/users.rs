@@ -1,4 +1,5 @@
-//! The users that hold the most subscriptions and open calls, summed over their links.
+//! Finds the users with the most subscriptions and open calls, so that an operator can see who
+//! loads a station.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,4 +1,5 @@
-//! Splits a byte stream into numbered lines.
+//! Splits the input of `tidings pub` into lines, and numbers them so that an error can name its
+//! line.
 
 use crate::files::textfile::without_bom;
 

@@ -1,4 +1,5 @@
-//! The unit of input that becomes one publication.
+//! One unit of the input of `tidings pub`, which becomes one publication: a line, a JSON value or
+//! the whole input.
 
 use serde_json::Value;
 

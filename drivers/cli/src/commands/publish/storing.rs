@@ -1,4 +1,5 @@
-//! What `pub` does with an outbox: it stores each record, and drains at the end of its input.
+//! `tidings pub` with an outbox: stores each record on disk, and at the end of the input waits
+//! while the outbox sends them.
 
 use tidings::Publish;
 use tidings_common::node::{self as steps, STALLED, TICK};

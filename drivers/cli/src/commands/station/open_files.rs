@@ -1,4 +1,5 @@
-//! Fits a station's sockets and the process's limit on open files to each other.
+//! Raises the process's limit on open files as far as a station's links need, and returns how many
+//! links fit within it.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tidings::StationLimits;

@@ -1,4 +1,7 @@
-//! Tells the operator about refusals, gaps and rejected connections.
+//! Writes a station's diagnostics and rejected connections to the operator's log.
+//!
+//! It logs the first event of each kind at once and then only counts, so that a fault cannot flood
+//! the log.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};

@@ -1,4 +1,5 @@
-//! The messages with which `sub` explains its state. It gives each piece of advice once in a run.
+//! The hints that `tidings sub` prints to explain its state and the next step. It gives each hint
+//! only once in a run.
 
 use tidings::code::DropReason;
 use tidings::{NodeId, Notice, SubscriptionStatus};

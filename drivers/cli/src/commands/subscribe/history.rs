@@ -1,4 +1,5 @@
-//! The flags with which `sub` asks for history, and the progress of its replay.
+//! The flags with which `tidings sub` asks for stored history, and the display of a long replay's
+//! progress.
 
 use std::io::IsTerminal;
 use std::time::{Duration, Instant};

@@ -1,4 +1,5 @@
-//! The output template of `sub --format`.
+//! Parses the template of `sub --format`, such as `{time} {topic} {payload}`, and fills it in for
+//! each fact.
 
 use std::io::Write;
 

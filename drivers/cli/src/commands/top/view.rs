@@ -1,4 +1,5 @@
-//! Lays out the last two snapshots of a station as rates and tables.
+//! Draws the screen of `tidings top`. It computes rates from the last two snapshots of a station,
+//! and lays them out as tables.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

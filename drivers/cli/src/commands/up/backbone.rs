@@ -1,4 +1,5 @@
-//! Tells the station what the folder of `up` knows when it joins a backbone.
+//! Prepares the station of `tidings up` for a NATS backbone, with the settings and the membership
+//! records that its folder has stored.
 
 use tidings::WallMs;
 use tidings::record::Record;

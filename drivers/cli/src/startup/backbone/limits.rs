@@ -1,4 +1,4 @@
-//! The limits that a starting station gives the shared streams.
+//! Decides which age and size limits a starting station applies to the shared NATS streams.
 //!
 //! Each host of `up` has its own saved settings, and those may be out of date. So they can only
 //! widen a stream's limits. Narrowing them takes a flag of this run.

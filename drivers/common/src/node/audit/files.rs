@@ -1,4 +1,5 @@
-//! Reads several exports as one, and finds the file to which an error belongs.
+//! Lets the check of signed exports read several files as one, and maps the line of an error back
+//! to its file.
 
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! Describes the findings of a check, for the command and the language packages.
+//! Turns the findings from the check of a signed export into messages, so that the command and the
+//! language packages use the same words.
 
 use std::collections::BTreeMap;
 

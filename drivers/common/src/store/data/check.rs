@@ -1,4 +1,5 @@
-//! Checks the stores of a stopped folder.
+//! Verifies every checksum and signature in the logs and record stores of a stopped folder or a
+//! backup, without changing them.
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};

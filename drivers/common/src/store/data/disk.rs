@@ -1,4 +1,5 @@
-//! Keeps a backup from filling a station's disk. Only Unix tells the free space.
+//! Checks the free disk space, so that a backup does not fill the disk of a running station. The
+//! check works only on Unix.
 
 use std::path::Path;
 

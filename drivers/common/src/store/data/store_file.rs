@@ -1,7 +1,7 @@
-//! A store as other processes see it.
+//! Lets a backup or a check read the store of a stopped station without locking it.
 //!
-//! They read a stopped store without its lock. A lock needs a writable folder, and would keep a
-//! station from starting. They find out afterwards whether a station has interfered.
+//! A lock needs a writable folder, and would keep a station from starting. The reader checks
+//! afterwards instead whether a station has used the store meanwhile.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! Reads a closed log from end to end, without changing or creating a file.
+//! Checks a closed log for `tidings data check`. It reads every entry as a subscriber would, and
+//! reports the damaged ranges. It changes and creates no file.
 
 use std::fmt::Write;
 use std::ops::{ControlFlow, RangeInclusive};

@@ -1,4 +1,5 @@
-//! Opens the database of a log.
+//! Opens or creates the SQLite database of a log, and loads the metadata and the state that a
+//! station needs to start.
 
 use std::fs;
 use std::path::Path;

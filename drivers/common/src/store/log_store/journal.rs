@@ -1,4 +1,5 @@
-//! The changes of last values that the buckets and the marks on disk may still lack.
+//! A journal of changes to the last values, so that a commit need not rewrite their indexes on
+//! disk.
 //!
 //! A topic's *last value* is its newest entry, apart from those that arrived out of their
 //! publisher's order. The *buckets* find it by topic, and the *marks* by number.

@@ -1,4 +1,5 @@
-//! The last values that the log has removed, and that a filter keeps.
+//! Preserves the last values of selected topics after the log's retention has removed their
+//! entries.
 //!
 //! The transaction that removes such a value from the log also stores it here, and the one that
 //! appends its replacement deletes it. So a crash leaves each topic with exactly one last value. A

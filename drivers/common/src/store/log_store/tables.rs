@@ -1,4 +1,5 @@
-//! The tables of a log.
+//! The SQLite tables of a log, and `Need`, which says whether a commit can do without a write to
+//! them. `log_store.rs` specifies their contents.
 
 use crate::store::sqlite::file::Layout;
 use crate::store::sqlite::rows::{PAGE_BYTES, Table, table};

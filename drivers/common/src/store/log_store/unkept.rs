@@ -1,4 +1,7 @@
-//! Marks the logs of a data folder that a station is about to leave unused.
+//! Marks the logs in a data folder whose realms the starting station does not keep.
+//!
+//! Those logs will miss the publications of this run. The mark makes the next station that keeps
+//! the realm give its readers a gap.
 
 use std::path::Path;
 

@@ -1,4 +1,5 @@
-//! The rows that say which facts exist: the totals, the queues, and which of those are busy.
+//! The rows of an outbox that say which facts it must contain: the totals, the queues, and which
+//! queues are not empty.
 //!
 //! An outbox has one queue for each topic, which is *busy* while facts wait in it. These rows must
 //! agree with each other, so a transaction that removes facts collects its updates in `Changes`,

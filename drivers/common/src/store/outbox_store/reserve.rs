@@ -1,7 +1,8 @@
-//! The spare file of an outbox, which all its processes share.
+//! Reserves disk space in a spare file, so that an outbox can still send its facts when the disk is
+//! full.
 //!
-//! Room that is released may go to any program, and the link may stay down for days. So the file
-//! shrinks only by as much as a write needs.
+//! All processes of the outbox share the file. Any program can take the space that it releases, and
+//! the link may stay down for days. So the file shrinks only by as much as a write needs.
 
 use std::fs::File;
 use std::io::{self, Write};

@@ -1,4 +1,5 @@
-//! Makes the commits so far survive a power cut, without the write lock.
+//! Syncs an outbox to disk without taking its write lock, so that the stored facts survive a power
+//! cut.
 //!
 //! A commit is in the write-ahead log, or else a checkpoint has synced it into the database. So a
 //! sync of that log covers the commits of all processes.

@@ -1,4 +1,5 @@
-//! Reads a closed store without changing it.
+//! Loads the membership records of a stopped station without changing its database, so that a
+//! folder or a backup can be checked.
 
 use std::fs::File;
 use std::io::Read;

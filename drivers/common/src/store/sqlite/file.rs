@@ -1,4 +1,5 @@
-//! Creates and checks a database file.
+//! Sets up the SQLite file of a log or an outbox, checks that an existing file has the expected
+//! kind and format, and syncs it to disk.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};

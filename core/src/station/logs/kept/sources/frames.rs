@@ -1,4 +1,5 @@
-//! Moves the station's place in a peer's log with each frame of that log.
+//! Handles the frames with which a peer sends its log, and advances the station's position in that
+//! log.
 //!
 //! A station copies a kept realm by subscribing to it at a peer, and the coordinator passes the
 //! frames of that subscription here. The place is a position, and a *floor*: the time up to which

@@ -1,4 +1,4 @@
-//! How far a log is known to have the publications of one peer.
+//! Tracks whether a kept log has caught up with one peer's log.
 //!
 //! Each request for history begins a *round*. A peer answers it with `replayed`, after everything
 //! that it had stored by then. The answer counts once the entries before it are committed here.

@@ -1,4 +1,7 @@
-//! The records and the grants of a list, in memory. A record is verified when it is first needed.
+//! The parsed contents of an issuer's list, the file with the records and grants that its key has
+//! signed.
+//!
+//! A list can be long, so each record is verified only when it is first needed.
 
 use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};

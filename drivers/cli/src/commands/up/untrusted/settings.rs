@@ -1,4 +1,7 @@
-//! Derives the `station.toml` of an untrusted station from the settings of its folder.
+//! Generates the `station.toml` for an untrusted station, which serves a realm from another host
+//! without having its keys.
+//!
+//! The file is derived from the settings in the folder of `tidings up`.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

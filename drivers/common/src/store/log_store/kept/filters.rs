@@ -1,4 +1,5 @@
-//! Starts and stops the keeping of last values, and tells a station what is kept.
+//! Adds and removes the filters whose last values a log preserves beyond its retention, and reports
+//! those values to the station.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
