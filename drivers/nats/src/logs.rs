@@ -1,4 +1,5 @@
-//! Follows the stream of a realm for the station, and appends to it.
+//! Connects a realm's log to its NATS stream: passes every new entry to the station, and appends
+//! the station's own entries.
 
 use std::time::Duration;
 
@@ -92,7 +93,7 @@ pub(crate) async fn watch_subject(stream: Stream) {
         sleep(CENSUS_INTERVAL).await;
         match stream.check_alone().await {
             Ok(()) => stream.succeeded("rely on"),
-            Err(fault) if fault.passes() => {}
+            Err(fault) if fault.is_transient() => {}
             Err(fault) => stream.pause_after("rely on", &fault).await,
         }
     }

@@ -1,4 +1,7 @@
-//! Carries out the requests of a station.
+//! The main loop of a station on a backbone.
+//!
+//! The core does no I/O, but asks for appends, reads and anycasts. This loop starts a task for each
+//! request, and passes the result back to the station.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -100,7 +103,7 @@ impl Requests {
                     self.layout.anycast_subject(realm, &topic),
                 );
                 self.answer(async move {
-                    let result = anycast::forward(&link, subject, bytes).await;
+                    let result = anycast::forward(&link, subject, bytes).await.into_result();
                     Event::Forwarded { id, result }
                 });
             }

@@ -1,4 +1,5 @@
-//! What the stream of a realm does at its `max_bytes`: it evicts entries, or it refuses them.
+//! Detects the effects of a stream's `max_bytes`, so that the station can report them: evicted
+//! entries, or refused appends.
 
 use async_nats::jetstream::stream::{Config, DiscardPolicy, Info, State};
 
@@ -18,7 +19,7 @@ pub(crate) fn evicts(config: &Config) -> bool {
 pub(crate) fn refusal(info: &Info, len: usize) -> Option<Fault> {
     let is_refused = info.config.discard == DiscardPolicy::New && !has_room(info, len);
     is_refused.then(|| {
-        Fault::lasting("it is full, and refuses publications; raise keep_bytes, or lower the age")
+        Fault::permanent("it is full, and refuses publications; raise keep_bytes, or lower the age")
             .of_kind(Kind::Full)
     })
 }

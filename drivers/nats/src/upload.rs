@@ -13,14 +13,13 @@ use tidings::record::Record;
 use tidings::{RealmId, RunId, WallMs};
 
 use crate::api::{Api, retry};
-use crate::claim::taken_over;
-use crate::fault::{Attempt, Fault, Kind};
+use crate::fault::{Attempt, Fault, Kind, taken_over};
 use crate::layout::{self, DATE_BYTES, Description, MAX_AGE};
 use crate::records::stream_of;
 use crate::setup;
 use crate::stream::Stream;
-use crate::survey::Settings;
 use crate::transfer::{Streams, TransferError, inspect};
+use crate::unfinished::Settings;
 
 /// The most messages that wait for their acknowledgement.
 const WINDOW: usize = 512;
@@ -125,7 +124,7 @@ impl Size {
         } else {
             return Ok(());
         };
-        Err(TransferError::at(&self.stream)(Fault::lasting(why)))
+        Err(TransferError::at(&self.stream)(Fault::permanent(why)))
     }
 }
 
@@ -178,7 +177,7 @@ impl Upload {
                 .publish_all(&self.subject, self.stored, &messages)
                 .await;
             sent.map_err(|fault| match fault.kind {
-                Kind::Full => Fault::lasting(TOO_SMALL),
+                Kind::Full => Fault::permanent(TOO_SMALL),
                 _ => fault,
             })?;
             self.stored += window.len() as u64;
@@ -209,7 +208,7 @@ impl Upload {
         self.send(&heartbeat).await?;
         let info = self.inspect().await?;
         if info.state.messages != self.stored {
-            return Err(Fault::lasting(TOO_SMALL));
+            return Err(Fault::permanent(TOO_SMALL));
         }
         if self.writer.is_cut() {
             retry(|| self.delete_first()).await?;

@@ -1,7 +1,9 @@
-//! The epoch file: one decimal line with the greatest epoch that a key may have used.
+//! The epoch file, which keeps a publisher from reusing sequence numbers after a restart.
 //!
-//! A node reserves a block of epochs when a new topic needs one. Blocks never overlap, so the
-//! processes of one key share no epoch.
+//! Each run numbers its publications under a new *epoch*, which must exceed all earlier ones even
+//! if the clock was set back. The file is one decimal line with the greatest epoch that the key may
+//! have used. A node reserves a block of epochs in it when a new topic needs one. Blocks never
+//! overlap, so processes that share a key share no epoch.
 
 use core::fmt;
 use std::fs::{File, OpenOptions};
@@ -15,8 +17,7 @@ pub use tidings::internal::node::epochs::BLOCK;
 use tidings::internal::node::epochs::{self, LIMIT};
 use tidings::{Publish, Refusal, Refused, WallMs};
 
-use crate::requests::NodeHandle;
-use crate::{Clock, StateFile, StateFileError, random};
+use crate::{Clock, StateFile, StateFileError};
 
 /// Microseconds reserved for a client that takes each epoch from its clock, and not from a block.
 const AHEAD: u64 = 10_000_000;
@@ -105,13 +106,6 @@ pub struct EpochFailure {
 impl fmt::Display for EpochFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
-    }
-}
-
-#[cfg(feature = "files")]
-impl From<EpochFailure> for crate::NodeError {
-    fn from(failure: EpochFailure) -> Self {
-        Self::File(crate::files::FileError::new(failure.message).caused_by(failure.io_kind))
     }
 }
 
@@ -246,7 +240,7 @@ impl EpochFile {
         Ok(file)
     }
 
-    /// A file that is not touched before [`claim_late`](Self::claim_late).
+    /// A file that is not touched before [`claim_with`](Self::claim_with).
     pub(crate) fn unclaimed(path: PathBuf, late: LateClaim) -> Self {
         Self {
             path,
@@ -256,13 +250,7 @@ impl EpochFile {
         }
     }
 
-    /// Claims the file for a running node, unless that has been done.
-    #[inline]
-    pub(crate) fn claim_late(&self, node: &impl NodeHandle) -> Result<(), EpochFailure> {
-        self.claim_with(|kept| node.with_client(|client, _| client.skip_epochs(kept)))
-    }
-
-    /// Like [`claim_late`](Self::claim_late). `skip` must pass the stored epoch to the client.
+    /// Claims the file, unless that has been done. `skip` must pass the stored epoch to the client.
     #[inline]
     pub(crate) fn claim_with(&self, skip: impl FnOnce(u64)) -> Result<(), EpochFailure> {
         let is_due = |late: &&LateClaim| !late.is_done.load(Ordering::Acquire);
@@ -307,7 +295,7 @@ impl EpochFile {
 
 /// Returns the end of a new block, which begins after `stored` and no earlier than `needed`.
 pub fn next_block(stored: u64, needed: u64, wall: WallMs) -> u64 {
-    epochs::next_block(stored, needed, wall, random::number())
+    epochs::next_block(stored, needed, wall, getrandom::u64().unwrap_or(0))
 }
 
 fn read(path: &Path) -> Result<u64, EpochFileError> {

@@ -1,4 +1,5 @@
-//! The error of a node's calls that wait.
+//! `NodeError`, which the calls that open a node, send and read return in every driver. Its
+//! messages name the cause and the next step.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -237,6 +238,13 @@ impl From<StartError> for NodeError {
 impl<T> From<Refused<T>> for NodeError {
     fn from(refused: Refused<T>) -> Self {
         Self::Refused(refused.reason)
+    }
+}
+
+#[cfg(feature = "files")]
+impl From<crate::files::epoch::EpochFailure> for NodeError {
+    fn from(failure: crate::files::epoch::EpochFailure) -> Self {
+        Self::File(crate::files::FileError::new(failure.message).caused_by(failure.io_kind))
     }
 }
 

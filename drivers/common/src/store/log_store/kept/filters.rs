@@ -1,4 +1,5 @@
-//! Starts and stops the keeping of last values, and tells a station what is kept.
+//! Adds and removes the filters whose last values a log preserves beyond its retention, and reports
+//! those values to the station.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,9 +10,9 @@ use tidings::topic;
 
 use super::Changes;
 use super::layout::Summary;
-use crate::store::log_store::commit::{Need, Plan};
+use crate::store::log_store::commit::Plan;
 use crate::store::log_store::file::OPEN_FORMAT;
-use crate::store::log_store::tables::KEEPING_LAYOUT;
+use crate::store::log_store::tables::{KEEPING_LAYOUT, Need};
 use crate::store::log_store::{LogStore, LogStoreError};
 use crate::store::sqlite::rows::Write;
 
