@@ -1,5 +1,5 @@
-//! Parses the times that flags such as `--since` and `--until` take, which are ages or RFC 3339
-//! dates.
+//! Parses the times that flags such as `--since` and `--until` take, which are ages, RFC 3339
+//! dates or Unix times.
 
 use std::time::UNIX_EPOCH;
 
@@ -24,13 +24,12 @@ pub(crate) fn parse_until(text: &str, now: u64) -> Result<WallMs, String> {
 /// `advice` begins the message for a text that is neither an age nor a time.
 fn parse_past(text: &str, now: u64, advice: &str) -> Result<WallMs, String> {
     let text = text.trim().to_ascii_uppercase();
-    refuse_unix_time(&text)?;
     let age = parse::long_duration(&text).map(|age| {
         // A start at 0 would not report what the retention has removed.
         now.saturating_sub(age.as_millis().try_into().unwrap_or(u64::MAX))
             .max(1)
     });
-    match age.ok().or_else(|| parse_time(&text)) {
+    match parse_time(&text).or(age.ok()) {
         Some(time) if time <= now => Ok(WallMs::new(time)),
         Some(_) => Err("that is in the future. a time without an offset is in UTC".into()),
         None => Err(format!(
@@ -42,34 +41,32 @@ fn parse_past(text: &str, now: u64, advice: &str) -> Result<WallMs, String> {
 /// Reads a delay or a time that is not before `now`, in Unix milliseconds.
 pub(crate) fn parse_future(text: &str, now: u64) -> Result<WallMs, String> {
     let text = text.trim().to_ascii_uppercase();
-    refuse_unix_time(&text)?;
     let delay = parse::long_duration(&text).ok();
     let later =
         delay.map(|delay| now.saturating_add(delay.as_millis().try_into().unwrap_or(u64::MAX)));
-    match later.or_else(|| parse_time(&text)) {
+    match parse_time(&text).or(later) {
         Some(time) if time >= now => Ok(WallMs::new(time)),
         Some(_) => Err("that is in the past. a time without an offset is in UTC".into()),
         None => Err("write a delay such as 1h, or a time such as 2026-12-01T08:00:00Z".into()),
     }
 }
 
-/// Refuses what looks like a Unix time from 2001 to 2096, in seconds, milliseconds or microseconds.
-/// A bare number counts seconds from now, so such a time would silently mean another one.
-fn refuse_unix_time(text: &str) -> Result<(), String> {
-    let is_unix_time = |number: f64| {
-        [1.0, 1e3, 1e6]
-            .iter()
-            .any(|per_second| (1e9..4e9).contains(&(number / per_second)))
-    };
-    match text.parse().is_ok_and(is_unix_time) {
-        true => Err("that looks like a Unix time. write it as 2026-12-01T08:00:00Z".into()),
-        false => Ok(()),
-    }
+/// A date or a Unix time, in Unix milliseconds.
+fn parse_time(text: &str) -> Option<u64> {
+    parse_unix_time(text).or_else(|| parse_date(text))
+}
+
+/// A number that is a time from 2001 to 2096 in seconds, milliseconds or microseconds. Any other
+/// bare number counts seconds from now.
+fn parse_unix_time(text: &str) -> Option<u64> {
+    let number: f64 = text.parse().ok()?;
+    let mut millis = [number * 1e3, number, number / 1e3].into_iter();
+    Some(millis.find(|millis| (1e12..4e12).contains(millis))? as u64)
 }
 
 /// An RFC 3339 time or date in Unix milliseconds. `humantime` reads no offsets, so this applies
 /// them.
-fn parse_time(text: &str) -> Option<u64> {
+fn parse_date(text: &str) -> Option<u64> {
     let millis = |utc: &str| {
         let time = humantime::parse_rfc3339_weak(utc).ok()?;
         u64::try_from(time.duration_since(UNIX_EPOCH).ok()?.as_millis()).ok()
@@ -112,15 +109,10 @@ mod tests {
 
     #[test]
     fn a_unix_time_is_not_taken_for_seconds_from_now() {
-        for text in [
-            "1796039000",
-            "1796039000.25",
-            " 1796039000000",
-            "1796039000000000",
-        ] {
-            assert!(parse_since(text, NOON).is_err(), "{text}");
-            assert!(parse_until(text, NOON).is_err(), "{text}");
-            assert!(parse_future(text, NOON).is_err(), "{text}");
+        let past = NOON - 5000;
+        for text in [past / 1000, past, past * 1000].map(|number| format!(" {number}")) {
+            assert_eq!(parse_until(&text, NOON), Ok(WallMs::new(past)), "{text}");
+            assert!(parse_future(&text, NOON).is_err(), "{text}");
         }
         for (text, time) in [("90", NOON - 90_000), ("9999999999", 1)] {
             assert_eq!(parse_until(text, NOON), Ok(WallMs::new(time)), "{text}");
