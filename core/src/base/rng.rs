@@ -126,8 +126,7 @@ impl Entropy {
         }
     }
 
-    /// Tops the pool up from its source. Only an endpoint gives it one. Any other driver calls
-    /// `top_up` itself.
+    /// Tops the pool up from its source, if an endpoint or one of our drivers has given it one.
     #[cfg(feature = "alloc")]
     pub(crate) fn refresh(&mut self) {
         if let Some(fresh) = self.source.and_then(|source| source()) {

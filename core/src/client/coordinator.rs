@@ -463,6 +463,14 @@ impl Client {
         self.entropy.top_up(bytes);
     }
 
+    /// Takes fresh bytes from `source` now, and from then on before each call, reply and group key.
+    #[doc(hidden)]
+    #[inline]
+    pub fn refresh_entropy_from(&mut self, source: fn() -> Option<[u8; 32]>) {
+        self.entropy.source = Some(source);
+        self.entropy.refresh();
+    }
+
     pub(crate) fn entropy_mut(&mut self) -> &mut Entropy {
         &mut self.entropy
     }

@@ -111,6 +111,8 @@ impl Group {
             _ => now.wall.saturating_sub(ahead_ms.min(SKEW_MS)),
         };
         *revision += 1;
+        // An earlier copy of this process's memory must not reveal the new key.
+        entropy.refresh();
         self.periods.push_back(Period {
             id: draw(entropy),
             secret: Some(Box::new(Zeroizing::new(entropy.draw()))),
@@ -357,6 +359,20 @@ mod tests {
             keys.sweep(at(81, 0));
             assert_eq!(keys.keys(), 0);
         }
+    }
+
+    #[test]
+    fn each_key_takes_fresh_bytes_so_that_a_clone_cannot_draw_it() {
+        let second_key = |source| {
+            let (mut keys, member) = (GroupKeys::new(at(0, 0), MINUTE, 4), NodeId::new([1; 32]));
+            let entropy = &mut Entropy::from_os([1; 32]);
+            keys.current(at(0, 0), GROUP, member, entropy);
+            entropy.source = Some(source);
+            let current = keys.current(at(5, 0), GROUP, member, entropy).unwrap();
+            *current[0].key().secret()
+        };
+        assert_eq!(second_key(|| None), second_key(|| None));
+        assert_ne!(second_key(|| Some([2; 32])), second_key(|| Some([3; 32])));
     }
 
     /// A group that keeps its keys for ten days, with one period for each of the first five.

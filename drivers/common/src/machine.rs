@@ -11,7 +11,7 @@ use tidings::{
     Answer, AskId, Client, GroupId, LinkId, LinkState, NodeId, Now, Station, StationRef, Subscribe,
 };
 
-use crate::random::top_up;
+use crate::random::{fresh_bytes, top_up};
 use crate::{StoreThreads, timeouts};
 
 /// A state machine that a driver can run.
@@ -48,10 +48,6 @@ pub trait Hosted: Machine {
     /// before a publication that draws entropy, so that clones of a process use different nonces.
     fn refresh_entropy(&mut self) {}
 
-    /// Refreshes the entropy if the next input may draw a group key from it.
-    #[doc(hidden)]
-    fn prepare_input(&mut self) {}
-
     /// Whether the machine is known to have actions. A call that takes output can cause some, such
     /// as the credit for a reader's item.
     fn has_actions(&self) -> bool {
@@ -73,14 +69,7 @@ impl Hosted for Client {
     }
 
     fn refresh_entropy(&mut self) {
-        top_up(|bytes| self.top_up_entropy(bytes));
-    }
-
-    #[inline]
-    fn prepare_input(&mut self) {
-        if self.may_draw_key() {
-            self.refresh_entropy();
-        }
+        self.refresh_entropy_from(fresh_bytes);
     }
 
     fn close(&mut self, now: Now) {

@@ -32,8 +32,7 @@ pub(crate) fn top_up(mix: impl FnOnce(&[u8; 32])) {
     }
 }
 
-/// Fresh bytes for an endpoint.
-#[cfg(feature = "files")]
+/// Fresh bytes for a client.
 pub(crate) fn fresh_bytes() -> Option<[u8; 32]> {
     let mut fresh = None;
     top_up(|bytes| fresh = Some(*bytes));

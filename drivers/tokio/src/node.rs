@@ -120,7 +120,6 @@ impl Host for NodeHost {
         now: Now,
     ) -> bool {
         let busy = self.is_busy();
-        self.client.prepare_input();
         link.exchange(&mut self.client, now, busy)
     }
 

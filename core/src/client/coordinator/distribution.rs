@@ -34,8 +34,10 @@ pub(super) enum Duty {
 impl Client {
     /// Starts to hand out an organisation's group keys.
     ///
-    /// Any input may make it draw a key, so a driver calls [`top_up_entropy`](Self::top_up_entropy)
-    /// before each one. Otherwise a copy of this process's memory reveals all future keys.
+    /// Our drivers, and an endpoint with a [random source](crate::endpoint::Settings::random_source),
+    /// give it fresh bytes for each key. Any other driver calls
+    /// [`top_up_entropy`](Self::top_up_entropy) before each input. Otherwise a copy of this
+    /// process's memory reveals all future keys.
     ///
     /// The organisation must have delegated this node as a distributor.
     /// [`distributor_status`](Self::distributor_status) shows what is still missing.
@@ -168,15 +170,6 @@ impl Client {
             Some(ready) => ready.map_err(NotReady::Calls).and(status.ready),
         };
         Some(status)
-    }
-
-    /// Whether the next input may make a distributor draw a key. The driver then calls
-    /// [`top_up_entropy`](Self::top_up_entropy) first, so that an earlier copy of this process's
-    /// memory does not reveal that key.
-    #[doc(hidden)]
-    #[inline]
-    pub fn may_draw_key(&self) -> bool {
-        self.distribution.hosted.is_some()
     }
 
     pub(super) fn renew_advertisement(&mut self) {

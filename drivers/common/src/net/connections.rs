@@ -392,7 +392,6 @@ impl<M: Hosted, S: Socket> Connections<M, S> {
             return;
         };
         self.actions_pending = true;
-        self.machine.prepare_input();
         link.exchange(&mut self.machine, now, false);
         log.update(self.machine.peer_of(link.id()));
         if link.is_over(transport, now) {
