@@ -1,10 +1,12 @@
 //! A device on a battery sleeps for long, and still keeps every deadline.
 
+use tidings::call::Call;
 use tidings::code::DiagnosticCode;
 use tidings::endpoint::{Settings, Step};
 use tidings::testbed::{Host, Testbed};
 use tidings::{Action, Duration, Endpoint, Item, Now, RealmId, Sources, Subscribe};
 
+use crate::driver::Driver;
 use crate::own_loop::OwnLoop;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -150,9 +152,9 @@ fn a_sleeping_node_ends_a_silent_link_within_three_probe_intervals() {
 #[test]
 fn a_sleeping_node_ends_a_dead_link_35_seconds_after_a_request() {
     let (mut bed, device) = sleeping_reader();
+    let call = Call::new(RealmId::of_name("demo"), bed.id(device), "status", "");
     let waited = time_to_end_link(&mut bed, device, |bed| {
-        bed.with(device, |node, now| node.submit(now, TOPIC, "open"))
-            .unwrap();
+        bed.with(device, |node, now| node.call(now, &call)).unwrap();
     });
     assert!(waited.as_millis() <= 35_000, "{waited:?}");
 }
@@ -175,15 +177,23 @@ fn a_sleeping_node_stores_a_commit_within_half_a_second() {
 }
 
 #[test]
-fn a_sleeping_node_gives_up_finishing_after_a_minute() {
-    let mut bed = Testbed::open();
-    let device = bed.add_node();
-    bed.restart_with(device, on_battery);
-    bed.delay(device, Duration::MAX);
-    bed.with(device, |node, now| {
-        node.submit(now, TOPIC, "open").unwrap();
-        node.finish(now);
-    });
-    bed.run_for(66 * SECOND);
-    assert!(matches!(bed.steps(device).last(), Some(Step::Finished)));
+fn a_waiting_submission_and_finish_keep_the_sleeps_short() {
+    fn sleep(driver: &mut Driver) -> Duration {
+        match driver.node.poll(driver.now) {
+            Step::Wait(wait) => wait.deadline.saturating_since(driver.now.mono),
+            other => panic!("{other:?}"),
+        }
+    }
+    let mut driver = Driver::new(false, on_battery);
+    driver.run();
+    assert!(sleep(&mut driver) > MINUTE);
+    // The submission waits for its epoch, which the driver does not store yet.
+    driver.node.submit(driver.now, TOPIC, "open").unwrap();
+    driver.exchange();
+    assert_eq!(sleep(&mut driver), 5 * SECOND);
+    // It then waits for the station, which gets no bytes.
+    driver.store();
+    driver.node.finish(driver.now);
+    while driver.step() {}
+    assert!(sleep(&mut driver) <= 5 * SECOND);
 }
