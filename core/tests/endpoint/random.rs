@@ -4,13 +4,11 @@
 //! remaining steps and the violation. `TIDINGS_RANDOM_SEEDS` selects the seeds, as a count such as
 //! `5000` or as a range such as `17..18`.
 
-mod known;
 mod plan;
 mod run;
 
 use std::ops::Range;
 
-use self::known::Known;
 use self::plan::Plan;
 use self::run::{Failure, run};
 
@@ -26,53 +24,28 @@ fn seeds() -> Range<u64> {
 
 #[test]
 fn random_runs_keep_the_promise() {
+    all_pass(seeds());
+}
+
+#[test]
+fn views_outlast_a_clock_that_is_behind_and_its_correction() {
+    all_pass([24, 157]);
+}
+
+#[test]
+fn facts_that_wait_for_their_key_neither_outlive_their_ttl_nor_get_lost() {
+    all_pass([66, 99, 248]);
+}
+
+fn all_pass(seeds: impl IntoIterator<Item = u64>) {
     let mut failed = Vec::new();
-    for seed in seeds() {
-        let failures = run(&Plan::draw(seed));
-        let mut known = Vec::from_iter(failures.iter().filter_map(|it| it.known));
-        known.dedup();
-        if !known.is_empty() {
-            println!("seed {seed} has known failures: {known:?}");
-        }
-        if let Some(failure) = failures.into_iter().find(|it| it.known.is_none()) {
+    for seed in seeds {
+        if let Some(failure) = run(&Plan::draw(seed)).into_iter().next() {
             println!("{}\n", shrink(seed, failure));
             failed.push(seed);
         }
     }
     assert!(failed.is_empty(), "these seeds fail: {failed:?}");
-}
-
-#[test]
-#[ignore = "a load removes the values that seem to be dated in the future"]
-fn a_view_keeps_its_values_when_its_clock_steps_back() {
-    passes(24, Known::ValueRemovedByClock);
-}
-
-#[test]
-#[ignore = "a jump of the clock does not make the view load again"]
-fn a_view_has_its_values_soon_after_its_clock_is_corrected() {
-    passes(157, Known::ViewStaleAfterCorrection);
-}
-
-#[test]
-#[ignore = "a fact is not checked again when it leaves its lane"]
-fn a_fact_that_waits_for_its_key_does_not_outlive_its_time_to_live() {
-    passes(99, Known::WaitedBeyondTtl);
-}
-
-#[test]
-#[ignore = "the node does not ask for an ended key as history"]
-fn a_fact_that_waits_until_its_key_has_ended_still_arrives() {
-    passes(248, Known::KeyEndedWhileWaiting);
-}
-
-/// Fails if a seed has any failure, even a known one. It reports the `expected` one first.
-fn passes(seed: u64, expected: Known) {
-    let mut failures = run(&Plan::draw(seed));
-    failures.sort_by_key(|it| it.known != Some(expected));
-    if let Some(failure) = failures.into_iter().next() {
-        panic!("{}", shrink(seed, failure));
-    }
 }
 
 /// Removes steps as long as the run fails in the same way, and describes what is left.
@@ -87,7 +60,7 @@ fn shrink(seed: u64, mut failure: Failure) -> String {
                 .steps
                 .drain(start..plan.steps.len().min(start + size));
             let mut failures = run(&shorter).into_iter();
-            match failures.find(|it| (it.rule, it.known) == (failure.rule, failure.known)) {
+            match failures.find(|it| it.rule == failure.rule) {
                 Some(same) => (plan, failure) = (shorter, same),
                 None => start += size,
             }

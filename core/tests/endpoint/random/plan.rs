@@ -16,7 +16,7 @@ const FILTERS: [&str; 3] = ["demo/**", "demo/acme/*", "demo/acme/orders"];
 pub(super) const NEW_FILTERS: [&str; 4] = [FILTERS[0], FILTERS[1], FILTERS[2], TOPICS[2]];
 
 const SHORT_WAITS_S: [u64; 6] = [0, 1, 3, 12, 45, 200];
-/// Long enough for the keys to rotate, and for idle nodes to rest.
+/// Long enough for the keys to rotate, and for idle publishers to stop fetching them.
 const QUIET_S: u64 = 1_200;
 const OUTAGES_S: [u64; 3] = [480, 2_400, 6_000];
 /// A run has no further long wait after this time, which bounds its cost.

@@ -1,16 +1,12 @@
 //! Plays a plan on the bed, with an application on each node, and has the checker judge it.
 
-use tidings::code::NoticeCode;
 use tidings::endpoint::Step as NodeStep;
 use tidings::internal::checker::violations;
-use tidings::latest::{Change, Status};
 use tidings::testbed::{Host, Setup, Testbed};
 use tidings::{
-    Action, Duration, Endpoint, Item, NodeId, Publish, Ready, RealmId, Sources, Subscribe,
-    SubscriptionId, WallMs,
+    Action, Duration, Endpoint, Item, Publish, Ready, RealmId, Sources, Subscribe, SubscriptionId,
 };
 
-use super::known::Known;
 use super::plan::{Commits, NEW_FILTERS, NODES, Plan, Realm, Step, TOPICS, Who};
 
 /// A submission can wait five minutes for keys, and five more for a station.
@@ -20,7 +16,6 @@ const SETTLES_WITHIN: Duration = Duration::from_secs(30 * 60);
 pub(super) struct Failure {
     /// `None` if the bed has not settled.
     pub(super) rule: Option<u8>,
-    pub(super) known: Option<Known>,
     pub(super) message: String,
 }
 
@@ -30,31 +25,18 @@ pub(super) fn run(plan: &Plan) -> Vec<Failure> {
         run.step(*step);
     }
     run.finish();
+    let failure = |rule, message| Failure { rule, message };
     if let Some(message) = run.wrong_start {
-        let (rule, known) = (Some(8), None);
-        return vec![Failure {
-            rule,
-            known,
-            message,
-        }];
+        return vec![failure(Some(8), message)];
     }
-    let found = match violations(&run.bed) {
-        Ok(found) => found,
-        Err(error) => {
-            let (rule, known, message) = (None, None, error.to_string());
-            return vec![Failure {
-                rule,
-                known,
-                message,
-            }];
-        }
-    };
-    let failures = found.into_iter().map(|violation| Failure {
-        rule: Some(violation.rule),
-        known: Known::of(&violation, run.node_with_id(violation.node)),
-        message: violation.to_string(),
-    });
-    failures.collect()
+    match violations(&run.bed) {
+        Ok(found) => Vec::from_iter(
+            found
+                .iter()
+                .map(|it| failure(Some(it.rule), it.to_string())),
+        ),
+        Err(error) => vec![failure(None, error.to_string())],
+    }
 }
 
 struct Run<'a> {
@@ -68,23 +50,18 @@ struct Run<'a> {
     wrong_start: Option<String>,
 }
 
-pub(super) struct Machine {
+struct Machine {
     who: Who,
     host: Host,
     is_stopped: bool,
     is_suspended: bool,
     is_revoked: bool,
     clock_error_s: i64,
-    /// The true time of each jump of its clock, and the new error.
-    clock_errors: Vec<(WallMs, i64)>,
     reader: Option<SubscriptionId>,
     /// The filter of its latest reader.
     filter: Option<&'static str>,
     /// The position from which that reader has resumed, and the filter for which it was stored.
     resumed: Option<(Vec<u8>, &'static str)>,
-    is_loading: bool,
-    /// True times at which facts have waited, as its reader or its view has shown.
-    pub(super) delays: Vec<WallMs>,
 }
 
 impl<'a> Run<'a> {
@@ -111,12 +88,9 @@ impl<'a> Run<'a> {
             is_suspended: false,
             is_revoked: false,
             clock_error_s: 0,
-            clock_errors: Vec::new(),
             reader: None,
             filter: None,
             resumed: None,
-            is_loading: false,
-            delays: Vec::new(),
         });
         let mut run = Self {
             bed,
@@ -130,11 +104,6 @@ impl<'a> Run<'a> {
         run.publish(1, TOPICS[0], None);
         run.wait(Duration::from_secs(1), false);
         run
-    }
-
-    fn node_with_id(&self, id: NodeId) -> &Machine {
-        let machine = self.machines.iter().find(|it| self.bed.id(it.host) == id);
-        machine.expect("only the plan's nodes read")
     }
 
     fn machine(&mut self, who: Who) -> &mut Machine {
@@ -246,12 +215,10 @@ impl<'a> Run<'a> {
     }
 
     fn set_clock(&mut self, who: Who, error_s: i64) {
-        let date = self.machines[0].true_date(&self.bed);
         let machine = self.machine(who);
         let (host, jump_s) = (machine.host, error_s - machine.clock_error_s);
         if jump_s != 0 {
             machine.clock_error_s = error_s;
-            machine.clock_errors.push((date, error_s));
             self.bed.step_clock(host, 1000 * jump_s);
         }
     }
@@ -292,13 +259,12 @@ impl<'a> Run<'a> {
             let filter = new_filter.or(self.machines[node].filter);
             self.start_reader(node, filter.unwrap_or(first_filter), sources.clone());
         }
-        let machine = &mut self.machines[node];
+        let machine = &self.machines[node];
         if let Some(filter) = role.views {
             let opened = self
                 .bed
                 .with(machine.host, |node, now| node.latest(now, filter, sources));
             opened.unwrap();
-            machine.is_loading = true;
         }
     }
 
@@ -333,7 +299,7 @@ impl<'a> Run<'a> {
     /// Lets time pass, while the applications commit their facts and follow their views.
     fn wait(&mut self, limit: Duration, until_settled: bool) {
         let awake = Vec::from_iter((0..NODES).filter(|node| self.awake(*node).is_some()));
-        let (roles, machines) = (&self.plan.roles, &mut self.machines);
+        let (roles, machines) = (&self.plan.roles, &self.machines);
         self.bed.run_until(limit, |bed| {
             for node in &awake {
                 machines[*node].take_steps(bed, roles[*node].commits);
@@ -344,43 +310,19 @@ impl<'a> Run<'a> {
 }
 
 impl Machine {
-    fn take_steps(&mut self, bed: &mut Testbed, commits: Commits) {
+    fn take_steps(&self, bed: &mut Testbed, commits: Commits) {
         for step in bed.take_steps(self.host) {
             match step {
                 NodeStep::Item(reader, Item::Fact(_)) if commits == Commits::EachFact => {
                     bed.with(self.host, |node, _| node.commit(reader)).unwrap();
                 }
-                NodeStep::Item(_, Item::Notice(notice)) if notice.code() == NoticeCode::Delayed => {
-                    self.delays.push(self.true_date(bed));
-                }
                 NodeStep::Other(Action::Ready(Ready::View(view))) => {
                     let take = |node: &mut Endpoint, _| node.poll_change(view);
-                    while let Some(change) = bed.with(self.host, take) {
-                        if let Change::Status(status) = change {
-                            let is_loading = status == Status::Loading;
-                            if std::mem::replace(&mut self.is_loading, is_loading) || is_loading {
-                                self.delays.push(self.true_date(bed));
-                            }
-                        }
-                    }
+                    while bed.with(self.host, take).is_some() {}
                 }
                 _ => {}
             }
         }
-    }
-
-    fn true_date(&self, bed: &Testbed) -> WallMs {
-        let clock = bed.now(self.host).wall.as_millis();
-        WallMs::new(clock.saturating_add_signed(-1000 * self.clock_error_s))
-    }
-
-    /// Whether its clock was more than `by_s` behind at any true time from `from` to `to`.
-    pub(super) fn was_clock_behind(&self, from: WallMs, to: WallMs, by_s: i64) -> bool {
-        let mut was_behind = false;
-        for (at, error) in self.clock_errors.iter().take_while(|(at, _)| *at <= to) {
-            was_behind = *error < -by_s || was_behind && from <= *at;
-        }
-        was_behind
     }
 }
 

@@ -1,8 +1,8 @@
 //! The byte layout of what a station stores in a kept (persistent) log: its entries and its state.
 //!
 //! The store treats both as opaque bytes. An entry is either a publication or a *hole*, which
-//! records that publications may be missing. Each entry has a *horizon*: neither it nor any later
-//! entry entered the mesh before that time.
+//! records that publications may be missing. `timeline.rs` explains the dates: horizons, floors,
+//! setbacks and folds.
 //!
 //! The state is what the station must remember across restarts. It lists the run id of each start
 //! (`run_ids.rs`), a *source* for each peer, which says how far that peer has been copied
