@@ -155,6 +155,8 @@ pub struct Lane<T, S> {
     until: WallMs,
     /// The lane may have forgotten its past, so its next epoch begins with `Resynced`.
     resync: bool,
+    /// Whether the greatest epoch that a publisher has stated never makes way for another.
+    keeps_greatest: bool,
     knowledge: Knowledge,
     stats: LaneStats,
     /// The next deadline. `refresh` computes it together with `front`.
@@ -190,6 +192,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
             active_until: Instant::ORIGIN,
             until: WallMs::new(0),
             resync: config.forgotten,
+            keeps_greatest: false,
             knowledge: Knowledge::default(),
             stats: LaneStats::default(),
             due: None,

@@ -143,7 +143,8 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         let mut flags = 0;
         let (epoch, edge, floor, delivered_before) = if self.config.mode == Mode::LatestOnly {
             let (epoch, edge) = self.latest.only_position(self.last_seen)?;
-            (epoch, edge, self.latest.contiguous_from, None)
+            let delivered_before = self.latest.is_imported(epoch).then_some(edge);
+            (epoch, edge, self.latest.contiguous_from, delivered_before)
         } else {
             let index = match (self.tracked[0], self.tracked[1], self.tracked.len()) {
                 (Some(_), None, 2) => 0,
@@ -199,6 +200,7 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
         }
         if self.config.mode == Mode::LatestOnly {
             self.latest = LatestFilter::after(epoch, edge, None, last_seen);
+            self.latest.imported[0] = compact.delivered_before == 1;
             self.latest.contiguous_from = compact.first_known();
             return;
         }

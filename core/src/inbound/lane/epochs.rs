@@ -131,12 +131,16 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
     /// The index for a new epoch: a free one, or that of the epoch seen least recently.
     ///
     /// An expired fact from a station's history never displaces the greatest epoch, because the
-    /// lane needs that one to see that older facts are late.
+    /// lane needs that one to see that older facts are late. With `keeps_greatest`, nothing
+    /// displaces it, unless it is synthetic.
     pub(super) fn next_index(&self) -> usize {
-        if self.knowledge.by_number
-            && let Some(greatest) = self.greatest()
+        if let Some(epoch) = self.greatest_epoch()
+            && let Some(greatest) = self.index_of(epoch)
         {
-            return usize::from(greatest == 0);
+            let is_kept = self.keeps_greatest && greatest < 2 && !EpochGuess::made_up(epoch);
+            if is_kept || self.knowledge.by_number {
+                return usize::from(greatest == 0);
+            }
         }
         usize::from(self.age(1) < self.age(0))
     }

@@ -52,6 +52,8 @@ pub struct LatestFilter {
     previous: Option<(u64, u64)>,
     /// The last position of the epoch before that. Dedup may have evicted the facts below it.
     replaced: Option<(u64, u64)>,
+    /// Which of the three positions an earlier run has reached. Deduplication lacks those facts.
+    pub(super) imported: [bool; 3],
     last_seen: Instant,
     candidate: Option<Candidate>,
     superseded: u64,
@@ -143,8 +145,10 @@ impl LatestFilter {
         if greater || self.count_candidate(now, epoch, seq, replayed) {
             if self.previous.is_some_and(|previous| previous.0 != epoch) {
                 self.replaced = self.previous;
+                self.imported[2] = self.imported[1];
             }
             self.previous = self.current;
+            self.imported[1] = self.imported[0];
             self.deliver(epoch, seq);
             self.last_seen = self.last_seen.max(now);
             self.candidate = None;
@@ -188,6 +192,7 @@ impl LatestFilter {
     }
 
     fn deliver(&mut self, epoch: u64, seq: u64) {
+        self.imported[0] = false;
         if self.current.replace((epoch, seq)) != Some((epoch, seq.wrapping_sub(1))) {
             self.contiguous_from = seq;
         }
@@ -202,6 +207,13 @@ impl LatestFilter {
     /// The last `(epoch, seq)` of the current epoch and the two before it.
     pub(super) fn positions(&self) -> [Option<(u64, u64)>; 3] {
         [self.current, self.previous, self.replaced]
+    }
+
+    /// Whether an earlier run has delivered the last fact of this epoch.
+    pub(super) fn is_imported(&self, epoch: u64) -> bool {
+        let mut known = self.positions().into_iter().zip(self.imported);
+        let found = known.find(|(at, _)| at.is_some_and(|at| at.0 == epoch));
+        found.is_some_and(|(_, is_imported)| is_imported)
     }
 
     fn not_newer(&mut self, same: bool) -> LatestDecision {
@@ -235,7 +247,9 @@ impl<T, S: AsRef<[Option<OrderSlot<T>>]> + AsMut<[Option<OrderSlot<T>>]>> Lane<T
                 }
                 self.bypass(epoch, offer.seq, item)
             }
-            LatestDecision::Same if offer.copy_possible => OfferResult::Duplicate(item),
+            LatestDecision::Same if offer.copy_possible || self.latest.is_imported(epoch) => {
+                OfferResult::Duplicate(item)
+            }
             LatestDecision::Same => {
                 self.record_conflict(epoch, offer.seq);
                 OfferResult::Conflict(item)

@@ -107,6 +107,12 @@ pub(crate) enum Past<'a> {
 pub(crate) struct Busy;
 
 impl<T> Lane<T, Vec<Option<OrderSlot<T>>>> {
+    /// Protects the greatest epoch from the facts without an epoch, which bypass
+    /// [`follow`](Self::follow). The facts of earlier epochs then stay late.
+    pub(crate) fn keep_greatest(&mut self) {
+        self.keeps_greatest = true;
+    }
+
     /// Whether a fact of `epoch` needs [`follow`](Self::follow) first.
     #[inline]
     pub(crate) fn lacks(&self, epoch: u64) -> bool {
@@ -183,8 +189,11 @@ impl<T> Lane<T, Vec<Option<OrderSlot<T>>>> {
         let mut all = Vec::new();
         if self.config.mode == Mode::LatestOnly {
             let positions = self.latest.positions().into_iter().flatten();
-            let resting = |edge| RestingEpoch::new(edge, &History::default(), self.until);
-            all.extend(positions.map(|(epoch, edge)| (epoch, resting(edge))));
+            let resting = |epoch, edge| match self.latest.is_imported(epoch) {
+                true => RestingEpoch::saved(edge, &[], self.until),
+                false => RestingEpoch::new(edge, &History::default(), self.until),
+            };
+            all.extend(positions.map(|(epoch, edge)| (epoch, resting(epoch, edge))));
         }
         let greatest = self.greatest();
         let others = (0..self.orders.len()).filter(|index| Some(*index) != greatest);
@@ -229,6 +238,9 @@ impl<T> Lane<T, Vec<Option<OrderSlot<T>>>> {
         if self.config.mode == Mode::LatestOnly {
             let previous = next.map(|(epoch, next)| (epoch, next.edge));
             self.latest = LatestFilter::after(epoch, leading.edge, previous, self.clock);
+            let is_imported = |known: &RestingEpoch| known.delivered_before == known.edge;
+            self.latest.imported[0] = is_imported(leading);
+            self.latest.imported[1] = next.is_some_and(|(_, next)| is_imported(next));
             return;
         }
         for (index, (epoch, resting)) in [(epoch, leading)].into_iter().chain(next).enumerate() {
