@@ -94,6 +94,7 @@ impl Settings {
         };
         let mut lane = ActiveLane::new(cx.shared.spare.take(), config);
         lane.machine.raise_capacity(self.burst);
+        lane.machine.keep_greatest();
         cx.shared.crowding.active += 1;
         lane.wants_conflicts = self.wants_conflicts;
         lane
