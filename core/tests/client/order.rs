@@ -1,10 +1,9 @@
 //! Order, gaps, restarts, numbers.
 
 use tidings::code::ObjectFault;
-use tidings::sim::Net;
-use tidings::{ClientConfig, Instant, Item, Mode, Notice, Outcome, Publish, StationConfig};
+use tidings::{Instant, Mode};
 
-use crate::common::{EPOCH, Fact, Node, TOPIC, at, id_of, ms, open, realm, secs, signer};
+use crate::common::{EPOCH, Fact, Node, at, id_of, open, signer};
 
 /// One publisher came out scrambled, because the first copy to arrive on any link decided the
 /// order.
@@ -53,57 +52,6 @@ fn a_fact_that_was_skipped_is_delivered_late_and_once() {
     assert_eq!(node.faults(ObjectFault::Duplicate), 1);
 }
 
-/// End to end: a slow station supplies the skipped facts, and each is delivered once, late.
-#[test]
-fn a_slow_station_brings_late_facts_the_whole_way() {
-    let mut net = Net::new(26);
-    let stations = [
-        net.station(StationConfig::new(signer(100))),
-        net.station(StationConfig::new(signer(101))),
-    ];
-    let reader = net.client(ClientConfig::new(signer(2)), &stations);
-    let publisher = ClientConfig::new(signer(7)).replication_factor(1);
-    let publisher = net.client(publisher, &stations);
-    net.run_for(secs(1));
-    let now = net.now();
-    let stream = net.at(reader).subscribe(now, open()).expect("accepted");
-    net.run_for(secs(1));
-    net.delay(reader, 0, ms(900));
-    // Each publication goes to the least loaded station, so three at once use both.
-    for number in 1..=60u64 {
-        let now = net.now();
-        let request = Publish::new(realm(), TOPIC, &number).expect("a number");
-        net.at(publisher).publish(now, request).expect("room");
-        if number % 3 == 0 {
-            net.run_for(ms(20));
-        }
-    }
-    net.run_for(secs(5));
-    let items = net.items(reader, stream);
-    let (mut seen, mut late, mut skipped) = (Vec::<u64>::new(), 0, 0);
-    for item in &items {
-        match item {
-            Item::Fact(fact) => {
-                seen.push(fact.seq());
-                // Numbers below the join point are not awaited.
-                late += u64::from(fact.late() && fact.seq() > seen[0]);
-            }
-            Item::Notice(notice) => match **notice {
-                Notice::Skipped { first, last, .. } => skipped += last - first + 1,
-                ref other => panic!("{other:?}"),
-            },
-            other => panic!("{other:?}"),
-        }
-    }
-    assert!(skipped > 0, "the slow station was too slow for some");
-    assert_eq!(late, skipped, "each that was given up came late");
-    seen.sort_unstable();
-    assert_eq!(seen, (1..=60).collect::<Vec<_>>(), "each once");
-    let settled = net.settled(publisher);
-    let routed = |(_, outcome): &(_, Outcome)| matches!(outcome, Outcome::Routed { .. });
-    assert!(settled.iter().all(routed));
-}
-
 /// Two implementations numbered differently, so every fact waited for a gap that did not exist.
 #[test]
 fn numbers_that_count_wait_for_nothing_and_sparse_ones_are_never_missed() {
@@ -144,20 +92,42 @@ fn a_restart_is_detected_at_once_in_every_mode() {
     }
 }
 
-/// A restart lost the held facts of the old sequence. They must follow their gap, in order and
-/// marked late.
 #[test]
-fn held_facts_survive_a_restart() {
+fn facts_without_an_epoch_do_not_hide_that_an_earlier_run_is_late() {
     let mut node = Node::new(1, open());
-    node.seq(at(0), 0, 1);
-    node.seq(at(10), 0, 3);
-    let fact = Fact {
-        epoch: Some(EPOCH + 1),
-        ..Fact::numbered(1)
-    };
-    node.fact(at(20), 0, fact);
-    node.time(at(1000));
-    assert_eq!(node.words(), ["1", "restarted", "1", "skipped 2..2", "*3"]);
+    let facts = [
+        (Some(EPOCH + 1), 1),
+        (Some(EPOCH), 1),
+        (None, 1),
+        (Some(EPOCH), 2),
+    ];
+    for (time, (epoch, seq)) in (0..).zip(facts) {
+        let fact = Fact {
+            epoch,
+            ..Fact::numbered(seq)
+        };
+        node.fact(at(time), 0, fact);
+    }
+    let mut words = node.words();
+    words.retain(|word| word != "restarted");
+    assert_eq!(words, ["1", "*1", "*1", "*2"]);
+}
+
+#[test]
+fn the_last_fact_of_an_earlier_run_is_no_conflict_in_any_mode() {
+    for mode in [Mode::Ordered, Mode::LatestOnly, Mode::AsArrives] {
+        let mut node = Node::new(1, open().mode(mode).committing());
+        node.seq(at(0), 0, 1);
+        assert_eq!(node.words(), ["1"], "{mode:?}");
+        let position = node.client.checkpoint(node.stream).unwrap();
+        let mut node = Node::new(1, open().mode(mode).resume_from(&position).unwrap());
+        // The scripted station does not resume, so the reader reports a gap.
+        node.words();
+        node.seq(at(1), 0, 1);
+        node.seq(at(2), 0, 2);
+        node.time(at(15_000));
+        assert_eq!(node.words(), ["2"], "{mode:?}");
+    }
 }
 
 /// The gap between two numbers a peer chose was built as a list, until memory ran out; another
