@@ -201,6 +201,17 @@ impl Facts {
         self.all.iter().filter_map(|it| Some((it.published?, it)))
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.all.len()
+    }
+
+    /// The most sequences that a reader can have met. Each fact without an epoch may begin one.
+    pub(super) fn count_sequences(&self) -> usize {
+        let mut numbers = Vec::from_iter(self.by_number.keys());
+        numbers.dedup_by(|a, b| a.2 > 0 && (a.0, &a.1, a.2) == (b.0, &b.1, b.2));
+        numbers.len()
+    }
+
     /// The published facts of a sequence from `first` to `last`, in the order of their numbers.
     pub(super) fn numbered(&self, of: &SequenceId, first: u64, last: u64) -> Vec<&Known> {
         self.between(number(of, first), number(of, last))

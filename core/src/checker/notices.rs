@@ -1,7 +1,7 @@
 //! Rule 8: a notice of loss reports a real loss that a fault explains, or has a cause that "Notices
 //! without a loss" names.
 //!
-//! The notice `unproven` is not checked, because no journal shows tallies.
+//! `streams` checks the notice `conflict`. `unproven` is not checked, because no journal shows tallies.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -101,12 +101,6 @@ impl Causes<'_> {
                     unopened_fact(self.checker, notice),
                 );
                 may_lack_key(world, (node, self.request), fact, *reason, at.date)
-            }
-            Notice::Conflict {
-                of, first, last, ..
-            } => {
-                let named = facts.numbered(of, *first, *last);
-                named.windows(2).any(|it| it[0].fact.seq == it[1].fact.seq)
             }
             Notice::Dropped { reason, .. } => self.explain_dropped(at, *reason),
             // The reader has reached a limit.

@@ -1,4 +1,5 @@
-//! Rules 1 to 5, which a reader's stream keeps at all times and whatever the stations do.
+//! Rules 1 to 5, which a reader's stream keeps at all times and whatever the stations do. So does
+//! rule 8 for the notice `conflict`, which rests on signatures.
 //!
 //! A `Walk` follows one reader through the items that its application has consumed. If the reader
 //! resumes a position, the walk first learns the items that this position covers.
@@ -11,6 +12,9 @@ use super::readers::{Reader, named_numbers, unnamed_count};
 use super::{Checker, Moment, SKEW_MS, Violation, World};
 use crate::collections::btree::{BTreeMap, BTreeSet};
 use crate::{Mode, Notice, SequenceId, Subscribe, WallMs};
+
+/// A notice has a lower epoch only if the subscriber has guessed it.
+const FIRST_STATED_EPOCH: u64 = 1 << 32;
 
 pub(super) fn check(checker: &Checker) -> Vec<Violation> {
     let mut found = Vec::new();
@@ -41,6 +45,12 @@ struct Progress {
     is_forgotten: bool,
 }
 
+impl Progress {
+    fn forget(&mut self) {
+        (self.last, self.skipped, self.is_forgotten) = (None, 0, true);
+    }
+}
+
 struct Walk<'a> {
     checker: &'a Checker,
     reader: &'a Reader,
@@ -51,6 +61,8 @@ struct Walk<'a> {
     /// How many facts the notices count without naming them, and how many holes have needed that.
     unnamed: u64,
     used: u64,
+    /// Whether the node's readers may have met more sequences than it remembers.
+    may_forget: bool,
     /// Whether the present item is one of an earlier run, which is checked with its own reader.
     is_inherited: bool,
     found: Vec<Violation>,
@@ -70,6 +82,10 @@ impl<'a> Walk<'a> {
             sequences: BTreeMap::new(),
             unnamed: counts.fold(0, u64::saturating_add).max(pending),
             used: 0,
+            may_forget: checker.world.memory().is_some_and(|most| {
+                let readers = checker.readers.iter().filter(|it| it.run == reader.run);
+                readers.count() * checker.facts.count_sequences() > most.sequences
+            }),
             is_inherited: true,
             found: Vec::new(),
         }
@@ -102,6 +118,12 @@ impl<'a> Walk<'a> {
             }
             self.step(*at, item);
         }
+        // "Facts that arrive twice": a position has only the facts that belong to a sequence.
+        let facts = &self.checker.facts;
+        let numbered = self.arrived.iter().copied();
+        self.arrived = numbered
+            .filter(|id| facts[*id].fact.is_numbered())
+            .collect();
         if may_repeat {
             self.arrived = BTreeSet::new();
             for progress in self.sequences.values_mut() {
@@ -113,7 +135,28 @@ impl<'a> Walk<'a> {
     fn step(&mut self, at: Moment, item: &Item) {
         match item {
             Item::Fact { id, is_late } => self.check_fact(at, *id, *is_late),
-            Item::Notice(notice) => self.learn(notice),
+            Item::Notice(notice) => {
+                self.check_conflict(at, notice);
+                self.learn(notice);
+            }
+        }
+    }
+
+    /// Rule 8 for a conflict, which needs two publications with one number.
+    fn check_conflict(&mut self, at: Moment, notice: &Notice) {
+        let Notice::Conflict {
+            of, first, last, ..
+        } = notice
+        else {
+            return;
+        };
+        let named = self.checker.facts.numbered(of, *first, *last);
+        let is_real = named.windows(2).any(|it| it[0].fact.seq == it[1].fact.seq);
+        // "What the promise leaves out": without an epoch, the subscriber must guess.
+        if !is_real && of.epoch >= FIRST_STATED_EPOCH && !self.is_inherited {
+            let text = format!("got a notice that nothing explains: {notice}");
+            let violation = self.reader.violation(self.checker, (8, at), None, &text);
+            self.found.push(violation);
         }
     }
 
@@ -131,15 +174,19 @@ impl<'a> Walk<'a> {
                 progress.skipped = progress.skipped.max(*last)
             }
             // "What a subscriber forgets": it continues from the number that has appeared.
-            Notice::Resynced { .. } => {
-                (progress.last, progress.skipped, progress.is_forgotten) = (None, 0, true);
-            }
+            Notice::Resynced { .. } => progress.forget(),
             _ => {}
         }
     }
 
     fn progress(&mut self, of: &SequenceId) -> &mut Progress {
         self.sequences.entry(number(of, 0)).or_default()
+    }
+
+    fn has_had_sequence(&self, of: &SequenceId) -> bool {
+        let facts = self.checker.facts.numbered(of, 1, u64::MAX);
+        facts.iter().any(|it| self.arrived.contains(&it.id))
+            || (self.sequences.get(&number(of, 0))).is_some_and(|it| it.passed > 0)
     }
 
     fn check_fact(&mut self, at: Moment, id: FactId, is_late: bool) {
@@ -151,12 +198,21 @@ impl<'a> Walk<'a> {
         if !World::may_want(self.request, fact) {
             return self.report(1, at, fact, ", which it has not asked for");
         }
+        // "Facts that arrive twice": if the repeat of a forgotten sequence begins at number 1, no
+        // `resynced` precedes it.
+        if self.may_forget && fact.seq == 1 && self.has_had_sequence(&fact.of) {
+            self.progress(&fact.of).forget();
+        }
         if !self.arrived.insert(id) {
             // "Facts that arrive twice": the subscriber has forgotten the sequence, or its clock is
             // set back to before the expiry of a publication that it has forgotten.
             let latest = self.latest_clock(at);
             let is_set_back = at.clock < latest && fact.expiry() < latest;
-            if !is_set_back && !self.progress(&fact.of).is_forgotten {
+            // Without an epoch, only the table of recent publications shows a copy.
+            let is_evicted = fact.of.epoch == 0
+                && (self.checker.world.memory())
+                    .is_some_and(|most| self.checker.facts.count() > most.publications);
+            if !is_set_back && !is_evicted && !self.progress(&fact.of).is_forgotten {
                 return self.report(2, at, fact, " a second time");
             }
             if !self.progress(&fact.of).is_forgotten {
@@ -209,7 +265,7 @@ impl<'a> Walk<'a> {
             let text = format!(" after number {passed}, and it is not marked late");
             return self.report(3, at, fact, &text);
         }
-        if self.has_greater_epoch(fact) && !self.has_guessed_epochs(fact) {
+        if self.has_greater_epoch(fact) && !self.may_forget {
             self.report(
                 3,
                 at,
@@ -230,20 +286,6 @@ impl<'a> Walk<'a> {
         let end = (fact.of.publisher, fact.of.topic.clone(), u64::MAX, u64::MAX);
         let mut greater = self.sequences.range(number(&fact.of, 1)..=end);
         greater.any(|(_, progress)| progress.last.is_some())
-    }
-
-    /// "What the promise leaves out": the subscriber must guess when a publisher without epochs
-    /// restarts. Such a guess can displace the greatest epoch of the same publisher and topic.
-    fn has_guessed_epochs(&self, fact: &Fact) -> bool {
-        let without_epoch = SequenceId {
-            epoch: 0,
-            ..fact.of.clone()
-        };
-        !self
-            .checker
-            .facts
-            .numbered(&without_epoch, 0, u64::MAX)
-            .is_empty()
     }
 
     /// "The start of a run": the run began more than five minutes after the subscription's start.

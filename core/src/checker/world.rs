@@ -53,6 +53,13 @@ struct Node {
     invited: Option<WallMs>,
 }
 
+/// The limits `resting_lanes` and `dedup_entries` of a node.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Memory {
+    pub(super) sequences: usize,
+    pub(super) publications: usize,
+}
+
 /// The setting of a test, and its faults. All times are true ones.
 #[derive(Debug)]
 pub struct World {
@@ -60,6 +67,7 @@ pub struct World {
     stations: Vec<NodeId>,
     kept: Vec<(RealmId, Duration)>,
     private_realm: Option<RealmId>,
+    memory: Option<Memory>,
     nodes: Vec<Node>,
     faults: Vec<FaultRecord>,
     last_change: Option<WallMs>,
@@ -74,6 +82,7 @@ impl World {
             stations: Vec::new(),
             kept: Vec::new(),
             private_realm: None,
+            memory: None,
             nodes: Vec::new(),
             faults: Vec::new(),
             last_change: None,
@@ -88,6 +97,15 @@ impl World {
     /// Says for how long the stations keep a realm.
     pub fn keep(&mut self, realm: RealmId, age: Duration) {
         self.kept.push((realm, age));
+    }
+
+    /// Says how many silent sequences and how many publications a node remembers, if a test can
+    /// exceed those limits.
+    pub fn limit_memory(&mut self, sequences: usize, publications: usize) {
+        self.memory = Some(Memory {
+            sequences,
+            publications,
+        });
     }
 
     /// Names a node or a station in messages.
@@ -173,6 +191,10 @@ impl World {
 impl World {
     fn node(&self, id: NodeId) -> Option<&Node> {
         self.nodes.iter().find(|node| node.id == id)
+    }
+
+    pub(super) fn memory(&self) -> Option<Memory> {
+        self.memory
     }
 
     pub(super) fn is_mesh(&self) -> bool {
