@@ -3,8 +3,11 @@
 //! The fuzz target `endpoint` shares this file.
 
 use tidings::endpoint::{Error, Settings, Step, Store, Submission};
+use tidings::internal::checker::Seen;
 use tidings::testbed::{Host, Setup, Socket, Testbed};
-use tidings::{Accepted, Action, Delivery, Duration, Endpoint, Entropy, Item, Now, StationRef};
+use tidings::{
+    Accepted, Action, Delivery, Duration, Endpoint, Entropy, Item, Now, StationRef, SubscriptionId,
+};
 
 pub(crate) const STATION: StationRef = StationRef(0);
 pub(crate) const PORT: u16 = 7400;
@@ -31,6 +34,8 @@ pub(crate) struct Driver {
     pub(crate) epoch: u64,
     pub(crate) positions: Vec<Vec<u8>>,
     pub(crate) facts: Vec<Delivery>,
+    /// The facts and the notices, for the checker.
+    pub(crate) items: Vec<(Now, SubscriptionId, Seen)>,
     pub(crate) results: Vec<(Submission, Result<Accepted, Error>)>,
     /// The reasons of the node's reports.
     pub(crate) reasons: Vec<&'static str>,
@@ -61,6 +66,7 @@ impl Driver {
             epoch: 0,
             positions: Vec::new(),
             facts: Vec::new(),
+            items: Vec::new(),
             results: Vec::new(),
             reasons: Vec::new(),
             is_finished: false,
@@ -105,7 +111,13 @@ impl Driver {
                 self.is_finished = true;
                 return false;
             }
-            Step::Item(_, Item::Fact(fact)) => self.facts.push(fact),
+            Step::Item(reader, item) => {
+                let seen = Seen::of(&item).map(|seen| (self.now, reader, seen));
+                self.items.extend(seen);
+                if let Item::Fact(fact) = item {
+                    self.facts.push(fact);
+                }
+            }
             Step::Other(Action::Report(report)) => self.reasons.push(report.reason),
             Step::Settled(id, result) => self.results.push((id, result)),
             Step::Store(request) => self.stores.push(request),

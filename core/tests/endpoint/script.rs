@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use tidings::endpoint::Store;
+use tidings::internal::checker::{Checker, World, take_journal};
 use tidings::{Duration, RealmId, Sources, StationRef, Subscribe};
 
 use crate::driver::{Driver, STATION};
@@ -70,7 +71,8 @@ pub(crate) fn run(script: &[u8]) -> usize {
     let mut settled = Vec::from_iter(driver.results.iter().map(|(id, _)| *id));
     settled.sort();
     assert_eq!(settled, submitted, "each submission has one result");
-    check_facts(&driver, submitted.len());
+    check_numbering(&driver);
+    check_streams(&mut driver);
     driver.facts.len()
 }
 
@@ -100,16 +102,28 @@ fn check_stores(driver: &Driver) {
     );
 }
 
-fn check_facts(driver: &Driver, submitted: usize) {
-    for (at, fact) in driver.facts.iter().enumerate() {
-        let number: usize = fact.decode().unwrap();
-        assert!(number < submitted);
-        for earlier in driver.facts[..at]
-            .iter()
-            .filter(|it| it.topic() == fact.topic())
-        {
-            let earlier: usize = earlier.decode().unwrap();
-            assert!(earlier < number || earlier > number && fact.late());
-        }
+/// Each submission is published once, and in the order of the calls.
+fn check_numbering(driver: &Driver) {
+    let mut facts = Vec::from_iter(&driver.facts);
+    facts.sort_by_key(|it| (it.topic(), it.epoch(), it.seq()));
+    for topic in facts.chunk_by(|a, b| a.topic() == b.topic()) {
+        let calls = topic.iter().map(|it| it.decode::<usize>().unwrap());
+        assert!(calls.is_sorted_by(|a, b| a < b));
+    }
+}
+
+/// The bed does not know the faults of this driver, so only the rules for streams apply.
+fn check_streams(driver: &mut Driver) {
+    let mut checker = Checker::new(World::new(driver.now.wall));
+    let run = checker.start_run(driver.bed.id(driver.host));
+    let mut journal = take_journal(driver.node.client_mut());
+    journal.run = Some(run);
+    checker.read_journal(journal, &|now| now.wall);
+    for (now, reader, item) in driver.items.drain(..) {
+        checker.consume(run, reader, item, now.wall, now.wall);
+    }
+    checker.stop_run(run);
+    if let Some(violation) = checker.check_streams().first() {
+        panic!("{violation}");
     }
 }
