@@ -30,6 +30,10 @@ const LINGER: Duration = Duration::from_secs(1);
 const BURST: Duration = Duration::from_millis(200);
 /// How long it waits for a program that need not reconnect.
 const RETURN: Duration = Duration::from_secs(3);
+/// The time between two lines whose dates are compared.
+const PAUSE: Duration = Duration::from_secs(3);
+/// Their dates differ by at least this much, even on a clock that counts whole seconds.
+const MIN_ADVANCE_MS: i64 = 1_000;
 /// A publisher may add this much to its first epoch, in µs.
 const EPOCH_JITTER: u64 = 1_000_000;
 /// More than any case offers. Further publications of a program do not prolong a wait for a line.
@@ -40,6 +44,7 @@ pub const ALL: &[Case<Rig>] = &[
     ("publish", publish),
     ("resend", resend),
     ("new_epoch", new_epoch),
+    ("dates", dates),
     ("many_lines", many_lines),
     ("small_frames", small_frames),
     ("answers", answers),
@@ -54,6 +59,27 @@ fn publish(rig: &mut Rig) -> Checked {
     station.connection.queue_routed(first.id);
     expect_no_repeat(&station.finish(rig)?)?;
     station.require_lines(rig)
+}
+
+/// A program that reads its clock only once passes every other case, until stations refuse its
+/// publications as expired. The pause begins after one publication has arrived, and ends before the
+/// next line is offered, so a slow program only widens the distance between their dates.
+fn dates(rig: &mut Rig) -> Checked {
+    let mut station = Station::begin(rig)?;
+    let first = station.expect(rig)?;
+    station.connection.queue_routed(first.id);
+    station.gather(rig, PAUSE, Connection::queue_routed)?;
+    rig.offer_lines();
+    let (later, line) = (station.route_input(rig)?, rig.last_line());
+    let Some(last) = later.iter().find(|it| ledger::contains(&it.tbs, &line)) else {
+        return Err(NO_LINES.into());
+    };
+    let date = |sent: &Sent| ledger::open(&rig.facts, &sent.object).map(|it| it.published_at);
+    let (advance, pause) = (date(last)?.since(date(&first)?), PAUSE.as_secs());
+    match advance < MIN_ADVANCE_MS {
+        true => Err(format!("`published_at` advanced by {advance} ms in over {pause} s").into()),
+        false => Ok(()),
+    }
 }
 
 /// The numbers and lengths cross the sizes at which a head of CBOR grows.
