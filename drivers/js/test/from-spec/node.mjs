@@ -145,6 +145,7 @@ async function publishLines(link, socket) {
     await sleep(Number(msPerLine));
     const number = mistake === "counts_in_one_byte" ? (seq % 255) + 1 : seq + 1;
     const fact = { topic: TOPIC, epoch, seq: number, payload: line };
+    if (mistake === "reads_its_clock_once") fact.published_at = epoch / 1000;
     const request = { id: ++id, route: "all", publication: keys.publication(signer, fact) };
     try {
       link.send("publish", request);

@@ -46,6 +46,7 @@ const PUBLISHER: &[Mistake] = &[
 /// Each shows only after seconds, in a publisher that needs 20 ms for each line.
 const SLOW_PUBLISHER: &[Mistake] = &[
     ("counts_in_one_byte", "many_lines", "rule number_once"),
+    ("reads_its_clock_once", "dates", "advanced by 0 ms"),
     ("sends_long_lines", "small_frames", "rule peer_max_frame"),
     ("slowly_reuses_numbers", "answers", "rule number_once"),
 ];

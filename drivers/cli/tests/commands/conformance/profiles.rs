@@ -78,7 +78,7 @@ fn the_publisher_profile_needs_no_subscription() {
     .concat();
     let cases = ["publish", "resend", "new_epoch", "wrong_proof"];
     let passed = passed(&arguments, "cases", "case");
-    assert_eq!(passed.len(), 16);
+    assert_eq!(passed.len(), 17);
     assert!(
         cases
             .iter()
