@@ -83,7 +83,7 @@ struct Causes<'a> {
 
 impl Causes<'_> {
     fn explain(&self, at: Moment, notice: &Notice) -> bool {
-        let (world, facts) = (&self.checker.world, &self.checker.facts);
+        let world = &self.checker.world;
         match notice {
             Notice::Skipped { of, first, last } => self.explain_skipped(at, of, *first, *last),
             Notice::Gap {
