@@ -1,9 +1,15 @@
-//! Ids, clocks and randomness, which every other layer uses.
+//! What every other module uses: ids, clocks and randomness, the reason codes, the grammar of
+//! topics, diagnostics and bounded collections. Start at `time`, which explains the two clocks.
 
+pub mod code;
+pub mod collections;
 #[cfg(feature = "alloc")]
 pub(crate) mod deadlines;
+#[cfg(feature = "alloc")]
+pub mod diagnostic;
 pub(crate) mod id;
 pub(crate) mod rng;
 #[cfg(feature = "alloc")]
 pub(crate) mod settled_clock;
 pub(crate) mod time;
+pub mod topic;

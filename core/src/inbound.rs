@@ -18,4 +18,4 @@ pub mod queue;
 pub mod verdicts;
 
 #[doc(hidden)]
-pub use crate::deprecated::{episode, guess, latest, ranges, sources, stream};
+pub use crate::compat::deprecated::{episode, guess, latest, ranges, sources, stream};

@@ -125,75 +125,75 @@ extern crate alloc;
 extern crate std;
 
 mod api;
-#[cfg(feature = "alloc")]
-pub mod backbone;
 mod base;
 #[cfg(feature = "alloc")]
-pub mod call;
-#[cfg(feature = "testbed")]
-mod checker;
-#[cfg(feature = "alloc")]
 mod client;
-pub mod code;
-pub mod collections;
+mod compat;
 pub mod crypto;
-mod deprecated;
-#[cfg(feature = "alloc")]
-pub mod diagnostic;
-#[cfg(feature = "alloc")]
-pub mod distributor;
-pub mod embedded;
-#[cfg(feature = "alloc")]
-pub mod endpoint;
-#[cfg(feature = "__fakes")]
-mod fakes;
-#[cfg(feature = "alloc")]
-pub mod grant;
-#[cfg(feature = "alloc")]
-pub mod hub;
 pub mod inbound;
-#[cfg(feature = "alloc")]
-#[doc(hidden)]
-pub mod internal;
-#[cfg(feature = "alloc")]
-mod issuer;
-pub mod keyring;
-#[cfg(feature = "alloc")]
-pub mod latest;
 pub mod link;
 #[cfg(all(doc, feature = "alloc"))]
 pub mod manual;
-#[cfg(feature = "alloc")]
-#[doc(hidden)]
-pub mod outbox;
-#[cfg(feature = "alloc")]
-pub mod pass;
-#[cfg(feature = "alloc")]
-pub mod presence;
-#[cfg(feature = "alloc")]
-pub mod pump;
-#[cfg(feature = "alloc")]
-#[doc(hidden)]
-pub mod reader;
-#[cfg(feature = "alloc")]
-pub mod record;
+mod membership;
+mod node;
+mod patterns;
 mod rules;
-#[cfg(feature = "sim")]
-pub mod sim;
 #[cfg(feature = "alloc")]
 mod station;
-#[cfg(feature = "alloc")]
-pub mod store;
-#[doc(hidden)]
-pub mod table;
-#[cfg(feature = "alloc")]
-pub mod tally;
-#[cfg(feature = "testbed")]
-pub mod testbed;
-#[cfg(any(feature = "alloc", feature = "__rustls"))]
-pub mod tls;
-pub mod topic;
+mod testing;
 pub mod wire;
+
+// The public modules of the groups.
+pub use base::code;
+pub use base::collections;
+#[cfg(feature = "alloc")]
+pub use base::diagnostic;
+pub use base::topic;
+#[cfg(feature = "alloc")]
+#[doc(hidden)]
+pub use compat::internal;
+#[doc(hidden)]
+pub use compat::table;
+#[cfg(feature = "alloc")]
+pub use membership::distributor;
+#[cfg(feature = "alloc")]
+pub use membership::grant;
+pub use membership::keyring;
+#[cfg(feature = "alloc")]
+pub use membership::pass;
+#[cfg(feature = "alloc")]
+pub use membership::record;
+pub use node::embedded;
+#[cfg(feature = "alloc")]
+pub use node::endpoint;
+#[cfg(feature = "alloc")]
+#[doc(hidden)]
+pub use node::outbox;
+#[cfg(feature = "alloc")]
+pub use node::pump;
+#[cfg(feature = "alloc")]
+#[doc(hidden)]
+pub use node::reader;
+#[cfg(any(feature = "alloc", feature = "__rustls"))]
+pub use node::tls;
+#[cfg(feature = "alloc")]
+pub use patterns::call;
+#[cfg(feature = "alloc")]
+pub use patterns::hub;
+#[cfg(feature = "alloc")]
+pub use patterns::latest;
+#[cfg(feature = "alloc")]
+pub use patterns::presence;
+#[cfg(feature = "alloc")]
+pub use patterns::tally;
+#[cfg(feature = "alloc")]
+pub use station::backbone;
+#[cfg(feature = "alloc")]
+pub use station::store;
+#[cfg(feature = "sim")]
+pub use testing::sim;
+#[cfg(feature = "testbed")]
+pub use testing::testbed;
 
 #[cfg(feature = "alloc")]
 pub use api::action::{
@@ -213,6 +213,9 @@ pub use api::notice::{Item, Notice, SequenceId};
 pub use api::outcome::{Accepted, NotAccepted, Outcome};
 #[cfg(feature = "alloc")]
 pub use api::request::{Group, Publish, Sources, Start, Subscribe, Token};
+pub use base::collections::ring;
+#[cfg(feature = "alloc")]
+pub use base::diagnostic::FaultCounts;
 #[cfg(feature = "alloc")]
 pub use base::id::StationRef;
 pub use base::id::{
@@ -230,17 +233,14 @@ pub use client::{
     Batches, Client, ClientConfig, ClientStatus, GroupStatus, LinkState, LinkStatus,
     RefusedUnsealed, SourceStatus, SubscriptionStatus, ValidClientConfig, Verification,
 };
-pub use collections::ring;
 #[cfg(feature = "alloc")]
 #[allow(deprecated, reason = "keeps the old path working")]
-pub use deprecated::{Numbering, RefusedInClear};
-#[cfg(feature = "alloc")]
-pub use diagnostic::FaultCounts;
-#[cfg(feature = "alloc")]
-pub use endpoint::Endpoint;
+pub use compat::deprecated::{Numbering, RefusedInClear};
 pub use inbound::lane::Mode;
 pub use inbound::queue::OnFull;
 pub use link::Binding;
+#[cfg(feature = "alloc")]
+pub use node::endpoint::Endpoint;
 #[cfg(feature = "alloc")]
 pub use station::{
     AccessRules, Admission, DeadLetter, DeadLetterReason, LinkVerifier, MemberStatus, PeerStatus,

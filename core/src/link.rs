@@ -47,8 +47,8 @@ pub use peer::{Binding, HandshakeStep, LinkSettings, Peer};
 use stall::{FrameTimeout, WriteStall};
 
 use crate::code::HandshakeRefusal;
+pub use crate::compat::deprecated::link::*;
 use crate::crypto::{PublicKey, Signer};
-pub use crate::deprecated::link::*;
 use crate::wire::cbor::Sink;
 use crate::wire::{
     Challenge, Connect, Frame, HANDSHAKE_CAP, Hello, MAX_MAX_FRAME, MIN_MAX_FRAME, NUMBER_LIMIT,

@@ -23,11 +23,14 @@
 //! | `DeadLetters` | input that reached nobody |
 //! | `Reports` | diagnostics for the operator |
 //!
+//! `store` and `backbone` are no parts. They define what a station asks of its disk or its backbone.
+//!
 //! A *peer* is another station of the mesh, and a *cursor* is the station's state for one
 //! subscription. A *run id* names one unbroken series of offsets, such as those of a realm or of
 //! the feed to a peer. A position is valid only under its run id. A *run frame* is unrelated: it
 //! packs several `publish`, `published` or `event` frames into one.
 
+pub mod backbone;
 mod config;
 mod coordinator;
 mod crowds;
@@ -53,6 +56,7 @@ mod rotation;
 mod round_robin;
 mod shares;
 mod status;
+pub mod store;
 mod subscriptions;
 mod types;
 

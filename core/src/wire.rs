@@ -64,4 +64,4 @@ pub use run::Run;
 pub(crate) use run::{Cuts, Identity, RunWriter};
 
 #[doc(hidden)]
-pub use crate::deprecated::Split;
+pub use crate::compat::deprecated::Split;

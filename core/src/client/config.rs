@@ -90,7 +90,7 @@ pub struct ClientConfig {
     pub(crate) frames: FrameObserver,
     /// The run under which the client keeps a journal, if it keeps one.
     #[cfg(feature = "testbed")]
-    pub(crate) journal: Option<crate::checker::Run>,
+    pub(crate) journal: Option<crate::testing::checker::Run>,
 }
 
 impl ClientConfig {

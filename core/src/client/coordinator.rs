@@ -62,12 +62,12 @@ use crate::api::request::{Group, Publish, Subscribe};
 use crate::base::id::Asked;
 use crate::base::rng::{Entropy, Seed};
 use crate::base::time::{Duration, Instant, Now};
-#[cfg(feature = "testbed")]
-use crate::checker::Journal;
 use crate::client::subscriptions::Subscriptions;
 use crate::code::{CloseReason, DiagnosticCode, EndReason};
 use crate::inbound::verdicts::LookupId;
 use crate::link::connection::Ending;
+#[cfg(feature = "testbed")]
+use crate::testing::checker::Journal;
 use crate::{AskId, GroupId, LinkId, NodeId, PublisherId, StationRef, SubscriptionId, Ticket};
 
 /// The maximum number of timers that one call of `handle_timeout` handles.

@@ -56,7 +56,7 @@ pub(super) struct SendContext<'a> {
     pub(super) links: &'a mut dyn PublishSink,
     pub(super) actions: &'a mut Actions,
     #[cfg(feature = "testbed")]
-    pub(super) journal: &'a mut crate::checker::Journal,
+    pub(super) journal: &'a mut crate::testing::checker::Journal,
 }
 
 impl SendContext<'_> {

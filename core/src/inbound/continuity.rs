@@ -36,7 +36,7 @@ mod replaced;
 use crate::NodeId;
 use crate::base::time::{Duration, Instant, Now, WallMs};
 use crate::code::{CloseReason, GapReason};
-pub use crate::deprecated::continuity::*;
+pub use crate::compat::deprecated::continuity::*;
 use crate::wire::Position;
 pub use carrier::{Accepted, Carrier, Resume};
 

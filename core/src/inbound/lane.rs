@@ -33,7 +33,7 @@ use super::order::{EpochSummary, History, MISSING, Order, Unreported};
 pub use super::order::{Front, OfferResult, OrderSlot};
 use crate::base::time::{Instant, Now, WallMs, soonest};
 use crate::collections::RangeSet;
-pub use crate::deprecated::lane::*;
+pub use crate::compat::deprecated::lane::*;
 #[cfg(feature = "alloc")]
 pub(crate) use compact::CompactLane;
 use conflicts::{Conflict, Conflicts};

@@ -17,7 +17,7 @@ mod output;
 mod types;
 
 use crate::base::time::Instant;
-pub use crate::deprecated::order::*;
+pub use crate::compat::deprecated::order::*;
 use buffer::ReorderBuffer;
 pub(crate) use history::{History, MISSING, Unreported};
 use output::Output;

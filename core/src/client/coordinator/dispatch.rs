@@ -13,8 +13,6 @@ use super::host::ClientHost;
 use crate::api::action::{Intake, Outcome};
 use crate::api::error::LinkError;
 use crate::base::time::{Duration, Instant, Now, soonest};
-#[cfg(feature = "testbed")]
-use crate::checker::Entry;
 use crate::client::groups::{Groups, KeyUpdate};
 use crate::client::publishing::{Publishing, SendContext};
 use crate::client::signature_checks::CheckResult;
@@ -26,6 +24,8 @@ use crate::code::{DiagnosticCode, ObjectFault, OutcomeCode};
 use crate::link::connection::{Ending, NextFrame, OpenRun, has_jumped, slept};
 use crate::link::dialler::DIAL_UNANSWERED;
 use crate::link::wait::LinkClock;
+#[cfg(feature = "testbed")]
+use crate::testing::checker::Entry;
 use crate::wire::{self, Event, Frame, Object, Proof};
 use crate::{LinkId, StationRef, SubscriptionId};
 

@@ -10,8 +10,6 @@ use core::ops::Range;
 use crate::api::action::{Action, Ready};
 use crate::api::delivery::{Delivery, PolicyCheck};
 use crate::base::time::{Now, WallMs};
-#[cfg(feature = "testbed")]
-use crate::checker::{Entry, Fact, Journal};
 use crate::client::admission::Admission;
 use crate::client::groups::{Groups, LocalCause, Readiness};
 use crate::client::reports::Reports;
@@ -22,6 +20,8 @@ use crate::client::upstream::Upstream;
 use crate::client::views::Views;
 use crate::code::{DiagnosticCode, DropReason, ObjectFault};
 use crate::rules::patience::Delay;
+#[cfg(feature = "testbed")]
+use crate::testing::checker::{Entry, Fact, Journal};
 use crate::{GroupId, SubscriptionId};
 
 pub(super) struct ClientHost<'a> {

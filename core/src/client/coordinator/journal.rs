@@ -1,12 +1,12 @@
-//! Writes the client's journal, from which a test's [checker](crate::checker) learns what happened.
+//! Writes the client's journal, from which a test's [checker](crate::testing::checker) learns what happened.
 //!
 //! Nothing here changes what the client does, and only the feature `testbed` compiles it.
 
 use alloc::boxed::Box;
 
 use super::Client;
-use crate::checker::{Entry, Journal, Seen};
 use crate::latest::View;
+use crate::testing::checker::{Entry, Journal, Seen};
 use crate::{Action, Item, Subscribe, SubscriptionId, WallMs};
 
 impl Client {

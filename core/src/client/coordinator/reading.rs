@@ -7,7 +7,7 @@ use core::task::Poll;
 
 use super::Client;
 #[cfg(feature = "testbed")]
-use crate::checker::Entry;
+use crate::testing::checker::Entry;
 use crate::{Misuse, NotAccepted, Publish, SubscriptionId};
 
 impl Client {

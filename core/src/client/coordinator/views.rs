@@ -10,10 +10,10 @@ use core::mem;
 
 use super::Client;
 use super::credit::MAX_WINDOW;
-#[cfg(feature = "testbed")]
-use crate::checker::Entry;
 use crate::code::{EndReason, UnopenedReason};
 use crate::latest::{Change, Reading, Refused, Surroundings, View, ViewId};
+#[cfg(feature = "testbed")]
+use crate::testing::checker::Entry;
 use crate::{
     Action, Delivery, GroupId, Item, LinkId, NodeId, Now, Ready, RealmId, Refusal, Sources, Start,
     Subscribe, SubscriptionId, WallMs, soonest,

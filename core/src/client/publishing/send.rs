@@ -188,7 +188,7 @@ impl Publishing {
         request: &Publish,
         number: SequenceNumber,
     ) {
-        use crate::checker::{Entry, Fact};
+        use crate::testing::checker::{Entry, Fact};
         let (now, place) = (cx.now, (self.node, number.epoch, number.seq));
         cx.journal.write(now, || {
             Some(Entry::Published(

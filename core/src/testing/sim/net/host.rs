@@ -1,0 +1,119 @@
+//! A simulated host: its machine, clocks and driver state.
+
+use alloc::boxed::Box;
+use alloc::collections::VecDeque;
+use alloc::vec::Vec;
+
+use super::Processor;
+use crate::pump::Machine;
+use crate::sim::clock::Clock;
+use crate::sim::scripted::ScriptedStation;
+use crate::station::decision::Decision;
+use crate::{AskId, Client, Duration, Instant, Outcome, Station, Ticket, VerifyJob};
+
+/// The machine that runs on a host.
+#[derive(Debug)]
+pub(in crate::testing::sim) enum Kind {
+    Client(Box<Client>),
+    Station(Box<Station>),
+    Scripted(Box<ScriptedStation>),
+}
+
+/// A machine with its clocks and pending signature checks.
+#[derive(Debug)]
+pub(in crate::testing::sim) struct Host {
+    pub(in crate::testing::sim) kind: Option<Kind>,
+    pub(in crate::testing::sim) clock: Clock,
+    /// Indices of the open connections.
+    pub(in crate::testing::sim) connections: Vec<usize>,
+    /// The station behind each `StationRef` of a client.
+    pub(in crate::testing::sim) stations: Vec<usize>,
+    pub(in crate::testing::sim) settled: Vec<(Ticket, Outcome)>,
+    pub(in crate::testing::sim) asks: VecDeque<(Instant, AskId, VerifyJob)>,
+    /// The duration of an external signature check.
+    pub(in crate::testing::sim) answers_after: Duration,
+    /// Every nth signature check is lost; 0 disables this.
+    pub(in crate::testing::sim) answers_lose: u64,
+    pub(in crate::testing::sim) asked: u64,
+    /// Present if requests take time on this host.
+    pub(in crate::testing::sim) processor: Option<Processor>,
+    /// Whether the machine may have pending actions.
+    pub(in crate::testing::sim) dirty: bool,
+    /// The number of timer wake-ups. `inputs` counts all other calls.
+    pub(in crate::testing::sim) wakeups: u64,
+    pub(in crate::testing::sim) inputs: u64,
+}
+
+impl Host {
+    /// A host on which nothing runs yet.
+    pub(in crate::testing::sim) fn new(stations: Vec<usize>) -> Self {
+        Self {
+            kind: None,
+            clock: Clock::default(),
+            connections: Vec::new(),
+            stations,
+            settled: Vec::new(),
+            asks: VecDeque::new(),
+            answers_after: Duration::ZERO,
+            answers_lose: 0,
+            asked: 0,
+            processor: None,
+            dirty: true,
+            wakeups: 0,
+            inputs: 0,
+        }
+    }
+
+    pub(in crate::testing::sim) fn machine(&mut self) -> Option<&mut dyn Machine> {
+        match self.kind.as_mut()? {
+            Kind::Client(client) => Some(&mut **client),
+            Kind::Station(station) => Some(&mut **station),
+            Kind::Scripted(station) => Some(&mut **station),
+        }
+    }
+
+    /// Whether a machine runs here and is not suspended.
+    pub(in crate::testing::sim) fn is_awake(&self) -> bool {
+        self.kind.is_some() && !self.clock.is_asleep()
+    }
+
+    /// Returns the station unless it has stopped or is suspended. This does not count as an input.
+    pub(in crate::testing::sim) fn awake_station(&mut self) -> Option<&mut Station> {
+        match &mut self.kind {
+            Some(Kind::Station(station)) if !self.clock.is_asleep() => Some(station),
+            _ => None,
+        }
+    }
+
+    pub(in crate::testing::sim) fn due(&self) -> Option<Instant> {
+        let mono = match self.kind.as_ref()? {
+            Kind::Client(client) => client.poll_timeout(),
+            Kind::Station(station) => station.poll_timeout(),
+            Kind::Scripted(station) => station.poll_timeout(),
+        };
+        Some(self.clock.true_time(mono?))
+    }
+
+    /// How many frames of the run at the front of a link's input the machine has handled.
+    pub(super) fn run_handled(&self, link: crate::LinkId) -> u8 {
+        match &self.kind {
+            Some(Kind::Client(client)) => client.run_handled(link),
+            Some(Kind::Station(station)) => station.run_handled(link),
+            _ => 0,
+        }
+    }
+
+    /// Takes the decisions that this host's station has made since the last call.
+    pub(super) fn take_decisions(&mut self) -> Vec<Decision> {
+        match &mut self.kind {
+            Some(Kind::Station(station)) => station.decisions.as_mut().map(core::mem::take),
+            _ => None,
+        }
+        .unwrap_or_default()
+    }
+
+    /// Notes that a stream was drained, which may end a pause.
+    pub(in crate::testing::sim) fn touch(&mut self) {
+        self.dirty = true;
+    }
+}

@@ -1,0 +1,254 @@
+//! The bed's random faults, and its verdict on the promise.
+
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+use super::clock::true_date;
+use super::random::{Event, RandomFaults, Targets};
+use super::watch::{Outage, inspect};
+use super::{Host, Links, Testbed};
+use crate::testing::checker::{Fault, State, Violation};
+use crate::{Duration, Endpoint, Item, SubscriptionId, WallMs};
+
+/// How long after a fault a copy or a notice may still come, from a station that is dialled again.
+const CALM_MS: u64 = 30_000;
+/// How long a missing fact or value has to arrive, or to get its notice.
+const OVERDUE_MS: u64 = 60_000;
+
+/// Why [`Testbed::check`] has failed. Its message names the rule, the reader and the fact, and
+/// lists the faults before it. Times count from the start of the bed.
+///
+/// `Debug` writes the same message as `Display`, because `unwrap` and `main` print that form.
+#[derive(Clone)]
+pub struct CheckError(String);
+
+impl fmt::Display for CheckError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl fmt::Debug for CheckError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+impl core::error::Error for CheckError {}
+
+/// Random faults, and checking the promise.
+impl Testbed {
+    /// Makes faults happen while time passes, until [`stop_faults`](Self::stop_faults). The same
+    /// seed and the same calls give the same faults.
+    ///
+    /// Links are cut or delayed, the distributor is absent, and stations restart. The first fault
+    /// comes within 3 s, a few more in each minute, and every outage ends within a minute. These
+    /// faults never restart a node, move a clock or affect the issuer's links. They add to the
+    /// test's own cuts and delays, and neither kind ends the other.
+    pub fn start_faults(&mut self, seed: u64) {
+        self.stop_faults();
+        self.faults = Some(RandomFaults::new(seed, self.network.time()));
+    }
+
+    /// Ends the random faults, including those in progress.
+    pub fn stop_faults(&mut self) {
+        self.faults = None;
+        self.end_random_faults(&|_| true);
+        self.settle();
+    }
+
+    /// Whether the system has recovered, so that [`check`](Self::check) can tell what is lost.
+    ///
+    /// That is so when no fault has begun or ended for 30 s, each submission has its result, each
+    /// reader has caught up, and each view is live. If a fact is missing even so, the bed waits a
+    /// minute for it. The application may go on publishing meanwhile.
+    ///
+    /// A node that stays cut off never settles, so limit your wait. Ten minutes are ample after
+    /// random faults. If they pass, `check` says what has not settled.
+    pub fn is_settled(&self) -> bool {
+        self.settled_states().is_ok()
+    }
+
+    /// Checks the promise for all readers and views since the start of the bed. The
+    /// [module](super#what-is-checked) lists the rules.
+    ///
+    /// Call it while the readers still run, because one that has ended is owed nothing more.
+    ///
+    /// # Errors
+    /// A rule is broken, the bed has not [settled](Self::is_settled), or no fact has reached a
+    /// reader or a view, so that nothing was checked.
+    pub fn check(&self) -> Result<(), CheckError> {
+        let Some(first) = violations(self)?.into_iter().next() else {
+            return Ok(());
+        };
+        let faults = self.network.watch.checker.world.list_faults(first.date);
+        Err(CheckError(format!("{first}.\n{faults}")))
+    }
+
+    /// Takes the journal of a node that you have [taken over](Self::take_over). It has the node's
+    /// requests, results and commits, which [`check`](Self::check) needs.
+    ///
+    /// Call this before each [`wait`](Self::wait) or `is_settled`, and before you drop `endpoint`.
+    ///
+    /// # Panics
+    /// The endpoint's settings did not come from `take_over` for this node.
+    #[track_caller]
+    pub fn take_journal(&mut self, node: Host, endpoint: &mut Endpoint) {
+        let is_taken = self.network.read_handed_journal(node, endpoint);
+        assert!(
+            is_taken,
+            "start the endpoint with the settings from `take_over` for this node"
+        );
+    }
+
+    /// Reports that the application of a node that you have [taken over](Self::take_over) has got
+    /// an item. Call this for facts and notices, at the place where your application handles them.
+    /// [`check`](Self::check) then also finds what is lost on the way there.
+    ///
+    /// # Panics
+    /// The node is stopped.
+    #[track_caller]
+    pub fn consume(&mut self, node: Host, reader: SubscriptionId, item: &Item) {
+        let time = (self.network.time(), self.now(node));
+        let is_running = self.network.watch.consume(node, time, reader, item);
+        assert!(is_running, "this node is stopped; take it over again first");
+    }
+
+    /// Carries out the random faults that are due.
+    pub(super) fn cause_random_faults(&mut self) {
+        let time = self.network.time();
+        while let Some(faults) = &mut self.faults {
+            let targets = || Targets {
+                stations: self.network.stations().collect(),
+                nodes: (self.network.nodes())
+                    .filter(|node| self.realm.as_ref().is_none_or(|it| !it.is_service(*node)))
+                    .collect(),
+                distributor: self.realm.as_ref().map(|realm| realm.distributor),
+            };
+            match faults.poll(time, targets) {
+                Some(Event::Begin(number, links, delay)) => {
+                    self.begin_link_outage(Outage::Random(number), links, delay);
+                    self.network.wires.begin_random(number, links, delay);
+                }
+                Some(Event::End(number)) => self.end_random_faults(&|it| it == number),
+                // A station that the test has stopped or suspended stays so.
+                Some(Event::Restart(station)) if self.network.is_serving(station) => {
+                    self.add_fault(Fault::Outage, station, "restarts");
+                    self.network.start_station(station, None);
+                }
+                Some(Event::Restart(_)) => {}
+                None => return,
+            }
+        }
+    }
+
+    fn end_random_faults(&mut self, has_ended: &dyn Fn(u64) -> bool) {
+        self.network.wires.end_random(has_ended);
+        self.end_outages(&|outage| matches!(outage, Outage::Random(it) if has_ended(it)));
+    }
+
+    /// The state of each node that runs, or else what has not settled.
+    fn settled_states(&self) -> Result<Vec<State>, String> {
+        let (watch, date) = (&self.network.watch, true_date(self.network.time()));
+        let (checker, world) = (&watch.checker, &watch.checker.world);
+        let calm_since = world.last_change().unwrap_or(WallMs::new(0));
+        if self.faults.is_some() {
+            return Err("the random faults go on; call `stop_faults`".into());
+        }
+        if date < calm_since.saturating_add(CALM_MS) {
+            return Err("a fault has begun or ended in the last 30 s".into());
+        }
+        let mut states = Vec::new();
+        for (host, run, handed) in watch.runs() {
+            let endpoint = self.network.node(host).endpoint.as_ref();
+            let own = endpoint.map(|endpoint| inspect(checker, run, endpoint));
+            let name = || self.name(host);
+            let Some(state) = own.or_else(|| handed.cloned()) else {
+                return Err(format!(
+                    "the driver of {} has not called `take_journal`",
+                    name()
+                ));
+            };
+            // A revoked member waits in vain.
+            match state
+                .unsettled
+                .filter(|_| world.revoked(self.id(host)).is_none())
+            {
+                Some(reason) => return Err(format!("on {}, {reason}", name())),
+                None => states.push(state),
+            }
+        }
+        match checker.missing(date, &states).first() {
+            Some(oldest) if date < oldest.date.max(calm_since).saturating_add(OVERDUE_MS) => {
+                Err(format!(
+                    "it is less than a minute since this was due: {}",
+                    oldest.text
+                ))
+            }
+            _ => Ok(states),
+        }
+    }
+}
+
+/// Telling the checker of faults. Each `text` continues a sentence whose subject is the host.
+impl Testbed {
+    pub(super) fn add_fault(&mut self, fault: Fault, host: Host, text: &str) {
+        let (time, text) = (self.network.time(), format!("{} {text}", self.name(host)));
+        self.network.watch.add_fault(time, fault, text);
+    }
+
+    pub(super) fn add_restart(&mut self, fault: Fault, host: Host, text: &str) {
+        self.end_outages(&|it| it == Outage::Stopped(host) || it == Outage::Suspended(host));
+        self.add_fault(fault, host, text);
+    }
+
+    pub(super) fn begin_outage(&mut self, outage: Outage, host: Host, text: &str) {
+        let (time, text) = (self.network.time(), format!("{} {text}", self.name(host)));
+        self.network.watch.begin_outage(time, outage, text);
+    }
+
+    /// Without a `delay`, the links are cut.
+    pub(super) fn begin_link_outage(
+        &mut self,
+        outage: Outage,
+        links: Links,
+        delay: Option<Duration>,
+    ) {
+        let (host, other) = links.hosts();
+        let effect = match delay {
+            Some(delay) => format!("has a delay of {} ms to", delay.as_millis()),
+            None => "is cut off from".into(),
+        };
+        let other = other.map_or_else(|| "all others".into(), |other| self.name(other));
+        self.begin_outage(outage, host, &format!("{effect} {other}"));
+    }
+
+    pub(super) fn end_outages(&mut self, has_ended: &dyn Fn(Outage) -> bool) {
+        let time = self.network.time();
+        self.network.watch.end_outages(time, has_ended);
+    }
+
+    fn name(&self, host: Host) -> String {
+        self.network.watch.checker.world.name(self.id(host))
+    }
+}
+
+/// Like [`Testbed::check`], but it returns every violation, the earliest first.
+///
+/// # Errors
+/// The bed has not settled, or nothing was checked.
+pub fn violations(bed: &Testbed) -> Result<Vec<Violation>, CheckError> {
+    let (checker, date) = (&bed.network.watch.checker, true_date(bed.network.time()));
+    let states = bed.settled_states().map_err(|reason| {
+        let faults = checker.world.list_faults(date);
+        CheckError(format!("the bed has not settled: {reason}.\n{faults}"))
+    })?;
+    let found = checker.check_settled(date, &states);
+    if found.is_empty() && !checker.has_checked_a_fact(&states) {
+        let text = "nothing was checked, because no fact has reached a reader or a view";
+        return Err(CheckError(text.into()));
+    }
+    Ok(found)
+}

@@ -1,0 +1,411 @@
+//! The bed's hosts, and the schedule by which they take turns.
+//!
+//! A host gets a turn when its deadline is due, when one of its sockets has news, and after the
+//! test has touched it. Turns take no time. When no turn is due, the time can jump to the next one.
+
+use alloc::boxed::Box;
+use alloc::format;
+use alloc::vec::Vec;
+use core::net::Ipv4Addr;
+
+use super::clock::{Clock, true_date};
+use super::host::Host;
+use super::node::NodeDriver;
+use super::setup::Setup;
+use super::station::{Backup, Disk, Process, Security, StationDriver};
+use super::watch::Watch;
+use super::wires::Wires;
+use crate::collections::btree::BTreeSet;
+use crate::crypto::SecretKey;
+use crate::endpoint::{Address, Settings, Step};
+use crate::testing::checker::{World, keep_journal};
+use crate::{
+    Admission, Duration, Endpoint, Entropy, Instant, KeyId, NodeId, Now, RealmId, Seed, Station,
+    StationConfig, soonest,
+};
+
+const NO_NODE: &str = "this host is a station; pass a node";
+const NO_STATION: &str = "this host is a node; pass one from `Testbed::station`";
+
+#[derive(Debug)]
+pub(super) struct Network {
+    pub(super) wires: Wires,
+    pub(super) watch: Watch,
+    setup: Setup,
+    /// The private realm and its key.
+    trust: Option<(RealmId, KeyId)>,
+    entropy: Entropy,
+    /// By `Host`. The stations come first.
+    machines: Vec<Machine>,
+    /// The true time of each host's next turn.
+    turns: BTreeSet<(Instant, Host)>,
+    recorded_steps: usize,
+}
+
+#[derive(Debug)]
+struct Machine {
+    /// The seed of the host's key.
+    seed: [u8; 32],
+    id: NodeId,
+    clock: Clock,
+    next_turn: Option<Instant>,
+    /// Whether a socket has had news since the last `take_news`.
+    has_news: bool,
+    steps: Vec<Step<'static>>,
+    driver: Driver,
+}
+
+#[derive(Debug)]
+enum Driver {
+    Node(Box<NodeDriver>),
+    Station(Box<StationDriver>),
+}
+
+/// Adding, starting and stopping hosts.
+impl Network {
+    pub(super) fn new(setup: Setup, trust: Option<(RealmId, KeyId)>, entropy: Entropy) -> Self {
+        let mut network = Self {
+            wires: Wires::default(),
+            watch: Watch::new(World::new(true_date(Instant::ORIGIN))),
+            setup,
+            trust,
+            entropy,
+            machines: Vec::new(),
+            turns: BTreeSet::new(),
+            recorded_steps: 0,
+        };
+        for index in 0..network.setup.stations {
+            let (disk, process) = (Disk::new(&network.setup.kept, index as u8), None);
+            let driver = StationDriver { disk, process };
+            let station = network.add(None, Driver::Station(Box::new(driver)));
+            network.set_name(station, &format!("station {index}"));
+            let id = network.id(station);
+            network.watch.checker.world.add_station(id);
+        }
+        for (realm, retention) in &network.setup.kept {
+            network.watch.checker.world.keep(*realm, retention.age);
+        }
+        for station in network.stations() {
+            network.start_station(station, None);
+        }
+        network
+    }
+
+    /// Adds a stopped node. Without a `seed`, it gets a new key.
+    pub(super) fn add_node(&mut self, name: &str, seed: Option<[u8; 32]>) -> Host {
+        let node = self.add(seed, Driver::Node(Box::default()));
+        self.set_name(node, name);
+        node
+    }
+
+    fn set_name(&mut self, host: Host, name: &str) {
+        let id = self.id(host);
+        self.watch.checker.world.set_name(id, name);
+    }
+
+    fn add(&mut self, seed: Option<[u8; 32]>, driver: Driver) -> Host {
+        let seed = seed.unwrap_or_else(|| self.entropy.draw());
+        self.machines.push(Machine {
+            seed,
+            id: SecretKey::from_seed(seed).node_id(),
+            clock: Clock::default(),
+            next_turn: None,
+            has_news: false,
+            steps: Vec::new(),
+            driver,
+        });
+        Host(self.machines.len() - 1)
+    }
+
+    #[track_caller]
+    pub(super) fn settings(&self, node: Host) -> Settings {
+        let mut settings = Settings::new(self.key(node));
+        for station in self.stations() {
+            let address = match self.setup.has_tls {
+                true => Some(Address::tls(self.id(station), "localhost", station.port())),
+                false => Address::local((Ipv4Addr::LOCALHOST, station.port()).into()),
+            };
+            settings = address.into_iter().fold(settings, Settings::station);
+        }
+        if let Some((realm, key)) = self.trust {
+            settings = settings.configure(|config| config.trust(realm, key));
+        }
+        let group = self.node(node).group.clone();
+        group.into_iter().fold(settings, Settings::group)
+    }
+
+    #[track_caller]
+    pub(super) fn start_node(&mut self, node: Host, settings: Settings) {
+        let settings = self.begin_run(node, settings);
+        let (now, entropy) = (self.now(node), Entropy::from_os(self.entropy.draw()));
+        self.node_mut(node).start(settings, now, entropy);
+        self.touch(node);
+    }
+
+    /// Stops a node, and makes the endpoint with these settings keep a journal of the next run.
+    pub(super) fn begin_run(&mut self, node: Host, settings: Settings) -> Settings {
+        self.stop(node);
+        let run = self.watch.start_run(node, self.id(node));
+        settings.configure(|config| keep_journal(config, run))
+    }
+
+    #[track_caller]
+    pub(super) fn start_station(&mut self, host: Host, backup: Option<&Backup>) {
+        if let Some(Backup(disk, _)) = backup {
+            self.station_mut(host).disk = disk.clone();
+        }
+        self.stop(host);
+        let config = self.station_config(host).build();
+        let config = config.expect("the station cannot start");
+        let (seed, entropy) = (self.entropy.draw(), Entropy::from_os(self.entropy.draw()));
+        let station = Station::new(config, Seed::new(seed), entropy, self.now(host));
+        let security = Security::new(self.setup.has_tls.then(|| self.key(host)));
+        let mesh = self.stations().map(|it| self.id(it)).collect();
+        self.station_mut(host).process = Some(Process::new(station, host, security, mesh));
+        self.wires.listeners.insert(host);
+        self.touch(host);
+    }
+
+    fn station_config(&self, host: Host) -> StationConfig {
+        let mut config = StationConfig::new(self.key(host))
+            .allow_local(!self.setup.has_tls)
+            .batch_signatures(true);
+        if self.setup.stations > 1 {
+            let peers = self.stations().map(|it| self.id(it));
+            config = peers.fold(config.mesh_name("testbed"), StationConfig::peer);
+            // A reader would otherwise start only after a timer, and miss the test's next fact.
+            config = config.interest_interval(Duration::ZERO);
+        }
+        if let Some(((realm, key), group)) = self.trust.zip(self.setup.group.as_ref()) {
+            let rules = self
+                .setup
+                .rules
+                .clone()
+                .trust(realm, key)
+                .admit(realm, Admission::Members)
+                .admit_by_default(Admission::Nodes([].into()))
+                .sealed(realm, group)
+                .sealed(realm, &format!("{group}/**"));
+            config = config.rules(rules);
+        } else {
+            config = config.rules(self.setup.rules.clone());
+        }
+        (self.setup.configure)(self.station(host).disk.load(config))
+    }
+
+    pub(super) fn stop(&mut self, host: Host) {
+        let machine = &mut self.machines[host.0];
+        match &mut machine.driver {
+            Driver::Node(node) => node.stop(),
+            Driver::Station(station) => station.process = None,
+        }
+        machine.clock.wake(self.wires.time);
+        self.wires.close_all(host);
+        self.watch.stop_run(host);
+    }
+
+    #[track_caller]
+    pub(super) fn backup(&self, station: Host) -> Backup {
+        Backup(self.station(station).disk.clone(), true_date(self.time()))
+    }
+}
+
+/// Time.
+impl Network {
+    pub(super) fn time(&self) -> Instant {
+        self.wires.time
+    }
+
+    pub(super) fn now(&self, host: Host) -> Now {
+        self.machines[host.0].clock.now(self.time())
+    }
+
+    pub(super) fn step_clock(&mut self, host: Host, millis: i64) {
+        self.machines[host.0].clock.step(millis);
+    }
+
+    pub(super) fn suspend(&mut self, host: Host) {
+        self.machines[host.0].clock.suspend(self.wires.time);
+        // The issuer's requests take no time, so it cannot wait for a silent station.
+        if let Some(issuer) = self.wires.nearby {
+            self.wires.reset((issuer, host).into());
+        }
+    }
+
+    pub(super) fn wake(&mut self, host: Host) {
+        self.machines[host.0].clock.wake(self.wires.time);
+        self.touch(host);
+    }
+
+    /// Moves the time to the next turn or news, but not beyond `limit`.
+    pub(super) fn advance(&mut self, limit: Instant) {
+        let turn = self.turns.first().map(|(at, _)| *at);
+        let next = soonest(turn, self.wires.next_news()).map_or(limit, |at| at.min(limit));
+        self.wires.time = self.wires.time.max(next);
+    }
+
+    /// Gives turns until none is due.
+    pub(super) fn settle(&mut self) {
+        loop {
+            while let Some((host, socket)) = self.wires.poll_news() {
+                let machine = &mut self.machines[host.0];
+                machine.has_news = true;
+                if let Driver::Station(station) = &mut machine.driver
+                    && let Some(process) = &mut station.process
+                {
+                    process.handle_news(socket);
+                }
+                self.touch(host);
+            }
+            match self.turns.first() {
+                Some(&(at, host)) if at <= self.time() => self.turn(host),
+                _ => return,
+            }
+        }
+    }
+
+    fn turn(&mut self, host: Host) {
+        let (now, wires) = (self.now(host), &mut self.wires);
+        let machine = &mut self.machines[host.0];
+        let before = machine.steps.len();
+        let deadline = match &mut machine.driver {
+            _ if machine.clock.is_suspended() => None,
+            Driver::Node(node) => node.turn(host, now, wires, &mut machine.steps),
+            Driver::Station(station) => station.turn(now, wires, &mut machine.steps),
+        };
+        if let Driver::Node(node) = &mut machine.driver
+            && let Some(endpoint) = &mut node.endpoint
+        {
+            self.watch.read_journal(wires.time, endpoint);
+            for step in &machine.steps[before..] {
+                if let Step::Item(reader, item) = step {
+                    self.watch.consume(host, (wires.time, now), *reader, item);
+                }
+            }
+        }
+        self.recorded_steps += machine.steps.len() - before;
+        let next_turn = deadline.map(|at| machine.clock.true_time(at));
+        self.schedule(host, next_turn);
+    }
+
+    fn touch(&mut self, host: Host) {
+        self.schedule(host, Some(self.time()));
+    }
+
+    fn schedule(&mut self, host: Host, at: Option<Instant>) {
+        if let Some(earlier) = core::mem::replace(&mut self.machines[host.0].next_turn, at) {
+            self.turns.remove(&(earlier, host));
+        }
+        self.turns.extend(at.map(|at| (at, host)));
+    }
+}
+
+/// Access to the hosts.
+impl Network {
+    /// Also gives the node a turn, because the caller may change it.
+    #[track_caller]
+    pub(super) fn endpoint(&mut self, node: Host) -> (&mut Endpoint, Now) {
+        const STOPPED: &str = "the bed does not run this node; restart it first";
+        self.touch(node);
+        let now = self.now(node);
+        (self.node_mut(node).endpoint.as_mut().expect(STOPPED), now)
+    }
+
+    /// Also gives the station a turn, because the caller may change it.
+    #[track_caller]
+    pub(super) fn running_station(&mut self, station: Host) -> (&mut Station, Now) {
+        const STOPPED: &str = "this station is stopped; restart it first";
+        self.touch(station);
+        let now = self.now(station);
+        let process = self.station_mut(station).process.as_mut();
+        (&mut process.expect(STOPPED).station, now)
+    }
+
+    /// Returns false unless the bed has given the endpoint its settings for this node.
+    pub(super) fn read_handed_journal(&mut self, node: Host, endpoint: &mut Endpoint) -> bool {
+        let (machine, time) = (&self.machines[node.0], self.time());
+        endpoint.client().id() == machine.id
+            && (self.watch).read_handed_journal((node, &machine.clock), time, endpoint)
+    }
+
+    pub(super) fn id(&self, host: Host) -> NodeId {
+        self.machines[host.0].id
+    }
+
+    fn key(&self, host: Host) -> SecretKey {
+        SecretKey::from_seed(self.machines[host.0].seed)
+    }
+
+    pub(super) fn steps(&self, host: Host) -> &[Step<'static>] {
+        &self.machines[host.0].steps
+    }
+
+    pub(super) fn take_steps(&mut self, host: Host) -> Vec<Step<'static>> {
+        core::mem::take(&mut self.machines[host.0].steps)
+    }
+
+    /// How many steps all hosts have recorded so far.
+    pub(super) fn recorded_steps(&self) -> usize {
+        self.recorded_steps
+    }
+
+    /// Whether one of the host's sockets has had news since the last call.
+    pub(super) fn take_news(&mut self, host: Host) -> bool {
+        core::mem::take(&mut self.machines[host.0].has_news)
+    }
+
+    pub(super) fn stations(&self) -> impl ExactSizeIterator<Item = Host> + use<> {
+        (0..self.setup.stations).map(Host)
+    }
+
+    pub(super) fn nodes(&self) -> impl ExactSizeIterator<Item = Host> + use<> {
+        (self.setup.stations..self.machines.len()).map(Host)
+    }
+
+    /// Whether a station is neither stopped nor suspended.
+    pub(super) fn is_serving(&self, station: Host) -> bool {
+        self.station(station).process.is_some() && !self.machines[station.0].clock.is_suspended()
+    }
+
+    pub(super) fn is_station(&self, host: Host) -> bool {
+        host.0 < self.setup.stations
+    }
+
+    #[track_caller]
+    pub(super) fn station_host(&self, index: usize) -> Host {
+        let station = self.stations().nth(index);
+        station.expect("there is no such station; count from 0, or raise `Setup::stations`")
+    }
+
+    #[track_caller]
+    pub(super) fn node(&self, host: Host) -> &NodeDriver {
+        match &self.machines[host.0].driver {
+            Driver::Node(node) => node,
+            Driver::Station(_) => panic!("{NO_NODE}"),
+        }
+    }
+
+    #[track_caller]
+    pub(super) fn node_mut(&mut self, host: Host) -> &mut NodeDriver {
+        match &mut self.machines[host.0].driver {
+            Driver::Node(node) => node,
+            Driver::Station(_) => panic!("{NO_NODE}"),
+        }
+    }
+
+    #[track_caller]
+    fn station(&self, host: Host) -> &StationDriver {
+        match &self.machines[host.0].driver {
+            Driver::Station(station) => station,
+            Driver::Node(_) => panic!("{NO_STATION}"),
+        }
+    }
+
+    #[track_caller]
+    fn station_mut(&mut self, host: Host) -> &mut StationDriver {
+        match &mut self.machines[host.0].driver {
+            Driver::Station(station) => station,
+            Driver::Node(_) => panic!("{NO_STATION}"),
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Feeds the checker with the journals and faults of a bed, in terms of hosts and the bed's time.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use super::clock::{Clock, true_date};
+use super::host::{Host, Links};
+use crate::collections::btree::BTreeMap;
+use crate::testing::checker::{Checker, Fault, FaultId, Run, Seen, State, World, take_journal};
+use crate::{Endpoint, Instant, Item, NodeId, Now, SubscriptionId};
+
+/// What an outage affects, by which the bed ends it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outage {
+    /// The test has cut or delayed these links.
+    Links(Links),
+    /// The random fault with this number.
+    Random(u64),
+    Stopped(Host),
+    Suspended(Host),
+}
+
+#[derive(Debug)]
+pub(super) struct Watch {
+    pub(super) checker: Checker,
+    /// The nodes that run.
+    runs: BTreeMap<Host, Running>,
+    outages: Vec<(Outage, FaultId)>,
+}
+
+#[derive(Debug)]
+struct Running {
+    run: Run,
+    /// What a node that was taken over had when its driver last handed its journal over.
+    state: Option<State>,
+}
+
+impl Watch {
+    pub(super) fn new(world: World) -> Self {
+        Self {
+            checker: Checker::new(world),
+            runs: BTreeMap::new(),
+            outages: Vec::new(),
+        }
+    }
+
+    pub(super) fn start_run(&mut self, host: Host, id: NodeId) -> Run {
+        let (run, state) = (self.checker.start_run(id), None);
+        self.runs.insert(host, Running { run, state });
+        run
+    }
+
+    pub(super) fn stop_run(&mut self, host: Host) {
+        if let Some(running) = self.runs.remove(&host) {
+            self.checker.stop_run(running.run);
+        }
+    }
+
+    /// Each node that runs, with its state if a driver has handed that over.
+    pub(super) fn runs(&self) -> impl Iterator<Item = (Host, Run, Option<&State>)> {
+        (self.runs.iter()).map(|(host, it)| (*host, it.run, it.state.as_ref()))
+    }
+
+    /// Reads what one of the bed's endpoints has written at this time.
+    pub(super) fn read_journal(&mut self, time: Instant, endpoint: &mut Endpoint) {
+        let journal = take_journal(endpoint.client_mut());
+        self.checker.read_journal(journal, &|_| true_date(time));
+    }
+
+    /// Reads what the endpoint of a node that was taken over has written since the last call.
+    /// Returns false if it keeps no journal.
+    pub(super) fn read_handed_journal(
+        &mut self,
+        (host, clock): (Host, &Clock),
+        time: Instant,
+        endpoint: &mut Endpoint,
+    ) -> bool {
+        let journal = take_journal(endpoint.client_mut());
+        let Some(run) = journal.run else { return false };
+        let date_of = |now: Now| true_date(clock.true_time(now.mono).min(time));
+        self.checker.read_late_journal(journal, &date_of);
+        if let Some(running) = self.runs.get_mut(&host).filter(|it| it.run == run) {
+            running.state = Some(inspect(&self.checker, run, endpoint));
+        }
+        true
+    }
+
+    /// Returns false if the node does not run.
+    pub(super) fn consume(
+        &mut self,
+        host: Host,
+        (time, now): (Instant, Now),
+        reader: SubscriptionId,
+        item: &Item,
+    ) -> bool {
+        let Some(running) = self.runs.get(&host) else {
+            return false;
+        };
+        if let Some(item) = Seen::of(item) {
+            (self.checker).consume(running.run, reader, item, true_date(time), now.wall);
+        }
+        true
+    }
+
+    pub(super) fn add_fault(&mut self, time: Instant, fault: Fault, text: String) {
+        self.checker.world.add_fault(true_date(time), fault, text);
+    }
+
+    pub(super) fn begin_outage(&mut self, time: Instant, outage: Outage, text: String) {
+        let id = (self.checker.world).begin_fault(true_date(time), Fault::Outage, text);
+        self.outages.push((outage, id));
+    }
+
+    pub(super) fn end_outages(&mut self, time: Instant, has_ended: &dyn Fn(Outage) -> bool) {
+        for (_, id) in self
+            .outages
+            .extract_if(.., |(outage, _)| has_ended(*outage))
+        {
+            self.checker.world.end_fault(true_date(time), id);
+        }
+    }
+}
+
+/// Like [`Checker::inspect`], but it also knows of the submissions that the client lacks so far.
+pub(super) fn inspect(checker: &Checker, run: Run, endpoint: &Endpoint) -> State {
+    let mut state = checker.inspect(run, endpoint.client());
+    if endpoint.has_waiting_submissions() {
+        state.unsettled = Some("a submission waits for keys, room or a stored epoch");
+    }
+    state
+}
