@@ -26,7 +26,7 @@ fn main() -> Result {
     let (sent, arrived) = (tour.sent, tour.arrived());
     let missing = sent - arrived;
     println!("\nThe sensor sent {sent} days. {arrived} arrived once, in order and unchanged.");
-    println!("The desk was told of the other {missing}. The source is in tour/src/main.rs.");
+    println!("The desk was told of the other {missing}. The source is in core/tour/src/main.rs.");
     Ok(())
 }
 
