@@ -23,7 +23,8 @@
 //! | `DeadLetters` | input that reached nobody |
 //! | `Reports` | diagnostics for the operator |
 //!
-//! `store` and `backbone` are no parts. They define what a station asks of its disk or its backbone.
+//! `store` and `backbone` are no parts. They define what a station asks of its disk or its
+//! backbone.
 //!
 //! A *peer* is another station of the mesh, and a *cursor* is the station's state for one
 //! subscription. A *run id* names one unbroken series of offsets, such as those of a realm or of

@@ -216,9 +216,9 @@ impl Subscribe {
     ///   realm, the client must accept [batch signatures](crate::ClientConfig::batches).
     /// - Each sealed fact opens with the joined group that covers its topic.
     /// - Facts wait for a failing distributor or lookup, and the stream gets
-    ///   [`Notice::Delayed`](crate::Notice::Delayed).
-    /// - [`Notice::SourceRefused`](crate::Notice::SourceRefused) names the publishers that a lookup
-    ///   refuses, and [`Notice::LastRefused`](crate::Notice::LastRefused) the topics of refused
+    ///   [`Notice::Delayed`].
+    /// - [`Notice::SourceRefused`] names the publishers that a lookup
+    ///   refuses, and [`Notice::LastRefused`] the topics of refused
     ///   last values.
     /// - In `Ordered` mode, [`Client::checkpoint`](crate::Client::checkpoint) succeeds after every
     ///   item, and covers exactly the items that were taken.
@@ -383,7 +383,7 @@ impl Subscribe {
     }
 
     /// Asks for the history of a kept realm from `start`. Live publications follow without a hole
-    /// or a repeat, and [`Notice::CaughtUp`](crate::Notice::CaughtUp) marks the end of the history.
+    /// or a repeat, and [`Notice::CaughtUp`] marks the end of the history.
     ///
     /// A position from [`resume_from`](Self::resume_from) wins over `start`. The subscription also
     /// gets publications that have expired since its start, and marks them as
@@ -402,7 +402,7 @@ impl Subscribe {
     /// Delivers only the facts that were [published](crate::Delivery::published_at) before `end`.
     /// Without a start in the [history](Self::history), it begins with the oldest publication.
     ///
-    /// Stop reading at [`Notice::CaughtUp`](crate::Notice::CaughtUp). That notice comes early if
+    /// Stop reading at [`Notice::CaughtUp`]. That notice comes early if
     /// the replay gets 70 minutes past `end`, because no station accepts a fact so late.
     ///
     /// Such a subscription has no position. See [`Refusal::BadUntil`].

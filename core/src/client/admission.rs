@@ -203,8 +203,8 @@ impl Admission {
         lookups.pop()
     }
 
-    /// Makes a lane wait for a lookup of its publisher, if a new fact would have to. Returns whether
-    /// it does. Only a term can show a theft, so other sources need no review.
+    /// Makes a lane wait for a lookup of its publisher, if a new fact would have to. Returns
+    /// whether it does. Only a term can show a theft, so other sources need no review.
     pub(super) fn review(
         &mut self,
         now: Now,

@@ -44,8 +44,8 @@ impl Freshness {
         expires_at < self.floor
     }
 
-    /// Whether a publication has outlived a time to live that its publisher chose. No reader gets it
-    /// then, however long it has waited and wherever. The default life only bounds its journey.
+    /// Whether a publication has outlived a time to live that its publisher chose. No reader gets
+    /// it then, however long it has waited and wherever. The default life only bounds its journey.
     #[inline]
     pub(crate) fn has_outlived_ttl(self, has_ttl: bool, expires_at: WallMs) -> bool {
         has_ttl && expires_at < self.wall

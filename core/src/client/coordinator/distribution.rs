@@ -34,10 +34,10 @@ pub(super) enum Duty {
 impl Client {
     /// Starts to hand out an organisation's group keys.
     ///
-    /// Our drivers, and an endpoint with a [random source](crate::endpoint::Settings::random_source),
-    /// give it fresh bytes for each key. Any other driver calls
-    /// [`top_up_entropy`](Self::top_up_entropy) before each input. Otherwise a copy of this
-    /// process's memory reveals all future keys.
+    /// Our drivers, and an endpoint with a [random
+    /// source](crate::endpoint::Settings::random_source), give it fresh bytes for each key. Any
+    /// other driver calls [`top_up_entropy`](Self::top_up_entropy) before each input. Otherwise a
+    /// copy of this process's memory reveals all future keys.
     ///
     /// The organisation must have delegated this node as a distributor.
     /// [`distributor_status`](Self::distributor_status) shows what is still missing.

@@ -1,4 +1,4 @@
-//! Writes the client's journal, from which a test's [checker](crate::testing::checker) learns what happened.
+//! Writes the client's journal, from which a test's checker learns what happened.
 //!
 //! Nothing here changes what the client does, and only the feature `testbed` compiles it.
 

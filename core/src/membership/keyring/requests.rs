@@ -315,8 +315,8 @@ impl<U: AsRef<[RequestSlot]> + AsMut<[RequestSlot]>> KeyRequests<U> {
     }
 
     /// Repeats each request whose failure may pass, in its own slot and so without further quota.
-    /// Returns their number. Of two requests for one key, that for history stays, because its answer
-    /// serves both.
+    /// Returns their number. Of two requests for one key, that for history stays, because its
+    /// answer serves both.
     #[cfg(feature = "alloc")]
     pub(super) fn retry(&mut self, deadline: Instant) -> u64 {
         self.retry_kind(true, deadline) + self.retry_kind(false, deadline)

@@ -170,8 +170,8 @@ impl Settings {
     }
 
     /// Mixes fresh bytes from `source` into the entropy before each link, sealed publication, call,
-    /// reply, group key and block of epochs. A cloned or restored machine would otherwise repeat its
-    /// original's nonces.
+    /// reply, group key and block of epochs. A cloned or restored machine would otherwise repeat
+    /// its original's nonces.
     pub fn random_source(mut self, source: fn() -> Option<[u8; 32]>) -> Self {
         self.random_source = source;
         self

@@ -1,7 +1,8 @@
 //! Rule 8: a notice of loss reports a real loss that a fault explains, or has a cause that "Notices
 //! without a loss" names.
 //!
-//! `streams` checks the notice `conflict`. `unproven` is not checked, because no journal shows tallies.
+//! `streams` checks the notice `conflict`. `unproven` is not checked, because no journal shows
+//! tallies.
 
 use alloc::format;
 use alloc::vec::Vec;
