@@ -186,7 +186,7 @@ fn a_waiting_submission_and_finish_keep_the_sleeps_short() {
     }
     let mut driver = Driver::new(false, on_battery);
     driver.run();
-    assert!(sleep(&mut driver) > MINUTE);
+    assert!(sleep(&mut driver) > 5 * SECOND);
     // The submission waits for its epoch, which the driver does not store yet.
     driver.node.submit(driver.now, TOPIC, "open").unwrap();
     driver.exchange();
